@@ -1,5 +1,5 @@
-//! The executor actor: takes decisions, asks humans, and drives runs beside its mailbox, one at a
-//! time on a scope. What a run does next is decided by [`crate::Run`] alone.
+//! The executor actor. It routes decisions, requests approvals and drives runs in background tasks,
+//! one at a time per scope. Only [`crate::Run`] decides what a run does next.
 
 mod approvals;
 mod diagnosis;
@@ -38,70 +38,72 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 pub use succession::InterventionQuery;
 
-/// The actor.
+/// The executor actor.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Executor;
 
-/// Keys with their values, in the order of the keys.
+/// Key-value pairs, sorted by key.
 pub type Rows = Vec<(String, Vec<u8>)>;
 
-/// Where the actor asks and hands on.
+/// The actor's connections to the rest of the node.
 #[derive(Clone)]
 pub struct Ports {
-    /// The ledger.
+    /// Submits a command to the ledger.
     pub ledger: Port<Command, Result<Answer, LedgerError>>,
-    /// Writes the journal: on the platter when it answers.
+    /// Writes to the journal. The write is durable when the call returns.
     pub journal: Port<JournalWrite, Result<(), String>>,
-    /// All that the journal holds.
+    /// Reads the whole journal.
     pub load_journal: Port<(), Result<Rows, String>>,
-    /// Takes what ended. Whoever takes it keeps it: the grant is closed with it (or, where there
-    /// is none, a record appended), and the journal forgets it. Told twice after a crash.
+    /// Submits a report. The receiver must persist it, because the journal then drops it, and uses
+    /// it to close the grant or, without a grant, to append a record. After a crash, a report may
+    /// be submitted twice.
     pub finished: Port<Finished, Result<(), String>>,
     /// Reports that a run for this incident is about to make changes that it may roll back.
     pub changing: Port<IncidentId>,
     /// Returns a run of another node that has held a scope since this node lost its lease.
     pub intervention: Port<InterventionQuery, Result<Option<ExecutionId>, String>>,
-    /// Tells who watches.
+    /// Publishes a progress event.
     pub progress: Port<Progress>,
-    /// The grants that are not closed, as the ledger's majority knows them.
+    /// Returns the open grants, using a quorum read.
     pub leases: Port<(), Result<Vec<Lease>, String>>,
-    /// Whether the cluster is frozen: asked once, before what a dead node left is taken up.
+    /// Returns whether the cluster is frozen. It is called before interrupted runs resume and
+    /// before an approved plan is checked.
     pub frozen: Port<(), Result<bool, String>>,
-    /// The approvals the ledger knows.
+    /// Returns the approval requests in the ledger.
     pub approvals: Port<(), Result<Vec<Approval>, String>>,
-    /// An incident as it is now.
+    /// Returns the current state of an incident.
     pub incident: Port<IncidentId, Option<Incident>>,
-    /// The latest readings of the series that [`crate::actions::series_matches`] a pattern.
+    /// Returns the latest readings for a pattern; see [`crate::actions::series_matches`].
     pub readings: Port<String, Vec<Reading>>,
-    /// A secret by its name.
+    /// Resolves a secret by name.
     pub secrets: Port<String, Result<String, String>>,
-    /// The host's tags as they are now.
+    /// Returns the host's current tags.
     pub tags: Port<(), BTreeMap<String, String>>,
-    /// What the guards ask.
+    /// The ports that the guards use.
     pub guards: crate::guards::Ports,
 }
 
-/// What the actor is given.
+/// The actor's start-up arguments.
 pub struct Arguments {
-    /// How it is configured.
+    /// The configuration.
     pub config: ExecutorConfig,
     /// This host.
     pub host: HostName,
-    /// Its environment: `production`.
+    /// The host's environment, such as `production`.
     pub environment: String,
     /// The playbooks.
     pub playbooks: Vec<LazyPlaybook>,
-    /// Signs intents and questions.
+    /// Signs intents and approval requests.
     pub keypair: Keypair,
-    /// Where it asks and hands on.
+    /// The connections to the rest of the node.
     pub ports: Ports,
 }
 
-/// What the actor can be asked or told.
+/// A message to the executor.
 pub enum Message {
-    /// A decision, to be run, asked about or escalated; answered when it is taken in.
+    /// A decision to run, submit for approval or escalate. The reply acknowledges receipt.
     Decided(Box<Incident>, Box<Decision>, RpcReplyPort<()>),
-    /// The ledger says how a question stands.
+    /// The state of an approval request changed in the ledger.
     ApprovalChanged(Box<Approval>),
     /// An incident's signals are normal again.
     IncidentResolved(IncidentId),
@@ -119,7 +121,7 @@ pub enum Message {
     ),
     /// Internal: a run for this incident has passed its guards and changes the host.
     Acting(IncidentId),
-    /// What the probes of playbooks find for an incident: changes nothing.
+    /// Runs the read-only probes of these playbooks for an incident.
     Diagnose(
         Box<Incident>,
         Vec<PlaybookName>,
@@ -128,31 +130,31 @@ pub enum Message {
     ),
     /// Reads every fact about a service, or about the host alone.
     Inspect(Option<hale_model::ServiceName>, RpcReplyPort<Inspected>),
-    /// What runs at the moment.
+    /// Lists the runs in progress.
     Running(RpcReplyPort<Vec<Running>>),
-    /// Other playbooks.
+    /// Replaces the playbooks.
     Reload(Vec<LazyPlaybook>),
     /// Replaces the configuration. A run in progress keeps the one that it started with.
     Reconfigure(Box<ExecutorConfig>),
-    /// What a dead node left was found: from the actor to itself.
+    /// Internal: the state from before the restart has been loaded.
     Recovered(Box<Recovered>),
     /// Internal: starts the successor of a run that lost its lease. It precedes that run's end.
     Successor(Box<recovery::Found>),
     /// The ledger granted this node a lease.
     Granted(Box<Lease>),
-    /// A run is over and handed over, and has closed its grant or knew of none: from the actor to
-    /// itself. It carries the run's intent if a guard requires approval for it.
+    /// Internal: a run has ended and submitted its report. The flag is true if it closed a grant.
+    /// The intent is present if a guard requires approval for it.
     Ended(ExecutionId, bool, Option<Box<Intent>>),
-    /// The ledger took a question, or did not: from the actor to itself.
+    /// Internal: the ledger accepted or refused an approval request.
     ApprovalSubmitted(ApprovalId, Result<(), Refusal>),
-    /// An approved plan can be begun, or not any more: from the actor to itself.
+    /// Internal: the result of checking an approved plan again.
     Approved(ApprovalId, Result<manual::Next, String>),
-    /// A run by hand is planned, or can't be: from the actor to itself.
+    /// Internal: the result of planning a manual run.
     ManualPlanned(
         Result<manual::Next, String>,
         RpcReplyPort<Result<ManualAnswer, String>>,
     ),
-    /// A decision is planned, or can't be: from the actor to itself.
+    /// Internal: the result of planning a decision.
     Planned(Box<routing::Planned>),
     /// Internal: returns whether an approval request is still waiting.
     IsPending(ApprovalId, RpcReplyPort<bool>),
@@ -166,26 +168,24 @@ impl ractor::Message for Message {}
 pub struct State {
     shared: Arc<Shared>,
     playbooks: Arc<BTreeMap<PlaybookName, LazyPlaybook>>,
-    /// Runs that are under way.
     running: BTreeMap<ExecutionId, Handle>,
-    /// What is known of this node's grants.
     grants: Grants,
-    /// Runs that wait for their scope or for room.
+    /// Runs that wait for their scope or for a free slot.
     waiting: VecDeque<Setup>,
     pending_approvals: BTreeMap<ApprovalId, Asked>,
-    /// Incidents that were handed to a human: told once.
+    /// Incidents that have been escalated, so that each is escalated only once.
     escalated: VecDeque<IncidentId>,
-    /// What came before the journal was read, in order.
-    early: Option<Vec<Early>>,
-    /// None until the ledger has said.
+    /// Messages received during recovery, in order. `None` once recovery is complete.
+    deferred: Option<Vec<Deferred>>,
+    /// `None` until the ledger has reported it.
     is_frozen: Option<bool>,
 }
 
-/// The most that waits until the journal is read.
-const MAX_EARLY: usize = 256;
+/// The maximum number of messages that are buffered during recovery.
+const MAX_DEFERRED: usize = 256;
 
-/// What came before the journal was read.
-enum Early {
+/// A message that can only be handled after recovery.
+enum Deferred {
     Decided(Box<Incident>, Box<Decision>),
     Answered(Box<Approval>),
     Resolved(IncidentId),
@@ -210,7 +210,7 @@ impl Actor for Executor {
             arguments.ports,
         ));
         shared.stay_connected();
-        recovery::look(Arc::clone(&shared), myself);
+        recovery::spawn(Arc::clone(&shared), myself);
         Ok(State {
             shared,
             playbooks: Arc::new(playbooks),
@@ -219,7 +219,7 @@ impl Actor for Executor {
             waiting: VecDeque::new(),
             pending_approvals: BTreeMap::new(),
             escalated: VecDeque::new(),
-            early: Some(vec![]),
+            deferred: Some(vec![]),
             is_frozen: None,
         })
     }
@@ -233,7 +233,7 @@ impl Actor for Executor {
         match message {
             Message::Decided(incident, decision, reply) => {
                 state
-                    .take(&myself, Early::Decided(incident, decision))
+                    .dispatch(&myself, Deferred::Decided(incident, decision))
                     .await;
                 let _ = reply.send(());
             }
@@ -243,21 +243,21 @@ impl Actor for Executor {
             }
             Message::ResumeSpared(id, incident) => state.resume_spared(&myself, &id, incident),
             Message::ApprovalChanged(approval) => {
-                state.take(&myself, Early::Answered(approval)).await;
+                state.dispatch(&myself, Deferred::Answered(approval)).await;
             }
-            Message::ApprovalSubmitted(id, put) => state.approval_submitted(&id, put),
+            Message::ApprovalSubmitted(id, result) => state.approval_submitted(&id, result),
             Message::Approved(id, next) => state.approved(&myself, &id, next),
             Message::Acting(incident) => state.withdraw_requests_of(&incident),
-            Message::IncidentResolved(id) => state.take(&myself, Early::Resolved(id)).await,
+            Message::IncidentResolved(id) => state.dispatch(&myself, Deferred::Resolved(id)).await,
             Message::Unattended(incident, why) => state.unattended(*incident, why),
             Message::Frozen(frozen) => {
                 state.is_frozen = Some(frozen);
                 for run in state.running.values() {
-                    run.tell(Event::Frozen(frozen)).await;
+                    run.notify(Event::Frozen(frozen)).await;
                 }
             }
-            Message::Diagnose(incident, playbooks, enough, reply) => {
-                state.diagnose(*incident, &playbooks, enough, reply);
+            Message::Diagnose(incident, playbooks, early_stop, reply) => {
+                state.diagnose(*incident, &playbooks, early_stop, reply);
             }
             Message::Inspect(service, reply) => state.inspect(service, reply),
             Message::DraftManual(manual, reply) => state.draft_manual(*manual, reply),
@@ -268,7 +268,7 @@ impl Actor for Executor {
                 let _ = reply.send(next.and_then(|next| state.start_manual(&myself, next)));
             }
             Message::Running(reply) => {
-                let _ = reply.send(state.running.values().map(Handle::shown).collect());
+                let _ = reply.send(state.running.values().map(Handle::status).collect());
             }
             Message::Reload(playbooks) => state.playbooks = Arc::new(by_name(playbooks)),
             Message::Reconfigure(config) if *config == state.shared.config => {}
@@ -278,14 +278,16 @@ impl Actor for Executor {
                 state.start_waiting(&myself);
             }
             Message::Recovered(recovered) => state.recovered(&myself, *recovered).await,
-            Message::Successor(found) => state.take_up(&myself, *found, true),
+            Message::Successor(found) => state.resume_run(&myself, *found, true),
             Message::Granted(lease) => state.granted(*lease),
             Message::Ended(id, has_closed, unapproved) => {
                 if let Some(run) = state.running.remove(&id) {
                     state.resume_approved(&myself, &run.incident);
                 }
-                let left = state.grants.ended(&id, has_closed);
-                left.into_iter().for_each(|lease| state.close_orphan(lease));
+                let orphan = state.grants.ended(&id, has_closed);
+                orphan
+                    .into_iter()
+                    .for_each(|lease| state.close_orphan(lease));
                 state.start_waiting(&myself);
                 if let Some(Intent {
                     incident,
@@ -312,23 +314,24 @@ fn by_name(playbooks: Vec<LazyPlaybook>) -> BTreeMap<PlaybookName, LazyPlaybook>
 }
 
 impl State {
-    /// Takes in what was said, once it is known what a dead node left.
-    async fn take(&mut self, myself: &ActorRef<Message>, said: Early) {
-        match (&mut self.early, said) {
-            (Some(early), said) if early.len() < MAX_EARLY => early.push(said),
+    /// Handles a message, or buffers it until recovery is complete.
+    async fn dispatch(&mut self, myself: &ActorRef<Message>, message: Deferred) {
+        match (&mut self.deferred, message) {
+            (Some(deferred), message) if deferred.len() < MAX_DEFERRED => deferred.push(message),
             (Some(_), _) => tracing::warn!(
                 "dropping a message: the queue is full while the journal is being recovered"
             ),
-            (None, Early::Decided(incident, decision)) => {
+            (None, Deferred::Decided(incident, decision)) => {
                 self.decided(myself, incident, decision);
             }
-            (None, Early::Answered(approval)) => self.approval_changed(myself, *approval),
-            (None, Early::Resolved(id)) => self.incident_resolved(&id).await,
+            (None, Deferred::Answered(approval)) => self.approval_changed(myself, *approval),
+            (None, Deferred::Resolved(id)) => self.incident_resolved(&id).await,
         }
     }
 
-    /// Begins a run as soon as its scope and the number of runs allow.
-    fn begin(&mut self, myself: &ActorRef<Message>, setup: Setup) -> Result<(), usize> {
+    /// Queues a run, which starts once its scope and a slot are free. Returns the queue's length as
+    /// the error if it is full.
+    fn enqueue(&mut self, myself: &ActorRef<Message>, setup: Setup) -> Result<(), usize> {
         if self.waiting.len() >= self.shared.config.max_waiting {
             return Err(self.waiting.len());
         }
@@ -367,7 +370,7 @@ impl State {
         self.running.insert(handle.execution.clone(), handle);
     }
 
-    /// Whether an incident is being worked on, or will be.
+    /// Returns whether an incident has an active or queued run.
     fn is_underway(&self, incident: &IncidentId) -> bool {
         self.running.values().any(|r| r.incident == *incident)
             || self
@@ -376,7 +379,7 @@ impl State {
                 .any(|s| s.intent.plan.incident == *incident)
     }
 
-    /// Remembers that a human was told; false if one was before.
+    /// Records an escalation. Returns false if the incident was escalated before.
     fn is_first_escalation(&mut self, incident: &IncidentId) -> bool {
         const MAX_REMEMBERED: usize = 1024;
         if self.escalated.contains(incident) {

@@ -1,4 +1,4 @@
-//! How the executor is configured. Every field has a default.
+//! The executor's configuration. Every field has a default.
 
 pub use hale_host::clients::postgres::DatabaseConfig;
 
@@ -14,31 +14,31 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExecutorConfig {
-    /// How long a lease runs unless it is renewed: `30s`. A run renews it at a third of that.
+    /// How long a lease is valid without renewal. A run renews it after a third of this time.
     #[serde(deserialize_with = "duration")]
     pub lease_ttl: Duration,
-    /// How long a run waits for a lease that another holds, before it is escalated.
+    /// How long a run waits for a lease that another run holds before it escalates.
     #[serde(deserialize_with = "duration")]
     pub queue_wait: Duration,
-    /// How long a run that lost its lease, or was found after a restart, tries to have it again.
+    /// How long a run tries to reacquire its lease after losing it or after a restart.
     #[serde(deserialize_with = "duration")]
     pub regain_wait: Duration,
-    /// How long a human has to answer.
+    /// How long an approval request stays open.
     #[serde(deserialize_with = "duration")]
     pub approval_ttl: Duration,
-    /// How many runs there are at a time, on scopes that don't conflict.
+    /// The maximum number of concurrent runs. Their scopes must not conflict.
     pub max_runs: usize,
-    /// How many more may wait for their turn.
+    /// The maximum number of queued runs.
     pub max_waiting: usize,
     /// The databases that `sql_query` may name.
     pub databases: BTreeMap<String, DatabaseConfig>,
-    /// The secrets that hold the passwords of services that run Redis. `redis-cli` gets it in its
-    /// environment.
+    /// The name of the secret that holds each Redis service's password. `redis-cli` receives the
+    /// password in its environment.
     pub passwords: BTreeMap<ServiceName, String>,
-    /// Facts of the host's services that playbooks read as `service.…`: `log_path`, `unit`,
-    /// `health_url`, `pid_file`, `command`, `port`.
+    /// The settings that playbooks read as `service.…`, such as `log_path`, `unit`, `health_url`,
+    /// `pid_file`, `command` and `port`.
     pub services: BTreeMap<ServiceName, BTreeMap<String, Value>>,
-    /// Directories whose files are never touched, besides those of the system: the node's own.
+    /// The node's own directories, which are protected in addition to the system directories.
     pub protected: Vec<PathBuf>,
     /// How the MySQL and Redis sensors reach their services. The node sets it.
     #[serde(skip)]

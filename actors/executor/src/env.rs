@@ -1,5 +1,4 @@
-//! What a playbook's expressions can see, and what nobody may see: secrets are masked in
-//! everything that is kept.
+//! The variables available to playbook expressions, and the masking of secrets in stored data.
 
 use crate::journal::Phase;
 use hale_model::{Anomaly, Incident, LogLine};
@@ -10,8 +9,8 @@ use std::collections::BTreeMap;
 
 pub use hale_model::redact::MASK;
 
-/// The environment of a run before its first check: `incident`, `params`, `tags`, `service`, and
-/// `steps` and `checks` with nothing in them yet.
+/// Returns a run's initial environment: `incident`, `params`, `tags`, `service`, and empty `steps`
+/// and `checks`.
 pub fn base(
     incident: &Incident,
     params: &BTreeMap<String, Value>,
@@ -34,8 +33,7 @@ pub fn base(
     env
 }
 
-/// Puts a step's result where later expressions find it: `steps.NAME`, and `checks.NAME` for a
-/// check.
+/// Stores a step's result as `steps.NAME` and, for a check, also as `checks.NAME`.
 pub fn remember(env: &mut Env, name: &str, is_check: bool, result: &Value) {
     let groups: &[&str] = if is_check {
         &["steps", "checks"]
@@ -58,7 +56,7 @@ pub fn remember_facts(env: &mut Env, phase: Phase, line: &LogLine) {
     }
 }
 
-/// The environment that `expect` sees.
+/// Returns the environment in which `expect` is evaluated.
 pub fn with_result(env: &Env, result: &Value) -> Env {
     let mut env = env.clone();
     if let Some(facts) = result.get(FACTS) {
@@ -68,25 +66,26 @@ pub fn with_result(env: &Env, result: &Value) -> Env {
     env
 }
 
-/// Whether an expectation says that something is absent from an output that was cut: it reads the output,
-/// and holds of none at all. One that reads `result.dropped_bytes` has thought of that itself.
-pub fn rests_on_a_part(expect: &Expr, env: &Env, result: &Value) -> bool {
+/// Returns whether an expectation asserts that something is absent from truncated output, that is,
+/// it reads the output and also holds for empty output. An expectation that reads
+/// `result.dropped_bytes` is assumed to handle truncation itself.
+pub fn relies_on_truncated_output(expect: &Expr, env: &Env, result: &Value) -> bool {
     if result["dropped_bytes"].as_u64().unwrap_or(0) == 0 {
         return false;
     }
     let reads = |field: &str| expect.paths().iter().any(|path| *path == ["result", field]);
     let length = |field: &str| result[field].as_str().map_or(0, str::len);
-    let cut = if length("stderr") > length("stdout") {
+    let stream = if length("stderr") > length("stdout") {
         "stderr"
     } else {
         "stdout"
     };
-    let mut silent = result.clone();
-    silent[cut] = "".into();
-    reads(cut) && !reads("dropped_bytes") && expect.holds(&with_result(env, &silent)) == Ok(true)
+    let mut empty = result.clone();
+    empty[stream] = "".into();
+    reads(stream) && !reads("dropped_bytes") && expect.holds(&with_result(env, &empty)) == Ok(true)
 }
 
-/// An incident as expressions see it. What it has no value for is null, never missing.
+/// Converts an incident to the variable `incident`. Unknown values are null, never missing.
 pub fn of_incident(incident: &Incident) -> Value {
     let lead = incident.lead();
     let reading = lead.map(|a| &a.reading);
@@ -131,7 +130,7 @@ fn of_anomaly(anomaly: &Anomaly) -> (String, Value) {
     (reading.series.metric.clone(), value)
 }
 
-/// The secrets a run has resolved, by name. They are never shown.
+/// The secrets that a run has resolved, by name. `Debug` prints only the names.
 #[derive(Clone, Default)]
 pub struct Secrets(BTreeMap<String, String>);
 
@@ -142,23 +141,23 @@ impl std::fmt::Debug for Secrets {
 }
 
 impl Secrets {
-    /// Adds one.
+    /// Adds a secret.
     pub fn add(&mut self, name: impl Into<String>, value: impl Into<String>) {
         self.0.insert(name.into(), value.into());
     }
 
-    /// Whether one of this name is known.
+    /// Returns whether a secret has been resolved.
     pub fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 
-    /// `secret.NAME` for the templates of one action.
+    /// Returns the variable `secret` for the templates of one action.
     pub fn reveal(&self) -> Value {
         json!(self.0)
     }
 
-    /// The text with every secret in it replaced by [`MASK`], the longest first, so that one
-    /// that begins like another leaves no rest.
+    /// Replaces every secret in `text` with [`MASK`]. Longer secrets go first, so that a secret
+    /// that is a prefix of another does not leave the remainder exposed.
     pub fn mask(&self, text: &str) -> String {
         let mut values: Vec<&str> = self
             .0
@@ -172,7 +171,7 @@ impl Secrets {
             .fold(text.to_owned(), |text, secret| text.replace(secret, MASK))
     }
 
-    /// The same for every text, number and key in a value.
+    /// Masks secrets in every string, number and key of a value.
     pub fn mask_value(&self, value: Value) -> Value {
         if self.0.values().all(String::is_empty) {
             return value;
@@ -198,17 +197,17 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_beginning_of_an_output_proves_a_presence_and_no_absence() {
-        let rests = |text: &str, dropped: u64| {
+    fn truncated_output_proves_presence_but_not_absence() {
+        let relies = |text: &str, dropped: u64| {
             let result =
                 json!({"exit": 0, "stdout": "nginx sshd", "stderr": "", "dropped_bytes": dropped});
-            rests_on_a_part(&Expr::parse(text).unwrap(), &Env::new(), &result)
+            relies_on_truncated_output(&Expr::parse(text).unwrap(), &Env::new(), &result)
         };
-        assert!(rests("!result.stdout.contains('pg_dump')", 1));
-        assert!(!rests("!result.stdout.contains('pg_dump')", 0));
-        assert!(!rests("result.stdout.contains('nginx')", 1));
-        assert!(!rests("result.exit == 0 && result.stderr == ''", 1));
-        assert!(!rests(
+        assert!(relies("!result.stdout.contains('pg_dump')", 1));
+        assert!(!relies("!result.stdout.contains('pg_dump')", 0));
+        assert!(!relies("result.stdout.contains('nginx')", 1));
+        assert!(!relies("result.exit == 0 && result.stderr == ''", 1));
+        assert!(!relies(
             "result.dropped_bytes >= 0 && !result.stdout.contains('x')",
             1
         ));

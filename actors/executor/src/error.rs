@@ -1,26 +1,26 @@
-//! What can go wrong before anything is run. What goes wrong in a run is told in its report.
+//! Errors that prevent a run from starting. Failures during a run appear in its report.
 
 use hale_model::PlaybookName;
 use hale_model::canonical::NotCanonical;
 
-/// Why something can't be run.
+/// The reason why a run cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is no such playbook.
+    /// The playbook does not exist.
     #[error("playbook `{0}` not found; `hale playbook ls` lists the playbooks")]
     UnknownPlaybook(PlaybookName),
-    /// There is no such incident, or it is over.
+    /// The incident does not exist or is no longer open.
     #[error("no open incident `{0}`; `hale incidents` lists the open incidents")]
     UnknownIncident(String),
-    /// A parameter can't be settled.
+    /// A parameter cannot be resolved.
     #[error(
         "failed to plan `{playbook}`: {why}; set the value with `--param NAME=VALUE`, or see \
          `hale playbook show {playbook}`"
     )]
     Parameters {
-        /// Of which playbook.
+        /// The playbook.
         playbook: PlaybookName,
-        /// Why.
+        /// The cause.
         why: String,
     },
     /// A program that the playbook needs is missing or too old.
@@ -34,28 +34,28 @@ pub enum Error {
     /// A value has no canonical form.
     #[error("failed to sign the plan of `{playbook}`")]
     NotCanonical {
-        /// Of which playbook.
+        /// The playbook.
         playbook: PlaybookName,
-        /// Why.
+        /// The cause.
         #[source]
         source: NotCanonical,
     },
-    /// A plan that is too large to be shown to a human or put on the chain.
+    /// The plan is too large for an approval request or the audit log.
     #[error(
         "the plan of `{playbook}` is {bytes} bytes, but the limit is {limit}; shorten its parameters"
     )]
     TooLarge {
-        /// Of which playbook.
+        /// The playbook.
         playbook: PlaybookName,
-        /// How large it is.
+        /// The plan's size.
         bytes: usize,
-        /// How large it may be.
+        /// The maximum size in bytes.
         limit: usize,
     },
-    /// Enough waits already.
+    /// The run queue is full.
     #[error("the run queue is full ({0} waiting); `hale leases` shows what is running")]
     Busy(usize),
-    /// This incident is being worked on.
+    /// The incident already has a run.
     #[error("a run is already handling `{0}`; `hale leases` shows what is running")]
     Underway(String),
 }

@@ -1,5 +1,4 @@
-//! What reads bytes from outside here, to be held against hostile ones: a database's rows, /proc,
-//! what programs print, the journal.
+//! Fuzz targets for the parsers of untrusted input: database rows, program output and the journal.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -11,7 +10,7 @@ use hale_model::execution::Mode;
 use hale_model::ledger::Scope;
 use hale_model::{Digest, ExecutionId, Fence, Plan, PlaybookName, Timestamp};
 
-/// All of them.
+/// The crate's fuzz targets.
 pub const PARSERS: &[Parser] = &[
     actions::SQL_VALUE,
     actions::PRINTED,
@@ -60,7 +59,7 @@ fn intent() -> JournalRecord {
     }))
 }
 
-/// Lines of a key, a tab and a value.
+/// Returns seed journals, with one tab-separated key and value per line.
 fn journals() -> Vec<Vec<u8>> {
     let line = |seq: u64, record: &JournalRecord| {
         let value = serde_json::to_string(record).unwrap();
@@ -100,24 +99,24 @@ mod tests {
     use hale_hostile::hold;
 
     #[test]
-    fn a_databases_value_may_be_anything() {
+    fn arbitrary_database_values_do_not_panic() {
         hold(&PARSERS[0]);
     }
 
     #[test]
-    fn what_a_program_prints_may_be_anything() {
+    fn arbitrary_program_output_does_not_panic() {
         hold(&PARSERS[1]);
     }
 
     #[test]
-    fn a_journal_may_hold_anything() {
+    fn arbitrary_journals_do_not_panic() {
         hold(&PARSERS[2]);
     }
 
     #[test]
-    fn a_record_of_the_last_number_there_is_has_a_next_one() {
+    fn the_sequence_number_saturates() {
         let Recovery::TakeUp(progressed) = journal::recover(&[(u64::MAX, intent())]) else {
-            panic!("the run is not taken up");
+            panic!("expected a resumable run");
         };
         assert_eq!(progressed.next_seq, u64::MAX);
     }

@@ -1,32 +1,32 @@
-//! Grants that no run closes. A question to the ledger can reach it late, or a second time, after
-//! the run that asked has ended without a grant; what it is granted then would stay open, and its
-//! scope would be kept from others until it expires. So the node listens for what it is granted and
-//! closes what none of its runs will.
+//! Detects orphaned grants.
+//!
+//! A delayed or duplicated lease request can reach the ledger after its run has ended without a
+//! grant. The resulting grant would stay open and block its scope until it expires. The node
+//! therefore tracks its grants and closes those that no run will close.
 
 use hale_model::ExecutionId;
 use hale_model::ledger::Lease;
 use std::collections::{BTreeMap, VecDeque};
 
-/// So many ended runs are remembered: the news of a grant can come after its run has closed it.
+/// The number of ended runs to remember. A grant may be announced after its run has closed it.
 const MAX_ENDED: usize = 256;
 
-/// What was heard of this node's grants.
+/// Tracks the grants of this node.
 #[derive(Debug, Default)]
 pub struct Grants {
-    /// Of runs that are under way.
+    /// The grants of runs in progress.
     open: BTreeMap<ExecutionId, Lease>,
     /// Runs that have closed their grant.
     ended: VecDeque<ExecutionId>,
 }
 
 impl Grants {
-    /// The ledger granted this node a lease. It is given back if no run will close it; `runs` says
-    /// whether its run is under way.
-    pub fn granted(&mut self, lease: Lease, runs: bool) -> Option<Lease> {
+    /// Records a grant, and returns it if no run will close it.
+    pub fn granted(&mut self, lease: Lease, is_running: bool) -> Option<Lease> {
         if self.ended.contains(&lease.execution) {
             return None;
         }
-        if runs {
+        if is_running {
             self.open.insert(lease.execution.clone(), lease);
             return None;
         }
@@ -34,17 +34,16 @@ impl Grants {
         Some(lease)
     }
 
-    /// A run ended, and has closed its grant or knew of none: gives the grant back that it did not
-    /// know of.
+    /// Records the end of a run. Returns its grant if the run was unaware of it and left it open.
     pub fn ended(&mut self, execution: &ExecutionId, has_closed: bool) -> Option<Lease> {
-        let heard = self.open.remove(execution);
-        if has_closed || heard.is_some() {
+        let lease = self.open.remove(execution);
+        if has_closed || lease.is_some() {
             self.remember(execution.clone());
         }
-        heard.filter(|_| !has_closed)
+        lease.filter(|_| !has_closed)
     }
 
-    /// All that was heard while it was not known yet which runs are under way.
+    /// Removes and returns the grants that were recorded during recovery.
     pub fn take(&mut self) -> Vec<Lease> {
         std::mem::take(&mut self.open).into_values().collect()
     }
@@ -79,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_whose_run_has_ended_is_given_back_once() {
+    fn a_grant_without_a_run_is_returned_once() {
         let mut grants = Grants::default();
         assert_eq!(grants.granted(lease(1), false), Some(lease(1)));
         assert_eq!(grants.granted(lease(1), false), None);
     }
 
     #[test]
-    fn a_run_that_ends_without_the_grant_it_was_given_gives_it_back() {
+    fn a_grant_that_its_run_left_open_is_returned() {
         let mut grants = Grants::default();
         assert_eq!(grants.granted(lease(1), true), None);
         assert_eq!(grants.ended(&lease(1).execution, false), Some(lease(1)));
@@ -95,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn news_of_a_grant_that_its_run_has_closed_is_no_news() {
+    fn a_late_announcement_of_a_closed_grant_is_ignored() {
         let mut grants = Grants::default();
         grants.granted(lease(1), true);
         assert_eq!(grants.ended(&lease(1).execution, true), None);
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_are_remembered() {
+    fn the_list_of_ended_runs_is_bounded() {
         let mut grants = Grants::default();
         for n in 0..1000 {
             grants.ended(&lease(n).execution, true);

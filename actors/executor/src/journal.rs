@@ -1,5 +1,6 @@
-//! What is written down before it is done, so that a node that dies in the middle of a run knows
-//! afterwards what it may have done. Records are data; where they are kept is behind a port.
+//! The write-ahead log of runs, from which a node determines after a crash what it may have done.
+//!
+//! This module defines and interprets the records. Storage is behind a port.
 
 use crate::actions::Previous;
 use crate::run::rollback;
@@ -13,7 +14,7 @@ use hale_playbooks::Playbook;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What to put and what to remove, in one step: on the platter when it is acknowledged.
+/// An atomic batch of changes. It is durable once acknowledged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JournalWrite {
     /// Keys with their new values.
@@ -22,28 +23,28 @@ pub struct JournalWrite {
     pub remove: Vec<String>,
 }
 
-/// A part of a run.
+/// A phase of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// What must hold before anything is touched.
+    /// Checks that must pass before any change.
     PreChecks,
-    /// What is done.
+    /// The remediation steps.
     Steps,
-    /// What must hold afterwards.
+    /// Checks that must pass afterwards.
     Verification,
-    /// What undoes the steps.
+    /// Steps that undo the remediation.
     Rollback,
 }
 
-/// A line of an execution's log with where it belongs.
+/// A finished step and its position in the playbook.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Ended {
-    /// In which part.
+    /// The step's phase.
     pub phase: Phase,
-    /// Which of that part's steps in the playbook.
+    /// The step's index in that phase.
     pub index: usize,
-    /// How it ended.
+    /// The step's result.
     pub line: LogLine,
 }
 
@@ -51,28 +52,28 @@ pub struct Ended {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "record")]
 pub enum JournalRecord {
-    /// A run is about to ask for its lease.
+    /// A run is about to request its lease.
     Intent(Box<Intent>),
-    /// A check or step is about to run: until another record follows, it may have.
+    /// A check or step is about to run. If this is the last record, it may or may not have run.
     Started {
-        /// In which part.
+        /// The step's phase.
         phase: Phase,
-        /// Which of that part's steps in the playbook.
+        /// The step's index in that phase.
         index: usize,
-        /// Which attempt, from 1.
+        /// The attempt number, starting at 1.
         attempt: u32,
-        /// When.
+        /// The start time.
         at: Timestamp,
-        /// Under which lease.
+        /// The lease's fencing token.
         fence: Fence,
-        /// Why it is undone; empty unless it is.
+        /// The reason for the rollback, or empty outside a rollback.
         why: String,
-        /// What ended since the record before.
+        /// The steps that finished since the previous record.
         ended: Vec<Ended>,
     },
-    /// The run ended; its grant waits to be closed with this.
+    /// The run has ended, and this report will close its grant.
     Finished(Box<Finished>),
-    /// A human is asked.
+    /// An approval request is pending.
     Asked(Box<Asked>),
     /// A step is about to change something. Each such record replaces the one before.
     Undo {
@@ -109,32 +110,32 @@ pub struct Predecessor {
     pub ran: Vec<usize>,
 }
 
-/// What a run is to do, for whom and why.
+/// A run's plan, cause and authorization.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Intent {
-    /// What is to be run.
+    /// The plan to run.
     pub plan: Plan,
-    /// What for.
+    /// The incident to remediate.
     pub incident: Incident,
-    /// Why; none for a run started by hand.
+    /// The decision, or `None` for a manual run.
     pub decision: Option<Decision>,
-    /// Who started it.
+    /// How the run was authorized.
     pub mode: Mode,
-    /// The approval it rests on.
+    /// The approval that authorizes the run, if any.
     pub approval: Option<ApprovalId>,
-    /// The person who started a manual run.
+    /// The operator who started a manual run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<hale_model::access::Actor>,
-    /// When it began.
+    /// The start time.
     pub started_at: Timestamp,
 }
 
-/// A run that ended, and how its grant is to be closed.
+/// A finished run's report, and how to close its grant.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Finished {
-    /// All that is told of it.
+    /// The report.
     pub report: ExecutionReport,
-    /// The grant to close; none if there is none.
+    /// The grant to close, if any.
     pub close: Option<Close>,
     /// Whether it ended with changes that it should have rolled back. Its reason lists them.
     #[serde(default)]
@@ -144,25 +145,25 @@ pub struct Finished {
     pub successor: Option<Box<Successor>>,
 }
 
-/// How a grant is to be closed.
+/// An instruction to close a grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Close {
-    /// Which grant.
+    /// The grant's fencing token.
     pub fence: Fence,
-    /// How.
+    /// The outcome to record.
     pub disposition: Disposition,
 }
 
-/// A question put to a human, with what it was about.
+/// An approval request and its context.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Asked {
-    /// The question.
+    /// The request.
     pub approval: Approval,
-    /// The incident as it was decided on.
+    /// The incident at the time of the decision.
     pub incident: Incident,
-    /// The decision, unless a person requested the run.
+    /// The decision, unless an operator requested the run.
     pub decision: Option<Decision>,
-    /// The parameters that were settled.
+    /// The plan with its resolved parameters.
     pub plan: Plan,
     /// The parameters that the requester gave. The journal holds them redacted.
     #[serde(default)]
@@ -172,7 +173,7 @@ pub struct Asked {
     pub is_renewal: bool,
 }
 
-/// The key of a run's record.
+/// Returns the key of a run's record.
 pub fn key(execution: &ExecutionId, seq: u64) -> String {
     format!("{execution}/{seq:08}")
 }
@@ -182,31 +183,31 @@ pub fn undo_key(execution: &ExecutionId) -> String {
     key(execution, 99_999_999)
 }
 
-/// The key of a question's record.
-pub fn question_key(approval: &ApprovalId) -> String {
+/// Returns the key of an approval request's record.
+pub fn approval_key(approval: &ApprovalId) -> String {
     format!("{approval}/00000000")
 }
 
-/// What a journal holds, sorted into runs and questions.
+/// The contents of a journal, grouped into runs and approval requests.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// The records of each run, in order, by its id.
+    /// The ordered records of each run, by execution ID.
     pub runs: BTreeMap<String, Vec<(u64, JournalRecord)>>,
-    /// Questions that waited for an answer.
-    pub questions: Vec<Asked>,
-    /// Keys whose values can't be read, with why.
+    /// Pending approval requests.
+    pub approvals: Vec<Asked>,
+    /// The key and error of each record that could not be parsed.
     pub unreadable: Vec<(String, String)>,
 }
 
-/// Reads what a journal holds.
+/// Parses the rows of a journal.
 pub fn read(rows: &[(String, Vec<u8>)]) -> Found {
     let mut found = Found::default();
     for (key, bytes) in rows {
-        let place = key
+        let parsed_key = key
             .rsplit_once('/')
             .and_then(|(id, n)| Some((id, n.parse::<u64>().ok()?)));
-        match (place, serde_json::from_slice(bytes)) {
-            (Some(_), Ok(JournalRecord::Asked(asked))) => found.questions.push(*asked),
+        match (parsed_key, serde_json::from_slice(bytes)) {
+            (Some(_), Ok(JournalRecord::Asked(request))) => found.approvals.push(*request),
             (Some((id, seq)), Ok(record)) => {
                 found
                     .runs
@@ -227,18 +228,18 @@ pub fn read(rows: &[(String, Vec<u8>)]) -> Found {
     found
 }
 
-/// What a dead run was and how far it came.
+/// The progress of an interrupted run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Progressed {
-    /// What it was to do.
+    /// The run's intent.
     pub intent: Intent,
-    /// What ended, in order.
+    /// The finished steps, in order.
     pub ended: Vec<Ended>,
-    /// What was started and is not known to have ended.
+    /// The step that started and is not known to have finished.
     pub in_flight: Option<InFlight>,
-    /// Why it was being undone, if it was.
+    /// The reason for the rollback, or empty if none had started.
     pub why: String,
-    /// The number of its next record.
+    /// The sequence number of the next record.
     pub next_seq: u64,
     /// The states before its reversible changes.
     pub previous: Vec<Previous>,
@@ -249,31 +250,31 @@ pub struct Progressed {
 /// A check or step that was started and is not known to have ended.
 #[derive(Debug, Clone, PartialEq)]
 pub struct InFlight {
-    /// In which part.
+    /// The step's phase.
     pub phase: Phase,
-    /// Which of that part's steps.
+    /// The step's index in that phase.
     pub index: usize,
-    /// Which attempt.
+    /// The attempt number.
     pub attempt: u32,
-    /// When it was started.
+    /// The start time.
     pub at: Timestamp,
-    /// Under which lease.
+    /// The lease's fencing token.
     pub fence: Fence,
 }
 
-/// What to do about a run that a dead node left.
+/// The action to take for a run that is found in the journal.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Recovery {
-    /// It had ended: its report has to be handed over (again).
+    /// The run had ended. Its report must be submitted, possibly for the second time.
     HandOver(Box<Finished>, u64),
-    /// It had not: it is taken up, undone or told as abandoned, as [`crate::Run::recovered`] and
-    /// the ledger allow.
+    /// The run was interrupted. [`crate::Run::recovered`] resumes, rolls back or abandons it,
+    /// depending on the state of its lease.
     TakeUp(Box<Progressed>),
-    /// Its first record is missing: nothing is known but its id.
+    /// The first record is missing, so only the run's ID is known.
     Lost,
 }
 
-/// What the records of one run say.
+/// Reconstructs the state of a run from its records.
 pub fn recover(records: &[(u64, JournalRecord)]) -> Recovery {
     let mut progressed: Option<Progressed> = None;
     let mut next_seq = 0;
@@ -327,7 +328,7 @@ pub fn recover(records: &[(u64, JournalRecord)]) -> Recovery {
     }
 }
 
-/// The report of a run that nobody can take up: its playbook is another by now, or is gone.
+/// Builds the report of a run that cannot resume, for example because its playbook has changed.
 pub fn abandoned(
     progressed: Progressed,
     lease: Option<&Lease>,
@@ -357,7 +358,7 @@ pub fn abandoned(
         human_intervention_required: true,
         reason: format!("{why}; {left}"),
     };
-    let of = |phase| {
+    let log_of = |phase| {
         ended
             .iter()
             .filter(move |e| e.phase == phase)
@@ -365,10 +366,10 @@ pub fn abandoned(
             .collect()
     };
     let report = ExecutionReport {
-        pre_check_log: of(Phase::PreChecks),
-        execution_log: of(Phase::Steps),
-        verification_log: of(Phase::Verification),
-        rollback_log: of(Phase::Rollback),
+        pre_check_log: log_of(Phase::PreChecks),
+        execution_log: log_of(Phase::Steps),
+        verification_log: log_of(Phase::Verification),
+        rollback_log: log_of(Phase::Rollback),
         incident: intent.incident,
         decision: intent.decision,
         plan: Some(intent.plan),
@@ -395,7 +396,7 @@ pub fn abandoned(
     }
 }
 
-/// The report of a grant of this node that its journal knows nothing of: the journal was lost.
+/// Builds the report that closes a grant for which this node has no journal records.
 pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) -> Finished {
     let incident = Incident {
         id: IncidentId::at(at, lease.fence.0 as u32),
@@ -441,7 +442,7 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
     finished
 }
 
-/// The report of an incident for which nothing was run.
+/// Builds the report of an incident for which nothing was run.
 pub fn without_run(
     incident: Incident,
     decision: Option<Decision>,
@@ -494,7 +495,7 @@ impl Progressed {
         }
     }
 
-    /// The playbook's steps that ran or may have, in the order they did.
+    /// Returns the indices of the steps that ran or may have run, in execution order.
     pub fn ran(&self) -> Vec<usize> {
         let inherited = self.predecessor.as_ref().map(|p| p.ran.clone());
         let mut ran = inherited.unwrap_or_default();
@@ -512,8 +513,8 @@ impl Progressed {
         ran
     }
 
-    /// Whether it may have changed anything, as far as the playbook tells; without the playbook,
-    /// whatever ran may have.
+    /// Returns whether the run may have changed the host. Without the playbook, every step that ran
+    /// counts as a change.
     pub fn touched(&self, playbook: Option<&Playbook>) -> bool {
         match playbook {
             Some(p) => rollback::has_touched(p, &self.ran()),

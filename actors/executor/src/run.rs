@@ -1,9 +1,12 @@
-//! One run of a playbook as a protocol machine: it is told what happened and answers what has to
-//! be done. It holds no clock and does nothing itself, so a simulation can step it.
+//! The state machine of one playbook run. It consumes events and returns effects. It reads no clock
+//! and performs no I/O, so a simulation can drive it.
 //!
-//! What always holds: nothing is performed without a lease that this machine's own clock calls
-//! live, and a journal record that was confirmed before; a run that began ends with exactly one
-//! [`Effect::Finish`], which carries its grant, if it had one.
+//! Invariants:
+//!
+//! - An action starts only after its journal record is durable, and only while the lease is valid
+//!   by the local clock.
+//! - Every run that starts ends with exactly one [`Effect::Finish`], which carries its grant, if
+//!   any.
 
 mod acting;
 mod ending;
@@ -26,34 +29,34 @@ use hale_model::{OutcomeStatus, Stage, StepStatus, Timestamp};
 use hale_playbooks::Env;
 use hale_playbooks::language::{Playbook, Step};
 use holding::Holding;
-use lease_holder::{LeaseHolder, News};
+use lease_holder::{LeaseEvent, LeaseHolder};
 pub use messages::{
     ActionResult, Effect, Event, Guard, Limits, Perform, Point, Progress, Running, Setup, Verdict,
 };
 use serde_json::Value;
 use std::time::Duration;
 
-/// Where a run stands in its playbook.
+/// A run's position in its playbook.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Cursor {
     phase: Phase,
-    /// Which of the phase's steps; in a rollback, which of those that run.
+    /// The step's index in the phase. In a rollback, this indexes the planned entries.
     at: usize,
-    /// Attempts begun.
+    /// The number of attempts started.
     attempts: u32,
-    /// Attempts that failed.
+    /// The number of failed attempts.
     failures: u32,
-    /// When the last attempt began.
-    begun: Duration,
-    /// When the first attempt began.
+    /// The start of the latest attempt.
+    attempt_started: Duration,
+    /// The start of the first attempt.
     since: Duration,
-    /// The same by the wall clock.
+    /// The start of the first attempt, by the wall clock.
     since_wall: Timestamp,
-    /// Since when a verification has held without a break.
+    /// The time since which a verification has passed continuously.
     holding: Option<Duration>,
-    /// Since when it is waited for, where it is.
+    /// The start of the current wait for the step to pass.
     waited: Duration,
-    /// How long was paused between its attempts, all pauses together.
+    /// The total delay between attempts so far.
     paused: Duration,
     /// Whether the guards have cleared the step.
     is_cleared: bool,
@@ -62,36 +65,36 @@ struct Cursor {
 #[derive(Debug, Clone)]
 enum State {
     New,
-    /// A record is on its way to the platter.
+    /// Waiting for a journal record to become durable.
     Writing {
         seq: u64,
         then: Then,
     },
-    /// The lease is asked for.
+    /// Waiting for the lease.
     Leasing {
         since: Duration,
     },
-    /// The guards examine the run.
+    /// Waiting for the guards' verdict.
     Guarding {
         ticket: u64,
         cursor: Cursor,
         point: Point,
         since: Duration,
     },
-    /// An action runs.
+    /// Waiting for an action to finish.
     Acting {
         ticket: u64,
         cursor: Cursor,
         until: Duration,
         stopping: Option<Stopping>,
     },
-    /// Between two attempts.
+    /// Waiting for the next attempt.
     Pausing {
         cursor: Cursor,
         until: Duration,
     },
-    /// The lease was lost and is asked for again, to go on at the cursor.
-    Regaining {
+    /// Reacquiring a lost lease in order to continue at the cursor.
+    Reacquiring {
         since: Duration,
         cursor: Cursor,
         in_flight: bool,
@@ -106,7 +109,7 @@ enum Then {
     Finish(Box<Finished>),
 }
 
-/// Why a running action is being ended.
+/// The state of an action that is being stopped.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Stopping {
     status: StepStatus,
@@ -120,10 +123,10 @@ pub struct Run {
     setup: Setup,
     now: Duration,
     wall: Timestamp,
-    out: Vec<Effect>,
+    effects: Vec<Effect>,
     state: State,
     lease: LeaseHolder,
-    /// When it began or was taken up: what its longest duration counts from.
+    /// When the run started or resumed. `max_duration` is measured from here.
     began: Duration,
     seq: u64,
     ticket: u64,
@@ -134,15 +137,15 @@ pub struct Run {
     ran: Vec<usize>,
     /// The rollback entries that run, in order.
     undo: Vec<rollback::Entry>,
-    /// The verifications that passed and have to go on doing so.
+    /// The verifications that have passed and must keep passing.
     holding: Holding,
-    /// Why it is undone.
+    /// The reason for the rollback, or empty if none has started.
     why: String,
-    /// Why something could not be undone.
+    /// The reason why a rollback step failed.
     undo_failed: Option<String>,
     is_resolved: bool,
     is_frozen: bool,
-    was_told: bool,
+    has_reported_stall: bool,
     /// Whether the ledger has responded to a request for the lease.
     has_response: bool,
     predecessor: Option<Predecessor>,
@@ -150,14 +153,14 @@ pub struct Run {
 }
 
 impl Run {
-    /// A run that has not begun: tell it [`Event::Begin`].
+    /// Creates a run. [`Event::Begin`] starts it.
     pub fn new(setup: Setup) -> Self {
         let lease = LeaseHolder::new(setup.limits.lease_ttl);
         Self {
             setup,
             now: Duration::ZERO,
             wall: Timestamp::default(),
-            out: vec![],
+            effects: vec![],
             state: State::New,
             lease,
             began: Duration::ZERO,
@@ -172,15 +175,15 @@ impl Run {
             undo_failed: None,
             is_resolved: false,
             is_frozen: false,
-            was_told: false,
+            has_reported_stall: false,
             has_response: false,
             predecessor: None,
             recovered: None,
         }
     }
 
-    /// A run that a dead node left: tell it [`Event::Resume`]. The setup's intent is the
-    /// journal's.
+    /// Restores an interrupted run. [`Event::Resume`] continues it. The intent in `setup` must be
+    /// the one from the journal.
     pub fn recovered(setup: Setup, progressed: Progressed) -> Self {
         let mut run = Self::new(setup);
         run.seq = progressed.next_seq;
@@ -205,14 +208,15 @@ impl Run {
         run
     }
 
-    /// Takes in what happened `now` (monotonic, since the node started; `wall` labels it) and
-    /// answers what has to be done, in this order.
+    /// Handles an event and returns the effects to perform, in order.
+    ///
+    /// `now` is monotonic time. `wall` provides the timestamps.
     pub fn on(&mut self, now: Duration, wall: Timestamp, event: Event) -> Vec<Effect> {
         let now = match planted::is(Mistake::WallClockExpiry) {
             true => wall.since(self.setup.intent.started_at),
             false => now,
         };
-        // Time never runs backwards here, whatever the caller's clock does.
+        // Guard against a caller whose clock goes backwards.
         self.now = self.now.max(now);
         self.wall = wall;
         match event {
@@ -223,12 +227,12 @@ impl Run {
                 if answer.is_ok() {
                     self.on_ledger_response();
                 }
-                let news = self.lease.answered(self.now, ask, answer);
-                self.heard(news);
+                let lease_event = self.lease.on_acquire_response(self.now, ask, answer);
+                self.on_lease_event(lease_event);
             }
             Event::Renewed { ask, answer } => {
-                let news = self.lease.renewed(self.now, ask, answer);
-                self.heard(news);
+                let lease_event = self.lease.renewed(self.now, ask, answer);
+                self.on_lease_event(lease_event);
             }
             Event::Performed { ticket, result } => self.performed(ticket, result),
             Event::Guarded { ticket, verdict } => self.guarded(ticket, verdict),
@@ -242,55 +246,55 @@ impl Run {
             }
             Event::Tick => {}
         }
-        self.mind_the_clock();
-        std::mem::take(&mut self.out)
+        self.poll_timers();
+        std::mem::take(&mut self.effects)
     }
 
-    /// When to tell [`Event::Tick`] at the latest; none if nothing depends on time.
+    /// Returns the deadline for the next [`Event::Tick`], or `None` if no timer is set.
     pub fn next_wake(&self) -> Option<Duration> {
         let own = match &self.state {
             State::New | State::Over | State::Writing { .. } => None,
             State::Leasing { since } => {
-                Some(*since + self.setup.limits.queue_wait).filter(|_| !self.was_told)
+                Some(*since + self.setup.limits.queue_wait).filter(|_| !self.has_reported_stall)
             }
             State::Acting {
                 until, stopping, ..
             } => Some(acting::wake(*until, *stopping)),
             State::Guarding { since, .. } => Some(*since + guarding::GUARD_TIMEOUT),
             State::Pausing { until, .. } => Some(*until),
-            State::Regaining { since, .. } => Some(*since + self.setup.limits.regain_wait),
+            State::Reacquiring { since, .. } => Some(*since + self.setup.limits.regain_wait),
         };
         let is_over = matches!(self.state, State::Over);
         let lease = self.lease.next_wake().filter(|_| !is_over);
         own.into_iter().chain(lease).min()
     }
 
-    /// Whether it is over: nothing it is told has an effect any more.
+    /// Returns whether the run has ended. Further events have no effect.
     pub fn is_over(&self) -> bool {
         matches!(self.state, State::Over)
     }
 
-    /// What the ledger is asked for: the run's intent.
+    /// Returns the intent for which the lease is requested.
     pub fn intent(&self) -> &Intent {
         &self.setup.intent
     }
 
-    /// Its playbook.
+    /// Returns the playbook.
     pub fn playbook(&self) -> &Playbook {
         &self.setup.playbook
     }
 
-    /// What its expressions see by now.
+    /// Returns the current environment of the playbook's expressions.
     pub fn env(&self) -> &Env {
         &self.setup.env
     }
 
-    /// The number of journal records it has written or is writing.
+    /// Returns the number of journal records, including one that is being written.
     pub fn records(&self) -> u64 {
         self.seq
     }
 
-    /// How it stands.
+    /// Returns the run's status.
     pub fn running(&self) -> Running {
         let (doing, cursor) = match &self.state {
             State::New => ("begins", None),
@@ -315,7 +319,7 @@ impl Run {
             State::Acting { cursor, .. } => ("is being stopped", Some(cursor)),
             State::Guarding { cursor, .. } => ("waits for the guards", Some(cursor)),
             State::Pausing { cursor, .. } => ("waits for the next attempt", Some(cursor)),
-            State::Regaining { cursor, .. } => ("is reacquiring its lease", Some(cursor)),
+            State::Reacquiring { cursor, .. } => ("is reacquiring its lease", Some(cursor)),
         };
         let plan = &self.setup.intent.plan;
         Running {
@@ -347,33 +351,33 @@ impl Run {
         let seq = self.seq;
         self.seq += 1;
         self.state = State::Writing { seq, then };
-        self.out.push(Effect::Journal { seq, record });
+        self.effects.push(Effect::Journal { seq, record });
     }
 
     fn journaled(&mut self, seq: u64, result: Result<(), String>) {
         let State::Writing {
-            seq: waited_for,
+            seq: expected,
             then,
         } = &self.state
         else {
             return;
         };
-        if *waited_for != seq {
+        if *expected != seq {
             return;
         }
         let then = then.clone();
         match (then, result) {
-            // Whether its end is in the journal or not, the report is handed over: the sink keeps
-            // it until the ledger has it.
+            // Submit the report even if the write failed. The receiver stores it until the ledger
+            // has committed it.
             (Then::Finish(finished), _) => {
                 self.state = State::Over;
-                self.out.push(Effect::Finish(finished));
+                self.effects.push(Effect::Finish(finished));
             }
             (Then::Lease, Ok(())) => {
                 self.state = State::Leasing { since: self.now };
                 let first = self.start_of(Phase::PreChecks, 0);
                 if !self.is_halted(first) {
-                    self.lease.want(self.now);
+                    self.lease.acquire(self.now);
                 }
             }
             (Then::Perform(cursor), Ok(())) => self.perform(cursor),
@@ -387,30 +391,32 @@ impl Run {
         }
     }
 
-    fn mind_the_clock(&mut self) {
-        self.mind_the_state();
+    fn poll_timers(&mut self) {
+        self.poll_state_timer();
         if matches!(self.state, State::Over) {
             return;
         }
-        let (want, news) = self.lease.tick(self.now);
-        match want {
-            Some(lease_holder::Want::Acquire { ask }) => self.out.push(Effect::Acquire { ask }),
-            Some(lease_holder::Want::Renew { ask, fence }) => {
-                self.out.push(Effect::Renew { ask, fence });
+        let (request, lease_event) = self.lease.tick(self.now);
+        match request {
+            Some(lease_holder::Request::Acquire { ask }) => {
+                self.effects.push(Effect::Acquire { ask })
+            }
+            Some(lease_holder::Request::Renew { ask, fence }) => {
+                self.effects.push(Effect::Renew { ask, fence });
             }
             None => {}
         }
-        if news.is_some() {
-            self.heard(news);
-            // A lost lease is asked for again at once.
-            let (want, _) = self.lease.tick(self.now);
-            if let Some(lease_holder::Want::Acquire { ask }) = want {
-                self.out.push(Effect::Acquire { ask });
+        if lease_event.is_some() {
+            self.on_lease_event(lease_event);
+            // Request a lost lease again immediately.
+            let (request, _) = self.lease.tick(self.now);
+            if let Some(lease_holder::Request::Acquire { ask }) = request {
+                self.effects.push(Effect::Acquire { ask });
             }
         }
     }
 
-    fn mind_the_state(&mut self) {
+    fn poll_state_timer(&mut self) {
         match self.state.clone() {
             State::Acting {
                 ticket,
@@ -418,7 +424,7 @@ impl Run {
                 until,
                 stopping,
             } => {
-                self.mind_the_action(ticket, cursor, until, stopping);
+                self.poll_action_timer(ticket, cursor, until, stopping);
             }
             State::Pausing { cursor, until } if self.now >= until => self.go(cursor),
             State::Guarding { ticket, since, .. }
@@ -429,13 +435,13 @@ impl Run {
                     Verdict::Refused("the safety checks timed out".into()),
                 );
             }
-            State::Leasing { since } => self.mind_the_queue(since),
-            State::Regaining { since, cursor, .. } => self.mind_the_regaining(since, cursor),
+            State::Leasing { since } => self.poll_queue_timer(since),
+            State::Reacquiring { since, cursor, .. } => self.poll_reacquire_timer(since, cursor),
             _ => {}
         }
     }
 
-    /// The steps of a phase; a rollback's are those that run, in order.
+    /// Returns the step at the cursor.
     fn step_at(&self, cursor: &Cursor) -> Option<&Step> {
         let playbook = &self.setup.playbook;
         match cursor.phase {
@@ -446,7 +452,7 @@ impl Run {
         }
     }
 
-    /// Its number in the playbook.
+    /// Returns the index by which the journal identifies the step at the cursor.
     fn index_of(&self, cursor: &Cursor) -> usize {
         match cursor.phase {
             Phase::Rollback => self.undo.get(cursor.at).map_or(cursor.at, |e| e.index),
@@ -460,7 +466,7 @@ impl Run {
             at,
             attempts: 0,
             failures: 0,
-            begun: self.now,
+            attempt_started: self.now,
             since: self.now,
             since_wall: self.wall,
             holding: None,
@@ -488,14 +494,14 @@ impl Run {
         }
     }
 
-    /// Whether anything may have been changed.
+    /// Returns whether the run may have changed the host.
     fn has_touched(&self) -> bool {
         rollback::has_touched(&self.setup.playbook, &self.ran)
     }
 
-    fn tell(&mut self, stage: Stage, text: String, detail: Value) {
+    fn publish(&mut self, stage: Stage, text: String, detail: Value) {
         let plan = &self.setup.intent.plan;
-        self.out.push(Effect::Progress(Progress {
+        self.effects.push(Effect::Progress(Progress {
             at: self.wall,
             stage,
             incident: plan.incident.clone(),

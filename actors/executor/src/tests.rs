@@ -1,4 +1,4 @@
-//! What the unit tests share.
+//! Shared support for unit tests.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 

@@ -3,7 +3,7 @@
 use super::proposal::Proposal;
 use super::shared::{Shared, entropy, wall};
 use super::{Message, State};
-use crate::journal::{Asked, JournalRecord, JournalWrite, question_key, without_run};
+use crate::journal::{Asked, JournalRecord, JournalWrite, approval_key, without_run};
 use crate::plan;
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
@@ -28,7 +28,7 @@ impl State {
     ) {
         let incident = proposal.setup.intent.incident.clone();
         match build_request(&self.shared, proposal, BTreeMap::new(), None) {
-            Ok(asked) => self.submit_request(myself, *asked),
+            Ok(request) => self.submit_request(myself, *request),
             Err(e) => self.escalate(incident, decision, e.to_string()),
         }
     }
@@ -37,44 +37,44 @@ impl State {
     pub(super) fn request_of(&self, incident: &IncidentId) -> Option<&Asked> {
         self.pending_approvals
             .values()
-            .find(|asked| asked.plan.incident == *incident)
+            .find(|request| request.plan.incident == *incident)
     }
 
-    pub(super) fn submit_request(&mut self, myself: &ActorRef<Message>, asked: Asked) {
-        self.watch_spared(myself, &asked);
+    pub(super) fn submit_request(&mut self, myself: &ActorRef<Message>, request: Asked) {
+        self.watch_spared(myself, &request);
         self.pending_approvals
-            .insert(asked.approval.id.clone(), asked.clone());
-        submit(Arc::clone(&self.shared), myself.clone(), asked);
+            .insert(request.approval.id.clone(), request.clone());
+        submit(Arc::clone(&self.shared), myself.clone(), request);
     }
 
     pub(super) fn approval_submitted(&mut self, id: &ApprovalId, result: Result<(), Refusal>) {
-        let Some(asked) = self.pending_approvals.get(id).cloned() else {
+        let Some(request) = self.pending_approvals.get(id).cloned() else {
             return;
         };
         match result {
             Ok(()) => {
-                let plan = &asked.plan;
+                let plan = &request.plan;
                 let text = format!(
                     "`{}` requires approval: `hale approve {id}` or `hale deny {id}`",
                     plan.playbook
                 );
                 let detail = json!({
                     "approval": id, "playbook": plan.playbook, "params": plan.params,
-                    "plan_digest": asked.approval.plan_digest, "ttl_ms": asked.approval.ttl_ms,
+                    "plan_digest": request.approval.plan_digest, "ttl_ms": request.approval.ttl_ms,
                 });
                 self.shared
-                    .tell_of(&asked.incident, Stage::Asked, text, detail);
+                    .publish_for(&request.incident, Stage::Asked, text, detail);
             }
             Err(refusal) => {
                 self.pending_approvals.remove(id);
                 let why = format!("failed to request approval: {refusal}");
-                self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
+                self.close(&request, OutcomeStatus::Escalated, why, Mode::Autonomous);
             }
         }
     }
 
     pub(super) fn approval_changed(&mut self, myself: &ActorRef<Message>, approval: Approval) {
-        let Some(asked) = self.pending_approvals.get(&approval.id).cloned() else {
+        let Some(request) = self.pending_approvals.get(&approval.id).cloned() else {
             return;
         };
         let by = approval
@@ -83,63 +83,63 @@ impl State {
             .unwrap_or_else(|| "an operator".into());
         match approval.state {
             ApprovalState::Waiting | ApprovalState::Used => {}
-            ApprovalState::Approved if asked.approval.state == ApprovalState::Approved => {}
+            ApprovalState::Approved if request.approval.state == ApprovalState::Approved => {}
             ApprovalState::Approved => {
                 // It stays pending while its targets are checked, so that no decision repeats it.
-                let mut asked = asked;
-                asked.approval.state = ApprovalState::Approved;
-                asked.approval.answered_by = Some(by.clone());
+                let mut request = request;
+                request.approval.state = ApprovalState::Approved;
+                request.approval.answered_by = Some(by.clone());
                 self.pending_approvals
-                    .insert(approval.id.clone(), asked.clone());
-                let text = format!("{by} approved `{}`", asked.plan.playbook);
+                    .insert(approval.id.clone(), request.clone());
+                let text = format!("{by} approved `{}`", request.plan.playbook);
                 let detail = json!({"approval": approval.id, "by": by});
                 self.shared
-                    .tell_of(&asked.incident, Stage::Answered, text, detail);
-                self.replan(myself, asked);
+                    .publish_for(&request.incident, Stage::Answered, text, detail);
+                self.replan(myself, request);
             }
             ApprovalState::Denied => {
                 self.pending_approvals.remove(&approval.id);
                 let why = format!("denied by {by}");
-                self.close(&asked, OutcomeStatus::Denied, why, Mode::Autonomous);
+                self.close(&request, OutcomeStatus::Denied, why, Mode::Autonomous);
             }
             ApprovalState::Expired => {
                 self.pending_approvals.remove(&approval.id);
-                let minutes = asked.approval.ttl_ms as f64 / 60_000.0;
+                let minutes = request.approval.ttl_ms as f64 / 60_000.0;
                 let why = format!("the approval request expired after {minutes} min");
-                self.close(&asked, OutcomeStatus::Expired, why, Mode::Autonomous);
+                self.close(&request, OutcomeStatus::Expired, why, Mode::Autonomous);
             }
             ApprovalState::Superseded => {
                 self.pending_approvals.remove(&approval.id);
                 let why = "the approval request was withdrawn".to_owned();
-                self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
+                self.close(&request, OutcomeStatus::Escalated, why, Mode::Autonomous);
             }
         }
     }
 
     /// Withdraws the requests for an incident that a run is now handling.
     pub(super) fn withdraw_requests_of(&mut self, incident: &IncidentId) {
-        while let Some(asked) = self.request_of(incident).cloned() {
-            self.withdraw(&asked, "another run is handling the incident");
+        while let Some(request) = self.request_of(incident).cloned() {
+            self.withdraw(&request, "another run is handling the incident");
         }
     }
 
     /// Reports the outcome of a request that did not lead to a run, and removes it from the
     /// journal.
-    pub(super) fn close(&self, asked: &Asked, status: OutcomeStatus, why: String, mode: Mode) {
-        let (incident, decision) = (asked.incident.clone(), asked.decision.clone());
-        let plan = Some(asked.plan.clone());
+    pub(super) fn close(&self, request: &Asked, status: OutcomeStatus, why: String, mode: Mode) {
+        let (incident, decision) = (request.incident.clone(), request.decision.clone());
+        let plan = Some(request.plan.clone());
         let finished = without_run(incident, decision, plan, mode, status, why, wall());
         self.shared
-            .report(finished, vec![question_key(&asked.approval.id)]);
+            .report(finished, vec![approval_key(&request.approval.id)]);
     }
 
     /// Withdraws a pending request from the ledger.
-    pub(super) fn withdraw(&mut self, asked: &Asked, why: &str) {
-        let id = asked.approval.id.clone();
+    pub(super) fn withdraw(&mut self, request: &Asked, why: &str) {
+        let id = request.approval.id.clone();
         self.pending_approvals.remove(&id);
         let (shared, playbook, why) = (
             Arc::clone(&self.shared),
-            asked.plan.playbook.clone(),
+            request.plan.playbook.clone(),
             why.to_owned(),
         );
         tokio::spawn(async move {
@@ -173,14 +173,14 @@ impl State {
 async fn forget(shared: &Shared, id: &ApprovalId) {
     let write = JournalWrite {
         put: vec![],
-        remove: vec![question_key(id)],
+        remove: vec![approval_key(id)],
     };
     if let Err(why) = (shared.ports.journal)(write).await {
         tracing::warn!(approval = %id, "failed to remove the approval request from the journal: {why}");
     }
 }
 
-/// Builds a request for a plan that Hale proposes or, without a decision, that a person started.
+/// Builds a request for a plan that Hale proposes or, without a decision, that an operator started.
 /// `renewal` explains why it replaces an approved request.
 pub(super) fn build_request(
     shared: &Shared,
@@ -232,14 +232,14 @@ pub(super) fn build_request(
 }
 
 /// Journals the request and submits it to the ledger, retrying until the request would expire.
-pub(super) fn submit(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Asked) {
+pub(super) fn submit(shared: Arc<Shared>, myself: ActorRef<Message>, request: Asked) {
     tokio::spawn(async move {
-        let id = asked.approval.id.clone();
-        let approval = asked.approval.clone();
-        let ends = wall().plus(Duration::from_millis(approval.ttl_ms));
-        let given = asked.given.into_iter().map(plan::redacted).collect();
-        let record = JournalRecord::Asked(Box::new(Asked { given, ..asked }));
-        let put = serde_json::to_vec(&record).map(|bytes| vec![(question_key(&id), bytes)]);
+        let id = request.approval.id.clone();
+        let approval = request.approval.clone();
+        let expires_at = wall().plus(Duration::from_millis(approval.ttl_ms));
+        let given = request.given.into_iter().map(plan::redacted).collect();
+        let record = JournalRecord::Asked(Box::new(Asked { given, ..request }));
+        let put = serde_json::to_vec(&record).map(|bytes| vec![(approval_key(&id), bytes)]);
         let write = JournalWrite {
             put: put.unwrap_or_default(),
             remove: vec![],
@@ -251,7 +251,7 @@ pub(super) fn submit(shared: Arc<Shared>, myself: ActorRef<Message>, asked: Aske
             match shared.ledger(Command::AskApproval(approval.clone())).await {
                 Ok(Answer::Refused(refusal)) => break Err(refusal),
                 Ok(_) => break Ok(()),
-                Err(e) if wall() < ends => {
+                Err(e) if wall() < expires_at => {
                     tracing::warn!(approval = %id, "failed to submit the approval request; retrying: {e}");
                     sleep(RETRY_DELAY).await;
                 }

@@ -1,12 +1,13 @@
-//! Looks at the host for playbooks that may fit, before anything is decided: their probes, the likeliest
-//! playbook's first, each with its own end, and none of them changes anything. While they look nobody acts
-//! there: see [`shared_lease`].
+//! Runs the read-only probes of candidate playbooks before a decision is made.
+//!
+//! The top-ranked playbook goes first, and each probe has its own timeout. A [`shared_lease`]
+//! excludes remediation in the same scope meanwhile.
 
 mod schedule;
 mod shared_lease;
 
 use super::State;
-use super::rehearsal::look;
+use super::rehearsal::perform_check;
 use super::shared::{Shared, entropy, wall};
 use crate::actions::requirements::Checker;
 use crate::actions::{Context, Level, Stop, templates};
@@ -41,31 +42,31 @@ const CPU_BOUND_PERIOD: Duration = Duration::from_millis(100);
 const MAX_RETRIES: usize = 4;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A field that no result has. An `expect` reads it to mark the probe as inconclusive.
-const UNTOLD: &str = "`can_not_be_told`";
+const INCONCLUSIVE_FIELD: &str = "`can_not_be_told`";
 /// How long cancelled probes have to clean up.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of reported reasons why a playbook cannot run.
 const MAX_MISSING_VALUES: usize = 3;
 /// The longest probe output that is shown, in bytes.
-const MAX_SAW_BYTES: usize = 200;
+const MAX_OUTPUT_BYTES: usize = 200;
 
-/// What the probes found; nothing where they do not apply.
-type Found = BTreeMap<ProbeId, Option<Finding>>;
+/// The finding of each probe, or `None` if the probe does not apply.
+type Findings = BTreeMap<ProbeId, Option<Finding>>;
 
 impl State {
-    /// Runs the probes beside the mailbox.
+    /// Runs the probes in a background task.
     pub(super) fn diagnose(
         &self,
         incident: Incident,
         playbooks: &[PlaybookName],
-        enough: EarlyStop,
+        early_stop: EarlyStop,
         reply: RpcReplyPort<Diagnosis>,
     ) {
         let known = playbooks.iter().filter_map(|name| self.playbook(name));
         let known: Vec<Arc<Playbook>> = known.collect();
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
-            let _ = reply.send(diagnose(&shared, &incident, &known, &enough).await);
+            let _ = reply.send(diagnose(&shared, &incident, &known, &early_stop).await);
         });
     }
 }
@@ -74,7 +75,7 @@ async fn diagnose(
     shared: &Arc<Shared>,
     incident: &Incident,
     playbooks: &[Arc<Playbook>],
-    enough: &EarlyStop,
+    early_stop: &EarlyStop,
 ) -> Diagnosis {
     let incident = crate::plan::settled(crate::plan::sayable(incident.clone()));
     let context = Context {
@@ -86,7 +87,7 @@ async fn diagnose(
         undo: Arc::default(),
         approved: None,
     };
-    // What they see is gathered before the share is asked for: nobody waits for that.
+    // Build the environments before acquiring the lease, so that this does not block any run.
     let envs = shared.envs_of(&incident, playbooks).await;
     let unmet = unmet_requirements(playbooks, &envs).await;
     let lease = match playbooks.iter().any(|p| !p.diagnose.is_empty()) {
@@ -96,7 +97,7 @@ async fn diagnose(
     let (stopper, stop) = Stop::channel();
     let mut running = JoinSet::new();
     let mut all: Vec<(PlaybookName, Vec<Finding>)> = vec![];
-    let mut looks = BTreeMap::new();
+    let mut probes = BTreeMap::new();
     for (p, (playbook, env)) in playbooks.iter().zip(&envs).enumerate() {
         let name = playbook.name.clone();
         let env = match env {
@@ -106,54 +107,54 @@ async fn diagnose(
                 continue;
             }
         };
-        let mut against = impossible(playbook, env);
-        against.extend(unmet.get(&p).cloned());
-        all.push((name, against));
+        let mut objections = unmet_preconditions(playbook, env);
+        objections.extend(unmet.get(&p).cloned());
+        all.push((name, objections));
         for (n, probe) in playbook.diagnose.iter().enumerate() {
-            looks.insert((p, n), (probe, env));
+            probes.insert((p, n), (probe, env));
         }
     }
     let cache = facts::Cache::new(Arc::clone(&shared.tools.clients));
-    let look = |place: &ProbeId| {
-        let (probe, env) = looks[place];
+    let start = |id: &ProbeId| {
+        let (probe, env) = probes[id];
         let facts = cache.about(env);
         let (shared, context) = (Arc::clone(shared), context.clone());
         let (probe, env, stop) = (probe.clone(), env.clone(), stop.clone());
-        async move { find(&shared, &context, &probe, &facts, env, stop).await }
+        async move { run_probe(&shared, &context, &probe, &facts, env, stop).await }
     };
-    let is_enough_for = |found: &Found, open: BTreeSet<usize>| {
+    let can_decide_without = |found: &Findings, open: BTreeSet<usize>| {
         let open: Vec<_> = open.iter().map(|p| playbooks[*p].name.clone()).collect();
-        open.is_empty() || enough.is_enough(&with(all.clone(), found), &open)
+        open.is_empty() || early_stop.is_enough(&merge_findings(all.clone(), found), &open)
     };
-    let begun = Instant::now();
-    let at_once = PROBES_PER_CPU * std::thread::available_parallelism().map_or(1, NonZero::get);
-    let count = |p| looks.range((p, 0)..(p + 1, 0)).count();
+    let started = Instant::now();
+    let concurrency = PROBES_PER_CPU * std::thread::available_parallelism().map_or(1, NonZero::get);
+    let count = |p| probes.range((p, 0)..(p + 1, 0)).count();
     let mut schedule = Schedule::new((0..playbooks.len()).map(count));
     let mut busy: BTreeMap<ProbeId, Instant> = BTreeMap::new();
-    let mut found = Found::new();
+    let mut found = Findings::new();
     loop {
         busy.retain(|_, since| since.elapsed() < CPU_BOUND_PERIOD);
-        while busy.len() < at_once
-            && let Some(place) = schedule.next()
+        while busy.len() < concurrency
+            && let Some(id) = schedule.next()
         {
-            let look = look(&place);
-            running.spawn(async move { (place, look.await) });
-            busy.insert(place, Instant::now());
+            let probe = start(&id);
+            running.spawn(async move { (id, probe.await) });
+            busy.insert(id, Instant::now());
         }
         let Ok(done) = tokio::time::timeout(CPU_BOUND_PERIOD, running.join_next()).await else {
             continue;
         };
         match done {
-            Some(Ok((place, (result, finding)))) => {
-                busy.remove(&place);
-                schedule.record(place, result);
-                found.insert(place, finding);
+            Some(Ok((id, (result, finding)))) => {
+                busy.remove(&id);
+                schedule.record(id, result);
+                found.insert(id, finding);
             }
             Some(Err(e)) => tracing::error!("probe task failed: {e}"),
             None => break,
         }
-        if schedule.has_pending() && is_enough_for(&found, schedule.open()) {
-            // A query is cancelled at its server too, and a program's children end with it.
+        if schedule.has_pending() && can_decide_without(&found, schedule.open()) {
+            // Stopping also cancels queries on the server and kills child processes.
             let _ = stopper.send(Level::AtOnce);
             let ended = async { while running.join_next().await.is_some() {} };
             let _ = tokio::time::timeout(CANCEL_TIMEOUT, ended).await;
@@ -162,27 +163,24 @@ async fn diagnose(
         }
     }
     running.shutdown().await;
-    // What is short may have been short for one because of the others: a last free connection.
-    let matters = |(p, _): &ProbeId| !is_enough_for(&found, [*p].into());
-    let again: Vec<ProbeId> = schedule
+    // Concurrent probes may have competed for a scarce resource, such as the last free connection.
+    let matters = |(p, _): &ProbeId| !can_decide_without(&found, [*p].into());
+    let retries: Vec<ProbeId> = schedule
         .inconclusive()
         .filter(matters)
         .take(MAX_RETRIES)
         .collect();
-    for place in again {
-        if let Ok((_, again)) = tokio::time::timeout(RETRY_TIMEOUT, look(&place)).await {
-            found.insert(place, again);
+    for id in retries {
+        if let Ok((_, finding)) = tokio::time::timeout(RETRY_TIMEOUT, start(&id)).await {
+            found.insert(id, finding);
         }
     }
-    // One that broke off has no answer, and nobody decided to do without it.
-    for (place, (probe, _)) in looks
-        .iter()
-        .filter(|(place, _)| !schedule.is_running(place))
-    {
-        let left_out = || Some(not_waited_for(probe, begun.elapsed()));
-        found.entry(*place).or_insert_with(left_out);
+    // A probe that still counts as running has panicked, and must not be reported as skipped.
+    for (id, (probe, _)) in probes.iter().filter(|(id, _)| !schedule.is_running(id)) {
+        let skipped = || Some(skipped_finding(probe, started.elapsed()));
+        found.entry(*id).or_insert_with(skipped);
     }
-    let all = with(all, &found);
+    let all = merge_findings(all, &found);
     let share = match lease {
         Some(lease) => Some(shared_lease::release(shared, lease).await),
         None => None,
@@ -190,10 +188,10 @@ async fn diagnose(
     Diagnosis { found: all, share }
 }
 
-/// With what was found beside it, by the place of its playbook and its own.
-fn with(
+/// Appends the probes' findings to those of their playbooks, in probe order.
+fn merge_findings(
     mut all: Vec<(PlaybookName, Vec<Finding>)>,
-    found: &Found,
+    found: &Findings,
 ) -> Vec<(PlaybookName, Vec<Finding>)> {
     for ((p, _), finding) in found {
         if let Some((_, findings)) = all.get_mut(*p) {
@@ -203,7 +201,7 @@ fn with(
     all
 }
 
-fn not_waited_for(probe: &Probe, looked: Duration) -> Finding {
+fn skipped_finding(probe: &Probe, elapsed: Duration) -> Finding {
     Finding {
         probe: probe.step.name.clone(),
         found: None,
@@ -212,13 +210,13 @@ fn not_waited_for(probe: &Probe, looked: Duration) -> Finding {
         timed_out: false,
         saw: "skipped: its result could not change the decision".into(),
         facts: BTreeMap::new(),
-        took_ms: looked.as_millis() as u64,
+        took_ms: elapsed.as_millis() as u64,
     }
 }
 
-/// What keeps the playbook from running here at all, as findings against it. What merely allows it to
-/// run says nothing for it.
-fn impossible(playbook: &Playbook, env: &Env) -> Vec<Finding> {
+/// Returns findings that rule out the playbook on this host. A precondition that holds is not
+/// evidence for the playbook, so it yields no finding.
+fn unmet_preconditions(playbook: &Playbook, env: &Env) -> Vec<Finding> {
     let failing = playbook
         .standing_conditions()
         .filter(|(_, condition)| condition.holds(env) == Ok(false))
@@ -233,7 +231,7 @@ fn impossible(playbook: &Playbook, env: &Env) -> Vec<Finding> {
         .into_iter()
         .flatten()
         .filter(always)
-        .filter_map(|step| Some((step, lacks(step, env)?)));
+        .filter_map(|step| Some((step, missing_value(step, env)?)));
     let all = failing.chain(lacking).take(MAX_MISSING_VALUES);
     all.map(|(step, saw)| ruled_out(&step.name, saw)).collect()
 }
@@ -267,8 +265,8 @@ fn ruled_out(by: &str, saw: String) -> Finding {
     }
 }
 
-/// What a step that runs in any case needs and the configuration does not say.
-fn lacks(step: &Step, env: &Env) -> Option<String> {
+/// Describes a value that an unconditional step needs and the configuration does not provide.
+fn missing_value(step: &Step, env: &Env) -> Option<String> {
     if let Action::Service(service) = &step.action
         && service.unit.is_none()
         && crate::run::rollback::touches(step)
@@ -301,8 +299,8 @@ async fn prepare(step: &Step, facts: &Facts, env: &mut Env) -> Result<bool, Stri
     Ok(true)
 }
 
-/// What it found, and what that means for the others; nothing if it does not apply here.
-async fn find(
+/// Runs a probe. Returns its effect on the schedule, and its finding if the probe applies.
+async fn run_probe(
     shared: &Shared,
     context: &Context,
     probe: &Probe,
@@ -310,7 +308,7 @@ async fn find(
     mut env: Env,
     mut stop: Stop,
 ) -> (ProbeResult, Option<Finding>) {
-    let begun = Instant::now();
+    let started = Instant::now();
     let step = &probe.step;
     let applies = tokio::select! {
         biased;
@@ -323,28 +321,28 @@ async fn find(
         Ok(false) => return (ProbeResult::Final, None),
         Err(why) => {
             let finding = Finding {
-                timed_out: begun.elapsed() >= RETRY_TIMEOUT,
-                saw: crate::plan::cut(&hale_model::redact::text(&why), MAX_SAW_BYTES),
-                ..not_waited_for(probe, begun.elapsed())
+                timed_out: started.elapsed() >= RETRY_TIMEOUT,
+                saw: crate::plan::cut(&hale_model::redact::text(&why), MAX_OUTPUT_BYTES),
+                ..skipped_finding(probe, started.elapsed())
             };
             return (ProbeResult::Final, Some(finding));
         }
     }
     // `expect` is evaluated below, but an action may need to know that there is one.
-    let looks = Step {
+    let unchecked = Step {
         expect: step.expect.as_ref().and(Expr::parse("true").ok()),
         ..step.clone()
     };
     let perform = Perform {
         ticket: 0,
-        // As a look before a run: what changes anything is not let through by lint.
+        // A probe runs as a pre-check. Lint rejects probes that make changes.
         phase: Phase::PreChecks,
-        step: looks,
+        step: unchecked,
         env: env.clone(),
         facts: None,
         timeout: step.timeout.min(PROBE_TIMEOUT),
     };
-    let line = look(shared, context, perform, stop).await;
+    let line = perform_check(shared, context, perform, stop).await;
     let expected = step.expect.as_ref().map(|expect| {
         let value = expect.evaluate(&env::with_result(&env, &line.result));
         (expect.as_str(), value)
@@ -355,7 +353,7 @@ async fn find(
             format!("{}; `{text}` {holds}", line.message)
         }
         Some((_, Err(EvalError::NoValue { why, .. }))) if line.status == StepStatus::Success => {
-            if why.contains(UNTOLD) {
+            if why.contains(INCONCLUSIVE_FIELD) {
                 format!("{}; inconclusive for now", line.message)
             } else {
                 format!("{}; failed to evaluate `expect`: {why}", line.message)
@@ -363,14 +361,14 @@ async fn find(
         }
         _ => line.message.clone(),
     };
-    // `null` is an answer too: what is there tells neither.
-    let says_nothing = matches!(expected, Some((_, Ok(Value::Null))));
+    // `null` is a final result: the evidence neither supports nor contradicts the playbook.
+    let is_neutral = matches!(expected, Some((_, Ok(Value::Null))));
     let held = expected.map(|(_, value)| value.ok().and_then(|v| v.as_bool()));
-    let found = meaning(&line, held);
+    let found = interpret(&line, held);
     let is_strong = probe.weight >= Weight::Strong;
     let result = match found {
         Some(false) if is_strong => ProbeResult::Refutes,
-        None if !says_nothing && begun.elapsed() < RETRY_TIMEOUT => ProbeResult::Inconclusive,
+        None if !is_neutral && started.elapsed() < RETRY_TIMEOUT => ProbeResult::Inconclusive,
         _ => ProbeResult::Final,
     };
     let finding = Finding {
@@ -379,19 +377,19 @@ async fn find(
         is_strong,
         rules_out: false,
         timed_out: found.is_none() && line.status == StepStatus::TimedOut,
-        saw: crate::plan::cut(&hale_model::redact::text(&saw), MAX_SAW_BYTES),
+        saw: crate::plan::cut(&hale_model::redact::text(&saw), MAX_OUTPUT_BYTES),
         facts: facts::shown(&step.facts(), &env),
-        took_ms: begun.elapsed().as_millis() as u64,
+        took_ms: started.elapsed().as_millis() as u64,
     };
     (result, Some(finding))
 }
 
-/// What failed with something to show for it has looked and not found it; what failed without could
-/// not find out.
-fn meaning(line: &LogLine, expected: Option<Option<bool>>) -> Option<bool> {
+/// Returns whether a probe's condition holds. A failure with a result means that it does not; a
+/// failure without one is inconclusive.
+fn interpret(line: &LogLine, expected: Option<Option<bool>>) -> Option<bool> {
     match line.status {
         StepStatus::Success => expected.unwrap_or(Some(true)),
-        // Who is asked over HTTP and does not answer has been found not to answer.
+        // For an HTTP check, the lack of a response is itself the result.
         StepStatus::Failed | StepStatus::TimedOut if line.kind == "http_check" => Some(false),
         StepStatus::Failed if line.result != Value::Null => Some(false),
         _ => None,

@@ -1,7 +1,7 @@
-//! Drives one run: tells the machine what happened, does what it answers, decides nothing.
+//! Drives one run: feeds events to the state machine and performs the effects that it returns.
 
 use super::Message;
-use super::shared::{Owned, Shared, monotonic, persist, wall};
+use super::shared::{AbortOnDrop, Shared, monotonic, retry, wall};
 use super::succession::{self, InterventionQuery};
 use crate::actions::{Context, Level, Previous, Stop, UndoLog, end_leftovers, lock, templates};
 use crate::journal::{self, JournalWrite, Progressed};
@@ -22,15 +22,15 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
-/// Events that wait for the run.
+/// The capacity of a run's event queue.
 const MAX_EVENTS: usize = 64;
-/// The longest sleep: timers stand still while a host is suspended, leases don't.
+/// Caps each sleep, because timers stop while a host is suspended but leases still expire.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
-/// How often a journal write is tried: where the disk is full, room that was kept back is freed meanwhile, and
-/// the store is opened again.
+/// The maximum number of attempts at a journal write. On a full disk, the retries leave time to
+/// release the reserved space and reopen the store.
 const MAX_JOURNAL_ATTEMPTS: u32 = 40;
 
-/// A run that begins, or one that a dead node left.
+/// A new run, or one that was recovered from the journal.
 pub(super) enum Start {
     Fresh(Box<Setup>),
     Found {
@@ -41,24 +41,24 @@ pub(super) enum Start {
     },
 }
 
-/// A run that is under way. It ends with its handle: what it has running is killed.
+/// A handle to a run in progress. Dropping it aborts the run and kills its processes.
 pub(super) struct Handle {
     pub(super) execution: ExecutionId,
     pub(super) incident: IncidentId,
     pub(super) scope: Scope,
     events: mpsc::Sender<Event>,
-    shown: Arc<Mutex<Running>>,
-    _task: Owned<()>,
+    status: Arc<Mutex<Running>>,
+    _task: AbortOnDrop<()>,
 }
 
 impl Handle {
-    pub(super) async fn tell(&self, event: Event) {
-        // A run that is over hears nothing any more.
+    pub(super) async fn notify(&self, event: Event) {
+        // The channel is closed once the run has ended.
         let _ = self.events.send(event).await;
     }
 
-    pub(super) fn shown(&self) -> Running {
-        lock(&self.shown).clone()
+    pub(super) fn status(&self) -> Running {
+        lock(&self.status).clone()
     }
 }
 
@@ -91,7 +91,7 @@ pub(super) fn start(
             )
         }
     };
-    let shown = Arc::new(Mutex::new(run.running()));
+    let status = Arc::new(Mutex::new(run.running()));
     let plan = &run.intent().plan;
     let (execution, incident, scope) = (
         plan.execution.clone(),
@@ -114,7 +114,7 @@ pub(super) fn start(
         context,
         events: events.clone(),
         inbox,
-        shown: Arc::clone(&shown),
+        status: Arc::clone(&status),
         tasks: JoinSet::new(),
         action: None,
         guard: None,
@@ -132,8 +132,8 @@ pub(super) fn start(
         incident,
         scope,
         events,
-        shown,
-        _task: Owned(task),
+        status,
+        _task: AbortOnDrop(task),
     }
 }
 
@@ -153,14 +153,14 @@ struct Driver {
     context: Context,
     events: mpsc::Sender<Event>,
     inbox: mpsc::Receiver<Event>,
-    shown: Arc<Mutex<Running>>,
+    status: Arc<Mutex<Running>>,
     tasks: JoinSet<()>,
-    /// The action that runs, and how it is told to end.
+    /// The ticket and stop signal of the current action.
     action: Option<(u64, watch::Sender<Level>)>,
     /// The guards' latest examination. The next one or the run's end cancels it.
     guard: Option<AbortHandle>,
     journaled: Vec<String>,
-    /// Whether it ended with its grant closed.
+    /// Whether the run's report closed a grant.
     has_closed: bool,
     /// Whether it has reported that it makes changes.
     is_changing: bool,
@@ -179,20 +179,20 @@ impl Driver {
         }
         self.remember_logs();
         if is_frozen {
-            self.tell(Event::Frozen(true)).await;
+            self.notify(Event::Frozen(true)).await;
         }
-        // It may have resolved while it was planned, asked about or waited for its turn.
+        // The incident may have resolved during planning, approval or queueing.
         if first == Event::Begin && !matches!(self.run.intent().mode, Mode::Manual { .. }) {
             let id = self.run.intent().plan.incident.clone();
             let now = (self.shared.ports.incident)(id).await;
             if now.is_some_and(|i| i.state == IncidentState::Resolved) {
-                self.tell(Event::IncidentResolved).await;
+                self.notify(Event::IncidentResolved).await;
             }
         }
-        self.tell(first).await;
+        self.notify(first).await;
         while !self.run.is_over() {
             let event = self.next().await;
-            self.tell(event).await;
+            self.notify(event).await;
         }
         let unapproved = self.run.needs_approval().then(|| self.run.intent().clone());
         (self.has_closed, unapproved.map(Box::new))
@@ -205,27 +205,27 @@ impl Driver {
             .map(|w| w.saturating_sub(monotonic()).min(MAX_SLEEP));
         tokio::select! {
             event = self.inbox.recv() => event.unwrap_or(Event::Tick),
-            // Ended tasks are cleared away.
+            // Reap finished tasks.
             Some(_) = self.tasks.join_next(), if !self.tasks.is_empty() => Event::Tick,
             () = sleep(wake.unwrap_or(MAX_SLEEP)) => Event::Tick,
         }
     }
 
-    async fn tell(&mut self, event: Event) {
+    async fn notify(&mut self, event: Event) {
         let effects = self.run.on(monotonic(), wall(), event);
-        *lock(&self.shown) = self.run.running();
+        *lock(&self.status) = self.run.running();
         for effect in effects {
-            self.take(effect).await;
+            self.apply(effect).await;
         }
     }
 
-    async fn take(&mut self, effect: Effect) {
+    async fn apply(&mut self, effect: Effect) {
         match effect {
             Effect::Journal { seq, record } => {
                 let key = journal::key(&self.context.execution, seq);
                 self.journaled.push(key.clone());
                 let shared = Arc::clone(&self.shared);
-                self.later(async move {
+                self.spawn(async move {
                     let result = write(&shared, key, &record).await;
                     Event::Journaled { seq, result }
                 });
@@ -239,7 +239,7 @@ impl Driver {
                     holder: shared.node(),
                     ttl_ms,
                 };
-                self.later(async move {
+                self.spawn(async move {
                     Event::Renewed {
                         ask,
                         answer: shared.ledger(command).await,
@@ -261,20 +261,20 @@ impl Driver {
                     let _ = stop.send(Level::AtOnce);
                 }
             }
-            Effect::Progress(progress) => self.shared.tell(progress),
+            Effect::Progress(progress) => self.shared.publish(progress),
             Effect::Finish(finished) => {
                 self.has_closed = finished.close.is_some();
-                let mut forget = std::mem::take(&mut self.journaled);
+                let mut keys = std::mem::take(&mut self.journaled);
                 let records = self.run.records();
                 let execution = &self.context.execution;
-                forget.extend((0..records).map(|seq| journal::key(execution, seq)));
+                keys.extend((0..records).map(|seq| journal::key(execution, seq)));
                 let has_undo = !self.context.undo.is_empty();
-                forget.extend(has_undo.then(|| journal::undo_key(execution)));
+                keys.extend(has_undo.then(|| journal::undo_key(execution)));
                 let approval = self.run.intent().approval.as_ref();
-                forget.extend(approval.map(journal::question_key));
-                forget.sort();
-                forget.dedup();
-                if let Some(next) = succession::hand_over(&self.shared, *finished, forget).await {
+                keys.extend(approval.map(journal::approval_key));
+                keys.sort();
+                keys.dedup();
+                if let Some(next) = succession::submit_report(&self.shared, *finished, keys).await {
                     let _ = self.executor.cast(Message::Successor(Box::new(next)));
                 }
             }
@@ -293,8 +293,8 @@ impl Driver {
         }
     }
 
-    /// Does something beside the run and tells it what came of it.
-    fn later(&mut self, work: impl Future<Output = Event> + Send + 'static) -> AbortHandle {
+    /// Spawns a task and delivers its result to the run as an event.
+    fn spawn(&mut self, work: impl Future<Output = Event> + Send + 'static) -> AbortHandle {
         let events = self.events.clone();
         self.tasks.spawn(async move {
             let _ = events.send(work.await).await;
@@ -312,7 +312,7 @@ impl Driver {
             scope: intent.plan.scope.clone(),
             since: predecessor.fence,
         });
-        let examination = self.later(async move {
+        let examination = self.spawn(async move {
             if let Some(query) = query
                 && let Some(verdict) = succession::intervention(&shared, query).await
             {
@@ -335,10 +335,10 @@ impl Driver {
         let shared = Arc::clone(&self.shared);
         let intent = self.run.intent().clone();
         let playbook = self.run.playbook().clone();
-        self.later(async move {
+        self.spawn(async move {
             let plan = &intent.plan;
             let decision = intent.decision.as_ref();
-            // The same run is asked for with the same bytes, however often.
+            // Every retry for the same run must produce identical bytes.
             let limit = shared
                 .config
                 .max_hosts_percent
@@ -378,11 +378,11 @@ impl Driver {
         let (sender, stop) = Stop::channel();
         self.action = Some((ticket, sender));
         let (shared, context) = (Arc::clone(&self.shared), self.context.clone());
-        self.later(async move {
-            // A task of its own, so that a panic in it is a failed step and not a lost run.
+        self.spawn(async move {
+            // Use a separate task, so that a panic fails the step instead of losing the run.
             let work =
                 tokio::spawn(async move { shared.tools.perform(&context, perform, stop).await });
-            let mut work = Owned(work);
+            let mut work = AbortOnDrop(work);
             let result = (&mut work.0).await.unwrap_or_else(|e| {
                 ActionResult::failed(Value::Null, format!("the step's task failed: {e}"))
             });
@@ -390,7 +390,7 @@ impl Driver {
         });
     }
 
-    /// What a dead node's step still has running is ended before anything else is done.
+    /// Kills the processes that an interrupted step left behind. This must precede all other work.
     async fn end_leftovers(&self, f: &journal::InFlight) {
         let step = self.run.journaled_step(f.phase, f.index);
         let Some(name) = step.map(|step| step.name.clone()) else {
@@ -403,7 +403,7 @@ impl Driver {
         }
     }
 
-    /// Notes how long the logs are that the playbook looks at, as far as they are known now.
+    /// Records the current length of each log that the playbook checks, if its path is known yet.
     fn remember_logs(&self) {
         let playbook = self.run.playbook();
         let parts = [
@@ -436,24 +436,24 @@ async fn write(
     record: &journal::JournalRecord,
 ) -> Result<(), String> {
     let bytes = serde_json::to_vec(record).map_err(|e| e.to_string())?;
-    let mut tries = 0;
+    let mut attempts = 0;
     loop {
         let write = JournalWrite {
             put: vec![(key.clone(), bytes.clone())],
             remove: vec![],
         };
-        tries += 1;
+        attempts += 1;
         match (shared.ports.journal)(write).await {
-            Err(_) if tries < MAX_JOURNAL_ATTEMPTS => sleep(Duration::from_millis(200)).await,
+            Err(_) if attempts < MAX_JOURNAL_ATTEMPTS => sleep(Duration::from_millis(200)).await,
             result => return result,
         }
     }
 }
 
-/// Looks something up until there is an answer.
+/// Calls a port until it succeeds.
 pub(super) async fn look_up<T>(
-    what: &str,
+    context: &str,
     port: &hale_model::port::Port<(), Result<T, String>>,
 ) -> T {
-    persist(what, || port(())).await
+    retry(context, || port(())).await
 }

@@ -16,31 +16,31 @@ use std::time::Duration;
 /// A dry run reports a longer `wait` check without waiting, because the caller is blocked.
 const MAX_DRY_RUN_WAIT: Duration = Duration::from_secs(5);
 
-/// What a playbook would do.
+/// The result of a dry run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct DryRun {
     /// The plan with its parameters.
     pub plan: Plan,
-    /// Its digest.
+    /// The plan's digest.
     pub plan_digest: Digest,
-    /// The pre-checks that only look, done.
+    /// The results of the read-only pre-checks.
     pub checks: Vec<LogLine>,
-    /// What would be done, in order.
+    /// The steps that would run, in order.
     pub steps: Vec<DryStep>,
 }
 
 /// A check or step that was not run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct DryStep {
-    /// In which part.
+    /// Its phase.
     pub phase: Phase,
     /// Its name.
     pub name: String,
     /// Its type.
     pub kind: String,
-    /// Its texts, rendered as far as they can be now; secrets masked.
+    /// Its templates, rendered where possible and with secrets masked.
     pub texts: Vec<String>,
-    /// The query, where it is one.
+    /// The SQL statement, for a query step.
     pub query: Option<String>,
     /// The condition under which it runs.
     pub when: Option<String>,
@@ -59,7 +59,7 @@ pub(super) async fn describe(
         let is_long =
             matches!(check.action, Action::Wait { duration } if duration > MAX_DRY_RUN_WAIT);
         match is_long || touches(check) || !may_run(check) {
-            true => steps.push(would(Phase::PreChecks, check, &rehearsal.env)),
+            true => steps.push(describe_step(Phase::PreChecks, check, &rehearsal.env)),
             false => checks.push(rehearsal.perform(check, check.timeout, false).await),
         }
     }
@@ -69,7 +69,10 @@ pub(super) async fn describe(
         (Phase::Rollback, &playbook.rollback),
     ];
     for (phase, part) in parts {
-        steps.extend(part.iter().map(|step| would(phase, step, &rehearsal.env)));
+        steps.extend(
+            part.iter()
+                .map(|step| describe_step(phase, step, &rehearsal.env)),
+        );
     }
     Ok(DryRun {
         plan_digest: crate::plan::digest(&plan)?,
@@ -79,7 +82,7 @@ pub(super) async fn describe(
     })
 }
 
-fn would(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DryStep {
+fn describe_step(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DryStep {
     let env = crate::review::with_masked_secrets(step, env);
     let rendered = |t: &hale_playbooks::Template| match t.render(&env) {
         Ok(Value::String(text)) => text,

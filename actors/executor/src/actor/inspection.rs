@@ -23,7 +23,7 @@ pub struct Inspection {
 pub type Inspected = Result<Inspection, Vec<ServiceName>>;
 
 impl State {
-    /// Reads the facts beside the mailbox.
+    /// Reads the facts in a background task.
     pub(super) fn inspect(&self, service: Option<ServiceName>, reply: RpcReplyPort<Inspected>) {
         let services = &self.shared.config.services;
         let mut settings = Map::new();

@@ -23,53 +23,53 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A playbook that a human starts.
+/// An operator's request to run a playbook.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Manual {
-    /// Which.
+    /// The playbook to run.
     pub playbook: PlaybookName,
-    /// For which open incident; none starts it for the host or service alone.
+    /// The open incident to remediate. Without one, the run targets the host or service.
     pub incident: Option<IncidentId>,
-    /// For which service, where there is no incident.
+    /// The target service, if there is no incident.
     pub service: Option<ServiceName>,
-    /// Parameters that are given.
+    /// The parameters that the caller supplied.
     pub params: BTreeMap<String, Value>,
-    /// The person who requests it.
+    /// The caller.
     pub actor: Actor,
 }
 
-/// What becomes of a manual plan.
+/// How to proceed with a manual plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// It is described, and no check runs.
+    /// Describe the plan without running any check.
     Describe,
-    /// It is described, and its read-only checks run.
+    /// Describe the plan and run its read-only checks.
     DryRun,
-    /// It runs.
+    /// Run the plan.
     Now,
-    /// It runs once it is approved.
+    /// Run the plan once it is approved.
     AfterApproval,
 }
 
-/// What came of it.
+/// The response to a request for a manual run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ManualAnswer {
-    /// It is under way, or waits for its turn.
+    /// The run has started or is queued.
     Started {
         /// The run.
         execution: ExecutionId,
         /// The incident it is recorded under.
         incident: IncidentId,
     },
-    /// It waits for approval.
+    /// The run awaits approval.
     Requested {
         /// The approval request.
         approval: ApprovalId,
         /// The plan that awaits approval.
         plan: Box<Plan>,
     },
-    /// What it would do.
+    /// The result of the dry run.
     DryRun(Box<DryRun>),
 }
 
@@ -78,7 +78,7 @@ pub enum ManualAnswer {
 pub struct Draft {
     setup: Setup,
     given: BTreeMap<String, Value>,
-    /// What its caller must be allowed to do.
+    /// The permissions that the caller needs.
     pub reach: Reach,
 }
 
@@ -89,11 +89,11 @@ impl Draft {
     }
 }
 
-/// What follows once a plan has been examined.
+/// The next action for a plan that has been examined.
 pub enum Next {
-    /// It runs.
+    /// Start this run.
     Run(Box<Setup>),
-    /// This request is submitted.
+    /// Submit this approval request.
     Ask(Box<Asked>),
 }
 
@@ -140,8 +140,8 @@ impl State {
                         |check: &Step| !(has_code && matches!(check.action, Action::Service(_)));
                     let may_run = |check: &Step| start == Start::DryRun && is_trusted(check);
                     let described = dry_run::describe(&shared, &draft.setup, may_run).await;
-                    let answer = described.map(|d| ManualAnswer::DryRun(Box::new(d)));
-                    return drop(reply.send(answer.map_err(|e| e.to_string())));
+                    let response = described.map(|d| ManualAnswer::DryRun(Box::new(d)));
+                    return drop(reply.send(response.map_err(|e| e.to_string())));
                 }
             };
             let _ = myself.cast(Message::ManualPlanned(
@@ -158,22 +158,22 @@ impl State {
     ) -> Result<ManualAnswer, String> {
         let plan = match &next {
             Next::Run(setup) => setup.intent.plan.clone(),
-            Next::Ask(asked) => asked.plan.clone(),
+            Next::Ask(request) => request.plan.clone(),
         };
-        if self.early.is_some() {
+        if self.deferred.is_some() {
             return Err("the node is still recovering its interrupted runs; try again".into());
         }
         if self.is_underway(&plan.incident) {
             return Err(Error::Underway(plan.incident.to_string()).to_string());
         }
         match next {
-            Next::Ask(asked) => {
-                let (approval, plan) = (asked.approval.id.clone(), Box::new(plan));
-                self.submit_request(myself, *asked);
+            Next::Ask(request) => {
+                let (approval, plan) = (request.approval.id.clone(), Box::new(plan));
+                self.submit_request(myself, *request);
                 Ok(ManualAnswer::Requested { approval, plan })
             }
             Next::Run(setup) => {
-                self.begin(myself, *setup)
+                self.enqueue(myself, *setup)
                     .map_err(|n| Error::Busy(n).to_string())?;
                 let (execution, incident) = (plan.execution, plan.incident);
                 Ok(ManualAnswer::Started {
@@ -187,7 +187,7 @@ impl State {
 
 async fn draft(shared: &Shared, manual: Manual, playbook: &Playbook) -> Result<Draft, Error> {
     let mut incident = match &manual.incident {
-        None => by_hand(shared, &manual, playbook).await,
+        None => synthetic_incident(shared, &manual, playbook).await,
         Some(id) => {
             let found = (shared.ports.incident)(id.clone()).await;
             let found = found.filter(|i| i.state == IncidentState::Open);
@@ -229,11 +229,11 @@ pub(super) fn apply_reach(
     reach
 }
 
-/// What a run by hand is recorded under where there is no incident.
-async fn by_hand(shared: &Shared, manual: &Manual, playbook: &Playbook) -> Incident {
+/// Creates the incident under which a manual run is recorded if the caller named none.
+async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playbook) -> Incident {
     let at = wall();
     let service = manual.service.clone();
-    // A playbook for one service is for that service, unless another is named.
+    // If the playbook lists exactly one service, that service is the default.
     let own = playbook
         .services
         .first()

@@ -161,7 +161,7 @@ async fn sample<'a>(
     if depth == Depth::Unchecked {
         return (first, None);
     }
-    let (begun, limit) = (
+    let (started, limit) = (
         Instant::now(),
         depth
             .limit(&setup.playbook)
@@ -170,7 +170,7 @@ async fn sample<'a>(
     let performed = first.find_values(limit).await;
     let mut later = None;
     let has_values = flow::changes(&setup.playbook).any(|step| !measured_values(step).is_empty());
-    if has_values && begun.elapsed() < limit.min(REQUEST_TIMEOUT) / 3 {
+    if has_values && started.elapsed() < limit.min(REQUEST_TIMEOUT) / 3 {
         sleep(RESAMPLE_DELAY).await;
         let mut second = Rehearsal::new(shared, setup);
         second.find_values(limit / 2).await;

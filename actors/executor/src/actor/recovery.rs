@@ -1,7 +1,7 @@
-//! After a start: what a node that died left in its journal and in the ledger.
+//! Recovers interrupted runs, approval requests and leases from the journal and the ledger.
 
 use super::driver::{Start, look_up};
-use super::shared::{Shared, persist, wall};
+use super::shared::{Shared, retry, wall};
 use super::{Message, State, approvals, succession};
 use crate::journal::{self, Asked, Finished, Intent, Progressed, Recovery};
 use crate::run::Setup;
@@ -16,20 +16,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often an incident that is not known yet is looked up.
+/// The maximum number of attempts to look up an incident.
 const MAX_INCIDENT_LOOKUPS: u32 = 12;
 const INCIDENT_LOOKUP_DELAY: Duration = Duration::from_millis(250);
 
-/// What a dead node left.
+/// The state that the node left behind when it stopped.
 pub struct Recovered {
-    /// Reports that nobody may have taken, with the keys they are kept under.
-    over: Vec<(Finished, Vec<String>)>,
-    /// Runs that were cut off.
+    /// Reports that may not have been submitted, with their journal keys.
+    reports: Vec<(Finished, Vec<String>)>,
+    /// Interrupted runs.
     runs: Vec<Found>,
-    questions: Vec<(Asked, Option<Approval>)>,
-    /// Grants of this node that no journal knows of.
+    approvals: Vec<(Asked, Option<Approval>)>,
+    /// This node's grants that have no journal records.
     orphans: Vec<Lease>,
-    /// Incidents that are open now, of those that were asked about.
+    /// The incidents of these runs and requests that are still open.
     open: BTreeSet<IncidentId>,
     is_frozen: bool,
 }
@@ -42,31 +42,31 @@ pub struct Found {
     pub(super) env: Env,
 }
 
-/// Looks for it beside the mailbox: the ledger may need a moment to answer.
-pub(super) fn look(shared: Arc<Shared>, myself: ActorRef<Message>) {
+/// Loads the state in a background task, because the ledger may be slow to respond.
+pub(super) fn spawn(shared: Arc<Shared>, myself: ActorRef<Message>) {
     tokio::spawn(async move {
-        let recovered = find(&shared).await;
+        let recovered = load(&shared).await;
         let _ = myself.cast(Message::Recovered(Box::new(recovered)));
     });
 }
 
-async fn find(shared: &Shared) -> Recovered {
+async fn load(shared: &Shared) -> Recovered {
     let ports = &shared.ports;
-    let rows = persist("failed to read the journal", || (ports.load_journal)(())).await;
+    let rows = retry("failed to read the journal", || (ports.load_journal)(())).await;
     let found = journal::read(&rows);
     for (key, why) in &found.unreadable {
         tracing::error!(%key, "skipping an unreadable journal record: {why}");
     }
-    // A read through the leader: what it answers is what holds, not what this node remembers.
+    // This reads through the leader, because the local replica may be stale.
     let leases = look_up("failed to read the leases", &ports.leases).await;
     let own: Vec<Lease> = leases
         .into_iter()
         .filter(|l| l.holder == shared.node())
         .collect();
     let mut out = Recovered {
-        over: vec![],
+        reports: vec![],
         runs: vec![],
-        questions: vec![],
+        approvals: vec![],
         orphans: own
             .iter()
             .filter(|l| !found.runs.contains_key(l.execution.as_str()))
@@ -88,9 +88,9 @@ async fn find(shared: &Shared) -> Recovered {
         match journal::recover(records) {
             Recovery::HandOver(finished, _) if finished.successor.is_some() => {
                 out.runs
-                    .extend(succession::hand_over(shared, *finished, key_of(id)).await);
+                    .extend(succession::submit_report(shared, *finished, key_of(id)).await);
             }
-            Recovery::HandOver(finished, _) => out.over.push((*finished, key_of(id))),
+            Recovery::HandOver(finished, _) => out.reports.push((*finished, key_of(id))),
             Recovery::TakeUp(progressed) => {
                 // The predecessor's own report closes its lease, and may still be in the outbox.
                 let predecessor = progressed.predecessor.as_ref().map(|p| &p.execution);
@@ -110,21 +110,21 @@ async fn find(shared: &Shared) -> Recovered {
             }
         }
     }
-    if !found.questions.is_empty() {
+    if !found.approvals.is_empty() {
         let known = look_up("failed to read the approvals", &ports.approvals).await;
         let by_id: BTreeMap<_, _> = known.into_iter().map(|a| (a.id.clone(), a)).collect();
-        let with = |q: Asked| {
+        let with_ledger_state = |q: Asked| {
             let known = by_id.get(&q.approval.id).cloned();
             (q, known)
         };
-        out.questions = found.questions.into_iter().map(with).collect();
+        out.approvals = found.approvals.into_iter().map(with_ledger_state).collect();
     }
     let runs = out
         .runs
         .iter()
         .map(|r| r.progressed.intent.plan.incident.clone());
-    let asked = out.questions.iter().map(|(q, _)| q.plan.incident.clone());
-    for id in runs.chain(asked).collect::<BTreeSet<_>>() {
+    let requested = out.approvals.iter().map(|(q, _)| q.plan.incident.clone());
+    for id in runs.chain(requested).collect::<BTreeSet<_>>() {
         let incident = known_incident(shared, &id).await;
         if incident.is_some_and(|i| i.state == IncidentState::Open) {
             out.open.insert(id);
@@ -133,8 +133,8 @@ async fn find(shared: &Shared) -> Recovered {
     out
 }
 
-/// An incident as it is now. Whoever knows may be starting too, so that no answer is not at once
-/// taken for an incident that is over.
+/// Looks up an incident with retries. The decision actor may still be starting, so a miss does not
+/// prove that the incident has resolved.
 async fn known_incident(shared: &Shared, id: &IncidentId) -> Option<Incident> {
     for _ in 0..MAX_INCIDENT_LOOKUPS {
         let found = (shared.ports.incident)(id.clone()).await;
@@ -149,21 +149,21 @@ async fn known_incident(shared: &Shared, id: &IncidentId) -> Option<Incident> {
 impl State {
     pub(super) async fn recovered(&mut self, myself: &ActorRef<Message>, recovered: Recovered) {
         let Recovered {
-            over,
+            reports,
             runs,
-            questions,
+            approvals,
             orphans,
             open,
             is_frozen,
         } = recovered;
         self.is_frozen.get_or_insert(is_frozen);
-        for (finished, keys) in over {
+        for (finished, keys) in reports {
             // Its own report closes the grant.
             if let (Some(plan), Some(_)) = (&finished.report.plan, finished.close) {
                 self.grants.ended(&plan.execution, true);
             }
             let shared = Arc::clone(&self.shared);
-            tokio::spawn(async move { shared.hand_over(finished, keys).await });
+            tokio::spawn(async move { shared.submit_report(finished, keys).await });
         }
         for lease in orphans {
             self.grants.ended(&lease.execution, true);
@@ -177,31 +177,33 @@ impl State {
             let intent = &found.progressed.intent;
             let is_manual = matches!(intent.mode, Mode::Manual { .. });
             let is_open = is_manual || open.contains(&intent.plan.incident);
-            self.take_up(myself, found, is_open);
+            self.resume_run(myself, found, is_open);
         }
-        for (asked, known) in questions {
-            if !resumed.contains(&asked.approval.id) {
-                let is_open = open.contains(&asked.plan.incident);
-                self.approval_recovered(myself, asked, known, is_open);
+        for (request, known) in approvals {
+            if !resumed.contains(&request.approval.id) {
+                let is_open = open.contains(&request.plan.incident);
+                self.approval_recovered(myself, request, known, is_open);
             }
         }
-        let early = self.early.take().unwrap_or_default();
+        let deferred = self.deferred.take().unwrap_or_default();
         for lease in self.grants.take() {
             self.granted(lease);
         }
-        for said in early {
-            self.take(myself, said).await;
+        for message in deferred {
+            self.dispatch(myself, message).await;
         }
     }
 
-    /// The ledger granted this node a lease. Until the journal is read, it is only remembered.
+    /// Handles a lease granted to this node. During recovery, the lease is only recorded.
     pub(super) fn granted(&mut self, lease: Lease) {
-        let runs = self.early.is_some() || self.running.contains_key(&lease.execution);
-        let left = self.grants.granted(lease, runs);
-        left.into_iter().for_each(|lease| self.close_orphan(lease));
+        let is_running = self.deferred.is_some() || self.running.contains_key(&lease.execution);
+        let orphan = self.grants.granted(lease, is_running);
+        orphan
+            .into_iter()
+            .for_each(|lease| self.close_orphan(lease));
     }
 
-    /// Closes a grant that no run knows of, if the ledger still has it.
+    /// Closes a grant that belongs to no run, if it is still open in the ledger.
     pub(super) fn close_orphan(&self, lease: Lease) {
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
@@ -215,7 +217,7 @@ impl State {
         });
     }
 
-    pub(super) fn take_up(&mut self, myself: &ActorRef<Message>, found: Found, is_open: bool) {
+    pub(super) fn resume_run(&mut self, myself: &ActorRef<Message>, found: Found, is_open: bool) {
         let Found {
             progressed,
             keys,
@@ -268,38 +270,39 @@ impl State {
     fn approval_recovered(
         &mut self,
         myself: &ActorRef<Message>,
-        asked: Asked,
+        request: Asked,
         known: Option<Approval>,
         is_open: bool,
     ) {
-        let id = asked.approval.id.clone();
+        let id = request.approval.id.clone();
         let state = known.as_ref().map(|k| k.state);
         if matches!(state, Some(ApprovalState::Used | ApprovalState::Superseded)) {
             // Its run, or its report, has records of its own.
             return self.forget(&id);
         }
-        self.pending_approvals.insert(id, asked.clone());
-        self.watch_spared(myself, &asked);
+        self.pending_approvals.insert(id, request.clone());
+        self.watch_spared(myself, &request);
         let is_answered = matches!(state, Some(ApprovalState::Denied | ApprovalState::Expired));
         // A manual run without an incident has no signals that could have ended.
-        let has_signals = !asked.incident.anomalies.is_empty() || !asked.incident.events.is_empty();
-        let is_open = is_open || (asked.decision.is_none() && !has_signals);
+        let has_signals =
+            !request.incident.anomalies.is_empty() || !request.incident.events.is_empty();
+        let is_open = is_open || (request.decision.is_none() && !has_signals);
         match known {
             _ if !is_open && !is_answered => {
                 let why = "the signals returned to normal";
-                self.withdraw(&asked, why);
+                self.withdraw(&request, why);
                 let why = format!("{why}; nothing was run");
-                self.close(&asked, OutcomeStatus::SelfResolved, why, Mode::Autonomous);
+                self.close(&request, OutcomeStatus::SelfResolved, why, Mode::Autonomous);
             }
-            // It never reached the ledger.
-            None => approvals::submit(Arc::clone(&self.shared), myself.clone(), asked),
+            // The request never reached the ledger.
+            None => approvals::submit(Arc::clone(&self.shared), myself.clone(), request),
             Some(known) => self.approval_changed(myself, known),
         }
     }
 }
 
-/// Settles again the parameters that the journal holds redacted. Returns false if a value is lost, as
-/// one that an operator gave for a manual run is.
+/// Recomputes the parameters that were redacted in the journal. Returns false if a value is lost,
+/// such as one that an operator supplied for a manual run.
 fn restore_params(intent: &Intent, playbook: &Playbook, env: &mut Env) -> bool {
     let is_manual = matches!(intent.mode, Mode::Manual { .. });
     let settled = settle(playbook, env, &BTreeMap::new()).unwrap_or_default();
@@ -308,10 +311,15 @@ fn restore_params(intent: &Intent, playbook: &Playbook, env: &mut Env) -> bool {
         if !value.to_string().contains(redact::MASK) {
             return true;
         }
-        let is_it = |again: &&Value| !is_manual && redact::field(name, (*again).clone()) == *value;
-        let found = settled.get(name).filter(is_it).zip(env.get_mut("params"));
+        let is_match = |recomputed: &&Value| {
+            !is_manual && redact::field(name, (*recomputed).clone()) == *value
+        };
+        let found = settled
+            .get(name)
+            .filter(is_match)
+            .zip(env.get_mut("params"));
         found
-            .map(|(again, params)| params[name] = again.clone())
+            .map(|(recomputed, params)| params[name] = recomputed.clone())
             .is_some()
     })
 }

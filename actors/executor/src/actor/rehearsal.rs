@@ -80,7 +80,7 @@ impl<'a> Rehearsal<'a> {
                 _ => !touches(check),
             };
             if may_run {
-                self.persist(check, deadline).await;
+                self.perform_with_retries(check, deadline).await;
             }
         }
         for (at, step) in playbook.steps.iter().enumerate() {
@@ -92,12 +92,12 @@ impl<'a> Rehearsal<'a> {
                 when: None,
                 ..step.clone()
             };
-            let (before, left) = (
+            let (before, remaining) = (
                 self.env.clone(),
                 deadline.saturating_duration_since(Instant::now()),
             );
             let has_failed =
-                self.perform(&unconditional, left, false).await.status == StepStatus::Failed;
+                self.perform(&unconditional, remaining, false).await.status == StepStatus::Failed;
             if has_failed && self.failure.is_none() && playbook.steps[..at].iter().any(touches) {
                 self.env = before;
                 self.premature.push(step);
@@ -110,41 +110,41 @@ impl<'a> Rehearsal<'a> {
     pub(super) async fn try_checks_from(&mut self, first: usize, limit: Duration) {
         let deadline = Instant::now() + limit;
         for check in &self.playbook.pre_execution_checks[first..] {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let is_long = matches!(check.action, Action::Wait { duration } if duration > left);
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let is_long = matches!(check.action, Action::Wait { duration } if duration > remaining);
             // Later checks may need the result of this one.
             if touches(check) || is_long || self.failure.is_some() {
                 return;
             }
             if !matches!(check.action, Action::ConcurrencyCheck { .. }) {
-                match self.perform(check, left, false).await {
+                match self.perform(check, remaining, false).await {
                     line if line.status == StepStatus::TimedOut => return,
-                    line => self.note(check, &line),
+                    line => self.record_failure(check, &line),
                 }
             }
         }
     }
 
     /// Performs a check until it passes or a run would give up on it.
-    async fn persist(&mut self, check: &Step, deadline: Instant) {
-        let (begun, delay) = (Instant::now(), check.retry_delay.max(MIN_RETRY_DELAY));
+    async fn perform_with_retries(&mut self, check: &Step, deadline: Instant) {
+        let (started, delay) = (Instant::now(), check.retry_delay.max(MIN_RETRY_DELAY));
         for attempt in 0.. {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let line = self.perform(check, left, attempt > 0).await;
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let line = self.perform(check, remaining, attempt > 0).await;
             let may_retry = match check.fail_action {
-                FailAction::Wait => begun.elapsed() + delay < check.max_wait,
+                FailAction::Wait => started.elapsed() + delay < check.max_wait,
                 _ => attempt < check.retries,
             };
             let has_time = Instant::now() + delay < deadline;
             if has_passed(&line) || !may_retry || !has_time || self.failure.is_some() {
-                return self.note(check, &line);
+                return self.record_failure(check, &line);
             }
             sleep(delay).await;
         }
     }
 
     /// Keeps the first failure, since those after it usually follow from it.
-    fn note(&mut self, check: &Step, line: &LogLine) {
+    fn record_failure(&mut self, check: &Step, line: &LogLine) {
         if !has_passed(line) && check.fail_action != FailAction::Warn && self.failure.is_none() {
             let is_expression =
                 check.expect.is_some() || matches!(check.action, Action::Condition { .. });
@@ -188,7 +188,7 @@ impl<'a> Rehearsal<'a> {
             timeout: step.timeout.min(limit),
         };
         let (_running, stop) = Stop::channel();
-        let line = Box::pin(look(self.shared, &self.context, perform, stop)).await;
+        let line = Box::pin(perform_check(self.shared, &self.context, perform, stop)).await;
         env::remember(&mut self.env, &step.name, true, &line.result);
         env::remember_facts(&mut self.env, Phase::PreChecks, &line);
         line.redacted()
@@ -200,14 +200,14 @@ fn has_passed(line: &LogLine) -> bool {
 }
 
 /// Performs a read-only action and evaluates its `expect`.
-pub(super) async fn look(
+pub(super) async fn perform_check(
     shared: &Shared,
     context: &Context,
     perform: Perform,
     stop: Stop,
 ) -> LogLine {
     let (step, env, limit) = (perform.step.clone(), perform.env.clone(), perform.timeout);
-    let (at, begun) = (wall(), Instant::now());
+    let (at, started) = (wall(), Instant::now());
     let done = timeout(limit, shared.tools.perform(context, perform, stop)).await;
     let mut done = done.unwrap_or_else(|_| {
         let message = format!("timed out after {} s", limit.as_millis() as f64 / 1000.0);
@@ -219,7 +219,7 @@ pub(super) async fn look(
         done.status = StepStatus::Failed;
         done.message = format!("expectation not met: `{}`", expect.as_str());
     }
-    let duration_ms = begun.elapsed().as_millis() as u64;
+    let duration_ms = started.elapsed().as_millis() as u64;
     LogLine {
         at,
         duration_ms,

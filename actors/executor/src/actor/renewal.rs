@@ -21,20 +21,22 @@ use std::sync::Arc;
 
 impl State {
     /// Resolves the plan of an approved request again, outside the mailbox.
-    pub(super) fn replan(&self, myself: &ActorRef<Message>, asked: Asked) {
-        let playbook = self.playbook(&asked.plan.playbook);
+    pub(super) fn replan(&self, myself: &ActorRef<Message>, request: Asked) {
+        let playbook = self.playbook(&request.plan.playbook);
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
         tokio::spawn(async move {
-            let next = Box::pin(examine(&shared, &asked, playbook)).await;
-            let _ = myself.cast(Message::Approved(asked.approval.id, next));
+            let next = Box::pin(examine(&shared, &request, playbook)).await;
+            let _ = myself.cast(Message::Approved(request.approval.id, next));
         });
     }
 
     /// Continues with a request that was approved during a run that then changed nothing.
     pub(super) fn resume_approved(&self, myself: &ActorRef<Message>, incident: &IncidentId) {
-        for asked in self.pending_approvals.values() {
-            if asked.plan.incident == *incident && asked.approval.state == ApprovalState::Approved {
-                self.replan(myself, asked.clone());
+        for request in self.pending_approvals.values() {
+            if request.plan.incident == *incident
+                && request.approval.state == ApprovalState::Approved
+            {
+                self.replan(myself, request.clone());
             }
         }
     }
@@ -47,7 +49,7 @@ impl State {
     ) {
         // A run in progress withdraws the request when it acts, or resumes it when it ends.
         let pending = self.pending_approvals.get(id);
-        let Some(asked) = pending
+        let Some(request) = pending
             .filter(|a| !self.is_underway(&a.plan.incident))
             .cloned()
         else {
@@ -55,36 +57,36 @@ impl State {
         };
         self.pending_approvals.remove(id);
         let started = next.and_then(|next| match next {
-            Next::Run(setup) => (self.begin(myself, *setup))
+            Next::Run(setup) => (self.enqueue(myself, *setup))
                 .map_err(|waiting| crate::Error::Busy(waiting).to_string()),
             Next::Ask(renewed) => {
                 let why = format!("the plan changed; {} replaces it", renewed.approval.id);
-                self.withdraw(&asked, &why);
+                self.withdraw(&request, &why);
                 self.submit_request(myself, *renewed);
                 Ok(())
             }
         });
         if let Err(why) = started {
-            self.withdraw(&asked, &why);
+            self.withdraw(&request, &why);
             let why = format!("{why}; the approved plan was not run");
-            self.close(&asked, OutcomeStatus::Escalated, why, Mode::Autonomous);
+            self.close(&request, OutcomeStatus::Escalated, why, Mode::Autonomous);
         }
     }
 }
 
 async fn examine(
     shared: &Shared,
-    asked: &Asked,
+    request: &Asked,
     playbook: Option<Arc<Playbook>>,
 ) -> Result<Next, String> {
-    let (name, id) = (&asked.plan.playbook, &asked.approval.id);
+    let (name, id) = (&request.plan.playbook, &request.approval.id);
     let playbook = playbook.ok_or_else(|| format!("playbook `{name}` no longer exists"))?;
-    if playbook.digest != asked.plan.playbook_digest {
+    if playbook.digest != request.plan.playbook_digest {
         return Err(format!(
             "the plan changed after approval was requested: `{name}` was edited"
         ));
     }
-    if asked
+    if request
         .given
         .values()
         .any(|v| v.to_string().contains(redact::MASK))
@@ -92,22 +94,22 @@ async fn examine(
         return Err("a secret parameter was not kept across the node's restart".into());
     }
     // Parameters come from the incident as the approver saw it. The checks read the host afresh.
-    let (incident, decision) = (asked.incident.clone(), asked.decision.clone());
-    let by = asked.approval.answered_by.clone().unwrap_or_default();
+    let (incident, decision) = (request.incident.clone(), request.decision.clone());
+    let by = request.approval.answered_by.clone().unwrap_or_default();
     let mode = Mode::Approved { by };
     let setup = shared.setup(
         incident,
         decision,
         &playbook,
-        &asked.given,
+        &request.given,
         mode,
         Some(id.clone()),
     );
     let mut setup = setup.await.map_err(|e| e.to_string())?;
-    if asked.decision.is_none() {
-        let shown: Value = serde_json::from_slice(&asked.approval.plan).unwrap_or_default();
+    if request.decision.is_none() {
+        let shown: Value = serde_json::from_slice(&request.approval.plan).unwrap_or_default();
         setup.intent.actor = Actor::deserialize(&shown["requester"]).ok();
-        apply_reach(shared, &mut setup, &asked.given);
+        apply_reach(shared, &mut setup, &request.given);
     }
     // Checks may run the requester's code, which a freeze forbids. Each step is still compared
     // with the approval before it acts.
@@ -115,29 +117,29 @@ async fn examine(
         Ok(false) => Depth::Approved,
         _ => Depth::Unchecked,
     };
-    let proposal = Proposal::new(shared, setup, depth, Some(&asked.plan)).await;
-    if let Some(change) = change_since(asked, &proposal) {
+    let proposal = Proposal::new(shared, setup, depth, Some(&request.plan)).await;
+    if let Some(change) = change_since(request, &proposal) {
         let why = format!("{id} was approved but not run, because {change}.");
-        let renewed = build_request(shared, proposal, asked.given.clone(), Some(why));
+        let renewed = build_request(shared, proposal, request.given.clone(), Some(why));
         return renewed.map(Next::Ask).map_err(|e| e.to_string());
     }
     let mut setup = proposal.setup;
-    (setup.intent.plan, setup.intent.actor) = (asked.plan.clone(), None);
+    (setup.intent.plan, setup.intent.actor) = (request.plan.clone(), None);
     Ok(Next::Run(Box::new(setup)))
 }
 
 /// Describes what an approved request does not cover.
-fn change_since(asked: &Asked, now: &Proposal) -> Option<String> {
-    let (approved, plan) = (&asked.plan, &now.setup.intent.plan);
+fn change_since(request: &Asked, now: &Proposal) -> Option<String> {
+    let (approved, plan) = (&request.plan, &now.setup.intent.plan);
     // Where files or processes keep appearing, another request would be out of date too.
-    let new = if asked.is_renewal {
+    let new = if request.is_renewal {
         NewMatches::Skip
     } else {
         NewMatches::Refuse
     };
     let was_shown = approved.targets.is_none()
         && approved.scope == plan.scope
-        && now.was_shown_in(&Review::of(&asked.approval));
+        && now.was_shown_in(&Review::of(&request.approval));
     let excess = match approved.targets {
         Some(_) => now.excess(approved, new),
         None => (!was_shown).then(|| "an earlier release requested it without its targets".into()),

@@ -1,4 +1,4 @@
-//! What becomes of a decision: a run, a question to a human, or a report that hands it over.
+//! Routes a decision to a run, an approval request or an escalation.
 
 use super::proposal::{Depth, Proposal};
 use super::shared::{Shared, wall};
@@ -20,7 +20,7 @@ use ractor::ActorRef;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A decision with what would be run for it.
+/// A decision and its plan.
 pub struct Planned {
     pub(super) incident: Incident,
     pub(super) decision: Decision,
@@ -57,13 +57,13 @@ impl State {
             }
             (_, _, Some(playbook)) => playbook,
         };
-        // The playbook's own bounds hold whatever was decided.
-        let most = if playbook.idempotent {
+        // The playbook's own limits override the decision.
+        let max_route = if playbook.idempotent {
             playbook.max_route
         } else {
             playbook.max_route.min(Route::Ask)
         };
-        let route = decision.route.min(most);
+        let route = decision.route.min(max_route);
         if route == Route::Escalate {
             let why = format!(
                 "`{}` only gives instructions to an operator; see `hale playbook show {}`",
@@ -74,7 +74,7 @@ impl State {
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
         let pending = self
             .request_of(&incident.id)
-            .map(|asked| asked.plan.clone());
+            .map(|request| request.plan.clone());
         tokio::spawn(async move {
             let planning = plan_for(&shared, *incident, *decision, &playbook, route, pending);
             if let Some(planned) = Box::pin(planning).await {
@@ -103,13 +103,13 @@ impl State {
             return self.would_have_run(setup, decision, route);
         }
         if let Some(proposal) = proposal {
-            if !self.is_asked_already(&proposal) {
+            if !self.is_already_requested(&proposal) {
                 self.request_approval(myself, proposal, decision);
             }
             return;
         }
         // A pending request stays until this run acts, because a guard may require approval again.
-        if let Err(waiting) = self.begin(myself, setup) {
+        if let Err(waiting) = self.enqueue(myself, setup) {
             let why = crate::Error::Busy(waiting).to_string();
             self.escalate(incident, decision, why);
         }
@@ -137,31 +137,31 @@ impl State {
     }
 
     /// Returns whether a pending request covers a proposal, and withdraws one that does not.
-    fn is_asked_already(&mut self, proposal: &Proposal) -> bool {
+    fn is_already_requested(&mut self, proposal: &Proposal) -> bool {
         let plan = &proposal.setup.intent.plan;
-        let Some(asked) = self.request_of(&plan.incident).cloned() else {
+        let Some(request) = self.request_of(&plan.incident).cloned() else {
             return false;
         };
-        let is_current = (self.playbook(&asked.plan.playbook))
-            .is_some_and(|p| p.digest == asked.plan.playbook_digest);
-        let is_covered = match plan.playbook == asked.plan.playbook {
+        let is_current = (self.playbook(&request.plan.playbook))
+            .is_some_and(|p| p.digest == request.plan.playbook_digest);
+        let is_covered = match plan.playbook == request.plan.playbook {
             true => {
-                asked.plan.targets.is_none()
-                    || proposal.excess(&asked.plan, NewMatches::Skip).is_none()
+                request.plan.targets.is_none()
+                    || proposal.excess(&request.plan, NewMatches::Skip).is_none()
             }
             false => {
-                proposal.has_the_changes_of(&asked.plan)
-                    && Review::of(&asked.approval).failing_check.is_none()
+                proposal.has_the_changes_of(&request.plan)
+                    && Review::of(&request.approval).failing_check.is_none()
             }
         };
-        if is_current && is_covered || asked.approval.state == ApprovalState::Approved {
+        if is_current && is_covered || request.approval.state == ApprovalState::Approved {
             return true;
         }
-        self.withdraw(&asked, "superseded by a newer decision");
+        self.withdraw(&request, "superseded by a newer decision");
         false
     }
 
-    /// Hands an incident to a human, once.
+    /// Escalates an incident, unless it has been escalated before.
     pub(super) fn escalate(&mut self, incident: Incident, decision: Decision, why: String) {
         if !self.is_first_escalation(&incident.id) {
             return;
@@ -179,9 +179,9 @@ impl State {
     pub(super) fn unattended(&self, incident: Incident, why: String) {
         let mut runs = self.running.values().filter(|r| r.incident == incident.id);
         let mut requests = self.pending_approvals.values();
-        if self.early.is_some()
-            || runs.any(|run| run.shown().fence.is_some())
-            || requests.any(|asked| asked.plan.incident == incident.id)
+        if self.deferred.is_some()
+            || runs.any(|run| run.status().fence.is_some())
+            || requests.any(|request| request.plan.incident == incident.id)
         {
             return;
         }
@@ -193,15 +193,15 @@ impl State {
 
     pub(super) async fn incident_resolved(&mut self, id: &IncidentId) {
         for run in self.running.values().filter(|r| r.incident == *id) {
-            run.tell(Event::IncidentResolved).await;
+            run.notify(Event::IncidentResolved).await;
         }
         let mut resolved = vec![];
         self.waiting.retain(|setup| {
-            let is_it = setup.intent.plan.incident == *id;
-            if is_it {
+            let is_match = setup.intent.plan.incident == *id;
+            if is_match {
                 resolved.push(setup.intent.clone());
             }
-            !is_it
+            !is_match
         });
         for intent in resolved {
             self_resolved(
@@ -212,18 +212,18 @@ impl State {
                 vec![],
             );
         }
-        let asked: Vec<_> = self
+        let requests: Vec<_> = self
             .pending_approvals
             .values()
             .filter(|q| q.plan.incident == *id)
             .cloned()
             .collect();
-        for question in asked {
-            self.withdraw(&question, "the signals returned to normal");
-            let decision = question.decision;
+        for request in requests {
+            self.withdraw(&request, "the signals returned to normal");
+            let decision = request.decision;
             self_resolved(
                 &self.shared,
-                question.incident,
+                request.incident,
                 decision,
                 Mode::Autonomous,
                 vec![],
@@ -241,8 +241,8 @@ async fn plan_for(
     mut route: Route,
     pending: Option<Plan>,
 ) -> Option<Planned> {
-    let asked = (playbook.name.clone(), incident.service.clone());
-    let permit = (shared.ports.guards.permit)(asked).await;
+    let request = (playbook.name.clone(), incident.service.clone());
+    let permit = (shared.ports.guards.permit)(request).await;
     let (decided, none) = (Some(decision.clone()), BTreeMap::new());
     let setup = shared.setup(
         incident.clone(),
@@ -261,10 +261,10 @@ async fn plan_for(
             route = route.min(decision.route);
         }
         Ok(setup) if route == Route::Ask => {
-            let made = Proposal::new(shared, setup.clone(), Depth::Request, pending.as_ref());
-            let made = proposal.insert(made.await);
-            foresee_gates(shared, setup, &made.env, permit, &mut decision).await;
-            made.setup.intent.decision = Some(decision.clone());
+            let proposed = Proposal::new(shared, setup.clone(), Depth::Request, pending.as_ref());
+            let proposed = proposal.insert(proposed.await);
+            foresee_gates(shared, setup, &proposed.env, permit, &mut decision).await;
+            proposed.setup.intent.decision = Some(decision.clone());
         }
         _ => {}
     }

@@ -1,4 +1,4 @@
-//! What the actor and the tasks beside it share: configuration, ports, tools, clocks, keys.
+//! The configuration, ports, tools, clocks and keys that the actor shares with its tasks.
 
 use super::Ports;
 use crate::actions::requirements::Checker;
@@ -44,7 +44,7 @@ pub(super) struct Shared {
     pub(super) tools: Tools,
     progress: mpsc::Sender<Progress>,
     /// The task that publishes progress. It ends with the actor and its runs.
-    publisher: Arc<Owned<()>>,
+    publisher: Arc<AbortOnDrop<()>>,
 }
 
 impl Shared {
@@ -61,11 +61,11 @@ impl Shared {
             secrets: ports.secrets.clone(),
             tags: ports.tags.clone(),
         };
-        let (progress, mut told) = mpsc::channel(MAX_PROGRESS);
-        let tell = ports.progress.clone();
-        let teller = tokio::spawn(async move {
-            while let Some(p) = told.recv().await {
-                let _ = timeout(PROGRESS_TIMEOUT, tell(p)).await;
+        let (progress, mut events) = mpsc::channel(MAX_PROGRESS);
+        let publish = ports.progress.clone();
+        let publisher = tokio::spawn(async move {
+            while let Some(p) = events.recv().await {
+                let _ = timeout(PROGRESS_TIMEOUT, publish(p)).await;
             }
         });
         Self {
@@ -76,7 +76,7 @@ impl Shared {
             keypair,
             ports,
             progress,
-            publisher: Arc::new(Owned(teller)),
+            publisher: Arc::new(AbortOnDrop(publisher)),
         }
     }
 
@@ -94,11 +94,11 @@ impl Shared {
         }
     }
 
-    /// Holds a connection to each database from now on, for as long as the actor lives.
+    /// Keeps a connection to each database open for the lifetime of this configuration.
     pub(super) fn stay_connected(self: &Arc<Self>) {
         let weak = Arc::downgrade(self);
         tokio::spawn(async move {
-            let mut was_told = BTreeMap::new();
+            let mut logged = BTreeMap::new();
             while let Some(shared) = weak.upgrade() {
                 let failed: BTreeMap<_, _> = shared
                     .tools
@@ -109,11 +109,11 @@ impl Shared {
                     .into_iter()
                     .collect();
                 for (name, why) in &failed {
-                    if was_told.get(name) != Some(why) {
+                    if logged.get(name) != Some(why) {
                         tracing::warn!(database = %name, "failed to connect to the database for playbooks: {why}");
                     }
                 }
-                was_told = failed;
+                logged = failed;
                 drop(shared);
                 sleep(RECONNECT_INTERVAL).await;
             }
@@ -128,30 +128,36 @@ impl Shared {
         Signed::new(kind, body, &self.keypair)
     }
 
-    /// Asks the ledger, with an end to the waiting.
+    /// Submits a command to the ledger with the default timeout.
     pub(super) async fn ledger(&self, command: Command) -> Result<Answer, LedgerError> {
         self.ledger_within(LEDGER_TIMEOUT, command).await
     }
 
-    /// Asks the ledger, and waits so long.
+    /// Submits a command to the ledger and waits at most `limit` for the response.
     pub(super) async fn ledger_within(
         &self,
-        patience: Duration,
+        limit: Duration,
         command: Command,
     ) -> Result<Answer, LedgerError> {
-        let late = LedgerError::NoLeader(patience.as_millis() as u64);
-        timeout(patience, (self.ports.ledger)(command))
+        let timed_out = LedgerError::NoLeader(limit.as_millis() as u64);
+        timeout(limit, (self.ports.ledger)(command))
             .await
-            .unwrap_or(Err(late))
+            .unwrap_or(Err(timed_out))
     }
 
-    pub(super) fn tell(&self, progress: Progress) {
-        // Who watches too slowly misses something; nobody waits for it.
+    pub(super) fn publish(&self, progress: Progress) {
+        // Drop the event rather than block on a slow subscriber.
         let _ = self.progress.try_send(progress);
     }
 
-    pub(super) fn tell_of(&self, incident: &Incident, stage: Stage, text: String, detail: Value) {
-        self.tell(Progress {
+    pub(super) fn publish_for(
+        &self,
+        incident: &Incident,
+        stage: Stage,
+        text: String,
+        detail: Value,
+    ) {
+        self.publish(Progress {
             at: wall(),
             stage,
             incident: incident.id.clone(),
@@ -206,7 +212,7 @@ impl Shared {
         Ok(setup)
     }
 
-    /// Settles the parameters and makes the plan, without reading the host.
+    /// Resolves the parameters and builds the plan, without reading the host.
     pub(super) async fn draft(
         &self,
         incident: Incident,
@@ -291,10 +297,10 @@ impl Shared {
     /// service's settings.
     pub(super) fn bind_target(&self, playbook: &Playbook, env: &mut hale_playbooks::Env) {
         playbook.bind_target(env, |unit| {
-            let is_it = |own: &str| hale_playbooks::facts::is_same_unit(own, unit);
+            let is_match = |own: &str| hale_playbooks::facts::is_same_unit(own, unit);
             let mut services = self.config.services.iter();
-            let (name, settings) =
-                services.find(|(_, s)| s.get("unit").and_then(Value::as_str).is_some_and(is_it))?;
+            let (name, settings) = services
+                .find(|(_, s)| s.get("unit").and_then(Value::as_str).is_some_and(is_match))?;
             let name = ("name".to_owned(), json!(name));
             Some([name].into_iter().chain(settings.clone()).collect())
         });
@@ -321,8 +327,8 @@ impl Shared {
         env::base(incident, params, tags, facts)
     }
 
-    /// What the probes of each of the playbooks see, or why its parameters can't be settled: then it can't
-    /// run here.
+    /// Returns the probe environment of each playbook. An error means that its parameters cannot be
+    /// resolved, so it cannot run on this host.
     pub(super) async fn envs_of(
         &self,
         incident: &Incident,
@@ -339,8 +345,7 @@ impl Shared {
         playbooks.iter().map(env_of).collect()
     }
 
-    /// Hands over a report of an incident for which nothing was run. It is in the journal until
-    /// it is taken.
+    /// Submits a report for an incident without a run. The journal holds it until it is accepted.
     pub(super) fn report(self: &Arc<Self>, finished: Finished, remove: Vec<String>) {
         let shared = Arc::clone(self);
         let outcome = &finished.report.outcome;
@@ -351,7 +356,7 @@ impl Shared {
         };
         if let Some(stage) = stage {
             let detail = json!({"status": outcome.status});
-            self.tell_of(
+            self.publish_for(
                 &finished.report.incident,
                 stage,
                 outcome.reason.clone(),
@@ -373,24 +378,24 @@ impl Shared {
             if let Err(why) = (shared.ports.journal)(write).await {
                 tracing::warn!("failed to journal the report; submitting it anyway: {why}");
             }
-            shared.hand_over(finished, vec![key]).await;
+            shared.submit_report(finished, vec![key]).await;
         });
     }
 
-    /// Hands over what ended until it is taken, then forgets it.
-    pub(super) async fn hand_over(&self, finished: Finished, forget: Vec<String>) {
-        let what = finished.report.incident.id.clone();
-        let taken = persist("failed to submit the report", || {
+    /// Submits a report, retrying until it is accepted, and then removes `keys` from the journal.
+    pub(super) async fn submit_report(&self, finished: Finished, keys: Vec<String>) {
+        let incident = finished.report.incident.id.clone();
+        let submission = retry("failed to submit the report", || {
             (self.ports.finished)(finished.clone())
         });
-        taken.await;
+        submission.await;
         let write = JournalWrite {
             put: vec![],
-            remove: forget,
+            remove: keys,
         };
         if let Err(why) = (self.ports.journal)(write).await {
-            // It is handed over once more after a restart, and known then.
-            tracing::warn!(incident = %what, "failed to remove a submitted report from the journal: {why}");
+            // The report is submitted again after a restart, and recognized as a duplicate.
+            tracing::warn!(%incident, "failed to remove a submitted report from the journal: {why}");
         }
     }
 }
@@ -401,44 +406,45 @@ pub(super) async fn check_requirements(setup: &Setup) -> Result<(), Error> {
     unmet.map_or(Ok(()), |why| Err(Error::Requirements { playbook, why }))
 }
 
-/// Tries until it works, slower each time.
-pub(super) async fn persist<T, F, Fut>(what: &str, mut attempt: F) -> T
+/// Retries an operation with exponential backoff until it succeeds.
+pub(super) async fn retry<T, F, Fut>(context: &str, mut attempt: F) -> T
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T, String>>,
 {
     const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
-    let mut pause = Duration::from_millis(200);
+    let mut delay = Duration::from_millis(200);
     loop {
         match attempt().await {
             Ok(value) => return value,
-            Err(why) => tracing::warn!("{what}: {why}; retrying"),
+            Err(why) => tracing::warn!("{context}: {why}; retrying"),
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(MAX_RETRY_DELAY);
+        sleep(delay).await;
+        delay = (delay * 2).min(MAX_RETRY_DELAY);
     }
 }
 
-/// The wall clock.
+/// Returns the wall-clock time.
 pub(super) fn wall() -> Timestamp {
     crate::actions::now()
 }
 
-/// Time since the host started, suspension included: a lease does not wait for a host that sleeps.
+/// Returns the time since boot. It includes suspension, during which leases still expire.
 pub(super) fn monotonic() -> Duration {
     let t = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
     Duration::new(t.tv_sec.unsigned_abs(), t.tv_nsec.unsigned_abs() as u32)
 }
 
-/// Tells apart ids of one second. The standard library seeds its hashers from the system.
+/// Returns random bits that distinguish IDs created in the same second. The standard library seeds
+/// its hashers from the operating system.
 pub(super) fn entropy() -> u32 {
     RandomState::new().hash_one(monotonic()) as u32
 }
 
-/// A task that ends with its owner.
-pub(super) struct Owned<T>(pub(super) JoinHandle<T>);
+/// A task that is aborted on drop.
+pub(super) struct AbortOnDrop<T>(pub(super) JoinHandle<T>);
 
-impl<T> Drop for Owned<T> {
+impl<T> Drop for AbortOnDrop<T> {
     fn drop(&mut self) {
         self.0.abort();
     }

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep};
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the decision as it was before the gate [`DOWNSTREAM`] failed, if no other gate did.
-fn without_gate(asked: &Asked) -> Option<Decision> {
-    let mut decision = asked.decision.clone()?;
+fn without_gate(request: &Asked) -> Option<Decision> {
+    let mut decision = request.decision.clone()?;
     let count = decision.gates.len();
     decision.gates.retain(|gate| gate.name != DOWNSTREAM);
     let is_only = decision.gates.len() < count && decision.gates.iter().all(|gate| gate.passed);
@@ -32,11 +32,11 @@ fn without_gate(asked: &Asked) -> Option<Decision> {
 
 impl State {
     /// Watches the service of a request, if only its downstream keeps the plan from running.
-    pub(super) fn watch_spared(&self, myself: &ActorRef<Message>, asked: &Asked) {
-        let playbook = self.playbook(&asked.plan.playbook);
-        if let Some(playbook) = playbook.filter(|_| without_gate(asked).is_some()) {
+    pub(super) fn watch_spared(&self, myself: &ActorRef<Message>, request: &Asked) {
+        let playbook = self.playbook(&request.plan.playbook);
+        if let Some(playbook) = playbook.filter(|_| without_gate(request).is_some()) {
             let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
-            tokio::spawn(watch(shared, myself, asked.clone(), playbook));
+            tokio::spawn(watch(shared, myself, request.clone(), playbook));
         }
     }
 
@@ -56,12 +56,12 @@ impl State {
 async fn watch(
     shared: Arc<Shared>,
     myself: ActorRef<Message>,
-    asked: Asked,
+    request: Asked,
     playbook: Arc<Playbook>,
 ) -> Option<()> {
-    let (id, none) = (asked.approval.id, BTreeMap::new());
+    let (id, none) = (request.approval.id, BTreeMap::new());
     let setup = shared.setup(
-        asked.incident,
+        request.incident,
         None,
         &playbook,
         &none,
@@ -83,7 +83,7 @@ async fn watch(
             due = Instant::now() + EXPORT_TIMEOUT;
         }
     }
-    let incident = (shared.ports.incident)(asked.plan.incident).await?;
+    let incident = (shared.ports.incident)(request.plan.incident).await?;
     let resume = Message::ResumeSpared(id, Box::new(incident));
     myself.cast(resume).ok()
 }

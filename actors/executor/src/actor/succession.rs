@@ -1,7 +1,7 @@
 //! Replaces a run that has lost its lease by its successor, in the journal and in the actor.
 
 use super::recovery::Found;
-use super::shared::{Shared, persist};
+use super::shared::{Shared, retry};
 use crate::journal::{self, Finished, JournalRecord, JournalWrite, Recovery};
 use crate::run::Verdict;
 use hale_model::Fence;
@@ -17,30 +17,30 @@ pub struct InterventionQuery {
 }
 
 /// Submits a run's report and removes its journal records, `keys`. Returns its successor, if any.
-pub(super) async fn hand_over(
+pub(super) async fn submit_report(
     shared: &Shared,
     finished: Finished,
     keys: Vec<String>,
 ) -> Option<Found> {
     let Some(successor) = finished.successor.clone() else {
-        shared.hand_over(finished, keys).await;
+        shared.submit_report(finished, keys).await;
         return None;
     };
     let ports = &shared.ports;
-    persist("failed to submit the report", || {
+    retry("failed to submit the report", || {
         (ports.finished)(finished.clone())
     })
     .await;
     let execution = successor.intent.plan.execution.clone();
     let undo_key = journal::undo_key(&successor.predecessor.execution);
-    let rows = persist("failed to read the journal", || (ports.load_journal)(())).await;
+    let rows = retry("failed to read the journal", || (ports.load_journal)(())).await;
     let undo = rows.into_iter().find(|(key, _)| *key == undo_key);
     let first = serde_json::to_vec(&JournalRecord::Successor(successor)).ok()?;
     let mut put = vec![(journal::key(&execution, 0), first)];
     put.extend(undo.map(|(_, bytes)| (journal::undo_key(&execution), bytes)));
     // One atomic write, so that a crash leaves exactly one of the two runs in the journal.
     let write = JournalWrite { put, remove: keys };
-    persist("failed to journal the rollback", || {
+    retry("failed to journal the rollback", || {
         (ports.journal)(write.clone())
     })
     .await;

@@ -1,4 +1,4 @@
-//! Checks and steps: opened in the journal, performed, judged, tried again, or failed.
+//! Journals, performs, evaluates and retries checks and steps.
 
 use super::ending::Next;
 use super::{ActionResult, Cursor, Effect, Perform, Run, State, Stopping, Then};
@@ -21,7 +21,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a killed action is awaited. After that it is assumed to be blocked in the kernel.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// When a running action next needs attention.
+/// Returns the next deadline of a running action.
 pub(super) fn wake(until: Duration, stopping: Option<Stopping>) -> Duration {
     match stopping {
         None => until,
@@ -30,15 +30,15 @@ pub(super) fn wake(until: Duration, stopping: Option<Stopping>) -> Duration {
     }
 }
 
-/// What is waited for has often come about in a moment: a verification is looked at again soon at first,
-/// and then ever later, up to its delay. All pauses together are as long as if each took the delay.
-fn soon(failures: u32) -> Duration {
+/// Returns the exponential backoff for a failed verification, which often passes a moment later.
+/// The caller caps it at `retry_delay` and keeps the total delay at `retries * retry_delay`.
+fn backoff(failures: u32) -> Duration {
     MIN_RETRY_DELAY * 2_u32.saturating_pow(failures.saturating_sub(1).min(16))
 }
 
 impl Run {
-    /// Goes to a check or step, or past the last of its phase to what follows. Nothing runs while
-    /// this is called.
+    /// Advances to a check or step, or to the next phase after the last one. No action may be
+    /// running.
     pub(super) fn go(&mut self, cursor: Cursor) {
         let mut cursor = cursor;
         loop {
@@ -69,7 +69,7 @@ impl Run {
                 Ok(true) => {
                     return match self.guard_point(&cursor) {
                         Some(point) => self.guard(cursor, point),
-                        None => self.open(cursor),
+                        None => self.journal_start(cursor),
                     };
                 }
                 Ok(false) => {
@@ -96,12 +96,12 @@ impl Run {
         }
     }
 
-    /// Writes down what is about to run. A check is written down once, a step at every attempt.
-    fn open(&mut self, mut cursor: Cursor) {
+    /// Journals the action that is about to run: once for a check, and at every attempt for a step.
+    fn journal_start(&mut self, mut cursor: Cursor) {
         let is_check = matches!(cursor.phase, Phase::PreChecks | Phase::Verification);
         let fence = match self.lease.fence() {
             Some(fence) if self.lease.holds(self.now) => fence,
-            _ => return self.regain(cursor, cursor.attempts > 0),
+            _ => return self.reacquire(cursor, cursor.attempts > 0),
         };
         if cursor.attempts == 0 {
             cursor.since = self.now;
@@ -122,13 +122,13 @@ impl Run {
         self.write(record, Then::Perform(cursor));
     }
 
-    /// The journal knows of it: now it may run, if nothing has come between.
+    /// Starts a journaled action, unless the run was halted or lost its lease during the write.
     pub(super) fn perform(&mut self, mut cursor: Cursor) {
         if self.is_halted(cursor) {
             return;
         }
         if !self.lease.holds(self.now) {
-            return self.regain(cursor, cursor.attempts > 0);
+            return self.reacquire(cursor, cursor.attempts > 0);
         }
         let Some(step) = self.step_at(&cursor).cloned() else {
             return self.go(cursor);
@@ -144,7 +144,7 @@ impl Run {
         };
         let ticket = self.ticket;
         let cursor = Cursor {
-            begun: self.now,
+            attempt_started: self.now,
             ..cursor
         };
         self.state = State::Acting {
@@ -163,7 +163,7 @@ impl Run {
             env,
             timeout,
         };
-        self.out.push(Effect::Perform(Box::new(perform)));
+        self.effects.push(Effect::Perform(Box::new(perform)));
     }
 
     fn facts_to_read(&self, cursor: &Cursor, step: &Step) -> Option<Vec<String>> {
@@ -174,12 +174,12 @@ impl Run {
         self.setup.playbook.facts_to_read(step, is_repeated_check)
     }
 
-    /// When the whole run has to be over, unless it is being undone.
+    /// Returns the deadline of the run. It does not apply to a rollback.
     pub(super) fn deadline(&self) -> Duration {
         self.began + self.setup.playbook.max_duration
     }
 
-    pub(super) fn mind_the_action(
+    pub(super) fn poll_action_timer(
         &mut self,
         ticket: u64,
         cursor: Cursor,
@@ -191,7 +191,7 @@ impl Run {
         }
         let stopping = match stopping {
             None => {
-                self.out.push(Effect::Stop { ticket });
+                self.effects.push(Effect::Stop { ticket });
                 let status = StepStatus::TimedOut;
                 Stopping {
                     status,
@@ -200,7 +200,7 @@ impl Run {
                 }
             }
             Some(s) if !s.killed => {
-                self.out.push(Effect::KillChildren);
+                self.effects.push(Effect::KillChildren);
                 Stopping { killed: true, ..s }
             }
             Some(s) => {
@@ -219,7 +219,7 @@ impl Run {
 
     pub(super) fn performed(&mut self, ticket: u64, result: ActionResult) {
         let State::Acting {
-            ticket: waited_for,
+            ticket: expected,
             mut cursor,
             stopping,
             ..
@@ -227,13 +227,13 @@ impl Run {
         else {
             return;
         };
-        if waited_for != ticket {
+        if expected != ticket {
             return;
         }
         let Some(step) = self.step_at(&cursor).cloned() else {
             return;
         };
-        let result = self.judge(&step, result, stopping);
+        let result = self.evaluate(&step, result, stopping);
         let is_check = matches!(cursor.phase, Phase::PreChecks | Phase::Verification);
         env::remember(&mut self.setup.env, &step.name, is_check, &result.result);
         let line = LogLine {
@@ -243,7 +243,7 @@ impl Run {
         env::remember_facts(&mut self.setup.env, cursor.phase, &line);
         match result.status {
             StepStatus::Success => {
-                match self.still_holding(&mut cursor, &step) {
+                match self.next_hold_check(&mut cursor, &step) {
                     Some(until) => self.holding.keep(cursor, until, step.hold, self.now),
                     None => self.log(cursor, line),
                 }
@@ -254,7 +254,7 @@ impl Run {
                 if self.lease.holds(self.now) {
                     self.go(cursor);
                 } else {
-                    self.regain(cursor, true);
+                    self.reacquire(cursor, true);
                 }
             }
             _ if result.must_escalate => {
@@ -266,19 +266,25 @@ impl Run {
         }
     }
 
-    /// What was stopped counts as why it was stopped; what succeeded must also be as expected.
-    fn judge(&self, step: &Step, result: ActionResult, stopping: Option<Stopping>) -> ActionResult {
+    /// Returns an action's final result. A stopped action takes its status from the reason for the
+    /// stop, and a successful one must also satisfy `expect`.
+    fn evaluate(
+        &self,
+        step: &Step,
+        result: ActionResult,
+        stopping: Option<Stopping>,
+    ) -> ActionResult {
         if let Some(Stopping { status, .. }) = stopping {
-            let said = if result.message.is_empty() {
+            let output = if result.message.is_empty() {
                 "no output"
             } else {
                 &result.message
             };
             let message = match status {
                 StepStatus::TimedOut => {
-                    format!("timed out after {} s: {said}", step.timeout.as_secs_f64())
+                    format!("timed out after {} s: {output}", step.timeout.as_secs_f64())
                 }
-                _ => format!("stopped: {said}"),
+                _ => format!("stopped: {output}"),
             };
             return ActionResult {
                 status,
@@ -294,10 +300,14 @@ impl Run {
             return result;
         };
         let message = match expect.holds(&env::with_result(&self.setup.env, &result.result)) {
-            Ok(true) if env::rests_on_a_part(expect, &self.setup.env, &result.result) => format!(
-                "failed to verify `{}`: the command's output was truncated; reduce its output",
-                expect.as_str()
-            ),
+            Ok(true)
+                if env::relies_on_truncated_output(expect, &self.setup.env, &result.result) =>
+            {
+                format!(
+                    "failed to verify `{}`: the command's output was truncated; reduce its output",
+                    expect.as_str()
+                )
+            }
             Ok(true) => return result,
             Ok(false) => format!("expectation not met: `{}`", expect.as_str()),
             Err(e) => e.to_string(),
@@ -309,8 +319,8 @@ impl Run {
         }
     }
 
-    /// What comes after a check or step that is done with, for now or for good. Verifications that
-    /// have to hold are done with for now until all have passed.
+    /// Returns the position after a check or step. Verifications with a `hold` period are revisited
+    /// once all verifications have passed.
     fn following(&self, cursor: &Cursor) -> Cursor {
         let at = match cursor.phase {
             Phase::Verification => self.holding.after(cursor.at),
@@ -319,14 +329,15 @@ impl Run {
         self.start_of(cursor.phase, at)
     }
 
-    /// Until when to pause before a verification is looked at again, if it has to hold longer.
-    fn still_holding(&self, cursor: &mut Cursor, step: &Step) -> Option<Duration> {
+    /// Returns when to repeat a verification, or `None` if its `hold` period is complete.
+    fn next_hold_check(&self, cursor: &mut Cursor, step: &Step) -> Option<Duration> {
         if cursor.phase != Phase::Verification || step.hold.is_zero() {
             return None;
         }
         let since = *cursor.holding.get_or_insert(self.now);
-        let left = (since + step.hold).saturating_sub(self.now);
-        (!left.is_zero()).then(|| self.now + left.min(step.retry_delay.max(MIN_RETRY_DELAY)))
+        let remaining = (since + step.hold).saturating_sub(self.now);
+        (!remaining.is_zero())
+            .then(|| self.now + remaining.min(step.retry_delay.max(MIN_RETRY_DELAY)))
     }
 
     fn failed(&mut self, mut cursor: Cursor, step: &Step, line: LogLine) {
@@ -334,35 +345,37 @@ impl Run {
         if cursor.holding.take().is_some() {
             cursor.waited = self.now;
         }
-        // The others are not looked at while this one is tried again.
+        // The other verifications are not polled during these retries.
         self.holding.interrupted();
         let delay = step.retry_delay.max(MIN_RETRY_DELAY);
         let is_check = cursor.phase == Phase::Verification;
-        // What takes long to find out is not asked more often than it says.
-        let is_quick = self.now.saturating_sub(cursor.begun) < delay;
+        // A slow check always waits for its full retry delay.
+        let is_quick = self.now.saturating_sub(cursor.attempt_started) < delay;
         let pause = match &step.action {
             _ if !(is_check && is_quick) => delay,
-            // It burdens nobody but this node: its end is seen an eighth too late at most.
-            Action::MetricCheck { .. } => (cursor.paused / 8).max(soon(1)).min(delay),
-            _ => soon(cursor.failures).min(delay),
+            // A metric check is local and cheap, so poll often enough to add at most 1/8 to the
+            // wait.
+            Action::MetricCheck { .. } => (cursor.paused / 8).max(backoff(1)).min(delay),
+            _ => backoff(cursor.failures).min(delay),
         };
         let allowed = delay * step.retries;
-        // Who lets each question run out of time would be asked for many times as long as one who refuses.
-        let is_mute = cursor.failures > step.retries.min(MIN_SLOW_VERIFICATION_RETRIES)
+        // Without this limit, a target that times out would be retried for much longer than one
+        // that fails immediately.
+        let is_unresponsive = cursor.failures > step.retries.min(MIN_SLOW_VERIFICATION_RETRIES)
             && self.now >= cursor.waited + allowed * SLOW_VERIFICATION_FACTOR;
-        let patience = if is_mute {
+        let budget = if is_unresponsive {
             Duration::ZERO
         } else {
             allowed.saturating_sub(cursor.paused)
         };
-        let (is_again, pause) = match step.fail_action {
+        let (should_retry, pause) = match step.fail_action {
             FailAction::Wait => (self.now + pause < cursor.waited + step.max_wait, pause),
-            _ if is_check => (!patience.is_zero(), pause.min(patience)),
+            _ if is_check => (!budget.is_zero(), pause.min(budget)),
             _ => (cursor.failures <= step.retries, pause),
         };
         cursor.paused += pause;
         let is_out_of_time = cursor.phase != Phase::Rollback && self.now >= self.deadline();
-        if is_again && !is_out_of_time && !self.is_frozen {
+        if should_retry && !is_out_of_time && !self.is_frozen {
             self.state = State::Pausing {
                 cursor,
                 until: self.now + pause,
@@ -372,7 +385,7 @@ impl Run {
         }
     }
 
-    /// It failed for good.
+    /// Applies the step's `fail_action` after its last attempt.
     pub(super) fn fail(&mut self, cursor: Cursor, mut line: LogLine) {
         let Some(action) = self.step_at(&cursor).map(|s| s.fail_action) else {
             return;
@@ -384,7 +397,7 @@ impl Run {
         }
         let why = format!("`{}` failed: {}", line.step, line.message);
         self.log(cursor, line);
-        // An end decided by the failure itself stands, but nothing new begins when frozen.
+        // During a freeze, the failure still determines the outcome, but no further step starts.
         match (cursor.phase, action) {
             (Phase::Rollback, FailAction::Rollback) => {
                 self.undo_failed = Some(why);
@@ -402,7 +415,7 @@ impl Run {
         }
     }
 
-    /// Puts a line into the log, and tells who watches.
+    /// Appends a line to the log and publishes it.
     pub(super) fn log(&mut self, cursor: Cursor, line: LogLine) {
         let line = line.redacted();
         let stage = match cursor.phase {
@@ -419,7 +432,7 @@ impl Run {
             "step": line.step, "type": line.kind, "status": line.status,
             "duration_ms": line.duration_ms, "attempts": line.attempts,
         });
-        self.tell(stage, text, detail);
+        self.publish(stage, text, detail);
         let index = self.index_of(&cursor);
         self.append(Ended {
             phase: cursor.phase,

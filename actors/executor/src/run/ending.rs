@@ -1,4 +1,4 @@
-//! What stops a run, and how it ends.
+//! Halts, rolls back and concludes a run.
 
 use super::leasing::resolved_alone;
 use super::rollback;
@@ -15,14 +15,15 @@ use std::collections::BTreeSet;
 /// The longest reason in a report, in bytes.
 const MAX_REASON_BYTES: usize = 2048;
 
-/// What follows the last step of a phase.
+/// The transition at the end of a phase.
 pub(super) enum Next {
     Phase(Phase),
     End(OutcomeStatus, String),
 }
 
 impl Run {
-    /// Whether something forbids the next check or step; if so, the run is on its way to its end.
+    /// Returns whether the next check or step must not start. If so, this also concludes the run or
+    /// starts its rollback.
     pub(super) fn is_halted(&mut self, cursor: Cursor) -> bool {
         if self.is_frozen {
             let left = match (self.has_touched(), cursor.phase) {
@@ -42,15 +43,15 @@ impl Run {
             return true;
         }
         if cursor.phase != Phase::Rollback && self.now >= self.deadline() {
-            let most = self.setup.playbook.max_duration.as_secs();
-            let why = format!("the run exceeded the playbook's `max_duration` of {most} s");
+            let limit = self.setup.playbook.max_duration.as_secs();
+            let why = format!("the run exceeded the playbook's `max_duration` of {limit} s");
             self.roll_back(why);
             return true;
         }
         false
     }
 
-    /// Something was said that may end a run which is waiting.
+    /// Ends a waiting run if the cluster was frozen or the incident has resolved.
     pub(super) fn reconsider(&mut self) {
         let is_wanted = !self.is_frozen && (!self.is_resolved || self.has_touched());
         if is_wanted {
@@ -64,14 +65,14 @@ impl Run {
             State::Pausing { cursor, .. } | State::Guarding { cursor, .. } => {
                 self.is_halted(cursor);
             }
-            // A check that has nothing to check any more; a freeze lets it end.
+            // Stop a check whose incident has resolved. During a freeze, the check may finish.
             State::Acting {
                 ticket,
                 cursor,
                 until,
                 stopping: None,
             } if !self.is_frozen && cursor.phase <= Phase::Steps => {
-                self.out.push(Effect::Stop { ticket });
+                self.effects.push(Effect::Stop { ticket });
                 let status = StepStatus::Interrupted;
                 let stopping = Some(Stopping {
                     status,
@@ -89,7 +90,7 @@ impl Run {
         }
     }
 
-    /// What follows the last step of a phase.
+    /// Returns the transition at the end of a phase.
     pub(super) fn after(&self, phase: Phase) -> Next {
         match phase {
             Phase::PreChecks => Next::Phase(Phase::Steps),
@@ -167,7 +168,7 @@ impl Run {
         Some(tasks.join(", "))
     }
 
-    /// Undoes what was done, if anything was.
+    /// Rolls back the run's changes, if it made any.
     pub(super) fn roll_back(&mut self, why: String) {
         if !self.has_touched() {
             return self.conclude(
@@ -188,7 +189,7 @@ impl Run {
         self.go(self.start_of(Phase::Rollback, 0));
     }
 
-    /// The run is over: its report is written down, then handed over.
+    /// Ends the run. Its report is journaled and then submitted.
     pub(super) fn conclude(&mut self, status: OutcomeStatus, reason: String) {
         self.finish(status, reason, None);
     }
@@ -206,13 +207,13 @@ impl Run {
             reason = format!("{cause}; left to do: {}", hale_model::redact::text(left));
         }
         if status == OutcomeStatus::Escalated && !self.needs_approval() {
-            self.tell(Stage::Escalated, reason.clone(), json!({"status": status}));
+            self.publish(Stage::Escalated, reason.clone(), json!({"status": status}));
         }
         let close = self.lease.fence().map(|fence| Close {
             fence,
             disposition: self.disposition(status),
         });
-        self.lease.rest();
+        self.lease.stop();
         let report = plan::settled(self.report(status, reason));
         let finished = Box::new(Finished {
             report,
@@ -243,7 +244,7 @@ impl Run {
             ended.map(|ended| ended.line.clone()).collect()
         };
         let rollback_log = log_of(Phase::Rollback);
-        let is_fine = matches!(status, OutcomeStatus::Success | OutcomeStatus::SelfResolved);
+        let is_resolved = matches!(status, OutcomeStatus::Success | OutcomeStatus::SelfResolved);
         let resolution = self.wall.since(intent.incident.opened_at);
         let outcome = Outcome {
             status,
@@ -251,7 +252,7 @@ impl Run {
             verification_passed: status == OutcomeStatus::Success
                 && !self.setup.playbook.verification.is_empty(),
             rollback_triggered: !rollback_log.is_empty(),
-            human_intervention_required: !is_fine || intent.mode != Mode::Autonomous,
+            human_intervention_required: !is_resolved || intent.mode != Mode::Autonomous,
             reason: plan::cut(&reason, MAX_REASON_BYTES),
         };
         ExecutionReport {

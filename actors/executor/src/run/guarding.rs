@@ -37,7 +37,7 @@ impl Run {
             point,
             since: self.now,
         };
-        self.out.push(Effect::Guard(Box::new(Guard {
+        self.effects.push(Effect::Guard(Box::new(Guard {
             ticket: self.ticket,
             point,
             ran: self.ran.clone(),

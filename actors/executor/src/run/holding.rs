@@ -1,63 +1,65 @@
-//! Verifications that have to hold over time do so together: each is passed once, in their order, and
-//! then all of them are looked at in turn until every one has held for as long as it has to.
+//! Tracks verifications with a `hold` period, so that their periods overlap.
+//!
+//! Each verification first passes once, in order. All are then polled in turn until each has passed
+//! for its whole period.
 
 use super::Cursor;
 use std::time::Duration;
 
-/// What passed and is looked at again.
+/// A verification that has passed and will be polled again.
 #[derive(Debug, Clone, Copy)]
 struct Held {
     cursor: Cursor,
-    /// When it is looked at again.
+    /// The time of the next poll.
     until: Duration,
-    /// For how long it has to hold.
+    /// How long the verification must keep passing.
     hold: Duration,
-    /// When it was seen to hold last.
-    seen: Duration,
+    /// When it last passed.
+    last_passed: Duration,
 }
 
-/// The verifications that passed and have to go on doing so.
+/// The verifications that have passed and must keep passing.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Holding {
     held: Vec<Held>,
-    /// How many verifications were begun.
-    begun: usize,
-    /// Whether they are looked at in turn, and none is waited for.
-    is_round: bool,
+    /// The number of verifications that have started.
+    started: usize,
+    /// Whether they are being polled in turn, as opposed to waiting for one to pass.
+    is_polling: bool,
 }
 
 impl Holding {
-    /// A verification, or the end of them, is come to.
+    /// Records that the run has reached this index, which may be past the last verification.
     pub(super) fn reached(&mut self, at: usize) {
-        self.begun = self.begun.max(at.saturating_add(1));
+        self.started = self.started.max(at.saturating_add(1));
     }
 
-    /// Which comes after this one: one that was not begun yet, or the end.
+    /// Returns the index of the next verification that has not started.
     pub(super) fn after(&self, at: usize) -> usize {
-        self.begun.max(at + 1)
+        self.started.max(at + 1)
     }
 
-    /// This one has to hold on, and is looked at again then.
+    /// Schedules another poll of a verification at `until`.
     pub(super) fn keep(&mut self, cursor: Cursor, until: Duration, hold: Duration, now: Duration) {
         self.held.push(Held {
             cursor,
             until,
             hold,
-            seen: now,
+            last_passed: now,
         });
     }
 
-    /// One failed and is tried again.
+    /// Suspends polling while a failed verification is retried.
     pub(super) fn interrupted(&mut self) {
-        self.is_round = false;
+        self.is_polling = false;
     }
 
-    /// Which is looked at next, and when; none if all have held.
+    /// Returns the next verification to poll and when, or `None` if all periods are complete.
     pub(super) fn next(&mut self, now: Duration) -> Option<(Cursor, Duration)> {
-        if !std::mem::replace(&mut self.is_round, true) {
+        if !std::mem::replace(&mut self.is_polling, true) {
             for held in &mut self.held {
-                // Nobody looked at it while the others were waited for: it begins anew.
-                if now.saturating_sub(held.seen) > held.hold {
+                // Restart a period that went unobserved while other verifications were retried.
+                if now.saturating_sub(held.last_passed) > held.hold {
                     held.cursor.holding = None;
                     held.until = now;
                 }

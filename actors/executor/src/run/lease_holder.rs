@@ -1,5 +1,5 @@
-//! Holding a lease: asked for, confirmed, renewed, and given up by the holder's own clock before
-//! the leader's can run out.
+//! Acquires, confirms and renews a lease. The holder stops using the lease, by its own clock,
+//! before the leader can expire it.
 
 use hale_model::Fence;
 use hale_model::ledger::{Answer, LedgerError, Refusal};
@@ -7,45 +7,45 @@ use hale_model::planted::{self, Mistake};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Questions that may be given up on before no more are asked.
-const MAX_GIVEN_UP: usize = 8;
+/// The maximum number of timed-out requests. No more are sent until one gets a response.
+const MAX_TIMED_OUT: usize = 8;
 /// A later response counts as no response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Delay before a request is repeated after the ledger did not respond.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// What the holder wants to be sent to the ledger.
+/// A request to send to the ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Want {
+pub(super) enum Request {
     Acquire { ask: u64 },
     Renew { ask: u64, fence: Fence },
 }
 
-/// What became of the lease.
+/// A change in the state of the lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum News {
-    /// It is held from now on.
+pub(super) enum LeaseEvent {
+    /// The lease is now held.
     Held(Fence),
-    /// There is no grant for this run.
+    /// The ledger refused the lease, so this run has no grant.
     Refused(Refusal),
-    /// There was a grant for this run, and it can't be held any more. It waits to be closed by
-    /// this node, unless another has closed it.
+    /// The run had a grant that can no longer be held. This node must close it, unless another node
+    /// already has.
     Gone(String),
-    /// It was held until now; whatever runs under it has to end at once.
+    /// The lease was held until now. Any action under it must stop immediately.
     Lost(String),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Nothing is wanted.
+    /// No lease is needed.
     Idle,
-    /// Wanted; the next question goes out at `next`.
-    Asking { next: Duration },
-    /// Granted at an unknown time: only a renewal tells for how long it is safe.
+    /// The lease is needed, and the next request is due at `next`.
+    Acquiring { next: Duration },
+    /// The lease was granted at an unknown time. Only a renewal establishes how long it is valid.
     Confirming { next: Duration },
     /// Held until `until` by this holder's clock.
     Held { until: Duration, next: Duration },
-    /// It ran out.
+    /// The lease has expired or was revoked.
     Lost,
 }
 
@@ -55,21 +55,21 @@ pub(super) struct LeaseHolder {
     ttl: Duration,
     margin: Duration,
     state: State,
-    /// The question that waits for its answer, and when it was asked.
+    /// The ID and send time of the request that awaits a response.
     outstanding: Option<(u64, Duration)>,
-    asks: u64,
-    /// Questions that were given up on: one may still be answered by a grant.
-    given_up: BTreeSet<u64>,
-    /// A question went without an answer once: a grant may be older than the last question.
+    last_request: u64,
+    /// Requests that timed out. Any of them may still result in a grant.
+    timed_out: BTreeSet<u64>,
+    /// Whether any request went unanswered, in which case a grant may predate the latest request.
     was_unanswered: bool,
-    /// Whether there may be a grant of which nothing is known yet.
+    /// Whether the ledger may have a grant that the holder is unaware of.
     in_doubt: bool,
     fence: Option<Fence>,
 }
 
 impl LeaseHolder {
-    /// A holder of a lease of `ttl`. It gives up a tenth of that (100 ms to 5 s) before the
-    /// leader could: the time to kill its children, and for two clocks to differ.
+    /// Creates a holder that stops using its lease a tenth of `ttl` (100 ms to 5 s) early. This
+    /// margin covers clock drift and the time to kill child processes.
     pub(super) fn new(ttl: Duration) -> Self {
         let margin = (ttl / 10).clamp(Duration::from_millis(100), Duration::from_secs(5));
         Self {
@@ -77,143 +77,145 @@ impl LeaseHolder {
             margin,
             state: State::Idle,
             outstanding: None,
-            asks: 0,
-            given_up: BTreeSet::new(),
+            last_request: 0,
+            timed_out: BTreeSet::new(),
             was_unanswered: false,
             in_doubt: false,
             fence: None,
         }
     }
 
-    /// The grant's number, once there is one.
+    /// Returns the fencing token, once there is a grant.
     pub(super) fn fence(&self) -> Option<Fence> {
         self.fence
     }
 
-    /// Whether anything may be done under it.
+    /// Returns whether the lease is valid at `now`.
     pub(super) fn holds(&self, now: Duration) -> bool {
         matches!(self.state, State::Held { until, .. } if now < until)
     }
 
-    /// Whether it is known if there is a grant.
+    /// Returns whether the existence or absence of a grant is certain.
     pub(super) fn is_settled(&self) -> bool {
-        let is_waiting = self.outstanding.is_some() || !self.given_up.is_empty();
+        let is_waiting = self.outstanding.is_some() || !self.timed_out.is_empty();
         self.fence.is_some() || (!is_waiting && !self.in_doubt)
     }
 
-    /// From now on the lease is wanted.
-    pub(super) fn want(&mut self, now: Duration) {
-        self.state = State::Asking { next: now };
+    /// Starts requesting the lease.
+    pub(super) fn acquire(&mut self, now: Duration) {
+        self.state = State::Acquiring { next: now };
     }
 
-    /// As [`LeaseHolder::want`], when it may have been asked for before: by a node that died, or
-    /// by this one, before it lost it.
-    pub(super) fn want_again(&mut self, now: Duration) {
+    /// Like [`LeaseHolder::acquire`], for a lease that may have been requested before a crash or
+    /// before it was lost.
+    pub(super) fn reacquire(&mut self, now: Duration) {
         self.was_unanswered = true;
         self.outstanding = None;
-        self.want(now);
+        self.acquire(now);
     }
 
-    /// There is a grant, found in the ledger: of unknown age.
+    /// Adopts a grant of unknown age that was found in the ledger.
     pub(super) fn adopt(&mut self, now: Duration, fence: Fence) {
         self.fence = Some(fence);
         self.outstanding = None;
         self.state = State::Confirming { next: now };
     }
 
-    /// There is a grant, found in the ledger or the journal, that is not to be held any more.
-    pub(super) fn know(&mut self, fence: Fence) {
+    /// Records a grant from the ledger or the journal that can no longer be held.
+    pub(super) fn mark_lost(&mut self, fence: Fence) {
         self.fence = Some(fence);
         self.state = State::Lost;
     }
 
-    /// Nothing is wanted any more.
-    pub(super) fn rest(&mut self) {
+    /// Stops requesting and renewing the lease.
+    pub(super) fn stop(&mut self) {
         self.state = State::Idle;
         self.outstanding = None;
     }
 
-    /// When it next has something to do.
+    /// Returns the next deadline.
     pub(super) fn next_wake(&self) -> Option<Duration> {
-        let asked = self.outstanding.map(|(_, at)| at);
-        let is_patient = self.given_up.len() >= MAX_GIVEN_UP && asked.is_none();
+        let sent_at = self.outstanding.map(|(_, at)| at);
+        let is_throttled = self.timed_out.len() >= MAX_TIMED_OUT && sent_at.is_none();
         match self.state {
             State::Idle | State::Lost => None,
-            State::Asking { .. } if is_patient => None,
-            State::Asking { next } | State::Confirming { next } => {
-                Some(asked.map_or(next, |at| at + RESPONSE_TIMEOUT))
+            State::Acquiring { .. } if is_throttled => None,
+            State::Acquiring { next } | State::Confirming { next } => {
+                Some(sent_at.map_or(next, |at| at + RESPONSE_TIMEOUT))
             }
             State::Held { until, next } => {
-                Some(until.min(asked.map_or(next, |at| at + self.ttl / 3)))
+                Some(until.min(sent_at.map_or(next, |at| at + self.ttl / 3)))
             }
         }
     }
 
-    /// What the clock asks for.
-    pub(super) fn tick(&mut self, now: Duration) -> (Option<Want>, Option<News>) {
+    /// Handles expired timers. Returns a request to send and a change of state, if any.
+    pub(super) fn tick(&mut self, now: Duration) -> (Option<Request>, Option<LeaseEvent>) {
         if let State::Held { until, .. } = self.state
             && now >= until
         {
             self.state = State::Lost;
             self.outstanding = None;
-            return (None, Some(News::Lost("renewal timed out".into())));
+            return (None, Some(LeaseEvent::Lost("renewal timed out".into())));
         }
-        let patience = match self.state {
+        let timeout = match self.state {
             State::Held { .. } => self.ttl / 3,
             _ => RESPONSE_TIMEOUT,
         };
-        if self.outstanding.is_some_and(|(_, at)| now >= at + patience) {
-            self.unanswered();
+        if self.outstanding.is_some_and(|(_, at)| now >= at + timeout) {
+            self.on_timeout();
         }
         let next = match self.state {
-            State::Asking { next } | State::Confirming { next } | State::Held { next, .. } => next,
+            State::Acquiring { next } | State::Confirming { next } | State::Held { next, .. } => {
+                next
+            }
             State::Idle | State::Lost => return (None, None),
         };
-        let is_patient = self.given_up.len() >= MAX_GIVEN_UP;
-        if self.outstanding.is_some() || now < next || is_patient {
+        let is_throttled = self.timed_out.len() >= MAX_TIMED_OUT;
+        if self.outstanding.is_some() || now < next || is_throttled {
             return (None, None);
         }
-        self.asks += 1;
-        let ask = self.asks;
+        self.last_request += 1;
+        let ask = self.last_request;
         self.outstanding = Some((ask, now));
-        let want = match (self.state, self.fence) {
+        let request = match (self.state, self.fence) {
             (State::Confirming { .. } | State::Held { .. }, Some(fence)) => {
-                Want::Renew { ask, fence }
+                Request::Renew { ask, fence }
             }
-            _ => Want::Acquire { ask },
+            _ => Request::Acquire { ask },
         };
-        (Some(want), None)
+        (Some(request), None)
     }
 
-    fn unanswered(&mut self) {
-        let given_up = self.outstanding.take();
-        if matches!(self.state, State::Asking { .. }) {
-            self.given_up.extend(given_up.map(|(ask, _)| ask));
+    fn on_timeout(&mut self) {
+        let timed_out = self.outstanding.take();
+        if matches!(self.state, State::Acquiring { .. }) {
+            self.timed_out.extend(timed_out.map(|(ask, _)| ask));
             self.was_unanswered = true;
             self.in_doubt = true;
         }
     }
 
-    /// The answer to [`Want::Acquire`].
-    pub(super) fn answered(
+    /// Handles the response to [`Request::Acquire`].
+    pub(super) fn on_acquire_response(
         &mut self,
         now: Duration,
         ask: u64,
-        answer: Result<Answer, LedgerError>,
-    ) -> Option<News> {
-        self.given_up.remove(&ask);
-        if !matches!(self.state, State::Asking { .. }) {
+        response: Result<Answer, LedgerError>,
+    ) -> Option<LeaseEvent> {
+        self.timed_out.remove(&ask);
+        if !matches!(self.state, State::Acquiring { .. }) {
             return None;
         }
-        let asked = self
+        let sent_at = self
             .outstanding
             .filter(|(id, _)| *id == ask)
             .map(|(_, at)| at);
-        if let Ok(Answer::Granted { fence, .. }) = answer {
+        if let Ok(Answer::Granted { fence, .. }) = response {
             self.fence = Some(fence);
             self.outstanding = None;
             self.in_doubt = false;
-            return match asked.filter(|_| !self.was_unanswered) {
+            return match sent_at.filter(|_| !self.was_unanswered) {
                 Some(at) => self.hold(now, at, fence),
                 None => {
                     self.state = State::Confirming { next: now };
@@ -221,13 +223,13 @@ impl LeaseHolder {
                 }
             };
         }
-        // A late answer to an older question says nothing about now.
-        asked?;
+        // Apart from a grant, a response to an earlier request is stale.
+        sent_at?;
         self.outstanding = None;
-        match answer {
+        match response {
             Ok(Answer::Refused(Refusal::StaleFence(fence))) => {
-                self.know(fence);
-                Some(News::Gone(format!(
+                self.mark_lost(fence);
+                Some(LeaseEvent::Gone(format!(
                     "the lease with fencing token {fence} expired"
                 )))
             }
@@ -235,21 +237,21 @@ impl LeaseHolder {
                 self.fence = None;
                 self.in_doubt = false;
                 self.state = State::Lost;
-                Some(News::Gone(format!(
+                Some(LeaseEvent::Gone(format!(
                     "the lease with fencing token {fence} was closed outside this run"
                 )))
             }
             Ok(Answer::Refused(refusal)) => {
                 self.in_doubt = false;
-                self.state = State::Asking {
+                self.state = State::Acquiring {
                     next: now + RETRY_DELAY,
                 };
-                Some(News::Refused(refusal))
+                Some(LeaseEvent::Refused(refusal))
             }
             Ok(_) | Err(_) => {
                 self.was_unanswered = true;
                 self.in_doubt = true;
-                self.state = State::Asking {
+                self.state = State::Acquiring {
                     next: now + RETRY_DELAY,
                 };
                 None
@@ -257,20 +259,20 @@ impl LeaseHolder {
         }
     }
 
-    /// The answer to [`Want::Renew`].
+    /// Handles the response to [`Request::Renew`].
     pub(super) fn renewed(
         &mut self,
         now: Duration,
         ask: u64,
-        answer: Result<Answer, LedgerError>,
-    ) -> Option<News> {
+        response: Result<Answer, LedgerError>,
+    ) -> Option<LeaseEvent> {
         let at = self
             .outstanding
             .filter(|(id, _)| *id == ask)
             .map(|(_, at)| at)?;
         let fence = self.fence?;
         self.outstanding = None;
-        match (answer, self.state) {
+        match (response, self.state) {
             (Ok(Answer::Refused(_)), State::Held { .. } | State::Confirming { .. })
                 if planted::is(Mistake::FenceNotChecked) =>
             {
@@ -281,11 +283,11 @@ impl LeaseHolder {
             }
             (Ok(Answer::Refused(why)), State::Held { .. }) => {
                 self.state = State::Lost;
-                Some(News::Lost(why.to_string()))
+                Some(LeaseEvent::Lost(why.to_string()))
             }
             (Ok(Answer::Refused(why)), State::Confirming { .. }) => {
                 self.state = State::Lost;
-                Some(News::Gone(why.to_string()))
+                Some(LeaseEvent::Gone(why.to_string()))
             }
             (_, State::Held { until, .. }) => {
                 let pause = (self.ttl / 12).max(Duration::from_millis(250));
@@ -305,12 +307,13 @@ impl LeaseHolder {
         }
     }
 
-    /// Held for a ttl from when it was *asked* for, less the margin: the leader counts from later.
-    fn hold(&mut self, now: Duration, asked: Duration, fence: Fence) -> Option<News> {
+    /// Holds the lease for the TTL minus the margin, measured from when the request was *sent*. The
+    /// leader starts its timer later than that.
+    fn hold(&mut self, now: Duration, sent_at: Duration, fence: Fence) -> Option<LeaseEvent> {
         let was_held = matches!(self.state, State::Held { .. });
-        let until = asked + self.ttl - self.margin;
+        let until = sent_at + self.ttl - self.margin;
         if now >= until && !was_held {
-            // The answer took so long that only another renewal makes it safe.
+            // The response took so long that the lease must be renewed before it is safe to use.
             self.state = State::Confirming { next: now };
             return None;
         }
@@ -320,9 +323,9 @@ impl LeaseHolder {
         };
         self.state = State::Held {
             until,
-            next: asked + self.ttl / 3,
+            next: sent_at + self.ttl / 3,
         };
-        (!was_held).then_some(News::Held(fence))
+        (!was_held).then_some(LeaseEvent::Held(fence))
     }
 }
 
@@ -348,22 +351,25 @@ mod tests {
         Ok(Answer::Renewed { generation: 1 })
     }
 
-    fn asked(at: Duration) -> LeaseHolder {
+    fn requesting(at: Duration) -> LeaseHolder {
         let mut h = LeaseHolder::new(TTL);
-        h.want(at);
-        assert_eq!(h.tick(at).0, Some(Want::Acquire { ask: 1 }));
+        h.acquire(at);
+        assert_eq!(h.tick(at).0, Some(Request::Acquire { ask: 1 }));
         h
     }
 
     #[test]
-    fn a_lease_is_counted_from_before_it_was_asked_for() {
-        let mut h = asked(secs(100));
-        assert_eq!(h.answered(secs(110), 1, granted()), Some(News::Held(FENCE)));
+    fn the_ttl_starts_when_the_request_is_sent() {
+        let mut h = requesting(secs(100));
+        assert_eq!(
+            h.on_acquire_response(secs(110), 1, granted()),
+            Some(LeaseEvent::Held(FENCE))
+        );
         assert!(h.holds(secs(126)));
         assert!(!h.holds(secs(127)), "a tenth of the ttl is the margin");
         assert_eq!(
             h.tick(secs(110)).0,
-            Some(Want::Renew {
+            Some(Request::Renew {
                 ask: 2,
                 fence: FENCE
             })
@@ -371,62 +377,71 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_after_an_unanswered_question_is_renewed_before_it_is_trusted() {
-        let mut h = asked(secs(0));
-        assert_eq!(h.answered(secs(5), 1, Err(LedgerError::NoLeader(5))), None);
+    fn a_grant_after_an_unanswered_request_is_renewed_before_use() {
+        let mut h = requesting(secs(0));
+        assert_eq!(
+            h.on_acquire_response(secs(5), 1, Err(LedgerError::NoLeader(5))),
+            None
+        );
         assert!(!h.is_settled());
-        assert_eq!(h.tick(secs(6)).0, Some(Want::Acquire { ask: 2 }));
-        assert_eq!(h.answered(secs(7), 2, granted()), None);
+        assert_eq!(h.tick(secs(6)).0, Some(Request::Acquire { ask: 2 }));
+        assert_eq!(h.on_acquire_response(secs(7), 2, granted()), None);
         assert!(!h.holds(secs(7)));
         assert_eq!(
             h.tick(secs(7)).0,
-            Some(Want::Renew {
+            Some(Request::Renew {
                 ask: 3,
                 fence: FENCE
             })
         );
-        assert_eq!(h.renewed(secs(8), 3, renewed()), Some(News::Held(FENCE)));
+        assert_eq!(
+            h.renewed(secs(8), 3, renewed()),
+            Some(LeaseEvent::Held(FENCE))
+        );
         assert!(h.holds(secs(33)) && !h.holds(secs(34)));
     }
 
     #[test]
-    fn an_answer_that_took_longer_than_the_lease_is_not_trusted() {
-        let mut h = asked(secs(0));
-        assert_eq!(h.answered(secs(14), 1, granted()), Some(News::Held(FENCE)));
+    fn a_response_slower_than_the_ttl_is_not_trusted() {
+        let mut h = requesting(secs(0));
+        assert_eq!(
+            h.on_acquire_response(secs(14), 1, granted()),
+            Some(LeaseEvent::Held(FENCE))
+        );
         let mut h = LeaseHolder::new(secs(5));
-        h.want(secs(0));
+        h.acquire(secs(0));
         h.tick(secs(0));
-        assert_eq!(h.answered(secs(14), 1, granted()), None);
+        assert_eq!(h.on_acquire_response(secs(14), 1, granted()), None);
         assert!(!h.holds(secs(14)));
     }
 
     #[test]
-    fn a_holder_that_can_not_renew_gives_up_by_its_own_clock() {
-        let mut h = asked(secs(0));
-        h.answered(secs(0), 1, granted());
+    fn a_lease_that_cannot_be_renewed_expires_by_the_local_clock() {
+        let mut h = requesting(secs(0));
+        h.on_acquire_response(secs(0), 1, granted());
         let mut now = secs(0);
         let mut lost = None;
         while lost.is_none() {
             now = h.next_wake().unwrap().max(now + Duration::from_millis(1));
-            let (want, news) = h.tick(now);
-            if let Some(Want::Renew { ask, .. }) = want {
+            let (request, lease_event) = h.tick(now);
+            if let Some(Request::Renew { ask, .. }) = request {
                 assert_eq!(h.renewed(now, ask, Err(LedgerError::Busy)), None);
             }
-            lost = news;
+            lost = lease_event;
         }
-        assert!(matches!(lost, Some(News::Lost(_))));
+        assert!(matches!(lost, Some(LeaseEvent::Lost(_))));
         assert_eq!(now, secs(27));
         assert!(!h.holds(now));
     }
 
     #[test]
-    fn a_late_answer_to_an_older_question_changes_nothing() {
-        let mut h = asked(secs(0));
-        h.answered(secs(0), 1, granted());
+    fn a_stale_renewal_response_is_ignored() {
+        let mut h = requesting(secs(0));
+        h.on_acquire_response(secs(0), 1, granted());
         h.tick(secs(10));
         h.renewed(secs(10), 2, Err(LedgerError::Busy));
         h.tick(secs(13));
         assert_eq!(h.renewed(secs(26), 2, renewed()), None);
-        assert!(!h.holds(secs(27)), "the renewal of before does not count");
+        assert!(!h.holds(secs(27)), "a stale renewal must not count");
     }
 }

@@ -1,6 +1,6 @@
-//! Before the first check and after a lost lease: what the ledger's answers mean for the run.
+//! Handles lease events: the first grant, a refusal, a loss, and resumption after a restart.
 
-use super::{Cursor, Effect, Holding, News, Point, Run, State, Stopping, Then};
+use super::{Cursor, Effect, Holding, LeaseEvent, Point, Run, State, Stopping, Then};
 use crate::journal::{Ended, Phase, Progressed};
 use hale_model::ledger::{Lease, Refusal};
 use hale_model::planted::{self, Mistake};
@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 impl Run {
-    pub(super) fn heard(&mut self, news: Option<News>) {
-        match news {
+    pub(super) fn on_lease_event(&mut self, lease_event: Option<LeaseEvent>) {
+        match lease_event {
             None => {}
-            Some(News::Held(fence)) => self.held(fence),
-            Some(News::Refused(refusal)) => self.refused(refusal),
-            Some(News::Gone(why)) => self.gone(&why),
-            Some(News::Lost(why)) => self.lost(why),
+            Some(LeaseEvent::Held(fence)) => self.held(fence),
+            Some(LeaseEvent::Refused(refusal)) => self.refused(refusal),
+            Some(LeaseEvent::Gone(why)) => self.gone(&why),
+            Some(LeaseEvent::Lost(why)) => self.lost(why),
         }
     }
 
@@ -30,15 +30,15 @@ impl Run {
         let detail = json!({"fence": fence, "scope": plan.scope.to_string(), "ttl_ms": ttl_ms});
         match self.state.clone() {
             State::Leasing { .. } => {
-                self.tell(Stage::Leased, text, detail);
+                self.publish(Stage::Leased, text, detail);
                 self.began = self.now;
                 self.guard(self.start_of(Phase::PreChecks, 0), Point::Admission);
             }
-            State::Regaining {
+            State::Reacquiring {
                 cursor, in_flight, ..
             } => {
-                self.tell(Stage::Leased, text, detail);
-                self.take_up(cursor, in_flight);
+                self.publish(Stage::Leased, text, detail);
+                self.continue_at(cursor, in_flight);
             }
             _ => {}
         }
@@ -46,8 +46,8 @@ impl Run {
 
     fn refused(&mut self, refusal: Refusal) {
         match &self.state {
-            State::Regaining { cursor, .. } => self.abandon(&refusal.to_string(), cursor.phase),
-            // An older question may still become a grant: it has to be closed then.
+            State::Reacquiring { cursor, .. } => self.abandon(&refusal.to_string(), cursor.phase),
+            // An earlier request may still result in a grant, which this run would have to close.
             State::Leasing { .. } if !self.lease.is_settled() => {}
             State::Leasing { since } => match refusal {
                 Refusal::Held { .. }
@@ -91,12 +91,12 @@ impl Run {
                 let why = format!("nothing was run: {why}; `hale status` shows the Raft group");
                 self.conclude(OutcomeStatus::Escalated, why);
             }
-            State::Regaining { cursor, .. } => self.abandon(why, cursor.phase),
+            State::Reacquiring { cursor, .. } => self.abandon(why, cursor.phase),
             _ => {}
         }
     }
 
-    /// At this moment nothing of this run may go on.
+    /// Stops all activity immediately, because the lease was lost.
     fn lost(&mut self, why: String) {
         match self.state.clone() {
             State::Acting {
@@ -105,7 +105,7 @@ impl Run {
                 until,
                 stopping,
             } => {
-                self.out.push(Effect::KillChildren);
+                self.effects.push(Effect::KillChildren);
                 let status = StepStatus::Interrupted;
                 let since = stopping.map_or(self.now, |s| s.since);
                 let stopping = Some(Stopping {
@@ -121,32 +121,32 @@ impl Run {
                 };
             }
             State::Pausing { cursor, .. } | State::Guarding { cursor, .. } => {
-                self.regain(cursor, cursor.attempts > 0);
+                self.reacquire(cursor, cursor.attempts > 0);
             }
             State::Writing {
                 then: Then::Perform(cursor),
                 ..
             } => {
-                self.out.push(Effect::KillChildren);
-                self.regain(cursor, cursor.attempts > 0);
+                self.effects.push(Effect::KillChildren);
+                self.reacquire(cursor, cursor.attempts > 0);
             }
             _ => return,
         }
         let text = format!("lost the lease: {why}");
-        self.tell(Stage::Leased, text, json!({"lost": true}));
+        self.publish(Stage::Leased, text, json!({"lost": true}));
     }
 
-    /// Asks again for a lost lease, to go on at the cursor.
-    pub(super) fn regain(&mut self, cursor: Cursor, in_flight: bool) {
-        self.state = State::Regaining {
+    /// Requests a lost lease again, in order to continue at the cursor.
+    pub(super) fn reacquire(&mut self, cursor: Cursor, in_flight: bool) {
+        self.state = State::Reacquiring {
             since: self.now,
             cursor,
             in_flight,
         };
-        self.lease.want_again(self.now);
+        self.lease.reacquire(self.now);
     }
 
-    pub(super) fn mind_the_regaining(&mut self, since: Duration, cursor: Cursor) {
+    pub(super) fn poll_reacquire_timer(&mut self, since: Duration, cursor: Cursor) {
         let wait = self.setup.limits.regain_wait;
         if self.now >= since + wait {
             let why = format!("failed to reacquire the lease within {} s", wait.as_secs());
@@ -154,7 +154,7 @@ impl Run {
         }
     }
 
-    pub(super) fn mind_the_queue(&mut self, since: Duration) {
+    pub(super) fn poll_queue_timer(&mut self, since: Duration) {
         let wait = self.setup.limits.queue_wait;
         if self.now < since + wait {
             return;
@@ -165,15 +165,15 @@ impl Run {
                 wait.as_secs()
             );
             self.conclude(OutcomeStatus::Escalated, why);
-        } else if !self.was_told {
-            // There may be a grant: until that is known, the run can't end, or nobody closes it.
-            self.was_told = true;
+        } else if !self.has_reported_stall {
+            // The run cannot end while a grant may exist, or that grant would never be closed.
+            self.has_reported_stall = true;
             let text = format!(
                 "no response from the ledger within {} s; nothing runs until it responds. \
                  `hale status` shows the Raft group",
                 wait.as_secs()
             );
-            self.tell(Stage::Escalated, text, Value::Null);
+            self.publish(Stage::Escalated, text, Value::Null);
         }
     }
 
@@ -183,10 +183,10 @@ impl Run {
         };
         self.began = self.now;
         self.is_resolved = !is_open;
-        let cursor = self.close_the_gap(&progressed);
+        let cursor = self.log_interrupted_step(&progressed);
         match lease {
             Some(lease) if lease.live || planted::is(Mistake::FenceNotChecked) => {
-                self.state = State::Regaining {
+                self.state = State::Reacquiring {
                     since: self.now,
                     cursor,
                     in_flight: progressed.in_flight.is_some(),
@@ -194,7 +194,7 @@ impl Run {
                 self.lease.adopt(self.now, lease.fence);
             }
             Some(lease) => {
-                self.lease.know(lease.fence);
+                self.lease.mark_lost(lease.fence);
                 self.state = State::Leasing { since: self.now };
                 self.abandon(
                     "the node stopped during the run and its lease expired",
@@ -210,7 +210,7 @@ impl Run {
             }
             None if is_open || self.predecessor.is_some() => {
                 self.state = State::Leasing { since: self.now };
-                self.lease.want_again(self.now);
+                self.lease.reacquire(self.now);
             }
             None => {
                 self.state = State::Leasing { since: self.now };
@@ -219,8 +219,8 @@ impl Run {
         }
     }
 
-    /// What was in flight gets its line in the log. Gives back where it was.
-    fn close_the_gap(&mut self, progressed: &Progressed) -> Cursor {
+    /// Logs the step that was in flight as interrupted, and returns its position.
+    fn log_interrupted_step(&mut self, progressed: &Progressed) -> Cursor {
         let Some(f) = &progressed.in_flight else {
             return self.start_of(Phase::PreChecks, 0);
         };
@@ -237,7 +237,7 @@ impl Run {
                 message: "the node stopped during this step".into(),
                 attempts: f.attempt,
             };
-            // Written with the next record: that it ran must outlast another death of the node.
+            // The next record includes this line, so that it survives another crash.
             self.append(Ended {
                 phase: f.phase,
                 index: f.index,
@@ -247,9 +247,10 @@ impl Run {
         cursor
     }
 
-    /// The lease is held again. What was begun goes on only where that can't do harm.
-    pub(super) fn take_up(&mut self, cursor: Cursor, in_flight: bool) {
-        // Whatever is verified is verified from its beginning.
+    /// Continues after the lease was reacquired. An interrupted step is repeated only if that is
+    /// safe.
+    pub(super) fn continue_at(&mut self, cursor: Cursor, in_flight: bool) {
+        // Verification restarts from the beginning.
         self.holding = Holding::default();
         if !self.has_touched() {
             self.guard(self.start_of(Phase::PreChecks, 0), Point::Admission);

@@ -1,4 +1,4 @@
-//! What is undone, and in which order.
+//! Selects and orders the steps of a rollback.
 
 pub(crate) mod running_state;
 
@@ -25,8 +25,8 @@ impl Entry {
     }
 }
 
-/// Which of the playbook's rollback entries run, given the steps that ran or may have, in order:
-/// the entries of the last step first, and those that undo no step in particular at the end.
+/// Returns the rollback entries for the steps that may have run, in reverse step order. Entries
+/// that are not tied to a step come last.
 pub(crate) fn order(playbook: &Playbook, ran: &[usize]) -> Vec<usize> {
     let entries = || playbook.rollback.iter().enumerate();
     let names = ran
@@ -46,7 +46,7 @@ pub(crate) fn order(playbook: &Playbook, ran: &[usize]) -> Vec<usize> {
     order
 }
 
-/// Whether any of the steps that ran may have changed something.
+/// Returns whether any of the steps that ran may have changed the host.
 pub(crate) fn has_touched(playbook: &Playbook, ran: &[usize]) -> bool {
     ran.iter()
         .filter_map(|i| playbook.steps.get(*i))
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_step_is_undone_first_and_what_undoes_no_step_comes_at_the_end() {
+    fn steps_are_undone_in_reverse_order_before_general_entries() {
         assert_eq!(names(&[0, 1]), ["undo_second", "undo_first", "undo_always"]);
         assert_eq!(names(&[1, 0]), ["undo_first", "undo_second", "undo_always"]);
     }
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn looking_is_not_touching() {
+    fn a_read_only_check_is_not_a_change() {
         assert!(!touches(&samples::check("look")));
         assert!(touches(&samples::command("act")));
     }

@@ -119,12 +119,12 @@ impl Run {
             Some((at, StepStatus::Interrupted)) => (at, true),
             Some((at, _)) => (at + 1, false),
         };
-        self.take_up(self.start_of(Phase::Rollback, at), in_flight);
+        self.continue_at(self.start_of(Phase::Rollback, at), in_flight);
     }
 
     /// Returns the latest log line of a rollback step.
     pub(super) fn last_attempt(&self, index: usize) -> Option<&LogLine> {
-        let is_it = |ended: &&Ended| ended.phase == Phase::Rollback && ended.index == index;
-        self.ended.iter().rfind(is_it).map(|ended| &ended.line)
+        let is_match = |ended: &&Ended| ended.phase == Phase::Rollback && ended.index == index;
+        self.ended.iter().rfind(is_match).map(|ended| &ended.line)
     }
 }

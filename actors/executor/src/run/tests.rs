@@ -1,5 +1,5 @@
-//! The machine in a world of its own: a ledger, a journal, a clock and actions, each of which may
-//! be slow, fail or go silent.
+//! Tests the state machine against a simulated ledger, journal, clock and actions, each of which
+//! can be slow, fail or stop responding.
 
 mod crash;
 mod faults;
@@ -25,11 +25,11 @@ fn run(playbook: Playbook) -> World {
 }
 
 fn outcome(world: &World) -> (OutcomeStatus, Option<Disposition>) {
-    let f = world.finished.as_ref().expect("it has ended");
+    let f = world.finished.as_ref().expect("the run has ended");
     (f.report.outcome.status, f.close.map(|c| c.disposition))
 }
 
-fn done_names(world: &World) -> Vec<&str> {
+fn performed_names(world: &World) -> Vec<&str> {
     world
         .performed
         .iter()
@@ -38,21 +38,21 @@ fn done_names(world: &World) -> Vec<&str> {
 }
 
 #[test]
-fn a_run_checks_acts_verifies_and_is_done() {
+fn a_successful_run_checks_acts_and_verifies() {
     let mut w = run(samples::playbook());
     w.settle();
     assert_eq!(
         outcome(&w),
         (OutcomeStatus::Success, Some(Disposition::Done))
     );
-    assert_eq!(done_names(&w), ["ready", "first", "second", "healthy"]);
+    assert_eq!(performed_names(&w), ["ready", "first", "second", "healthy"]);
     let report = &w.finished.as_ref().unwrap().report;
     assert!(report.outcome.verification_passed && !report.outcome.rollback_triggered);
     assert_eq!(report.fence, Some(w.ledger.fence));
 }
 
 #[test]
-fn a_failing_pre_check_aborts_untouched() {
+fn a_failing_pre_check_aborts_without_changes() {
     let mut w = run(samples::playbook());
     w.fail("ready");
     w.settle();
@@ -60,7 +60,7 @@ fn a_failing_pre_check_aborts_untouched() {
         outcome(&w),
         (OutcomeStatus::Aborted, Some(Disposition::Released))
     );
-    assert_eq!(done_names(&w), ["ready"]);
+    assert_eq!(performed_names(&w), ["ready"]);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_failing_verification_undoes_the_steps_in_reverse() {
         (OutcomeStatus::RolledBack, Some(Disposition::RolledBack))
     );
     assert_eq!(
-        done_names(&w)[4..],
+        performed_names(&w)[4..],
         ["undo_second", "undo_first", "undo_always"]
     );
 }
@@ -83,11 +83,11 @@ fn a_failing_step_undoes_itself_too_because_it_may_have_half_run() {
     let mut w = run(samples::playbook());
     w.fail("first");
     w.settle();
-    assert_eq!(done_names(&w)[2..], ["undo_first", "undo_always"]);
+    assert_eq!(performed_names(&w)[2..], ["undo_first", "undo_always"]);
 }
 
 #[test]
-fn what_can_not_be_undone_is_told_as_failed() {
+fn a_failed_rollback_is_reported_as_failed() {
     let mut w = run(samples::playbook());
     w.fail("second");
     w.fail("undo_second");
@@ -107,7 +107,7 @@ fn with_check(change: impl Fn(&mut Step)) -> World {
 }
 
 #[test]
-fn fail_actions_of_a_check() {
+fn the_fail_action_of_a_check_determines_the_outcome() {
     let cases = [
         (FailAction::Abort, OutcomeStatus::Aborted),
         (FailAction::Rollback, OutcomeStatus::Aborted),
@@ -124,9 +124,9 @@ fn fail_actions_of_a_check() {
 }
 
 #[test]
-fn what_is_for_a_person_is_not_waited_for() {
+fn a_result_that_must_escalate_is_not_retried() {
     let mut w = with_check(|s| s.fail_action = FailAction::Wait);
-    w.fail_for_a_person("ready");
+    w.fail_and_escalate("ready");
     w.settle();
     assert_eq!(outcome(&w).0, OutcomeStatus::Escalated);
     let report = &w.finished.as_ref().unwrap().report;
@@ -135,7 +135,7 @@ fn what_is_for_a_person_is_not_waited_for() {
 }
 
 #[test]
-fn waiting_tries_again_until_it_holds() {
+fn a_waiting_check_is_retried_until_it_passes() {
     let mut w = with_check(|s| s.fail_action = FailAction::Wait);
     w.fail_times("ready", 5);
     w.settle();
@@ -151,27 +151,30 @@ fn retries_are_counted() {
     let mut w = with_check(|s| s.retries = 2);
     w.fail("ready");
     w.settle();
-    assert_eq!(done_names(&w), ["ready"; 3]);
+    assert_eq!(performed_names(&w), ["ready"; 3]);
 }
 
 #[test]
-fn a_verification_is_looked_at_sooner_at_first_and_as_long_in_all() {
-    let tried = |delay_ms| {
+fn verification_backs_off_within_the_same_total_delay() {
+    let attempts_with_delay = |delay_ms| {
         let mut playbook = samples::playbook();
         playbook.verification[0].retries = 2;
         playbook.verification[0].retry_delay = Duration::from_millis(delay_ms);
         let mut w = run(playbook);
         w.fail("healthy");
         w.settle();
-        done_names(&w).iter().filter(|n| **n == "healthy").count()
+        performed_names(&w)
+            .iter()
+            .filter(|n| **n == "healthy")
+            .count()
     };
-    // In two seconds: at once, after 0.1 s, 0.2 s, 0.4 s, 0.8 s, and what is left.
-    assert_eq!(tried(1000), 6);
-    assert_eq!(tried(100), 3);
+    // Attempts within 2 s: immediately, then after 0.1 s, 0.2 s, 0.4 s, 0.8 s and the remainder.
+    assert_eq!(attempts_with_delay(1000), 6);
+    assert_eq!(attempts_with_delay(100), 3);
 }
 
 #[test]
-fn a_verification_that_never_answers_is_given_up_in_good_time() {
+fn an_unresponsive_verification_stops_retrying_early() {
     let mut playbook = samples::playbook();
     let healthy = &mut playbook.verification[0];
     healthy.timeout = Duration::from_secs(5);
@@ -180,22 +183,25 @@ fn a_verification_that_never_answers_is_given_up_in_good_time() {
     let mut w = run(playbook);
     w.hang("healthy");
     w.until_performing("healthy");
-    let begun = w.now;
+    let started = w.now;
     w.settle();
     assert_ne!(outcome(&w).0, OutcomeStatus::Success);
-    let took = w.now - begun;
-    assert!((60..75).contains(&took.as_secs()), "{took:?}");
+    let elapsed = w.now - started;
+    assert!((60..75).contains(&elapsed.as_secs()), "{elapsed:?}");
 }
 
 #[test]
-fn a_step_is_tried_again_no_more_often_than_it_says() {
+fn a_step_respects_its_retry_limit() {
     let mut playbook = samples::playbook();
     playbook.steps[0].retries = 2;
     let name = playbook.steps[0].name.clone();
     let mut w = run(playbook);
     w.fail(&name);
     w.settle();
-    assert_eq!(done_names(&w).iter().filter(|n| **n == name).count(), 3);
+    assert_eq!(
+        performed_names(&w).iter().filter(|n| **n == name).count(),
+        3
+    );
 }
 
 #[test]
@@ -206,13 +212,13 @@ fn a_step_that_does_not_apply_is_skipped_and_not_undone() {
     w.fail("healthy");
     w.settle();
     assert_eq!(
-        done_names(&w),
+        performed_names(&w),
         ["ready", "second", "healthy", "undo_second", "undo_always"]
     );
 }
 
 #[test]
-fn what_is_expected_of_a_result_must_hold() {
+fn an_unmet_expectation_fails_the_check() {
     let mut w = with_check(|s| s.expect = Some(Expr::parse("result.n > 100").unwrap()));
     w.settle();
     assert_eq!(outcome(&w).0, OutcomeStatus::Aborted);
@@ -222,7 +228,7 @@ fn what_is_expected_of_a_result_must_hold() {
 }
 
 #[test]
-fn a_verification_has_to_hold_without_a_break() {
+fn a_failure_restarts_the_hold_period() {
     let mut playbook = samples::playbook();
     playbook.verification[0].hold = Duration::from_secs(5);
     playbook.verification[0].retries = 1;
@@ -230,15 +236,15 @@ fn a_verification_has_to_hold_without_a_break() {
     w.fail_times_after("healthy", 3, 1);
     w.settle();
     assert_eq!(outcome(&w).0, OutcomeStatus::Success);
-    // Three that held, one that failed, then six seconds from the start again.
+    // There are 3 passes and 1 failure, and then 6 passes for the restarted period.
     assert_eq!(
         w.performed.iter().filter(|(_, n)| n == "healthy").count(),
         10
     );
 }
 
-/// With a second verification, which fails so often before it passes.
-fn two_that_hold(seconds: [u64; 2], fails: usize) -> World {
+/// Runs 2 verifications with these `hold` periods. The second fails `fails` times before it passes.
+fn run_with_holds(seconds: [u64; 2], fails: usize) -> World {
     let mut playbook = samples::playbook();
     let mut second = playbook.verification[0].clone();
     second.name = "healthy_too".into();
@@ -257,33 +263,42 @@ fn two_that_hold(seconds: [u64; 2], fails: usize) -> World {
     w
 }
 
-fn looks(w: &World, name: &str) -> usize {
+fn attempts(w: &World, name: &str) -> usize {
     w.performed.iter().filter(|(_, n)| n == name).count()
 }
 
 #[test]
-fn verifications_that_have_to_hold_do_so_together() {
-    let alone = two_that_hold([5, 0], 0).now;
-    let w = two_that_hold([5, 5], 0);
+fn hold_periods_overlap() {
+    let alone = run_with_holds([5, 0], 0).now;
+    let w = run_with_holds([5, 5], 0);
     assert!(
         w.now < alone + Duration::from_secs(2),
         "{:?} and {alone:?}",
         w.now
     );
-    assert_eq!([looks(&w, "healthy"), looks(&w, "healthy_too")], [6, 6]);
-    // The one that holds for less is done with sooner.
-    let w = two_that_hold([2, 5], 0);
-    assert_eq!([looks(&w, "healthy"), looks(&w, "healthy_too")], [3, 6]);
+    assert_eq!(
+        [attempts(&w, "healthy"), attempts(&w, "healthy_too")],
+        [6, 6]
+    );
+    // The verification with the shorter period finishes first.
+    let w = run_with_holds([2, 5], 0);
+    assert_eq!(
+        [attempts(&w, "healthy"), attempts(&w, "healthy_too")],
+        [3, 6]
+    );
 }
 
 #[test]
-fn what_nobody_looked_at_meanwhile_has_to_hold_anew() {
-    let w = two_that_hold([5, 0], 20);
-    assert_eq!([looks(&w, "healthy"), looks(&w, "healthy_too")], [7, 21]);
+fn an_unobserved_hold_period_restarts() {
+    let w = run_with_holds([5, 0], 20);
+    assert_eq!(
+        [attempts(&w, "healthy"), attempts(&w, "healthy_too")],
+        [7, 21]
+    );
 }
 
 #[test]
-fn while_one_is_tried_again_the_others_do_not_hold_unseen() {
+fn retrying_one_verification_restarts_the_other_hold_periods() {
     let mut playbook = samples::playbook();
     let mut second = playbook.verification[0].clone();
     second.name = "healthy_too".into();
@@ -293,17 +308,17 @@ fn while_one_is_tried_again_the_others_do_not_hold_unseen() {
         step.hold = Duration::from_secs(5);
     }
     let mut w = run(playbook);
-    // It breaks in the round, for twenty seconds.
+    // The second verification fails for 20 s during its `hold` period.
     w.fail_times_after("healthy_too", 2, 20);
     w.settle();
     assert_eq!(outcome(&w).0, OutcomeStatus::Success);
     let last: Vec<&str> = w.performed.iter().rev().map(|(_, n)| n.as_str()).collect();
     let after = last.iter().take(12).filter(|n| **n == "healthy").count();
-    assert!(after >= 5, "it was looked at {after} times after the break");
+    assert!(after >= 5, "polled {after} times after the failure");
 }
 
 #[test]
-fn a_step_that_takes_too_long_is_stopped_and_undone() {
+fn a_step_that_times_out_is_stopped_and_rolled_back() {
     let mut w = run(samples::playbook());
     w.hang("second");
     w.settle();
@@ -317,20 +332,20 @@ fn a_step_that_takes_too_long_is_stopped_and_undone() {
 }
 
 #[test]
-fn a_run_over_its_longest_duration_is_undone() {
+fn a_run_that_exceeds_max_duration_is_rolled_back() {
     let mut playbook = samples::playbook();
     playbook.max_duration = Duration::from_secs(4);
     playbook.steps[0].fail_action = FailAction::Wait;
     let mut w = run(playbook);
     w.fail("first");
     w.settle();
-    // The wait was cut short: there was no time for its full thirty seconds.
+    // The deadline ended the 30 s wait early.
     assert!(w.now < Duration::from_secs(10));
     assert_eq!(outcome(&w).1, Some(Disposition::RolledBack));
 }
 
 #[test]
-fn a_scope_that_another_holds_is_waited_for_and_then_escalated() {
+fn a_run_waits_for_a_held_scope_and_escalates_on_timeout() {
     let mut w = World::new(setup(samples::playbook()));
     w.ledger.held_by_another_until = Some(Duration::from_secs(20));
     w.begin();
@@ -345,16 +360,20 @@ fn a_scope_that_another_holds_is_waited_for_and_then_escalated() {
 }
 
 #[test]
-fn a_frozen_cluster_starts_nothing_more_and_says_where_it_stopped() {
+fn a_freeze_halts_the_run_and_reports_the_next_step() {
     let mut w = run(samples::playbook());
     w.until_performing("first");
-    w.tell(Event::Frozen(true));
+    w.send(Event::Frozen(true));
     w.settle();
     assert_eq!(
         outcome(&w),
         (OutcomeStatus::Escalated, Some(Disposition::Done))
     );
-    assert_eq!(done_names(&w), ["ready", "first"], "what ran was let end");
+    assert_eq!(
+        performed_names(&w),
+        ["ready", "first"],
+        "the current step finishes"
+    );
     let reason = &w.finished.as_ref().unwrap().report.outcome.reason;
     assert!(
         reason.contains("frozen before `second`") && reason.contains("hale thaw"),
@@ -366,43 +385,43 @@ fn a_frozen_cluster_starts_nothing_more_and_says_where_it_stopped() {
 fn an_incident_that_resolves_by_itself_is_not_acted_on() {
     let mut w = run(samples::playbook());
     w.until_performing("ready");
-    w.tell(Event::IncidentResolved);
+    w.send(Event::IncidentResolved);
     w.settle();
     assert_eq!(
         outcome(&w),
         (OutcomeStatus::SelfResolved, Some(Disposition::Released))
     );
-    assert_eq!(done_names(&w), ["ready"]);
+    assert_eq!(performed_names(&w), ["ready"]);
 }
 
 #[test]
 fn an_incident_that_resolves_after_a_step_is_still_verified() {
     let mut w = run(samples::playbook());
     w.until_performing("first");
-    w.tell(Event::IncidentResolved);
+    w.send(Event::IncidentResolved);
     w.settle();
     assert_eq!(outcome(&w).0, OutcomeStatus::Success);
 }
 
 #[test]
-fn a_holder_that_loses_its_lease_kills_its_child_and_does_no_further_step() {
+fn losing_the_lease_kills_the_action_and_halts_the_run() {
     let mut playbook = samples::playbook();
     playbook.steps[0].timeout = Duration::from_secs(300);
     let mut w = run(playbook);
     w.hang("first");
     w.until_performing("first");
-    w.ledger.is_cut_off = true;
+    w.ledger.is_partitioned = true;
     w.settle();
     assert_eq!(
         outcome(&w),
         (OutcomeStatus::Abandoned, Some(Disposition::Abandoned))
     );
-    assert_eq!(done_names(&w), ["ready", "first"]);
+    assert_eq!(performed_names(&w), ["ready", "first"]);
     assert!(w.kills > 0);
 }
 
 #[test]
-fn a_lease_that_is_had_again_lets_an_idempotent_run_go_on_and_undoes_another() {
+fn after_reacquiring_the_lease_only_an_idempotent_run_continues() {
     for is_idempotent in [true, false] {
         let mut playbook = samples::playbook();
         playbook.idempotent = is_idempotent;
@@ -410,10 +429,10 @@ fn a_lease_that_is_had_again_lets_an_idempotent_run_go_on_and_undoes_another() {
         let mut w = run(playbook);
         w.hang("first");
         w.until_performing("first");
-        // The leader renewed, but its answers do not arrive.
-        w.ledger.is_mute = true;
+        // The leader renews the lease, but its responses are lost.
+        w.ledger.drops_responses = true;
         w.until(|w| w.kills > 0);
-        w.ledger.is_mute = false;
+        w.ledger.drops_responses = false;
         w.unhang();
         w.settle();
         let status = outcome(&w).0;
@@ -422,7 +441,7 @@ fn a_lease_that_is_had_again_lets_an_idempotent_run_go_on_and_undoes_another() {
         } else {
             assert_eq!(status, OutcomeStatus::RolledBack);
             assert_eq!(
-                done_names(&w),
+                performed_names(&w),
                 ["ready", "first", "undo_first", "undo_always"]
             );
         }
@@ -430,7 +449,7 @@ fn a_lease_that_is_had_again_lets_an_idempotent_run_go_on_and_undoes_another() {
 }
 
 #[test]
-fn a_run_whose_journal_can_not_be_written_starts_nothing() {
+fn a_journal_failure_prevents_all_actions() {
     let mut w = World::new(setup(samples::playbook()));
     w.journal_fails = true;
     w.begin();
@@ -440,7 +459,7 @@ fn a_run_whose_journal_can_not_be_written_starts_nothing() {
 }
 
 #[test]
-fn a_place_in_line_and_a_spent_budget_are_waited_for() {
+fn temporary_refusals_are_retried() {
     let plan = setup(samples::playbook()).intent.plan;
     let refusals = [
         Refusal::LookedAt {
@@ -468,15 +487,15 @@ fn a_place_in_line_and_a_spent_budget_are_waited_for() {
         let answer = Ok(Answer::Refused(refusal));
         run.on(t, samples::OPENED, Event::Leased { ask: 1, answer });
         assert!(!run.is_over());
-        let again = run.next_wake().unwrap();
-        assert_eq!(again, t + Duration::from_secs(1));
-        let effects = run.on(again, samples::OPENED, Event::Tick);
+        let retry_at = run.next_wake().unwrap();
+        assert_eq!(retry_at, t + Duration::from_secs(1));
+        let effects = run.on(retry_at, samples::OPENED, Event::Tick);
         assert!(matches!(effects[..], [Effect::Acquire { ask: 2 }]));
     }
 }
 
 #[test]
-fn a_refused_approval_escalates_with_what_the_ledger_said() {
+fn a_permanent_refusal_escalates_with_the_ledgers_reason() {
     let mut run = Run::new(setup(samples::playbook()));
     let t = Duration::from_secs(1);
     run.on(t, samples::OPENED, Event::Begin);

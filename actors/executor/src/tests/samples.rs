@@ -1,4 +1,4 @@
-//! Values for the unit tests: an incident, a playbook, steps.
+//! Sample incidents, playbooks and steps for unit tests.
 
 use hale_model::{
     Anomaly, BaselineStats, Digest, Harm, HostName, Incident, IncidentId, IncidentState,
@@ -50,7 +50,7 @@ pub(crate) fn incident() -> Incident {
     }
 }
 
-/// A step that is a command, so that it touches something.
+/// Returns a command step, which counts as a change.
 pub(crate) fn command(name: &str) -> Step {
     let action = Action::Command {
         argv: vec![Template::parse(name).unwrap()],
@@ -62,7 +62,7 @@ pub(crate) fn command(name: &str) -> Step {
     step(name, action)
 }
 
-/// A check that only looks.
+/// Returns a read-only check.
 pub(crate) fn check(name: &str) -> Step {
     let condition = Expr::parse("true").unwrap();
     step(name, Action::Condition { condition })
@@ -95,7 +95,7 @@ pub(crate) fn undo(name: &str, undoes: Option<&str>) -> Step {
     }
 }
 
-/// One check, two steps, one verification, and what undoes each step.
+/// Returns a playbook with 1 check, 2 steps, 1 verification and a rollback.
 pub(crate) fn playbook() -> Playbook {
     Playbook {
         name: PlaybookName::new("disk_log_cleanup").unwrap(),

@@ -1,4 +1,4 @@
-//! The actor with real commands: what becomes of decisions, answers, restarts.
+//! Tests how the actor handles decisions, probes and restarts, using real commands.
 
 mod approvals;
 
@@ -30,7 +30,7 @@ fn scratch() -> (tempfile::TempDir, PathBuf) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_may_run_alone_is_run_and_handed_over_with_its_grant() {
+async fn an_unattended_run_submits_a_report_that_closes_its_grant() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
     world.decide(&incident(1), Route::Execute, "revive").await;
@@ -39,11 +39,11 @@ async fn what_may_run_alone_is_run_and_handed_over_with_its_grant() {
     assert_eq!(report.outcome.status, OutcomeStatus::Success, "{report:?}");
     assert_eq!(finished[0].close.unwrap().disposition, Disposition::Done);
     assert_eq!(report.fence, Some(Fence(1)));
-    assert_eq!(noted(&file), ["check", "first", "second", "verify"]);
-    let is_reported = || world.outside.lock().unwrap().progress.len() >= 5;
+    assert_eq!(logged_steps(&file), ["check", "first", "second", "verify"]);
+    let is_reported = || world.backend.lock().unwrap().progress.len() >= 5;
     until("the progress events have arrived", is_reported).await;
-    let outside = world.outside.lock().unwrap();
-    let stages: Vec<Stage> = outside.progress.iter().map(|p| p.stage).collect();
+    let backend = world.backend.lock().unwrap();
+    let stages: Vec<Stage> = backend.progress.iter().map(|p| p.stage).collect();
     let expected = [
         Stage::Leased,
         Stage::Checked,
@@ -55,7 +55,7 @@ async fn what_may_run_alone_is_run_and_handed_over_with_its_grant() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_nothing_fits_is_handed_to_a_human_once() {
+async fn an_incident_without_a_playbook_is_escalated_once() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
     world.decide(&incident(1), Route::Escalate, "revive").await;
@@ -71,23 +71,23 @@ async fn what_nothing_fits_is_handed_to_a_human_once() {
             .iter()
             .any(|f| f.report.outcome.reason.contains("`gone` no longer exists"))
     );
-    assert!(noted(&file).is_empty());
+    assert!(logged_steps(&file).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_frozen_cluster_runs_nothing() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
-    world.outside.lock().unwrap().frozen = true;
+    world.backend.lock().unwrap().frozen = true;
     world.decide(&incident(1), Route::Execute, "revive").await;
     let finished = world.finished(1).await;
     assert_eq!(finished[0].report.outcome.status, OutcomeStatus::Escalated);
     assert!(finished[0].report.outcome.reason.contains("frozen"));
-    assert!(noted(&file).is_empty());
+    assert!(logged_steps(&file).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_on_one_scope_come_one_after_the_other() {
+async fn runs_on_the_same_scope_are_serialized() {
     let (_dir, file) = scratch();
     let mut slow = playbook("revive", &file);
     slow.steps[0] = step(
@@ -107,11 +107,11 @@ async fn runs_on_one_scope_come_one_after_the_other() {
         world.decide(&incident(n), Route::Execute, "revive").await;
     }
     world.finished(4).await;
-    assert_eq!(noted(&file), ["in", "out"].repeat(4));
+    assert_eq!(logged_steps(&file), ["in", "out"].repeat(4));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failing_verification_undoes_and_a_hanging_step_is_seen_while_it_runs() {
+async fn a_step_is_listed_while_it_runs_and_rolled_back_when_it_fails() {
     let (_dir, file) = scratch();
     let mut bad = playbook("revive", &file);
     bad.steps[1] = step("hang", command(&["sleep", "1000"]));
@@ -139,18 +139,18 @@ async fn a_failing_verification_undoes_and_a_hanging_step_is_seen_while_it_runs(
     assert_eq!(seen.expect("it is seen").fence, Some(Fence(1)));
     let finished = world.finished(1).await;
     assert_eq!(finished[0].report.outcome.status, OutcomeStatus::RolledBack);
-    assert_eq!(noted(&file), ["check", "first", "undo_first"]);
+    assert_eq!(logged_steps(&file), ["check", "first", "undo_first"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
+async fn a_dry_run_describes_the_steps_without_running_them() {
     let (_dir, file) = scratch();
-    let mut known = playbook("revive", &file);
-    known.pre_execution_checks.push(Step {
+    let mut revive = playbook("revive", &file);
+    revive.pre_execution_checks.push(Step {
         when: Some(Expr::parse("false").unwrap()),
         ..step("of_others", condition("false"))
     });
-    let world = World::start(vec![known]).await;
+    let world = World::start(vec![revive]).await;
     let manual = Manual {
         playbook: PlaybookName::new("revive").unwrap(),
         incident: None,
@@ -163,13 +163,13 @@ async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
             ractor::call!(world.actor, Message::DraftManual, Box::new(manual.clone())).unwrap()?;
         ractor::call!(world.actor, Message::RunManual, draft, start).unwrap()
     };
-    let Ok(ManualAnswer::DryRun(told)) = run(&manual, Start::DryRun).await else {
+    let Ok(ManualAnswer::DryRun(dry_run)) = run(&manual, Start::DryRun).await else {
         panic!("a dry run")
     };
-    assert_eq!(told.steps.len(), 6, "a command is no check that only looks");
-    assert!(told.steps[1].texts[2].contains("echo first"));
-    assert_eq!(told.checks[0].status, StepStatus::Skipped);
-    assert!(noted(&file).is_empty());
+    assert_eq!(dry_run.steps.len(), 6, "a command is not a read-only check");
+    assert!(dry_run.steps[1].texts[2].contains("echo first"));
+    assert_eq!(dry_run.checks[0].status, StepStatus::Skipped);
+    assert!(logged_steps(&file).is_empty());
     assert!(matches!(
         run(&manual, Start::Now).await,
         Ok(ManualAnswer::Started { .. })
@@ -195,11 +195,11 @@ async fn a_dry_run_tells_what_would_be_done_and_does_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
+async fn probes_report_findings_without_running_the_playbook() {
     let (dir, file) = scratch();
-    let looked = dir.path().join("looked");
-    let notes = |what: &str| format!("echo {what} >> {}", looked.display());
-    let [unclear, neither] = ["unclear", "neither"].map(notes);
+    let probe_log = dir.path().join("looked");
+    let append = |what: &str| format!("echo {what} >> {}", probe_log.display());
+    let [unclear, neither] = ["unclear", "neither"].map(append);
     let probe = |name: &str, argv: &[&str], expect: Option<&str>| Probe {
         step: Step {
             expect: expect.map(|e| Expr::parse(e).unwrap()),
@@ -210,8 +210,8 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
         measures: false,
         ripens: false,
     };
-    let mut known = playbook("revive", &file);
-    known.diagnose = vec![
+    let mut revive = playbook("revive", &file);
+    revive.diagnose = vec![
         probe(
             "there",
             &["echo", "three"],
@@ -223,19 +223,19 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
             Some("result.stdout.contains('four')"),
         ),
         probe("fails", &["false"], None),
-        probe("can_not_tell", &["/no/such/program"], None),
+        probe("inconclusive", &["/no/such/program"], None),
         probe(
             "has_no_such_field",
             &["sh", "-c", &unclear],
             Some("result.nothing > 1"),
         ),
-        probe("says_neither", &["sh", "-c", &neither], Some("null")),
+        probe("neutral", &["sh", "-c", &neither], Some("null")),
         probe("takes_too_long", &["sleep", "30"], None),
     ];
     let mut rejected = probe("rejected", &[], Some("!result.valid"));
     rejected.step.action = crate::support::config_test("false");
-    known.diagnose.insert(1, rejected);
-    known.pre_execution_checks.extend([
+    revive.diagnose.insert(1, rejected);
+    revive.pre_execution_checks.extend([
         step(
             "it_can_be_restarted",
             condition("has(service.restart_command)"),
@@ -243,19 +243,23 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
         step("it_has_a_name", condition("has(service.name)")),
         step("it_is_known_later", condition("steps.check.exit == 1")),
     ]);
-    let world = World::start(vec![known]).await;
-    let begun = std::time::Instant::now();
+    let world = World::start(vec![revive]).await;
+    let started = std::time::Instant::now();
     let names = ["revive", "unknown"].map(|n| PlaybookName::new(n).unwrap());
     let answer = world.actor.call(
         |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), waits_for_all(), r),
         Some(Duration::from_secs(20)),
     );
-    let told = answer.await.unwrap().success_or(()).unwrap();
-    assert!(begun.elapsed() < Duration::from_secs(10));
-    assert_eq!(told.share, Some(Share::Held(Fence(1001))));
-    assert!(world.outside.lock().unwrap().looks.is_empty(), "given back");
-    assert_eq!(told.found.len(), 1, "what is not known has no probes");
-    let found: Vec<_> = told.found[0]
+    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    assert!(started.elapsed() < Duration::from_secs(10));
+    assert_eq!(diagnosis.share, Some(Share::Held(Fence(1001))));
+    assert!(world.backend.lock().unwrap().shared_leases.is_empty());
+    assert_eq!(
+        diagnosis.found.len(),
+        1,
+        "an unknown playbook has no findings"
+    );
+    let found: Vec<_> = diagnosis.found[0]
         .1
         .iter()
         .map(|f| (f.probe.as_str(), f.found))
@@ -268,23 +272,20 @@ async fn probes_look_at_the_host_all_at_once_and_change_nothing() {
             ("rejected", Some(true)),
             ("not_there", Some(false)),
             ("fails", Some(false)),
-            ("can_not_tell", None),
+            ("inconclusive", None),
             ("has_no_such_field", None),
-            ("says_neither", None),
+            ("neutral", None),
             ("takes_too_long", None),
         ]
     );
-    let mut looked = noted(&looked);
-    looked.sort();
+    let mut probe_log = logged_steps(&probe_log);
+    probe_log.sort();
     assert_eq!(
-        looked,
+        probe_log,
         ["neither", "unclear", "unclear"],
-        "who could not tell is asked once more"
+        "an inconclusive probe is retried once"
     );
-    assert!(
-        noted(&file).is_empty(),
-        "nothing of the playbook itself ran"
-    );
+    assert!(logged_steps(&file).is_empty(), "no step may run");
 }
 
 fn waits_for_all() -> EarlyStop {
@@ -292,7 +293,7 @@ fn waits_for_all() -> EarlyStop {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn probes_that_would_change_nothing_are_not_waited_for() {
+async fn early_stop_cancels_running_probes() {
     let (_dir, file) = scratch();
     let [mut quick, mut slow] = ["revive", "other"].map(|name| playbook(name, &file));
     let probe = |name: &str, argv: &[&str]| Probe {
@@ -306,34 +307,34 @@ async fn probes_that_would_change_nothing_are_not_waited_for() {
     let late = format!("sleep 2; echo late >> {left}");
     slow.diagnose = vec![probe("takes_long", &["sh", "-c", &late])];
     let world = World::start(vec![quick, slow]).await;
-    let enough = EarlyStop::new(|found, open| {
+    let early_stop = EarlyStop::new(|found, open| {
         let has_found = |(name, f): &(PlaybookName, Vec<_>)| {
             name.as_str() == "revive" && f.iter().any(|f: &Finding| f.found == Some(true))
         };
         found.iter().any(has_found) && open.iter().all(|name| name.as_str() == "other")
     });
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     let names = ["revive", "other"].map(|n| PlaybookName::new(n).unwrap());
     let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), enough, r),
+        |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), early_stop, r),
         Some(Duration::from_secs(20)),
     );
-    let told = answer.await.unwrap().success_or(()).unwrap();
-    assert!(begun.elapsed() < Duration::from_millis(1900));
-    assert_eq!(told.found[0].1[0].found, Some(true));
-    let left_out = &told.found[1].1[0];
-    assert_eq!(left_out.found, None);
+    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    assert!(started.elapsed() < Duration::from_millis(1900));
+    assert_eq!(diagnosis.found[0].1[0].found, Some(true));
+    let skipped = &diagnosis.found[1].1[0];
+    assert_eq!(skipped.found, None);
     assert!(
-        left_out.saw.contains("could not change the decision"),
-        "{left_out:?}"
+        skipped.saw.contains("could not change the decision"),
+        "{skipped:?}"
     );
-    assert!(world.outside.lock().unwrap().looks.is_empty(), "given back");
+    assert!(world.backend.lock().unwrap().shared_leases.is_empty());
     tokio::time::sleep(Duration::from_millis(2200)).await;
-    assert!(noted(&file).is_empty(), "it was stopped");
+    assert!(logged_steps(&file).is_empty(), "it was stopped");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_probe_whose_expectation_has_no_value_says_why() {
+async fn a_probe_reports_why_its_expectation_cannot_be_evaluated() {
     let (_dir, file) = scratch();
     let mut misspelt = playbook("revive", &file);
     let mut step = step("there", command(&["true"]));
@@ -357,14 +358,14 @@ async fn a_probe_whose_expectation_has_no_value_says_why() {
         },
         Some(Duration::from_secs(20)),
     );
-    let told = answer.await.unwrap().success_or(()).unwrap();
-    let finding = &told.found[0].1[0];
+    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    let finding = &diagnosis.found[0].1[0];
     assert_eq!(finding.found, None);
     assert!(finding.saw.contains("exti"), "{finding:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn probes_that_would_change_nothing_are_not_even_begun() {
+async fn early_stop_skips_queued_probes() {
     let (_dir, file) = scratch();
     let [mut first, mut others] = ["revive", "other"].map(|name| playbook(name, &file));
     let probe = |name: String, argv: &[&str]| Probe {
@@ -374,69 +375,75 @@ async fn probes_that_would_change_nothing_are_not_even_begun() {
         ripens: false,
     };
     first.diagnose = vec![probe("there".into(), &["true"])];
-    let begins = format!("echo begun >> {}; sleep 3", file.to_string_lossy());
-    // As many as would be begun in 1.6 seconds.
-    let many = 32 * std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let other = |n: usize| probe(format!("other_{n}"), &["sh", "-c", &begins]);
-    others.diagnose = (0..many).map(other).collect();
+    let script = format!("echo begun >> {}; sleep 3", file.to_string_lossy());
+    let count = 32 * std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let other = |n: usize| probe(format!("other_{n}"), &["sh", "-c", &script]);
+    others.diagnose = (0..count).map(other).collect();
     let world = World::start(vec![first, others]).await;
-    let enough = EarlyStop::new(|found, _| found[0].1.iter().any(|f| f.found == Some(true)));
+    let early_stop = EarlyStop::new(|found, _| found[0].1.iter().any(|f| f.found == Some(true)));
     let names = ["revive", "other"].map(|n| PlaybookName::new(n).unwrap());
     let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), enough, r),
+        |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), early_stop, r),
         Some(Duration::from_secs(20)),
     );
-    let told = answer.await.unwrap().success_or(()).unwrap();
-    assert_eq!(told.found[1].1.len(), many, "each is told of");
-    let begun = noted(&file).len();
-    assert!(begun < many, "{begun} of {many} were begun");
+    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    assert_eq!(
+        diagnosis.found[1].1.len(),
+        count,
+        "every probe has a finding"
+    );
+    let started = logged_steps(&file).len();
+    assert!(started < count, "{started} of {count} started");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_share_whose_grant_is_heard_of_too_late_is_given_back() {
+async fn a_shared_lease_is_released_if_its_response_is_lost() {
     let (_dir, file) = scratch();
-    let mut known = playbook("revive", &file);
-    known.diagnose = vec![Probe {
+    let mut revive = playbook("revive", &file);
+    revive.diagnose = vec![Probe {
         step: step("there", command(&["true"])),
         weight: Weight::Strong,
         measures: false,
         ripens: false,
     }];
-    let world = World::start(vec![known]).await;
-    world.outside.lock().unwrap().look_answered_after = Duration::from_secs(4);
+    let world = World::start(vec![revive]).await;
+    world.backend.lock().unwrap().look_answered_after = Duration::from_secs(4);
     let names = vec![PlaybookName::new("revive").unwrap()];
     let answer = world.actor.call(
         |r| Message::Diagnose(Box::new(incident(1)), names, waits_for_all(), r),
         Some(Duration::from_secs(20)),
     );
-    let told = answer.await.unwrap().success_or(()).unwrap();
-    assert!(matches!(told.share, Some(Share::Without(_))), "{told:?}");
-    assert_eq!(told.found[0].1[0].found, Some(true));
-    until("it is given back", || {
-        world.outside.lock().unwrap().looks.is_empty()
+    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    assert!(
+        matches!(diagnosis.share, Some(Share::Without(_))),
+        "{diagnosis:?}"
+    );
+    assert_eq!(diagnosis.found[0].1[0].found, Some(true));
+    until("the shared lease is released", || {
+        world.backend.lock().unwrap().shared_leases.is_empty()
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn probes_wait_for_who_acts_there_and_then_look_all_the_same() {
+async fn probes_run_without_a_shared_lease_if_the_scope_stays_held() {
     let (_dir, file) = scratch();
-    let mut known = playbook("revive", &file);
+    let mut revive = playbook("revive", &file);
     let is_seen = Probe {
         step: step("there", command(&["true"])),
         weight: Weight::Strong,
         measures: false,
         ripens: false,
     };
-    known.diagnose = vec![is_seen];
-    known
+    revive.diagnose = vec![is_seen];
+    revive
         .steps
         .insert(0, step("slow", command(&["sleep", "4"])));
-    let world = World::start(vec![known]).await;
+    let world = World::start(vec![revive]).await;
     world.decide(&incident(1), Route::Execute, "revive").await;
-    until("it is leased", || {
+    until("the run holds its lease", || {
         world
-            .outside
+            .backend
             .lock()
             .unwrap()
             .grants
@@ -444,67 +451,68 @@ async fn probes_wait_for_who_acts_there_and_then_look_all_the_same() {
             .any(|l| l.live)
     })
     .await;
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     let names = vec![PlaybookName::new("revive").unwrap()];
     let answer = world.actor.call(
         |r| Message::Diagnose(Box::new(incident(2)), names, waits_for_all(), r),
         Some(Duration::from_secs(20)),
     );
-    let told = answer.await.unwrap().success_or(()).unwrap();
-    assert!(begun.elapsed() > Duration::from_millis(1400));
-    let Some(Share::Without(why)) = told.share else {
-        panic!("{told:?}");
+    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    assert!(started.elapsed() > Duration::from_millis(1400));
+    let Some(Share::Without(why)) = diagnosis.share else {
+        panic!("{diagnosis:?}");
     };
     assert!(why.contains("(fencing token 1)"), "{why}");
-    assert_eq!(told.found[0].1[0].found, Some(true));
+    assert_eq!(diagnosis.found[0].1[0].found, Some(true));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_dies_at_any_record_closes_its_grant_once_when_it_is_back() {
+async fn a_grant_is_closed_once_after_a_crash_at_any_record() {
     for idempotent in [true, false] {
-        for dies_after in 0..9 {
+        for crash_after in 0..9 {
             let (_dir, file) = scratch();
-            let book = hale_playbooks::Playbook {
+            let revive = hale_playbooks::Playbook {
                 idempotent,
                 ..playbook("revive", &file)
             };
-            let world = World::start(vec![book]).await;
-            let it = incident(1);
-            world.outside.lock().unwrap().dies_after = Some(dies_after + usize::from(!idempotent));
-            world.decide(&it, Route::Execute, "revive").await;
+            let world = World::start(vec![revive]).await;
+            let incident = incident(1);
+            world.backend.lock().unwrap().crash_after =
+                Some(crash_after + usize::from(!idempotent));
+            world.decide(&incident, Route::Execute, "revive").await;
             if !idempotent {
-                let question = world.question().await;
-                world.answer(&question, ApprovalState::Approved);
+                let request = world.pending_request().await;
+                world.answer(&request, ApprovalState::Approved);
             }
-            until("it comes as far as its journal lets it", || {
-                world.outside.lock().unwrap().has_stopped()
+            until("the node has crashed or finished", || {
+                world.backend.lock().unwrap().has_stopped()
             })
             .await;
             let world = world.restart().await;
             let wait = async { world.finished(1).await };
-            let undecided = dies_after == 0 && noted(&file).is_empty();
+            let undecided = crash_after == 0 && logged_steps(&file).is_empty();
             if undecided && idempotent {
-                // Nothing was written, so nothing is known: the decision is made again.
-                world.decide(&it, Route::Execute, "revive").await;
+                // The journal is empty, so the decision has to be delivered again.
+                world.decide(&incident, Route::Execute, "revive").await;
             }
             let finished = wait.await;
-            let did = noted(&file);
+            let steps = logged_steps(&file);
             let status = finished[0].report.outcome.status;
-            let often = |name: &str| did.iter().filter(|d| *d == name).count();
+            let count = |name: &str| steps.iter().filter(|d| *d == name).count();
             if idempotent {
                 assert_eq!(
                     status,
                     OutcomeStatus::Success,
-                    "died after {dies_after}: {did:?}"
+                    "crashed after {crash_after}: {steps:?}"
                 );
             } else {
-                let fine = [OutcomeStatus::Success, OutcomeStatus::RolledBack];
+                let allowed = [OutcomeStatus::Success, OutcomeStatus::RolledBack];
                 assert!(
-                    fine.contains(&status),
-                    "died after {dies_after}: {status:?} {did:?}"
+                    allowed.contains(&status),
+                    "crashed after {crash_after}: {status:?} {steps:?}"
                 );
                 for step in ["first", "second", "undo_first", "undo_second"] {
-                    assert!(often(step) <= 1, "died after {dies_after}: {did:?}");
+                    assert!(count(step) <= 1, "crashed after {crash_after}: {steps:?}");
                 }
             }
         }
@@ -512,22 +520,22 @@ async fn a_node_that_dies_at_any_record_closes_its_grant_once_when_it_is_back() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_question_outlives_its_node() {
+async fn an_approval_request_survives_a_restart() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
     world.decide(&incident(1), Route::Ask, "revive").await;
-    let question = world.question().await;
-    until("it is written down", || {
-        !world.outside.lock().unwrap().journal.is_empty()
+    let request = world.pending_request().await;
+    until("the request is journaled", || {
+        !world.backend.lock().unwrap().journal.is_empty()
     })
     .await;
-    let outside = std::sync::Arc::clone(&world.outside);
-    // The answer comes while the node is down.
-    outside
+    let backend = std::sync::Arc::clone(&world.backend);
+    // The request is approved while the node is down.
+    backend
         .lock()
         .unwrap()
         .approvals
-        .get_mut(&question.id)
+        .get_mut(&request.id)
         .unwrap()
         .state = ApprovalState::Approved;
     let world = world.restart().await;
@@ -536,17 +544,20 @@ async fn a_question_outlives_its_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_grant_that_no_journal_knows_of_is_closed_as_abandoned() {
+async fn a_grant_without_journal_records_is_closed_as_abandoned() {
     let (_dir, file) = scratch();
     let mut slow = playbook("revive", &file);
     slow.steps[1] = step("hang", command(&["sleep", "1000"]));
     let world = World::start(vec![slow]).await;
     world.decide(&incident(1), Route::Execute, "revive").await;
-    until("it runs", || noted(&file).contains(&"first".to_owned())).await;
-    let outside = std::sync::Arc::clone(&world.outside);
-    outside.lock().unwrap().dies_after = Some(0);
+    until("the first step has run", || {
+        logged_steps(&file).contains(&"first".to_owned())
+    })
+    .await;
+    let backend = std::sync::Arc::clone(&world.backend);
+    backend.lock().unwrap().crash_after = Some(0);
     let restarting = world.restart();
-    outside.lock().unwrap().journal.clear();
+    backend.lock().unwrap().journal.clear();
     let world = restarting.await;
     let finished = world.finished(1).await;
     assert_eq!(finished[0].report.outcome.status, OutcomeStatus::Abandoned);
@@ -557,40 +568,40 @@ async fn a_grant_that_no_journal_knows_of_is_closed_as_abandoned() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_incident_that_is_over_when_its_run_would_begin_is_left_alone() {
+async fn no_run_starts_for_a_resolved_incident() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
-    let mut it = incident(1);
-    it.state = IncidentState::Resolved;
-    world.decide(&it, Route::Execute, "revive").await;
+    let mut incident = incident(1);
+    incident.state = IncidentState::Resolved;
+    world.decide(&incident, Route::Execute, "revive").await;
     let finished = world.finished(1).await;
     assert_eq!(
         finished[0].report.outcome.status,
         OutcomeStatus::SelfResolved
     );
     assert_eq!(
-        world.outside.lock().unwrap().intents,
+        world.backend.lock().unwrap().intents,
         0,
-        "not even a lease was asked for"
+        "no lease may be requested"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_dead_node_left_is_not_gone_on_with_while_the_cluster_is_frozen() {
+async fn an_interrupted_run_does_not_resume_during_a_freeze() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
-    // It dies once the first step is written down, before it runs.
-    world.outside.lock().unwrap().dies_after = Some(3);
+    // Crash after the first step has been journaled.
+    world.backend.lock().unwrap().crash_after = Some(3);
     world.decide(&incident(1), Route::Execute, "revive").await;
-    until("it has come that far", || {
-        world.outside.lock().unwrap().has_stopped()
+    until("the node has crashed", || {
+        world.backend.lock().unwrap().has_stopped()
     })
     .await;
-    let did = noted(&file);
-    world.outside.lock().unwrap().frozen = true;
+    let steps = logged_steps(&file);
+    world.backend.lock().unwrap().frozen = true;
     let world = world.restart().await;
     let finished = world.finished(1).await;
     let outcome = &finished[0].report.outcome;
     assert_eq!(outcome.status, OutcomeStatus::Escalated, "{outcome:?}");
-    assert_eq!(noted(&file), did, "nothing more was run");
+    assert_eq!(logged_steps(&file), steps, "nothing more was run");
 }

@@ -1,4 +1,4 @@
-//! Commands and processes, with real ones.
+//! Tests command and process steps against real processes.
 
 use crate::support::*;
 use hale_executor::actions::{Level, end_leftovers};
@@ -16,7 +16,7 @@ fn stdout(result: &ActionResult) -> &str {
     result.result["stdout"].as_str().unwrap()
 }
 
-/// A process of the test's own, ended with it.
+/// A child process that is killed on drop.
 struct Victim(Child);
 
 impl Drop for Victim {
@@ -42,7 +42,7 @@ impl Victim {
 }
 
 #[tokio::test]
-async fn an_argument_stays_one_argument_whatever_is_in_it() {
+async fn arguments_are_not_split_or_expanded() {
     let tools = tools(ExecutorConfig::default());
     let nasty = "a b; touch /tmp/x $(id) `id` | > & '\"";
     let mut env = env();
@@ -56,7 +56,7 @@ async fn an_argument_stays_one_argument_whatever_is_in_it() {
 }
 
 #[tokio::test]
-async fn a_command_reads_what_it_is_given_and_nothing_else() {
+async fn a_command_receives_only_the_configured_stdin() {
     let tools = tools(ExecutorConfig::default());
     let read = async |given: serde_json::Value| {
         let mut action = command(&["wc", "--bytes"]);
@@ -122,7 +122,7 @@ async fn a_command_inherits_nothing_but_path_home_and_language() {
 }
 
 #[tokio::test]
-async fn a_command_that_fails_says_why_and_one_that_is_not_there_too() {
+async fn a_failed_or_missing_command_reports_the_cause() {
     let tools = tools(ExecutorConfig::default());
     let done = act(
         &tools,
@@ -147,7 +147,7 @@ async fn a_command_that_fails_says_why_and_one_that_is_not_there_too() {
 }
 
 #[tokio::test]
-async fn a_flood_of_output_is_cut_and_does_not_hold_the_program_up() {
+async fn excess_output_is_dropped_without_blocking_the_command() {
     let tools = tools(ExecutorConfig::default());
     let done = act(&tools, command(&["head", "-c", "3000000", "/dev/zero"])).await;
     assert_eq!(done.status, StepStatus::Success);
@@ -156,7 +156,7 @@ async fn a_flood_of_output_is_cut_and_does_not_hold_the_program_up() {
 }
 
 #[tokio::test]
-async fn a_child_that_ignores_term_is_killed_with_all_it_started() {
+async fn a_child_that_ignores_sigterm_is_killed_with_its_descendants() {
     for level in [Level::Gently, Level::AtOnce] {
         let tools = tools(ExecutorConfig::default());
         let dir = tempfile::tempdir().unwrap();
@@ -165,30 +165,30 @@ async fn a_child_that_ignores_term_is_killed_with_all_it_started() {
             "trap '' TERM; (trap '' TERM; sleep 1000) & echo $! > {}; wait; sleep 1000",
             file.display()
         );
-        let (tell, stop) = stop();
-        let begun = Instant::now();
-        let asking = async {
-            until("it has started its own", || pid_in(&file).is_some()).await;
-            tell.send(level).unwrap();
+        let (stopper, stop) = stop();
+        let started = Instant::now();
+        let interrupt = async {
+            until("the grandchild has started", || pid_in(&file).is_some()).await;
+            stopper.send(level).unwrap();
         };
         let perform = perform(command(&["sh", "-c", &script]), env());
         let context = context();
-        let (done, ()) = tokio::join!(tools.perform(&context, perform, stop), asking);
+        let (done, ()) = tokio::join!(tools.perform(&context, perform, stop), interrupt);
         assert_eq!(done.status, StepStatus::Interrupted, "{}", done.message);
-        assert!(begun.elapsed() < Duration::from_secs(10));
+        assert!(started.elapsed() < Duration::from_secs(10));
         let pid = pid_in(&file).unwrap();
-        until("its own is dead too", || !is_running(pid)).await;
+        until("the grandchild has exited", || !is_running(pid)).await;
     }
 }
 
 #[tokio::test]
-async fn a_run_that_is_dropped_takes_its_processes_along() {
+async fn dropping_an_action_kills_its_processes() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("pid");
     let script = format!("echo $$ > {}; sleep 1000", file.display());
     let task = tokio::spawn(async move {
         let tools = tools(ExecutorConfig::default());
-        let (_go_on, stop) = stop();
+        let (_stopper, stop) = stop();
         tools
             .perform(
                 &context(),
@@ -197,14 +197,14 @@ async fn a_run_that_is_dropped_takes_its_processes_along() {
             )
             .await
     });
-    until("it runs", || pid_in(&file).is_some()).await;
+    until("the process has started", || pid_in(&file).is_some()).await;
     let pid = pid_in(&file).unwrap();
     task.abort();
-    until("it is dead", || !is_running(pid)).await;
+    until("the process has exited", || !is_running(pid)).await;
 }
 
 #[tokio::test]
-async fn what_a_dead_node_left_running_of_a_step_is_found_and_ended() {
+async fn leftover_processes_of_an_interrupted_step_are_killed() {
     let context = context();
     let start = |step: &str| {
         let mut command = Command::new("sleep");
@@ -220,15 +220,15 @@ async fn what_a_dead_node_left_running_of_a_step_is_found_and_ended() {
         found.iter().map(|l| l.pid).collect::<Vec<_>>(),
         [left.pid()]
     );
-    until("it is dead", || !is_running(left.pid())).await;
+    until("the process has exited", || !is_running(left.pid())).await;
     assert!(
         is_running(other.pid()),
-        "what an earlier step started is a service by now"
+        "a process from an earlier step may be a service and must survive"
     );
 }
 
 #[tokio::test]
-async fn a_secret_is_given_to_the_command_and_masked_in_all_it_says() {
+async fn a_secret_is_passed_to_the_command_and_masked_in_its_output() {
     let tools = tools(ExecutorConfig::default());
     let context = context();
     let action = command(&[
@@ -240,7 +240,7 @@ async fn a_secret_is_given_to_the_command_and_masked_in_all_it_says() {
     let done = act_in(&tools, &context, action, env()).await;
     assert_eq!(stdout(&done), "got ***");
     assert!(!format!("{done:?}").contains("s3cr3t-value"), "{done:?}");
-    // It stays masked in what later steps find.
+    // The secret stays masked in the output of later steps.
     let done = act_in(&tools, &context, command(&["echo", "s3cr3t-value"]), env()).await;
     assert_eq!(stdout(&done), "***");
     let done = act(&tools, command(&["echo", "${secret.nowhere}"])).await;
@@ -297,14 +297,14 @@ fn by_cmdline(pattern: &str, limit: u32) -> ProcessMatch {
 }
 
 #[tokio::test]
-async fn processes_are_ended_and_those_that_ignore_it_only_where_that_is_wanted() {
+async fn a_process_that_ignores_sigterm_is_killed_only_with_kill_after() {
     let tools = tools(ExecutorConfig::default());
-    // A signal that is ignored stays ignored by what the shell becomes.
+    // An ignored signal stays ignored across `exec`.
     let mark = format!("98{}", std::process::id());
     let stubborn = Victim::start(&["sh", "-c", &format!("trap '' TERM; exec sleep {mark}")]);
     let pattern = format!("^sleep {mark}$");
     let cmdline = format!("/proc/{}/cmdline", stubborn.pid());
-    until("it ignores TERM", || {
+    until("the process ignores SIGTERM", || {
         std::fs::read(&cmdline).is_ok_and(|c| c.starts_with(b"sleep"))
     })
     .await;
@@ -326,12 +326,12 @@ async fn processes_are_ended_and_those_that_ignore_it_only_where_that_is_wanted(
     assert_eq!(
         done.status,
         StepStatus::Success,
-        "a second time there is nothing to do"
+        "repeating the step is a no-op"
     );
 }
 
 #[tokio::test]
-async fn more_processes_than_the_limit_are_all_left_alone() {
+async fn no_process_is_signalled_if_the_limit_is_exceeded() {
     let tools = tools(ExecutorConfig::default());
     let mark = format!("97{}", std::process::id());
     let victims = [
@@ -352,7 +352,7 @@ async fn more_processes_than_the_limit_are_all_left_alone() {
 }
 
 #[tokio::test]
-async fn the_first_process_and_this_one_are_never_signalled() {
+async fn init_and_the_node_itself_are_never_signalled() {
     let tools = tools(ExecutorConfig::default());
     for pid in [1, std::process::id()] {
         let pid = Some(text(&pid.to_string()));
@@ -371,7 +371,7 @@ async fn the_first_process_and_this_one_are_never_signalled() {
 }
 
 #[tokio::test]
-async fn a_service_is_found_by_its_pid_file_and_one_without_is_not_running() {
+async fn a_process_is_matched_by_its_pid_file() {
     let tools = tools(ExecutorConfig::default());
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("it.pid");
@@ -409,7 +409,7 @@ async fn a_zombie_is_reaped_through_its_parent() {
     let name = format!("zz{}", std::process::id());
     let program = dir.path().join(&name);
     std::fs::copy("/bin/sleep", &program).unwrap();
-    // The shell becomes a program that does not care for the child it is left with.
+    // After `exec`, the parent never reaps its child.
     let script = format!("{} 0.01 & exec sleep 1000", program.display());
     let parent = Victim::start(&["sh", "-c", &script]);
     let zombies = || ProcessMatch {
@@ -418,7 +418,7 @@ async fn a_zombie_is_reaped_through_its_parent() {
         limit: 3,
         ..ProcessMatch::default()
     };
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let action = Action::Process {
             matching: zombies(),
@@ -427,7 +427,7 @@ async fn a_zombie_is_reaped_through_its_parent() {
         if number(&act(&tools, action).await, "count") == 1 {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "there is a zombie");
+        assert!(started.elapsed() < TIMEOUT, "no zombie appeared");
     }
     let done = act(
         &tools,
@@ -445,7 +445,7 @@ async fn a_zombie_is_reaped_through_its_parent() {
 }
 
 #[tokio::test]
-async fn a_process_that_takes_a_whole_cpu_is_told_from_one_that_sleeps() {
+async fn the_cpu_threshold_distinguishes_busy_from_idle_processes() {
     let tools = tools(ExecutorConfig::default());
     let mark = format!("busy{}", std::process::id());
     let _busy = Victim::start(&["sh", "-c", "while :; do :; done", &mark]);

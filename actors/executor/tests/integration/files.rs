@@ -1,4 +1,4 @@
-//! Files and logs, with real ones.
+//! Tests file and log steps against real files.
 
 use crate::support::*;
 use hale_executor::{ActionResult, ExecutorConfig};
@@ -58,7 +58,7 @@ async fn files_below_a_marker_are_skipped() {
 }
 
 #[tokio::test]
-async fn a_log_is_cut_in_place_to_its_last_whole_lines_while_its_writer_goes_on() {
+async fn an_open_log_is_truncated_in_place_at_a_line_boundary() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("app.log");
     let mut writer = fs::File::options()
@@ -123,7 +123,7 @@ async fn only_old_and_large_files_that_match_are_deleted() {
 }
 
 #[tokio::test]
-async fn more_files_than_the_limit_are_all_left_alone() {
+async fn no_file_is_deleted_if_the_limit_is_exceeded() {
     let dir = tempfile::tempdir().unwrap();
     for n in 0..11 {
         fs::write(dir.path().join(format!("{n}.tmp")), "x").unwrap();
@@ -148,8 +148,7 @@ async fn links_are_never_followed() {
             truncate(0, None),
             FileOperation::Compress,
         ] {
-            // A directory that the host's operators linked may be named; what is found in it is
-            // then there and not elsewhere.
+            // A path may explicitly name a directory that an operator has linked.
             if pattern == "sub/*.log" {
                 continue;
             }
@@ -164,7 +163,7 @@ async fn links_are_never_followed() {
 }
 
 #[tokio::test]
-async fn the_system_the_node_and_paths_that_climb_are_refused() {
+async fn protected_paths_and_path_traversal_are_refused() {
     let own = tempfile::tempdir().unwrap();
     fs::write(own.path().join("raft.log"), "x").unwrap();
     let via = tempfile::tempdir().unwrap();
@@ -182,7 +181,7 @@ async fn the_system_the_node_and_paths_that_climb_are_refused() {
         "relative/*".into(),
         "/".into(),
         format!("{}/*", own.path().display()),
-        // Through a link that leads there.
+        // A link to a protected directory.
         format!("{}/e/hostname", via.path().display()),
     ];
     for path in paths {
@@ -191,7 +190,7 @@ async fn the_system_the_node_and_paths_that_climb_are_refused() {
         assert!(!r.message.is_empty());
     }
     assert!(own.path().join("raft.log").exists());
-    // The walk goes around the node's own directory too.
+    // A directory walk also skips the node's own directory.
     let above = own.path().parent().unwrap().join("*/raft.log");
     let r = act(&tools, file(&above, FileOperation::Stat)).await;
     assert_eq!(number(&r, "count"), 0, "{r:?}");
@@ -212,12 +211,12 @@ async fn files_are_compressed_and_can_be_read_again() {
         .output()
         .unwrap();
     assert_eq!(String::from_utf8(out.stdout).unwrap(), content);
-    // One that is there already is not overwritten.
+    // An existing archive is not overwritten.
     fs::write(&path, "new").unwrap();
     let r = done(&path, FileOperation::Compress).await;
     assert_eq!(r.status, StepStatus::Failed);
     assert_eq!(fs::read_to_string(&path).unwrap(), "new");
-    // What somebody still writes to stays as it is.
+    // A file that is open for writing is skipped.
     let written = dir.path().join("written.log");
     let _writer = fs::File::create(&written).unwrap();
     let r = done(&written, FileOperation::Compress).await;
@@ -228,10 +227,9 @@ async fn files_are_compressed_and_can_be_read_again() {
     );
 }
 
-/// The file that fills the disk is compressed all the same, and nothing of it is lost. Needs root, for a
-/// small tmpfs.
+/// Requires root in order to mount a small tmpfs.
 #[tokio::test]
-async fn a_disk_without_any_room_gets_some_by_compressing() {
+async fn compression_on_a_full_disk_loses_no_data() {
     let disk = tempfile::tempdir().unwrap();
     let mount = ["-t", "tmpfs", "-o", "size=48m", "tmpfs"];
     let mounted = Command::new("mount").args(mount).arg(disk.path()).output();
@@ -262,7 +260,7 @@ async fn a_disk_without_any_room_gets_some_by_compressing() {
 }
 
 #[tokio::test]
-async fn a_look_tells_sizes_and_the_room_that_is_left() {
+async fn stat_reports_sizes_and_free_space() {
     let dir = tempfile::tempdir().unwrap();
     let r = done(dir.path().join("nothing"), FileOperation::Stat).await;
     assert_eq!(r.result["exists"], false);
@@ -306,7 +304,7 @@ async fn only_lines_written_since_the_run_began_are_counted() {
     );
     let r = act_in(&tools, &context, check(2, 5), env()).await;
     assert_eq!(r.status, StepStatus::Success);
-    // Rotated: all that is in the new one is new.
+    // After a rotation, the new file is read from the start.
     fs::rename(&path, dir.path().join("app.log.1")).unwrap();
     fs::write(&path, "ERROR after rotation\n").unwrap();
     let r = act_in(&tools, &context, check(0, 0), env()).await;
@@ -373,7 +371,7 @@ async fn only_a_deleted_log_is_released() {
 }
 
 #[tokio::test]
-async fn a_file_of_records_is_cut_between_two_of_them() {
+async fn a_file_of_records_is_truncated_at_a_record_boundary() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("btmp");
     fs::write(&path, "aaa\nbb\nbcccc").unwrap();

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-/// Answers each request by its path.
+/// Starts a server whose response depends on the request path, and returns its port.
 async fn server() -> u16 {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -21,7 +21,7 @@ async fn server() -> u16 {
                 let n = stream.read(&mut request).await.unwrap_or(0);
                 let request = String::from_utf8_lossy(&request[..n]).into_owned();
                 let path = request.split(' ').nth(1).unwrap_or_default().to_owned();
-                let answer = match path.as_str() {
+                let response = match path.as_str() {
                     "/fine" => "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nall fine".into(),
                     "/away" => {
                         "HTTP/1.1 302 Found\r\nLocation: /fine\r\nContent-Length: 0\r\n\r\n".into()
@@ -36,7 +36,7 @@ async fn server() -> u16 {
                     "/hang" => return tokio::time::sleep(Duration::from_secs(60)).await,
                     _ => "HTTP/1.1 503 No\r\nContent-Length: 4\r\n\r\nbusy".to_owned(),
                 };
-                let _ = stream.write_all(answer.as_bytes()).await;
+                let _ = stream.write_all(response.as_bytes()).await;
             });
         }
     });
@@ -57,18 +57,18 @@ async fn get(url: &str, body: Option<&str>) -> ActionResult {
 }
 
 #[tokio::test]
-async fn status_and_body_are_what_is_judged() {
-    let at = format!("http://127.0.0.1:{}", server().await);
+async fn status_and_body_determine_the_result() {
+    let url = format!("http://127.0.0.1:{}", server().await);
     assert_eq!(
-        get(&format!("{at}/fine"), Some("fine")).await.status,
+        get(&format!("{url}/fine"), Some("fine")).await.status,
         StepStatus::Success
     );
-    let r = get(&format!("{at}/fine"), Some("perfect")).await;
+    let r = get(&format!("{url}/fine"), Some("perfect")).await;
     assert!(
         r.status == StepStatus::Failed && r.message.contains("without `perfect`"),
         "{r:?}"
     );
-    let r = get(&format!("{at}/down"), None).await;
+    let r = get(&format!("{url}/down"), None).await;
     assert!(
         r.status == StepStatus::Failed && r.message.contains("503"),
         "{r:?}"
@@ -77,20 +77,20 @@ async fn status_and_body_are_what_is_judged() {
 }
 
 #[tokio::test]
-async fn a_redirect_is_an_answer_and_not_followed() {
-    let at = format!("http://127.0.0.1:{}/away", server().await);
-    assert_eq!(number(&get(&at, None).await, "status"), 302);
+async fn redirects_are_not_followed() {
+    let url = format!("http://127.0.0.1:{}/away", server().await);
+    assert_eq!(number(&get(&url, None).await, "status"), 302);
 }
 
 #[tokio::test]
-async fn a_flood_is_cut() {
+async fn a_large_body_is_truncated() {
     let r = get(&format!("http://127.0.0.1:{}/flood", server().await), None).await;
     assert_eq!(r.status, StepStatus::Success);
     assert_eq!(r.result["body"].as_str().unwrap().len(), 64 << 10);
 }
 
 #[tokio::test]
-async fn what_is_no_web_address_or_does_not_answer_is_a_clear_error() {
+async fn an_invalid_url_or_a_refused_connection_is_a_clear_error() {
     let free = TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
@@ -110,18 +110,18 @@ async fn what_is_no_web_address_or_does_not_answer_is_a_clear_error() {
 }
 
 #[tokio::test]
-async fn a_request_that_hangs_ends_when_it_is_told_to() {
+async fn a_hanging_request_can_be_stopped() {
     let url = format!("http://127.0.0.1:{}/hang", server().await);
     let tools = tools(ExecutorConfig::default());
-    let (tell, stop) = stop();
-    let begun = Instant::now();
+    let (stopper, stop) = stop();
+    let started = Instant::now();
     let context = context();
     let work = tools.perform(&context, perform(check(&url, None), env()), stop);
     let end = async {
         tokio::time::sleep(Duration::from_millis(50)).await;
-        tell.send(Level::Gently).unwrap();
+        stopper.send(Level::Gently).unwrap();
     };
     let (r, ()) = tokio::join!(work, end);
     assert_eq!(r.status, StepStatus::Interrupted);
-    assert!(begun.elapsed() < Duration::from_secs(5));
+    assert!(started.elapsed() < Duration::from_secs(5));
 }

@@ -116,7 +116,7 @@ async fn values_are_bound_typed_and_rows_come_back_as_json() {
 }
 
 #[tokio::test]
-async fn what_does_not_say_that_it_writes_can_not() {
+async fn a_query_is_read_only_by_default() {
     let Some(cluster) = Cluster::start("what_does_not_say", "") else {
         return;
     };
@@ -141,9 +141,9 @@ async fn what_does_not_say_that_it_writes_can_not() {
     assert_eq!(
         r.status,
         StepStatus::Success,
-        "what can't run in a transaction runs alone: {r:?}"
+        "VACUUM must run outside a transaction: {r:?}"
     );
-    // A failed write leaves nothing and the connection usable.
+    // A failed write has no effect, and the connection remains usable.
     let r = act(&tools, writing("INSERT INTO t SELECT 1 / 0")).await;
     assert!(r.message.contains("division by zero"), "{}", r.message);
     let r = act(&tools, sql("SELECT * FROM t", &[])).await;
@@ -158,13 +158,13 @@ async fn what_does_not_say_that_it_writes_can_not() {
 }
 
 #[tokio::test]
-async fn a_query_that_was_dropped_leaves_no_transaction_to_the_next() {
+async fn a_dropped_query_does_not_leak_its_transaction() {
     let Some(cluster) = Cluster::start("a_query_that_was_dropped", "") else {
         return;
     };
     let tools = tools_for(&cluster);
     let context = context();
-    let (_go_on, never) = stop();
+    let (_stopper, never) = stop();
     let slow = perform(sql("SELECT pg_sleep(1)", &[]), env());
     let dropped = tools.perform(&context, slow, never);
     let short = Duration::from_millis(300);
@@ -176,7 +176,7 @@ async fn a_query_that_was_dropped_leaves_no_transaction_to_the_next() {
 }
 
 #[tokio::test]
-async fn a_query_over_its_time_is_ended_at_the_server_too() {
+async fn a_timeout_or_stop_cancels_the_query_on_the_server() {
     let Some(cluster) = Cluster::start("a_query_over_its_time", "") else {
         return;
     };
@@ -184,32 +184,28 @@ async fn a_query_over_its_time_is_ended_at_the_server_too() {
     let (context, action) = (context(), || sql("SELECT pg_sleep(300)", &[]));
     let mut short = perform(action(), env());
     short.timeout = Duration::from_millis(600);
-    let (_go_on, never) = stop();
+    let (_stopper, never) = stop();
     let r = tools.perform(&context, short, never).await;
     assert!(r.message.contains("statement timeout"), "{}", r.message);
-    let (tell, asked) = stop();
-    let begun = Instant::now();
+    let (stopper, signal) = stop();
+    let started = Instant::now();
     let end = async {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        tell.send(Level::AtOnce).unwrap();
+        stopper.send(Level::AtOnce).unwrap();
     };
     let (r, ()) = tokio::join!(
-        tools.perform(&context, perform(action(), env()), asked),
+        tools.perform(&context, perform(action(), env()), signal),
         end
     );
     assert_eq!(r.status, StepStatus::Interrupted);
-    assert!(begun.elapsed() < Duration::from_secs(10));
+    assert!(started.elapsed() < Duration::from_secs(10));
     let query = "SELECT count(*) AS n FROM pg_stat_activity WHERE query LIKE 'SELECT pg_sleep%' AND state = 'active'";
     let r = act(&tools, sql(query, &[])).await;
-    assert_eq!(
-        first(&r)["n"],
-        0,
-        "the connection is usable and nothing sleeps on"
-    );
+    assert_eq!(first(&r)["n"], 0, "the query must have been cancelled");
 }
 
 #[tokio::test]
-async fn the_held_connection_still_asks_when_new_ones_are_refused() {
+async fn the_standby_connection_works_when_new_ones_are_refused() {
     let settings = "-c max_connections=8 -c superuser_reserved_connections=0";
     let Some(cluster) = Cluster::start("the_held_connection", settings) else {
         return;
@@ -258,11 +254,11 @@ async fn the_held_connection_still_asks_when_new_ones_are_refused() {
                  WHERE state = 'idle' AND application_name NOT LIKE 'hale%'";
     let r = act(&tools, writing(query)).await;
     assert_eq!(first(&r)["ended"], leaked.len());
-    let begun = Instant::now();
+    let started = Instant::now();
     while act(&tools, new("SELECT 1")).await.status != StepStatus::Success {
         assert!(
-            begun.elapsed() < PATIENCE,
-            "a new connection can be had again"
+            started.elapsed() < TIMEOUT,
+            "new connections are still refused"
         );
     }
 }
@@ -309,7 +305,7 @@ async fn a_server_that_is_gone_or_not_configured_is_a_clear_error() {
 }
 
 #[tokio::test]
-async fn a_server_that_shuts_down_is_left() {
+async fn the_standby_connection_does_not_block_a_shutdown() {
     let Some(cluster) = Cluster::start("a_server_that_shuts_down", "") else {
         return;
     };
@@ -323,7 +319,7 @@ async fn a_server_that_shuts_down_is_left() {
     let databases = Databases::new([("main".to_owned(), config)].into(), no_secrets);
     assert_eq!(databases.stay_connected().await, []);
     cluster.begin_to_end();
-    assert!(!cluster.has_ended(), "it waits for its client");
+    assert!(!cluster.has_ended(), "the server waits for its client");
     for _ in 0..50 {
         databases.stay_connected().await;
         if cluster.has_ended() {
@@ -331,7 +327,7 @@ async fn a_server_that_shuts_down_is_left() {
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    panic!("it still waits for a client that only holds its connection");
+    panic!("the standby connection blocks the shutdown");
 }
 
 #[tokio::test]

@@ -130,7 +130,7 @@ fn changed(result: &ActionResult) -> bool {
 async fn report(world: &World) -> ExecutionReport {
     let report = world.finished(1).await.remove(0).report;
     until("the journal is empty", || {
-        world.outside.lock().unwrap().journal.is_empty()
+        world.backend.lock().unwrap().journal.is_empty()
     })
     .await;
     report
@@ -150,13 +150,13 @@ async fn a_failed_verification_restores_everything_in_reverse_order_as_the_appro
     let before = site.snapshot();
     let world = World::start(vec![site.playbook(&REPAIR)]).await;
     world.decide(&incident(1), Route::Ask, "revive").await;
-    let question = world.question().await;
+    let request = world.pending_request().await;
     let expected = format!(
         "restore the previous content of {}",
         site.path("shop.conf").display()
     );
-    assert_eq!(Review::of(&question).rollback[1].does, expected);
-    world.answer(&question, ApprovalState::Approved);
+    assert_eq!(Review::of(&request).rollback[1].does, expected);
+    world.answer(&request, ApprovalState::Approved);
     let report = report(&world).await;
     assert_eq!(
         report.outcome.status,
@@ -173,31 +173,34 @@ async fn a_failed_verification_restores_everything_in_reverse_order_as_the_appro
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_dies_at_any_record_still_restores_everything() {
-    for dies_after in 1.. {
+async fn everything_is_restored_after_a_crash_at_any_record() {
+    for crash_after in 1.. {
         let site = Site::new();
         let before = site.snapshot();
         let world = World::start(vec![site.playbook(&REPAIR[1..3])]).await;
-        world.outside.lock().unwrap().dies_after = Some(dies_after);
+        world.backend.lock().unwrap().crash_after = Some(crash_after);
         world.decide(&incident(1), Route::Execute, "revive").await;
-        until("it stops", || world.outside.lock().unwrap().has_stopped()).await;
-        let journal = world.outside.lock().unwrap().journal.clone();
+        until("the node has stopped", || {
+            world.backend.lock().unwrap().has_stopped()
+        })
+        .await;
+        let journal = world.backend.lock().unwrap().journal.clone();
         assert!(
             journal
                 .values()
                 .all(|record| !String::from_utf8_lossy(record).contains("hunter2"))
         );
-        if !world.outside.lock().unwrap().finished.is_empty() {
-            assert!(dies_after > 8, "the run wrote only {dies_after} records");
+        if !world.backend.lock().unwrap().finished.is_empty() {
+            assert!(crash_after > 8, "the run wrote only {crash_after} records");
             return;
         }
         let report = report(&world.restart().await).await;
         assert_eq!(
             report.outcome.status,
             OutcomeStatus::RolledBack,
-            "{dies_after}: {report:#?}"
+            "{crash_after}: {report:#?}"
         );
-        assert_eq!(site.snapshot(), before, "{dies_after}");
+        assert_eq!(site.snapshot(), before, "{crash_after}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the tests of actions share: tools without a cluster, and steps to perform with them.
+//! Helpers for performing actions without a cluster.
 
 use hale_executor::actions::{Context, Level, Lookups, Stop, Tools};
 use hale_executor::journal::Phase;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) fn lookups() -> Lookups {
     Lookups {
@@ -66,7 +66,7 @@ pub(crate) fn step(name: &str, action: Action) -> Step {
         reason: None,
         when: None,
         expect: None,
-        timeout: PATIENCE,
+        timeout: TIMEOUT,
         fail_action: FailAction::Abort,
         max_wait: Duration::ZERO,
         retries: 0,
@@ -93,7 +93,7 @@ pub(crate) fn perform(action: Action, env: Env) -> Perform {
         phase: Phase::Steps,
         step: step("it", action),
         env,
-        timeout: PATIENCE,
+        timeout: TIMEOUT,
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn stop() -> (watch::Sender<Level>, Stop) {
     Stop::channel()
 }
 
-/// Performs an action to its end.
+/// Performs an action to completion.
 pub(crate) async fn act(tools: &Tools, action: Action) -> ActionResult {
     act_in(tools, &context(), action, env()).await
 }
@@ -112,20 +112,23 @@ pub(crate) async fn act_in(
     action: Action,
     env: Env,
 ) -> ActionResult {
-    let (_go_on, stop) = stop();
+    let (_stopper, stop) = stop();
     tools.perform(context, perform(action, env), stop).await
 }
 
-/// Waits for something to become true.
-pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
-    while !is_so() {
-        assert!(Instant::now() < end, "it did not come to be: {what}");
+/// Polls a condition until it holds, and panics on timeout.
+pub(crate) async fn until(description: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting until {description}"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-/// Whether a process runs (a zombie does not).
+/// Returns whether a process exists and is not a zombie.
 pub(crate) fn is_running(pid: i32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ")

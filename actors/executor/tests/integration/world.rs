@@ -1,5 +1,5 @@
-//! What surrounds the actor: a ledger, a journal, incidents and a sink that outlive it, as the
-//! cluster and the disk outlive a node.
+//! A mock ledger, journal, incident store and report sink. They survive a restart of the actor, as
+//! the cluster and the disk survive a restart of a node.
 
 use hale_executor::actor::{Arguments, Executor, Message, Ports};
 use hale_executor::journal::JournalWrite;
@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use crate::support::{command, lookups, step, until};
 
 #[derive(Default)]
-pub(crate) struct Outside {
+pub(crate) struct Backend {
     pub journal: BTreeMap<String, Vec<u8>>,
     pub grants: BTreeMap<u64, Lease>,
     pub approvals: BTreeMap<ApprovalId, Approval>,
@@ -32,18 +32,18 @@ pub(crate) struct Outside {
     pub progress: Vec<Progress>,
     pub intents: usize,
     pub frozen: bool,
-    pub looks: Vec<(Fence, Look)>,
-    /// So long it takes until an answer about a look comes back; it is applied at once.
+    pub shared_leases: Vec<(Fence, Look)>,
+    /// Whether the response to a shared lease request is lost after the lease is granted.
     pub look_answered_after: Duration,
-    looked: u64,
+    shared_grants: u64,
     fences: u64,
-    /// Journal writes after which nothing is written any more, as if the node had died.
-    pub dies_after: Option<usize>,
+    /// The number of journal writes after which all writes hang, to simulate a crash.
+    pub crash_after: Option<usize>,
     writes: usize,
 }
 
 pub(crate) struct World {
-    pub outside: Arc<Mutex<Outside>>,
+    pub backend: Arc<Mutex<Backend>>,
     pub actor: ActorRef<Message>,
     handle: JoinHandle<()>,
     playbooks: Vec<Playbook>,
@@ -54,11 +54,11 @@ pub(crate) fn key() -> Keypair {
     Keypair::from_seed(&[5; 32])
 }
 
-impl Outside {
-    fn answer(&mut self, command: Command) -> Answer {
+impl Backend {
+    fn apply(&mut self, command: Command) -> Answer {
         let done = Answer::Done { entry: None };
         match command {
-            Command::Acquire(ask) => self.acquire(ask),
+            Command::Acquire(request) => self.acquire(request),
             Command::Renew { fence, ttl_ms, .. } => match self.grants.get(&fence.0) {
                 Some(lease) if lease.live => {
                     let _ = ttl_ms;
@@ -67,7 +67,7 @@ impl Outside {
                 _ => Answer::Refused(Refusal::StaleFence(fence)),
             },
             Command::AskApproval(approval) => {
-                approval.entry.verify().expect("the question is signed");
+                approval.entry.verify().expect("the request is signed");
                 self.approvals.insert(approval.id.clone(), approval);
                 done
             }
@@ -79,20 +79,20 @@ impl Outside {
                 entry.verify().expect("the withdrawal is signed");
                 self.approvals
                     .get_mut(&approval)
-                    .expect("it was asked")
+                    .expect("the request exists")
                     .state = state;
                 done
             }
-            Command::Look(look) => self.look(look),
+            Command::Look(look) => self.acquire_shared(look),
             Command::EndLook { id, .. } => {
-                self.looks.retain(|(_, look)| look.id != id);
+                self.shared_leases.retain(|(_, look)| look.id != id);
                 done
             }
-            other => panic!("the executor does not say {other:?}"),
+            other => panic!("unexpected command: {other:?}"),
         }
     }
 
-    fn look(&mut self, look: Look) -> Answer {
+    fn acquire_shared(&mut self, look: Look) -> Answer {
         if let Some(lease) = self.grants.values().find(|l| l.live) {
             return Answer::Refused(Refusal::Held {
                 scope: lease.scope.clone(),
@@ -101,16 +101,23 @@ impl Outside {
                 playbook: lease.playbook.clone(),
             });
         }
-        self.looked += 1;
-        let (fence, ttl_ms) = (Fence(1000 + self.looked), look.ttl_ms);
-        self.looks.push((fence, look));
+        self.shared_grants += 1;
+        let (fence, ttl_ms) = (Fence(1000 + self.shared_grants), look.ttl_ms);
+        self.shared_leases.push((fence, look));
         Answer::Granted { fence, ttl_ms }
     }
 
-    fn acquire(&mut self, ask: hale_model::ledger::Acquire) -> Answer {
-        ask.entry.verify().expect("the intent is signed");
-        if let Some(lease) = self.grants.values().find(|l| l.execution == ask.execution) {
-            assert_eq!(lease.plan_digest, ask.plan_digest, "one run has one plan");
+    fn acquire(&mut self, request: hale_model::ledger::Acquire) -> Answer {
+        request.entry.verify().expect("the intent is signed");
+        if let Some(lease) = self
+            .grants
+            .values()
+            .find(|l| l.execution == request.execution)
+        {
+            assert_eq!(
+                lease.plan_digest, request.plan_digest,
+                "one run has one plan"
+            );
             return match lease.live {
                 true => Answer::Granted {
                     fence: lease.fence,
@@ -128,7 +135,7 @@ impl Outside {
         if let Some(l) = self
             .grants
             .values()
-            .find(|l| l.live && l.scope.conflicts(&ask.scope))
+            .find(|l| l.live && l.scope.conflicts(&request.scope))
         {
             let (scope, fence, holder, playbook) =
                 (l.scope.clone(), l.fence, l.holder, l.playbook.clone());
@@ -139,10 +146,10 @@ impl Outside {
                 playbook,
             });
         }
-        if let Some(id) = &ask.approval {
-            let approval = self.approvals.get_mut(id).expect("it was asked");
+        if let Some(id) = &request.approval {
+            let approval = self.approvals.get_mut(id).expect("the request exists");
             assert_eq!(approval.state, ApprovalState::Approved);
-            assert_eq!(approval.plan_digest, ask.plan_digest);
+            assert_eq!(approval.plan_digest, request.plan_digest);
             approval.state = ApprovalState::Used;
         }
         self.fences += 1;
@@ -150,48 +157,48 @@ impl Outside {
         let fence = Fence(self.fences);
         let lease = Lease {
             fence,
-            scope: ask.scope,
-            holder: ask.holder,
-            ttl_ms: ask.ttl_ms,
+            scope: request.scope,
+            holder: request.holder,
+            ttl_ms: request.ttl_ms,
             generation: 0,
-            execution: ask.execution,
-            plan_digest: ask.plan_digest,
-            playbook: ask.playbook,
-            service: ask.service,
+            execution: request.execution,
+            plan_digest: request.plan_digest,
+            playbook: request.playbook,
+            service: request.service,
             live: true,
         };
         self.grants.insert(fence.0, lease);
         Answer::Granted {
             fence,
-            ttl_ms: ask.ttl_ms,
+            ttl_ms: request.ttl_ms,
         }
     }
 
-    /// What the audit actor does: closes the grant, exactly once.
-    fn take(&mut self, finished: Finished) {
+    /// Closes the grant exactly once, as the audit actor does.
+    fn finish(&mut self, finished: Finished) {
         let report = &finished.report;
         assert_eq!(report.fence, finished.close.map(|c| c.fence));
-        let is_again = self.finished.contains(&finished);
+        let is_duplicate = self.finished.contains(&finished);
         if let Some(close) = finished.close {
             let closed = self.grants.remove(&close.fence.0);
             assert!(
-                closed.is_some() != is_again,
+                closed.is_some() != is_duplicate,
                 "a grant is closed once: {close:?}"
             );
         }
-        if !is_again {
+        if !is_duplicate {
             self.finished.push(finished);
         }
     }
 
-    /// Whether the node is as good as dead, or has nothing more to write.
+    /// Returns whether the node has reached its crash point or finished a run.
     pub(crate) fn has_stopped(&self) -> bool {
-        self.dies_after.is_some_and(|n| self.writes > n) || !self.finished.is_empty()
+        self.crash_after.is_some_and(|n| self.writes > n) || !self.finished.is_empty()
     }
 
     fn write(&mut self, write: JournalWrite) -> bool {
         self.writes += 1;
-        if self.dies_after.is_some_and(|n| self.writes > n) {
+        if self.crash_after.is_some_and(|n| self.writes > n) {
             return false;
         }
         self.journal.extend(write.put);
@@ -203,9 +210,9 @@ impl Outside {
     }
 }
 
-fn ports(outside: &Arc<Mutex<Outside>>) -> Ports {
-    let with = || Arc::clone(outside);
-    let (ledger, journal, load, sink, told, leases, approvals, incidents) = (
+fn ports(backend: &Arc<Mutex<Backend>>) -> Ports {
+    let with = || Arc::clone(backend);
+    let (ledger, journal, load, sink, progress, leases, approvals, incidents) = (
         with(),
         with(),
         with(),
@@ -225,12 +232,12 @@ fn ports(outside: &Arc<Mutex<Outside>>) -> Ports {
             async move { Ok(frozen) }
         }),
         ledger: port(move |c| {
-            let mut outside = ledger.lock().unwrap();
+            let mut backend = ledger.lock().unwrap();
             let late = match &c {
-                Command::Look(_) => outside.look_answered_after,
+                Command::Look(_) => backend.look_answered_after,
                 _ => Duration::ZERO,
             };
-            let answer = outside.answer(c);
+            let answer = backend.apply(c);
             async move {
                 tokio::time::sleep(late).await;
                 Ok::<_, LedgerError>(answer)
@@ -250,11 +257,11 @@ fn ports(outside: &Arc<Mutex<Outside>>) -> Ports {
             async move { Ok(rows) }
         }),
         finished: port(move |f| {
-            sink.lock().unwrap().take(f);
+            sink.lock().unwrap().finish(f);
             async { Ok(()) }
         }),
         progress: port(move |p| {
-            told.lock().unwrap().progress.push(p);
+            progress.lock().unwrap().progress.push(p);
             async {}
         }),
         leases: port(move |()| {
@@ -288,7 +295,7 @@ impl World {
     }
 
     async fn with(
-        outside: Arc<Mutex<Outside>>,
+        backend: Arc<Mutex<Backend>>,
         playbooks: Vec<Playbook>,
         config: ExecutorConfig,
     ) -> Self {
@@ -298,11 +305,11 @@ impl World {
             environment: "test".into(),
             playbooks: playbooks.iter().cloned().map(Into::into).collect(),
             keypair: key(),
-            ports: ports(&outside),
+            ports: ports(&backend),
         };
         let (actor, handle) = Actor::spawn(None, Executor, arguments).await.unwrap();
         Self {
-            outside,
+            backend,
             actor,
             handle,
             playbooks,
@@ -310,19 +317,19 @@ impl World {
         }
     }
 
-    /// The node dies; another starts on the same data.
+    /// Kills the actor and starts a new one on the same data.
     pub(crate) async fn restart(self) -> Self {
         self.actor.kill();
         let _ = self.handle.await;
         {
-            let mut outside = self.outside.lock().unwrap();
-            outside.dies_after = None;
+            let mut backend = self.backend.lock().unwrap();
+            backend.crash_after = None;
         }
-        Self::with(self.outside, self.playbooks, self.config).await
+        Self::with(self.backend, self.playbooks, self.config).await
     }
 
     pub(crate) async fn decide(&self, incident: &Incident, route: Route, playbook: &str) {
-        self.outside
+        self.backend
             .lock()
             .unwrap()
             .incidents
@@ -330,48 +337,48 @@ impl World {
         let decision = Box::new(decision(incident, route, playbook));
         let incident = Box::new(incident.clone());
         let wait = Some(Duration::from_secs(5));
-        let taken = self
+        let reply = self
             .actor
             .call(|reply| Message::Decided(incident, decision, reply), wait)
             .await;
-        assert!(taken.unwrap().is_success());
+        assert!(reply.unwrap().is_success());
     }
 
     pub(crate) async fn finished(&self, n: usize) -> Vec<Finished> {
-        until("it is finished", || {
-            self.outside.lock().unwrap().finished.len() >= n
+        until("all reports have arrived", || {
+            self.backend.lock().unwrap().finished.len() >= n
         })
         .await;
         until("nothing is left in the journal", || {
-            self.outside.lock().unwrap().journal.is_empty()
+            self.backend.lock().unwrap().journal.is_empty()
         })
         .await;
-        let outside = self.outside.lock().unwrap();
-        assert!(outside.grants.is_empty(), "every grant is closed");
-        assert_eq!(outside.finished.len(), n);
-        outside.finished.clone()
+        let backend = self.backend.lock().unwrap();
+        assert!(backend.grants.is_empty(), "every grant is closed");
+        assert_eq!(backend.finished.len(), n);
+        backend.finished.clone()
     }
 
-    pub(crate) async fn question(&self) -> Approval {
+    pub(crate) async fn pending_request(&self) -> Approval {
         let waiting = || {
-            let outside = self.outside.lock().unwrap();
-            outside
+            let backend = self.backend.lock().unwrap();
+            backend
                 .approvals
                 .values()
                 .find(|a| a.state == ApprovalState::Waiting)
                 .cloned()
         };
-        until("a human is asked", || waiting().is_some()).await;
+        until("an approval request is pending", || waiting().is_some()).await;
         waiting().unwrap()
     }
 
-    /// A human, or time, answers.
+    /// Approves, denies or expires a request.
     pub(crate) fn answer(&self, approval: &Approval, state: ApprovalState) {
         let mut answered = approval.clone();
         answered.state = state;
         answered.answered_by = Some("ana".into());
         let id = answered.id.clone();
-        self.outside
+        self.backend
             .lock()
             .unwrap()
             .approvals
@@ -431,17 +438,17 @@ pub(crate) fn decision(incident: &Incident, route: Route, playbook: &str) -> Dec
     }
 }
 
-/// A step that adds its name to a file.
-pub(crate) fn note(name: &str, file: &Path) -> Step {
+/// Returns a step that appends its name to a file.
+pub(crate) fn logging_step(name: &str, file: &Path) -> Step {
     let script = format!("echo {name} >> {}", file.display());
     step(name, command(&["sh", "-c", &script]))
 }
 
-/// A playbook whose every part notes that it ran.
+/// Returns a playbook in which every step appends its name to a file.
 pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
     let undo = |n: &str, of: &str| Step {
         undoes: Some(of.into()),
-        ..note(n, file)
+        ..logging_step(n, file)
     };
     Playbook {
         name: PlaybookName::new(name).unwrap(),
@@ -466,9 +473,9 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
         target: vec![],
         diagnose: vec![],
         parameters: vec![],
-        pre_execution_checks: vec![note("check", file)],
-        steps: vec![note("first", file), note("second", file)],
-        verification: vec![note("verify", file)],
+        pre_execution_checks: vec![logging_step("check", file)],
+        steps: vec![logging_step("first", file), logging_step("second", file)],
+        verification: vec![logging_step("verify", file)],
         rollback: vec![undo("undo_first", "first"), undo("undo_second", "second")],
         no_rollback_reason: None,
         references: vec![],
@@ -476,7 +483,7 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
     }
 }
 
-pub(crate) fn noted(file: &Path) -> Vec<String> {
+pub(crate) fn logged_steps(file: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(file).unwrap_or_default();
     text.lines().map(str::to_owned).collect()
 }

@@ -31,13 +31,13 @@ impl Schedule {
     /// playbook, which usually rules it out, then the second of each, and so on. `probes` gives the
     /// number of probes per playbook.
     pub(super) fn new(probes: impl IntoIterator<Item = usize>) -> Self {
-        let of_each = probes.into_iter().enumerate();
-        let mut places: Vec<ProbeId> = of_each
+        let counts = probes.into_iter().enumerate();
+        let mut ids: Vec<ProbeId> = counts
             .flat_map(|(p, count)| (0..count).map(move |n| (p, n)))
             .collect();
-        places.sort_by_key(|(p, n)| (*p > 0, *n, *p));
+        ids.sort_by_key(|(p, n)| (*p > 0, *n, *p));
         Self {
-            waiting: places.into(),
+            waiting: ids.into(),
             ..Self::default()
         }
     }
@@ -51,14 +51,14 @@ impl Schedule {
 
     /// Records a result. The remaining probes of a refuted playbook are dropped, except for the
     /// top-ranked one: how strongly it is refuted determines the final ranking.
-    pub(super) fn record(&mut self, place: ProbeId, result: ProbeResult) {
-        self.running.remove(&place);
+    pub(super) fn record(&mut self, id: ProbeId, result: ProbeResult) {
+        self.running.remove(&id);
         match result {
             ProbeResult::Final => {}
-            ProbeResult::Inconclusive => drop(self.inconclusive.insert(place)),
-            ProbeResult::Refutes if place.0 > 0 => {
-                self.refuted.insert(place.0);
-                self.waiting.retain(|(p, _)| *p != place.0);
+            ProbeResult::Inconclusive => drop(self.inconclusive.insert(id)),
+            ProbeResult::Refutes if id.0 > 0 => {
+                self.refuted.insert(id.0);
+                self.waiting.retain(|(p, _)| *p != id.0);
             }
             ProbeResult::Refutes => {}
         }
@@ -70,8 +70,8 @@ impl Schedule {
     }
 
     /// Returns whether a probe is running or its task panicked.
-    pub(super) fn is_running(&self, place: &ProbeId) -> bool {
-        self.running.contains(place)
+    pub(super) fn is_running(&self, id: &ProbeId) -> bool {
+        self.running.contains(id)
     }
 
     /// Returns whether any probe is waiting, running or inconclusive.
@@ -92,7 +92,7 @@ impl Schedule {
 
     /// Returns the probes that are worth a retry.
     pub(super) fn inconclusive(&self) -> impl Iterator<Item = ProbeId> {
-        let is_open = |place: &&ProbeId| !self.is_refuted(place.0);
+        let is_open = |id: &&ProbeId| !self.is_refuted(id.0);
         self.inconclusive.iter().filter(is_open).copied()
     }
 }

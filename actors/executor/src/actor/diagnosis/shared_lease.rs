@@ -97,8 +97,8 @@ pub(super) async fn release(shared: &Arc<Shared>, lease: SharedLease) -> Share {
 fn spawn_release(shared: &Arc<Shared>, id: &ExecutionId) -> tokio::task::JoinHandle<()> {
     let (shared, id) = (Arc::clone(shared), id.clone());
     tokio::spawn(async move {
-        let (node, begun) = (shared.node(), Instant::now());
-        while begun.elapsed() < TTL {
+        let (node, started) = (shared.node(), Instant::now());
+        while started.elapsed() < TTL {
             let id = id.clone();
             match shared.ledger(Command::EndLook { node, id }).await {
                 Ok(Answer::Done { .. }) => return,

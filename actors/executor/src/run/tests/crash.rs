@@ -1,4 +1,4 @@
-//! A node that dies at any moment of a run, and what it does about it when it is back.
+//! Crashes the node at every point of a run, and checks the recovery.
 
 use super::world::{World, setup};
 use crate::journal::{self, Phase, Recovery};
@@ -9,24 +9,24 @@ use hale_model::ledger::Disposition;
 use hale_playbooks::language::Playbook;
 use std::time::Duration;
 
-/// What became of a run that died after so many events and was recovered.
-struct Aftermath {
+/// The outcome of a run that crashed and was recovered.
+struct CrashOutcome {
     before: Vec<(Phase, String)>,
     after: Vec<(Phase, String)>,
     status: OutcomeStatus,
     disposition: Option<Disposition>,
-    was_handed_over: bool,
+    had_finished: bool,
 }
 
-/// Runs until `events` answers were given, dies, is away for a while and comes back.
-/// None if the run was over before.
+/// Crashes a run after `events` events and recovers it after `downtime`. Returns `None` if there is
+/// nothing to recover.
 fn crash(
     playbook: &Playbook,
     failing: Option<&str>,
     events: usize,
-    away: Duration,
+    downtime: Duration,
     is_open: bool,
-) -> Option<Aftermath> {
+) -> Option<CrashOutcome> {
     let mut world = World::new(setup(playbook.clone()));
     if let Some(name) = failing {
         world.fail(name);
@@ -37,8 +37,8 @@ fn crash(
             return None;
         }
         match world.pending.len() {
-            0 => world.pass(world.run.next_wake().unwrap().saturating_sub(world.now)),
-            _ => world.answer(0, 0),
+            0 => world.advance(world.run.next_wake().unwrap().saturating_sub(world.now)),
+            _ => world.complete(0, 0),
         }
     }
     let rows: Vec<_> = world.journal.clone().into_iter().collect();
@@ -46,7 +46,7 @@ fn crash(
     assert!(found.unreadable.is_empty());
     let records = found.runs.pop_first().map(|(_, r)| r).unwrap_or_default();
     match journal::recover(&records) {
-        // Nothing was written: nothing was asked for either.
+        // Without a journal record, no lease can have been requested.
         Recovery::Lost => {
             assert!(records.is_empty() && world.ledger.grant.is_none());
             None
@@ -54,63 +54,63 @@ fn crash(
         Recovery::HandOver(finished, _) => {
             let close = finished.close.map(|c| c.fence);
             assert_eq!(close, world.ledger.grant.map(|_| world.ledger.fence));
-            Some(Aftermath {
+            Some(CrashOutcome {
                 before: world.performed,
                 after: vec![],
                 status: finished.report.outcome.status,
                 disposition: finished.close.map(|c| c.disposition),
-                was_handed_over: true,
+                had_finished: true,
             })
         }
         Recovery::TakeUp(progressed) => {
-            let mut back = World::around(Run::recovered(
+            let mut restarted = World::with_run(Run::recovered(
                 crate::Setup {
                     intent: progressed.intent.clone(),
                     ..setup(playbook.clone())
                 },
                 *progressed,
             ));
-            back.ledger = world.ledger.clone();
-            back.journal = world.journal.clone();
-            back.now = world.now + away;
-            back.performed = world
+            restarted.ledger = world.ledger.clone();
+            restarted.journal = world.journal.clone();
+            restarted.now = world.now + downtime;
+            restarted.performed = world
                 .performed
                 .iter()
                 .filter(|(p, _)| *p == Phase::Steps)
                 .cloned()
                 .collect();
-            let known = back.performed.len();
-            let lease = back.lease();
-            back.tell(Event::Resume { lease, is_open });
-            back.settle();
-            let finished = back.finished.as_ref().unwrap();
-            Some(Aftermath {
+            let known = restarted.performed.len();
+            let lease = restarted.lease();
+            restarted.send(Event::Resume { lease, is_open });
+            restarted.settle();
+            let finished = restarted.finished.as_ref().unwrap();
+            Some(CrashOutcome {
                 before: world.performed,
-                after: back.performed[known..].to_vec(),
+                after: restarted.performed[known..].to_vec(),
                 status: finished.report.outcome.status,
                 disposition: finished.close.map(|c| c.disposition),
-                was_handed_over: false,
+                had_finished: false,
             })
         }
     }
 }
 
-/// Every moment at which a run can die.
-fn at_every_moment(
+/// Calls `check` with the outcome of a crash at each possible point.
+fn for_each_crash_point(
     playbook: &Playbook,
     failing: Option<&str>,
-    away: Duration,
+    downtime: Duration,
     is_open: bool,
-    check: impl Fn(usize, Aftermath),
+    check: impl Fn(usize, CrashOutcome),
 ) {
-    let mut moments = 0;
+    let mut points = 0;
     for events in 0..60 {
-        if let Some(aftermath) = crash(playbook, failing, events, away, is_open) {
-            moments += 1;
+        if let Some(aftermath) = crash(playbook, failing, events, downtime, is_open) {
+            points += 1;
             check(events, aftermath);
         }
     }
-    assert!(moments > 5, "it died {moments} times only");
+    assert!(points > 5, "only {points} crash points");
 }
 
 fn playbook(idempotent: bool) -> Playbook {
@@ -120,13 +120,13 @@ fn playbook(idempotent: bool) -> Playbook {
     }
 }
 
-const SOON: Duration = Duration::from_secs(2);
-const LATE: Duration = Duration::from_secs(300);
+const SHORT_DOWNTIME: Duration = Duration::from_secs(2);
+const LONG_DOWNTIME: Duration = Duration::from_secs(300);
 
 #[test]
-fn an_idempotent_run_goes_on_where_it_was() {
-    at_every_moment(&playbook(true), None, SOON, true, |at, a| {
-        assert_eq!(a.status, OutcomeStatus::Success, "died after {at}");
+fn an_idempotent_run_resumes() {
+    for_each_crash_point(&playbook(true), None, SHORT_DOWNTIME, true, |at, a| {
+        assert_eq!(a.status, OutcomeStatus::Success, "crashed after {at}");
         assert_eq!(a.disposition, Some(Disposition::Done));
     });
 }
@@ -134,32 +134,32 @@ fn an_idempotent_run_goes_on_where_it_was() {
 #[test]
 fn a_step_that_is_not_idempotent_is_never_run_again() {
     for failing in [None, Some("healthy"), Some("second")] {
-        at_every_moment(&playbook(false), failing, SOON, true, |at, a| {
+        for_each_crash_point(&playbook(false), failing, SHORT_DOWNTIME, true, |at, a| {
             for (phase, name) in &a.before {
                 let acts = matches!(phase, Phase::Steps | Phase::Rollback);
                 let again = a.after.iter().any(|(_, n)| n == name);
-                assert!(!acts || !again, "{name} ran twice: died after {at}");
+                assert!(!acts || !again, "{name} ran twice: crashed after {at}");
             }
         });
     }
 }
 
-/// Answers so many of what a run asks; false if it was over before.
-fn live(world: &mut World, events: usize) -> bool {
+/// Delivers `events` events. Returns false if the run has ended.
+fn deliver(world: &mut World, events: usize) -> bool {
     for _ in 0..events {
         if world.run.is_over() {
             return false;
         }
         match world.pending.len() {
-            0 => world.pass(world.run.next_wake().unwrap().saturating_sub(world.now)),
-            _ => world.answer(0, 0),
+            0 => world.advance(world.run.next_wake().unwrap().saturating_sub(world.now)),
+            _ => world.complete(0, 0),
         }
     }
     !world.run.is_over()
 }
 
-/// The node dies and is back at once; none if there is nothing to take up.
-fn die(world: &World, playbook: &Playbook) -> Option<World> {
+/// Crashes and immediately restarts the node. Returns `None` if there is no run to resume.
+fn restart(world: &World, playbook: &Playbook) -> Option<World> {
     let rows: Vec<_> = world.journal.clone().into_iter().collect();
     let records = journal::read(&rows).runs.pop_first().map(|(_, r)| r)?;
     let Recovery::TakeUp(progressed) = journal::recover(&records) else {
@@ -170,40 +170,40 @@ fn die(world: &World, playbook: &Playbook) -> Option<World> {
         intent,
         ..setup(playbook.clone())
     };
-    let mut back = World::around(Run::recovered(setup, *progressed));
-    back.ledger = world.ledger.clone();
-    back.journal = world.journal.clone();
-    back.now = world.now;
-    back.performed = world.performed.clone();
-    let lease = back.lease();
-    back.tell(Event::Resume {
+    let mut restarted = World::with_run(Run::recovered(setup, *progressed));
+    restarted.ledger = world.ledger.clone();
+    restarted.journal = world.journal.clone();
+    restarted.now = world.now;
+    restarted.performed = world.performed.clone();
+    let lease = restarted.lease();
+    restarted.send(Event::Resume {
         lease,
         is_open: true,
     });
-    Some(back)
+    Some(restarted)
 }
 
 #[test]
-fn a_step_that_is_not_idempotent_is_never_run_again_by_a_node_that_dies_twice() {
+fn a_step_that_is_not_idempotent_is_not_repeated_after_two_crashes() {
     let playbook = playbook(false);
-    let mut lives = 0;
+    let mut recoveries = 0;
     for (first, second) in (0..40).flat_map(|a| (0..25).map(move |b| (a, b))) {
         let mut world = World::new(setup(playbook.clone()));
         world.begin();
-        if !live(&mut world, first) {
+        if !deliver(&mut world, first) {
             break;
         }
-        let Some(mut back) = die(&world, &playbook) else {
+        let Some(mut restarted) = restart(&world, &playbook) else {
             continue;
         };
-        if !live(&mut back, second) {
+        if !deliver(&mut restarted, second) {
             continue;
         }
-        let Some(mut again) = die(&back, &playbook) else {
+        let Some(mut again) = restart(&restarted, &playbook) else {
             continue;
         };
         again.settle();
-        lives += 1;
+        recoveries += 1;
         let steps = again.performed.iter().filter(|(p, _)| *p == Phase::Steps);
         let mut steps: Vec<&String> = steps.map(|(_, name)| name).collect();
         steps.sort();
@@ -212,40 +212,40 @@ fn a_step_that_is_not_idempotent_is_never_run_again_by_a_node_that_dies_twice() 
         assert_eq!(
             steps.len(),
             all,
-            "died after {first} and {second}: {:?}",
+            "crashed after {first} and {second}: {:?}",
             again.performed
         );
     }
-    assert!(lives > 20, "only {lives}");
+    assert!(recoveries > 20, "only {recoveries}");
 }
 
 #[test]
 fn a_run_that_is_not_idempotent_is_undone_unless_it_was_being_verified() {
-    at_every_moment(&playbook(false), None, SOON, true, |at, a| {
+    for_each_crash_point(&playbook(false), None, SHORT_DOWNTIME, true, |at, a| {
         let acted = a.before.iter().any(|(p, _)| *p == Phase::Steps);
         let verified = a.before.iter().any(|(p, _)| *p == Phase::Verification);
         let undone = a.status == OutcomeStatus::RolledBack;
-        if acted && !verified && !a.was_handed_over {
-            // The journal may know of the verification before it ran.
+        if acted && !verified && !a.had_finished {
+            // The verification may have been journaled without having run.
             assert!(
                 undone || a.status == OutcomeStatus::Success,
-                "died after {at}: {:?}",
+                "crashed after {at}: {:?}",
                 a.status
             );
         } else {
-            assert_eq!(a.status, OutcomeStatus::Success, "died after {at}");
+            assert_eq!(a.status, OutcomeStatus::Success, "crashed after {at}");
         }
     });
 }
 
 #[test]
-fn a_run_whose_lease_ran_out_meanwhile_is_told_as_abandoned_and_touches_nothing() {
+fn a_run_whose_lease_expired_is_abandoned_without_further_steps() {
     for idempotent in [true, false] {
-        at_every_moment(&playbook(idempotent), None, LATE, true, |at, a| {
-            if a.was_handed_over || a.status == OutcomeStatus::Success {
+        for_each_crash_point(&playbook(idempotent), None, LONG_DOWNTIME, true, |at, a| {
+            if a.had_finished || a.status == OutcomeStatus::Success {
                 return;
             }
-            assert_eq!(a.status, OutcomeStatus::Abandoned, "died after {at}");
+            assert_eq!(a.status, OutcomeStatus::Abandoned, "crashed after {at}");
             assert!(a.after.is_empty());
             let acted = a.before.iter().any(|(p, _)| *p == Phase::Steps);
             if acted {
@@ -256,31 +256,37 @@ fn a_run_whose_lease_ran_out_meanwhile_is_told_as_abandoned_and_touches_nothing(
 }
 
 #[test]
-fn nothing_is_begun_for_an_incident_that_is_over() {
-    at_every_moment(&playbook(true), None, SOON, false, |at, a| {
+fn no_step_starts_for_a_resolved_incident() {
+    for_each_crash_point(&playbook(true), None, SHORT_DOWNTIME, false, |at, a| {
         let acted = a.before.iter().any(|(p, _)| *p == Phase::Steps);
-        if !acted && !a.was_handed_over {
+        if !acted && !a.had_finished {
             assert!(
                 a.after.iter().all(|(p, _)| *p != Phase::Steps)
                     || a.status == OutcomeStatus::RolledBack,
-                "died after {at}"
+                "crashed after {at}"
             );
         }
     });
 }
 
 #[test]
-fn an_undoing_that_was_cut_off_goes_on_with_what_is_left() {
-    at_every_moment(&playbook(true), Some("healthy"), SOON, true, |at, a| {
-        let undoing = a.before.iter().any(|(p, _)| *p == Phase::Rollback);
-        if undoing {
-            assert_eq!(a.status, OutcomeStatus::RolledBack, "died after {at}");
-        }
-    });
+fn an_interrupted_rollback_resumes() {
+    for_each_crash_point(
+        &playbook(true),
+        Some("healthy"),
+        SHORT_DOWNTIME,
+        true,
+        |at, a| {
+            let undoing = a.before.iter().any(|(p, _)| *p == Phase::Rollback);
+            if undoing {
+                assert_eq!(a.status, OutcomeStatus::RolledBack, "crashed after {at}");
+            }
+        },
+    );
 }
 
 #[test]
-fn a_journal_full_of_garbage_is_named_and_does_not_panic() {
+fn corrupt_journal_records_are_reported() {
     let rows = [
         (
             "exe_1/00000000".to_owned(),

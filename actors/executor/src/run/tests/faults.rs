@@ -1,4 +1,4 @@
-//! Any order of answers, any faults: what must always hold does, and the run ends.
+//! Checks that the invariants hold and the run terminates under any response order and any faults.
 
 use super::world::{World, setup};
 use crate::run::Event;
@@ -36,21 +36,21 @@ fn playbook(idempotent: bool, actions: &[u8], retries: u32) -> Playbook {
     playbook
 }
 
-/// What happens next, from two numbers.
-fn happen(world: &mut World, what: u8, how: u8) {
-    match what {
+/// Applies the event that 2 random bytes encode.
+fn apply_event(world: &mut World, kind: u8, argument: u8) {
+    match kind {
         0..=139 => {
-            let at = usize::from(what) % world.pending.len().max(1);
-            world.answer(at, if how < 160 { 0 } else { 1 + how % 2 });
+            let at = usize::from(kind) % world.pending.len().max(1);
+            world.complete(at, if argument < 160 { 0 } else { 1 + argument % 2 });
         }
-        140..=229 => world.pass(Duration::from_millis(
-            u64::from(how) * u64::from(what - 139) * 3,
+        140..=229 => world.advance(Duration::from_millis(
+            u64::from(argument) * u64::from(kind - 139) * 3,
         )),
-        230..=235 => world.tell(Event::Frozen(how < 100)),
-        236..=239 => world.tell(Event::IncidentResolved),
-        240..=245 => world.ledger.is_mute = how < 128,
-        246..=250 => world.ledger.is_cut_off = how < 128,
-        _ => world.tell(Event::Tick),
+        230..=235 => world.send(Event::Frozen(argument < 100)),
+        236..=239 => world.send(Event::IncidentResolved),
+        240..=245 => world.ledger.drops_responses = argument < 128,
+        246..=250 => world.ledger.is_partitioned = argument < 128,
+        _ => world.send(Event::Tick),
     }
 }
 
@@ -67,14 +67,14 @@ proptest! {
         let mut world = World::new(setup(playbook(idempotent, &actions, retries)));
         world.ledger.held_by_another_until = held.map(Duration::from_secs);
         world.begin();
-        for (what, how) in script {
+        for (kind, argument) in script {
             if world.run.is_over() {
                 break;
             }
-            happen(&mut world, what, how);
+            apply_event(&mut world, kind, argument);
         }
-        world.ledger.is_mute = false;
-        world.ledger.is_cut_off = false;
+        world.ledger.drops_responses = false;
+        world.ledger.is_partitioned = false;
         world.settle();
         let report = &world.finished.as_ref().unwrap().report;
         if report.outcome.status == OutcomeStatus::Success {

@@ -1,7 +1,7 @@
 //! When a run asks the guards, and how it ends on each verdict.
 
 use super::world::{Pending, World};
-use super::{done_names, outcome, run};
+use super::{outcome, performed_names, run};
 use crate::journal::Phase;
 use crate::run::{Event, Point, Verdict};
 use crate::tests::samples;
@@ -26,7 +26,7 @@ fn ended_by(point: Point, verdict: Verdict) -> World {
     playbook.steps[1].reverses = Some("it was paused".into());
     let mut world = run(playbook);
     let ticket = until_guard(&mut world, point);
-    world.tell(Event::Guarded { ticket, verdict });
+    world.send(Event::Guarded { ticket, verdict });
     world.settle();
     world
 }
@@ -46,7 +46,7 @@ fn an_objection_before_the_first_change_releases_the_lease_with_nothing_done() {
     ] {
         let world = ended_by(Point::FirstChange(0), verdict);
         assert_eq!(outcome(&world), (status, Some(Disposition::Released)));
-        assert_eq!(done_names(&world), ["ready"]);
+        assert_eq!(performed_names(&world), ["ready"]);
     }
 }
 
@@ -60,7 +60,7 @@ fn an_objection_to_a_later_step_says_that_the_earlier_ones_stand() {
         outcome(&world),
         (OutcomeStatus::Escalated, Some(Disposition::Done))
     );
-    assert_eq!(done_names(&world), ["ready", "first"]);
+    assert_eq!(performed_names(&world), ["ready", "first"]);
     assert!(
         world
             .finished
@@ -77,8 +77,8 @@ fn a_verdict_for_another_request_clears_nothing() {
     let mut world = run(samples::playbook());
     let ticket = until_guard(&mut world, Point::Admission) + 1;
     let verdict = Verdict::Clear;
-    world.tell(Event::Guarded { ticket, verdict });
-    world.pass(Duration::from_secs(1));
+    world.send(Event::Guarded { ticket, verdict });
+    world.advance(Duration::from_secs(1));
     assert_eq!(world.run.running().doing, "waits for the guards");
 }
 
@@ -86,8 +86,8 @@ fn a_verdict_for_another_request_clears_nothing() {
 fn a_freeze_ends_a_run_that_waits_for_the_guards() {
     let mut world = run(samples::playbook());
     until_guard(&mut world, Point::FirstChange(0));
-    world.tell(Event::Frozen(true));
+    world.send(Event::Frozen(true));
     world.settle();
     assert_eq!(outcome(&world).0, OutcomeStatus::Escalated);
-    assert_eq!(done_names(&world), ["ready"]);
+    assert_eq!(performed_names(&world), ["ready"]);
 }

@@ -1,7 +1,7 @@
 //! A run that has lost its lease hands its changes to a successor.
 
 use super::world::{Pending, World, setup};
-use super::{done_names, outcome, run};
+use super::{outcome, performed_names, run};
 use crate::journal::{self, JournalRecord, Phase, Recovery};
 use crate::run::{Event, Run, Setup};
 use crate::tests::samples;
@@ -29,7 +29,7 @@ fn begin(idempotent: bool) -> World {
 fn cut_off(mut world: World, step: &str) -> World {
     world.hang(step);
     world.until_performing(step);
-    world.ledger.is_cut_off = true;
+    world.ledger.is_partitioned = true;
     world.settle();
     assert_eq!(outcome(&world).0, Abandoned);
     let successor = world.finished.unwrap().successor.unwrap();
@@ -46,10 +46,10 @@ fn cut_off(mut world: World, step: &str) -> World {
         intent: progressed.intent.clone(),
         ..setup(world.run.playbook().clone())
     };
-    let mut next = World::around(Run::recovered(setup, *progressed));
+    let mut next = World::with_run(Run::recovered(setup, *progressed));
     next.now = world.now;
     next.performed = world.performed;
-    next.tell(Event::Resume {
+    next.send(Event::Resume {
         lease: None,
         is_open: false,
     });
@@ -78,7 +78,7 @@ fn interrupted_steps_are_rolled_back_and_none_is_repeated() {
         w.settle();
         assert_eq!(outcome(&w).0, RolledBack);
         assert_eq!(
-            done_names(&w),
+            performed_names(&w),
             ["ready", "first", "undo_first", "undo_always"]
         );
     }
@@ -116,10 +116,10 @@ fn a_successor_that_loses_its_lease_too_repeats_only_idempotent_steps() {
 fn a_successor_that_may_not_act_lists_what_is_left() {
     let objection: fn(&mut World) = |w| {
         w.until(|w| matches!(w.pending[..], [Pending::Guard { .. }]));
-        w.answer(0, 1);
+        w.complete(0, 1);
     };
-    let freeze: fn(&mut World) = |w| w.tell(Event::Frozen(true));
-    let delay: fn(&mut World) = |w| w.pass(Duration::from_secs(7200));
+    let freeze: fn(&mut World) = |w| w.send(Event::Frozen(true));
+    let delay: fn(&mut World) = |w| w.advance(Duration::from_secs(7200));
     for (obstacle, status) in [(objection, Failed), (freeze, Escalated), (delay, Failed)] {
         let mut w = cut_off(begin(true), "first");
         obstacle(&mut w);
@@ -133,9 +133,9 @@ fn a_successor_that_may_not_act_lists_what_is_left() {
 fn a_successor_waits_for_its_scope_after_a_long_partition() {
     let mut w = cut_off(begin(true), "first");
     let healed = w.now + Duration::from_secs(600);
-    w.ledger.is_cut_off = true;
+    w.ledger.is_partitioned = true;
     w.until(|w| w.now >= healed);
-    w.ledger.is_cut_off = false;
+    w.ledger.is_partitioned = false;
     w.ledger.held_by_another_until = Some(healed + Duration::from_secs(10));
     w.settle();
     assert_eq!(outcome(&w).0, RolledBack);

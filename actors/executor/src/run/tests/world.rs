@@ -1,4 +1,4 @@
-//! The world around a run, and the checker that watches every effect.
+//! A simulated environment for a run, which checks the invariants on every effect.
 
 use crate::journal::{self, Finished, Intent, JournalRecord, Phase};
 use crate::run::{ActionResult, Effect, Event, Limits, Point, Run, Setup, Verdict, rollback};
@@ -40,17 +40,17 @@ pub(super) fn setup(playbook: Playbook) -> Setup {
     }
 }
 
-/// The ledger, as far as one run can see it.
+/// A model of the ledger for a single run.
 #[derive(Debug, Clone)]
 pub(super) struct Ledger {
     pub(super) fence: Fence,
-    /// Whether there is a grant, and until when it is live by the leader's clock.
+    /// The grant's expiry time by the leader's clock, if there is a grant.
     pub(super) grant: Option<Duration>,
     pub(super) held_by_another_until: Option<Duration>,
-    /// Questions do not arrive.
-    pub(super) is_cut_off: bool,
-    /// Questions arrive, answers do not.
-    pub(super) is_mute: bool,
+    /// Whether requests are lost.
+    pub(super) is_partitioned: bool,
+    /// Whether requests are applied but their responses are lost.
+    pub(super) drops_responses: bool,
 }
 
 impl Ledger {
@@ -93,7 +93,7 @@ impl Ledger {
     }
 }
 
-/// What the run asked for and has no answer to yet.
+/// An effect that has not completed yet.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Pending {
     Journal {
@@ -122,32 +122,32 @@ pub(super) struct World {
     pub(super) now: Duration,
     pub(super) ledger: Ledger,
     pub(super) pending: Vec<Pending>,
-    /// The journal's rows that are on the platter.
+    /// The durable journal records.
     pub(super) journal: BTreeMap<String, Vec<u8>>,
     pub(super) journal_fails: bool,
     pub(super) performed: Vec<(Phase, String)>,
     pub(super) finished: Option<Box<Finished>>,
     pub(super) kills: usize,
     failures: BTreeMap<String, (usize, usize)>,
-    /// What fails so that a person has to look at it.
-    for_a_person: Option<String>,
+    /// The step whose failure sets `must_escalate`.
+    escalating_step: Option<String>,
     hanging: BTreeSet<String>,
-    /// Tickets whose processes are dead though the run has not been told yet.
+    /// Actions that have been killed but whose result the run has not received.
     killed: BTreeSet<u64>,
 }
 
 impl World {
     pub(super) fn new(setup: Setup) -> Self {
-        Self::around(Run::new(setup))
+        Self::with_run(Run::new(setup))
     }
 
-    pub(super) fn around(run: Run) -> Self {
+    pub(super) fn with_run(run: Run) -> Self {
         let ledger = Ledger {
             fence: Fence(42),
             grant: None,
             held_by_another_until: None,
-            is_cut_off: false,
-            is_mute: false,
+            is_partitioned: false,
+            drops_responses: false,
         };
         Self {
             run,
@@ -160,7 +160,7 @@ impl World {
             finished: None,
             kills: 0,
             failures: BTreeMap::new(),
-            for_a_person: None,
+            escalating_step: None,
             hanging: BTreeSet::new(),
             killed: BTreeSet::new(),
         }
@@ -170,17 +170,17 @@ impl World {
         self.failures.insert(name.into(), (0, usize::MAX));
     }
 
-    pub(super) fn fail_for_a_person(&mut self, name: &str) {
+    pub(super) fn fail_and_escalate(&mut self, name: &str) {
         self.fail(name);
-        self.for_a_person = Some(name.into());
+        self.escalating_step = Some(name.into());
     }
 
     pub(super) fn fail_times(&mut self, name: &str, times: usize) {
         self.fail_times_after(name, 0, times);
     }
 
-    pub(super) fn fail_times_after(&mut self, name: &str, fine: usize, times: usize) {
-        self.failures.insert(name.into(), (fine, times));
+    pub(super) fn fail_times_after(&mut self, name: &str, successes: usize, times: usize) {
+        self.failures.insert(name.into(), (successes, times));
     }
 
     pub(super) fn hang(&mut self, name: &str) {
@@ -196,19 +196,22 @@ impl World {
     }
 
     pub(super) fn begin(&mut self) {
-        self.tell(Event::Begin);
+        self.send(Event::Begin);
     }
 
-    pub(super) fn tell(&mut self, event: Event) {
+    pub(super) fn send(&mut self, event: Event) {
         let wall = self.wall();
         let effects = self.run.on(self.now, wall, event);
         for effect in effects {
-            self.take(effect);
+            self.apply(effect);
         }
     }
 
-    fn take(&mut self, effect: Effect) {
-        assert!(self.finished.is_none(), "after the end came {effect:?}");
+    fn apply(&mut self, effect: Effect) {
+        assert!(
+            self.finished.is_none(),
+            "effect after the run finished: {effect:?}"
+        );
         match effect {
             Effect::Journal { seq, record } => self.pending.push(Pending::Journal { seq, record }),
             Effect::Acquire { ask } => self.pending.push(Pending::Acquire { ask }),
@@ -235,7 +238,7 @@ impl World {
             Effect::Progress(_) => {}
             Effect::Finish(finished) => {
                 assert!(!self.is_acting(), "an action outlives its run");
-                // Every grant is closed, and none that is not there.
+                // The run closes a grant if and only if one exists.
                 let fence = finished.close.map(|c| c.fence);
                 assert_eq!(fence, self.ledger.grant.map(|_| self.ledger.fence));
                 self.finished = Some(finished);
@@ -243,13 +246,13 @@ impl World {
         }
     }
 
-    /// What must hold whenever anything is performed.
+    /// Checks the invariants for starting an action.
     fn check_perform(&mut self, phase: Phase, name: &str, ticket: u64) {
         assert!(
             self.ledger.is_live(self.now),
             "{name} runs without a live lease"
         );
-        assert!(!self.is_acting(), "{name} runs beside another");
+        assert!(!self.is_acting(), "{name} overlaps another action");
         let playbook = self.run.playbook().clone();
         let steps = match phase {
             Phase::PreChecks => &playbook.pre_execution_checks,
@@ -261,17 +264,16 @@ impl World {
             .journal
             .values()
             .next_back()
-            .expect("something is in the journal");
+            .expect("the journal is not empty");
         match serde_json::from_slice(last).unwrap() {
-            // Verifications that hold are looked at in turn: the record of the last one begun covers
-            // those before it.
+            // Verifications are polled in turn, so the latest one's record covers the earlier ones.
             JournalRecord::Started {
                 phase: Phase::Verification,
                 index,
                 ..
             } if phase == Phase::Verification => {
                 let known = steps[..=index].iter().any(|s| s.name == name);
-                assert!(known, "the journal does not know of {name}");
+                assert!(known, "{name} was not journaled");
             }
             JournalRecord::Started {
                 phase: p, index, ..
@@ -279,7 +281,7 @@ impl World {
                 assert_eq!(
                     (p, self.run.journaled_step(p, index).unwrap().name.as_str()),
                     (phase, name),
-                    "the journal's last"
+                    "the last record must name the step"
                 );
             }
             other => panic!("{name} runs after {other:?}"),
@@ -296,7 +298,7 @@ impl World {
         });
     }
 
-    /// What is undone comes in the reverse order of what was done.
+    /// Checks that steps are undone in reverse order.
     fn check_order(&self, playbook: &Playbook, name: &str) {
         let mut ran: Vec<usize> = vec![];
         for (_, done) in self.performed.iter().filter(|(p, _)| *p == Phase::Steps) {
@@ -307,7 +309,7 @@ impl World {
         }
         let order = rollback::order(playbook, &ran);
         let place = |n: &str| order.iter().position(|i| playbook.rollback[*i].name == n);
-        let here = place(name).expect("only what was done is undone");
+        let here = place(name).expect("only steps that ran are undone");
         for (_, before) in self.performed.iter().filter(|(p, _)| *p == Phase::Rollback) {
             assert!(
                 place(before) <= Some(here),
@@ -316,41 +318,42 @@ impl World {
         }
     }
 
-    /// Whether a process of the run is alive.
+    /// Returns whether an action is still running.
     fn is_acting(&self) -> bool {
         self.pending
             .iter()
             .any(|p| matches!(p, Pending::Action { ticket, .. } if !self.killed.contains(ticket)))
     }
 
-    /// Lets time pass, with a shell that is never late: the run is woken when it asked to be.
-    pub(super) fn pass(&mut self, time: Duration) {
+    /// Advances time, and wakes the run exactly at each of its deadlines.
+    pub(super) fn advance(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(wake) = self.run.next_wake().filter(|w| *w <= end) {
             self.now = wake.max(self.now);
             self.check_lease();
             let before = self.run.next_wake();
-            self.tell(Event::Tick);
+            self.send(Event::Tick);
             assert_ne!(
                 self.run.next_wake(),
                 before,
-                "it wants to be woken for nothing"
+                "the tick did not advance the deadline"
             );
         }
         self.now = end;
         self.check_lease();
     }
 
-    /// Nothing runs under a lease that the leader may have given to another.
+    /// Checks that no action runs under a lease that the leader may have reassigned.
     fn check_lease(&self) {
         assert!(
             !self.is_acting() || self.ledger.is_live(self.now),
-            "it acts without a lease"
+            "an action is running without a lease"
         );
     }
 
-    /// Answers one of what is pending; `how` 0 is well.
-    pub(super) fn answer(&mut self, at: usize, how: u8) {
+    /// Completes a pending effect. `fault` is 0 for success, 1 for failure and 2 for a lost
+    /// response.
+    pub(super) fn complete(&mut self, at: usize, fault: u8) {
         if at >= self.pending.len() {
             return;
         }
@@ -358,7 +361,7 @@ impl World {
             Pending::Journal { seq, record } => {
                 let execution = &self.run.intent().plan.execution;
                 let key = journal::key(execution, seq);
-                let result = match how == 1 || self.journal_fails {
+                let result = match fault == 1 || self.journal_fails {
                     true => Err("no space left on device".into()),
                     false => {
                         self.journal
@@ -366,83 +369,83 @@ impl World {
                         Ok(())
                     }
                 };
-                self.tell(Event::Journaled { seq, result });
+                self.send(Event::Journaled { seq, result });
             }
             Pending::Acquire { ask } => {
-                let answer = self.ask(how, Ledger::acquire);
-                self.tell(Event::Leased { ask, answer });
+                let answer = self.request(fault, Ledger::acquire);
+                self.send(Event::Leased { ask, answer });
             }
             Pending::Renew { ask } => {
-                let answer = self.ask(how, Ledger::renew);
-                self.tell(Event::Renewed { ask, answer });
+                let answer = self.request(fault, Ledger::renew);
+                self.send(Event::Renewed { ask, answer });
             }
             Pending::Guard { ticket, .. } => {
-                let verdict = match how {
+                let verdict = match fault {
                     1 => Verdict::Refused("it is busy".into()),
                     _ => Verdict::Clear,
                 };
-                self.tell(Event::Guarded { ticket, verdict });
+                self.send(Event::Guarded { ticket, verdict });
             }
             Pending::Action {
                 ticket,
                 name,
                 phase,
             } => {
-                let is_dead = self.killed.remove(&ticket);
-                if self.hanging.contains(&name) && !is_dead {
+                let was_killed = self.killed.remove(&ticket);
+                if self.hanging.contains(&name) && !was_killed {
                     return self.pending.push(Pending::Action {
                         ticket,
                         phase,
                         name,
                     });
                 }
-                let result = self.result_of(&name, is_dead, how);
-                self.tell(Event::Performed { ticket, result });
+                let result = self.result_of(&name, was_killed, fault);
+                self.send(Event::Performed { ticket, result });
             }
         }
     }
 
-    fn result_of(&mut self, name: &str, is_dead: bool, how: u8) -> ActionResult {
-        let is_bad = match self.failures.get_mut(name) {
-            Some((fine @ 1.., _)) => {
-                *fine -= 1;
+    fn result_of(&mut self, name: &str, was_killed: bool, fault: u8) -> ActionResult {
+        let fails = match self.failures.get_mut(name) {
+            Some((successes @ 1.., _)) => {
+                *successes -= 1;
                 false
             }
             Some((_, left @ 1..)) => {
                 *left = left.saturating_sub(1);
                 true
             }
-            _ => how == 1,
+            _ => fault == 1,
         };
-        let (status, message) = match (is_dead, is_bad) {
+        let (status, message) = match (was_killed, fails) {
             (true, _) => (StepStatus::Interrupted, "killed"),
             (_, true) => (StepStatus::Failed, "it did not work"),
             _ => (StepStatus::Success, ""),
         };
         ActionResult {
-            must_escalate: is_bad && self.for_a_person.as_deref() == Some(name),
+            must_escalate: fails && self.escalating_step.as_deref() == Some(name),
             ..ActionResult::new(status, json!({"n": 7}), message)
         }
     }
 
-    fn ask(
+    fn request(
         &mut self,
-        how: u8,
-        question: fn(&mut Ledger, Duration) -> Answer,
+        fault: u8,
+        operation: fn(&mut Ledger, Duration) -> Answer,
     ) -> Result<Answer, LedgerError> {
         let lost = Err(LedgerError::NoLeader(1000));
-        if self.ledger.is_cut_off || how == 1 {
+        if self.ledger.is_partitioned || fault == 1 {
             return lost;
         }
-        let answer = question(&mut self.ledger, self.now);
-        if self.ledger.is_mute || how == 2 {
+        let answer = operation(&mut self.ledger, self.now);
+        if self.ledger.drops_responses || fault == 2 {
             lost
         } else {
             Ok(answer)
         }
     }
 
-    /// Answers everything well, in order, and lets time pass when nothing is pending.
+    /// Completes pending effects in order until `done` holds, advancing time when none is ready.
     pub(super) fn until(&mut self, done: impl Fn(&Self) -> bool) {
         for _ in 0..10_000 {
             if done(self) || self.run.is_over() {
@@ -455,14 +458,14 @@ impl World {
                 _ => true,
             });
             match at {
-                Some(at) => self.answer(at, 0),
+                Some(at) => self.complete(at, 0),
                 None => {
-                    let wake = self.run.next_wake().expect("it waits for something");
-                    self.pass(wake.saturating_sub(self.now));
+                    let wake = self.run.next_wake().expect("a timer is set");
+                    self.advance(wake.saturating_sub(self.now));
                 }
             }
         }
-        panic!("it does not end: {:?}", self.run.running());
+        panic!("the run did not terminate: {:?}", self.run.running());
     }
 
     pub(super) fn until_performing(&mut self, name: &str) {
@@ -478,7 +481,7 @@ impl World {
         assert!(self.finished.is_some());
     }
 
-    /// The grant as a restarted node finds it.
+    /// Returns the grant as a restarted node would read it.
     pub(super) fn lease(&self) -> Option<Lease> {
         let plan = &self.run.intent().plan;
         self.ledger.grant.map(|until| Lease {

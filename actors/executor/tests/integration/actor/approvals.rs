@@ -49,7 +49,7 @@ impl Scratch {
     async fn ask(&self, checks: &str, steps: &str) -> (World, Approval) {
         let world = World::start(vec![self.playbook("fix", checks, steps)]).await;
         world.decide(&incident(1), Route::Ask, "fix").await;
-        let request = world.question().await;
+        let request = world.pending_request().await;
         (world, request)
     }
 }
@@ -57,10 +57,10 @@ impl Scratch {
 /// Approves a request that is out of date, and returns the one that replaces it.
 async fn renew(world: &World, request: &Approval, change: &str) -> Approval {
     world.answer(request, ApprovalState::Approved);
-    let renewed = world.question().await;
+    let renewed = world.pending_request().await;
     assert!(renewed.rationale.contains(change), "{}", renewed.rationale);
     assert_ne!(renewed.plan_digest, request.plan_digest);
-    assert_eq!(world.outside.lock().unwrap().intents, 0);
+    assert_eq!(world.backend.lock().unwrap().intents, 0);
     renewed
 }
 
@@ -192,7 +192,7 @@ async fn an_approval_during_a_freeze_runs_no_check() {
         )
         .await;
     std::fs::remove_file(dir.path("find.ran")).unwrap();
-    world.outside.lock().unwrap().frozen = true;
+    world.backend.lock().unwrap().frozen = true;
     run(&world, &request, OutcomeStatus::Escalated).await;
     assert!(!dir.has("find.ran"));
 }
@@ -239,7 +239,7 @@ async fn a_configuration_reload_cannot_redirect_an_approved_step() {
     };
     configure("hale-test-blog.service");
     world.decide(&incident(1), Route::Ask, "fix").await;
-    let request = world.question().await;
+    let request = world.pending_request().await;
     configure("hale-test-other.service");
     renew(&world, &request, "hale-test-other.service").await;
 }
@@ -256,16 +256,16 @@ async fn a_request_outlasts_decisions_that_change_nothing() {
     )
     .await;
     world.decide(&incident(1), Route::Ask, "fix").await;
-    let request = world.question().await;
+    let request = world.pending_request().await;
     world.decide(&incident(1), Route::Execute, "unfit").await;
-    let is_over = || !world.outside.lock().unwrap().finished.is_empty();
+    let is_over = || !world.backend.lock().unwrap().finished.is_empty();
     until("the unattended run has declined", is_over).await;
     for name in ["fix", "same"] {
         world.decide(&incident(1), Route::Ask, name).await;
     }
     // A later request shows that the executor has worked through the decisions.
     world.decide(&incident(2), Route::Ask, "fix").await;
-    let requests = || Vec::from_iter(world.outside.lock().unwrap().approvals.values().cloned());
+    let requests = || Vec::from_iter(world.backend.lock().unwrap().approvals.values().cloned());
     until("the other incident has a request", || requests().len() > 1).await;
     let own = requests()
         .into_iter()
@@ -274,26 +274,26 @@ async fn a_request_outlasts_decisions_that_change_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_agreed_to_is_run_in_the_name_of_who_agreed() {
+async fn an_approved_run_records_its_approver() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
     world.decide(&incident(1), Route::Ask, "revive").await;
-    let question = world.question().await;
-    assert!(noted(&file).is_empty());
+    let request = world.pending_request().await;
+    assert!(logged_steps(&file).is_empty());
     assert_eq!(
-        (question.confidence_ppm, question.ttl_ms),
+        (request.confidence_ppm, request.ttl_ms),
         (930_000, 1_800_000)
     );
-    world.answer(&question, ApprovalState::Approved);
+    world.answer(&request, ApprovalState::Approved);
     let finished = world.finished(1).await;
     assert_eq!(finished[0].report.outcome.status, OutcomeStatus::Success);
     assert_eq!(finished[0].report.mode, Mode::Approved { by: "ana".into() });
-    let outside = world.outside.lock().unwrap();
-    assert_eq!(outside.approvals[&question.id].state, ApprovalState::Used);
+    let backend = world.backend.lock().unwrap();
+    assert_eq!(backend.approvals[&request.id].state, ApprovalState::Used);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_must_not_be_repeated_always_asks() {
+async fn a_playbook_that_is_not_idempotent_needs_approval() {
     let (_dir, file) = scratch();
     let world = World::start(vec![hale_playbooks::Playbook {
         idempotent: false,
@@ -301,12 +301,12 @@ async fn what_must_not_be_repeated_always_asks() {
     }])
     .await;
     world.decide(&incident(1), Route::Execute, "revive").await;
-    world.question().await;
-    assert!(noted(&file).is_empty());
+    world.pending_request().await;
+    assert!(logged_steps(&file).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_no_or_no_answer_is_recorded_and_nothing_runs() {
+async fn a_denied_or_expired_request_is_recorded_and_nothing_runs() {
     let cases = [
         (ApprovalState::Denied, OutcomeStatus::Denied),
         (ApprovalState::Expired, OutcomeStatus::Expired),
@@ -315,12 +315,12 @@ async fn a_no_or_no_answer_is_recorded_and_nothing_runs() {
         let (_dir, file) = scratch();
         let world = World::start(vec![playbook("revive", &file)]).await;
         world.decide(&incident(1), Route::Ask, "revive").await;
-        let question = world.question().await;
-        world.answer(&question, state);
+        let request = world.pending_request().await;
+        world.answer(&request, state);
         let finished = world.finished(1).await;
         assert_eq!(finished[0].report.outcome.status, status);
         assert!(finished[0].report.plan.is_some());
-        assert!(noted(&file).is_empty());
+        assert!(logged_steps(&file).is_empty());
     }
 }
 
@@ -329,14 +329,14 @@ async fn a_plan_that_changed_since_it_was_shown_is_not_run() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
     world.decide(&incident(1), Route::Ask, "revive").await;
-    let question = world.question().await;
+    let request = world.pending_request().await;
     let mut edited = playbook("revive", &file);
     edited.digest = Digest::of(b"edited");
     world
         .actor
         .cast(Message::Reload(vec![edited.into()]))
         .unwrap();
-    world.answer(&question, ApprovalState::Approved);
+    world.answer(&request, ApprovalState::Approved);
     let finished = world.finished(1).await;
     let outcome = &finished[0].report.outcome;
     assert_eq!(outcome.status, OutcomeStatus::Escalated);
@@ -345,29 +345,32 @@ async fn a_plan_that_changed_since_it_was_shown_is_not_run() {
         "{}",
         outcome.reason
     );
-    assert!(noted(&file).is_empty());
-    let state = || world.outside.lock().unwrap().approvals[&question.id].state;
-    until("the approval can't be used any more", || {
+    assert!(logged_steps(&file).is_empty());
+    let state = || world.backend.lock().unwrap().approvals[&request.id].state;
+    until("the approval is superseded", || {
         state() == ApprovalState::Superseded
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_incident_that_ends_by_itself_withdraws_its_question() {
+async fn a_resolved_incident_withdraws_its_request() {
     let (_dir, file) = scratch();
     let world = World::start(vec![playbook("revive", &file)]).await;
-    let it = incident(1);
-    world.decide(&it, Route::Ask, "revive").await;
-    let question = world.question().await;
-    world.actor.cast(Message::IncidentResolved(it.id)).unwrap();
+    let incident = incident(1);
+    world.decide(&incident, Route::Ask, "revive").await;
+    let request = world.pending_request().await;
+    world
+        .actor
+        .cast(Message::IncidentResolved(incident.id))
+        .unwrap();
     let finished = world.finished(1).await;
     assert_eq!(
         finished[0].report.outcome.status,
         OutcomeStatus::SelfResolved
     );
-    let state = || world.outside.lock().unwrap().approvals[&question.id].state;
-    until("the question is withdrawn", || {
+    let state = || world.backend.lock().unwrap().approvals[&request.id].state;
+    until("the request is withdrawn", || {
         state() == ApprovalState::Superseded
     })
     .await;

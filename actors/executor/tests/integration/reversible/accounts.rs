@@ -89,7 +89,8 @@ async fn no_form_of_nginx_test_creates_a_file_that_its_author_could_not() {
 }
 
 #[tokio::test]
-async fn whoever_can_add_an_include_controls_a_configuration_and_two_accounts_are_refused() {
+async fn an_account_that_can_add_an_include_controls_a_configuration_and_two_accounts_are_refused()
+{
     let Some(site) = site() else { return };
     let step = "type: service, operation: test_config, argv: [cat, DIR/main.conf]";
     write(
