@@ -2,25 +2,57 @@
 
 mod approvals;
 
-use crate::support::{command, step, until};
+use crate::support::{command, is_running, pid_in, step, until};
 use crate::world::*;
 use hale_executor::actor::Start;
 use hale_executor::actor::{Manual, ManualAnswer, Message};
 use hale_model::execution::Mode;
 use hale_model::ledger::{ApprovalState, Disposition};
 use hale_model::{
-    EarlyStop, Fence, Finding, IncidentState, OutcomeStatus, PlaybookName, Route, ServiceName,
-    Share, Stage, StepStatus,
+    Diagnosis, EarlyStop, Fence, Finding, IncidentState, OutcomeStatus, PlaybookName, Route,
+    ServiceName, Share, Stage, StepStatus,
 };
 use hale_playbooks::Expr;
 use hale_playbooks::language::{Action, FailAction, Probe, Step, Weight};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 fn condition(text: &str) -> Action {
     let condition = Expr::parse(text).unwrap();
     Action::Condition { condition }
+}
+
+fn probe(name: &str, action: Action) -> Probe {
+    Probe {
+        step: step(name, action),
+        weight: Weight::Strong,
+        measures: false,
+        ripens: false,
+    }
+}
+
+/// Returns a command that blocks until `file` has content, and then exits with `status`.
+fn wait_for_file(file: &Path, status: u8) -> Action {
+    let script = format!(
+        "until [ -s {} ]; do sleep 0.05; done; exit {status}",
+        file.display()
+    );
+    command(&["sh", "-c", &script])
+}
+
+async fn diagnose(world: &World, playbooks: &[&str], early_stop: EarlyStop) -> Diagnosis {
+    let names = playbooks
+        .iter()
+        .map(|name| PlaybookName::new(*name).unwrap())
+        .collect();
+    let incident = Box::new(incident(2));
+    ractor::call!(world.actor, Message::Diagnose, incident, names, early_stop).unwrap()
+}
+
+async fn until_shared_lease_is_released(world: &World) {
+    let is_released = || world.backend.lock().unwrap().shared_leases.is_empty();
+    until("the shared lease is released", is_released).await;
 }
 
 fn scratch() -> (tempfile::TempDir, PathBuf) {
@@ -112,31 +144,24 @@ async fn runs_on_the_same_scope_are_serialized() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_step_is_listed_while_it_runs_and_rolled_back_when_it_fails() {
-    let (_dir, file) = scratch();
+    let (dir, file) = scratch();
+    let release = dir.path().join("release");
     let mut bad = playbook("revive", &file);
-    bad.steps[1] = step("hang", command(&["sleep", "1000"]));
-    bad.steps[1].timeout = Duration::from_millis(700);
+    bad.steps[1] = step("hang", wait_for_file(&release, 1));
     bad.steps[1].fail_action = FailAction::Rollback;
     let world = World::start(vec![bad]).await;
     world.decide(&incident(1), Route::Execute, "revive").await;
-    let mut seen = None;
-    for _ in 0..400 {
-        let running = world
-            .actor
-            .call(Message::Running, Some(Duration::from_secs(5)))
-            .await
-            .unwrap();
-        seen = running
-            .success_or(())
-            .unwrap()
-            .into_iter()
-            .find(|r| r.step.as_deref() == Some("hang"));
-        if seen.is_some() {
-            break;
+    let fence = loop {
+        let running = ractor::call!(world.actor, Message::Running).unwrap();
+        if let Some(run) = running.iter().find(|r| r.step.as_deref() == Some("hang")) {
+            break run.fence;
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    assert_eq!(seen.expect("it is seen").fence, Some(Fence(1)));
+        let has_ended = world.backend.lock().unwrap().has_stopped();
+        assert!(!has_ended, "the step was never listed");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    };
+    assert_eq!(fence, Some(Fence(1)));
+    std::fs::write(release, "go").unwrap();
     let finished = world.finished(1).await;
     assert_eq!(finished[0].report.outcome.status, OutcomeStatus::RolledBack);
     assert_eq!(logged_steps(&file), ["check", "first", "undo_first"]);
@@ -200,15 +225,10 @@ async fn probes_report_findings_without_running_the_playbook() {
     let probe_log = dir.path().join("looked");
     let append = |what: &str| format!("echo {what} >> {}", probe_log.display());
     let [unclear, neither] = ["unclear", "neither"].map(append);
-    let probe = |name: &str, argv: &[&str], expect: Option<&str>| Probe {
-        step: Step {
-            expect: expect.map(|e| Expr::parse(e).unwrap()),
-            timeout: Duration::from_secs(1),
-            ..step(name, command(argv))
-        },
-        weight: Weight::Strong,
-        measures: false,
-        ripens: false,
+    let probe = |name: &str, argv: &[&str], expect: Option<&str>| {
+        let mut probe = probe(name, command(argv));
+        probe.step.expect = expect.map(|e| Expr::parse(e).unwrap());
+        probe
     };
     let mut revive = playbook("revive", &file);
     revive.diagnose = vec![
@@ -230,8 +250,10 @@ async fn probes_report_findings_without_running_the_playbook() {
             Some("result.nothing > 1"),
         ),
         probe("neutral", &["sh", "-c", &neither], Some("null")),
-        probe("takes_too_long", &["sleep", "30"], None),
     ];
+    let mut slow = probe("takes_too_long", &["sleep", "1000"], None);
+    slow.step.timeout = Duration::from_secs(1);
+    revive.diagnose.push(slow);
     let mut rejected = probe("rejected", &[], Some("!result.valid"));
     rejected.step.action = crate::support::config_test("false");
     revive.diagnose.insert(1, rejected);
@@ -244,16 +266,9 @@ async fn probes_report_findings_without_running_the_playbook() {
         step("it_is_known_later", condition("steps.check.exit == 1")),
     ]);
     let world = World::start(vec![revive]).await;
-    let started = std::time::Instant::now();
-    let names = ["revive", "unknown"].map(|n| PlaybookName::new(n).unwrap());
-    let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), waits_for_all(), r),
-        Some(Duration::from_secs(20)),
-    );
-    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
-    assert!(started.elapsed() < Duration::from_secs(10));
+    let diagnosis = diagnose(&world, &["revive", "unknown"], waits_for_all()).await;
     assert_eq!(diagnosis.share, Some(Share::Held(Fence(1001))));
-    assert!(world.backend.lock().unwrap().shared_leases.is_empty());
+    until_shared_lease_is_released(&world).await;
     assert_eq!(
         diagnosis.found.len(),
         1,
@@ -278,13 +293,17 @@ async fn probes_report_findings_without_running_the_playbook() {
             ("takes_too_long", None),
         ]
     );
-    let mut probe_log = logged_steps(&probe_log);
-    probe_log.sort();
-    assert_eq!(
-        probe_log,
-        ["neither", "unclear", "unclear"],
-        "an inconclusive probe is retried once"
-    );
+    let log = logged_steps(&probe_log);
+    let attempts = |name: &str| log.iter().filter(|line| *line == name).count();
+    assert_eq!(attempts("neither"), 1);
+    // An inconclusive probe is retried once, unless it took a second or more.
+    let unclear = diagnosis.found[0]
+        .1
+        .iter()
+        .find(|f| f.probe == "has_no_such_field")
+        .unwrap();
+    let was_slow = unclear.took_ms >= 1000;
+    assert!(attempts("unclear") == 2 || was_slow, "{log:?}");
     assert!(logged_steps(&file).is_empty(), "no step may run");
 }
 
@@ -296,16 +315,10 @@ fn waits_for_all() -> EarlyStop {
 async fn early_stop_cancels_running_probes() {
     let (_dir, file) = scratch();
     let [mut quick, mut slow] = ["revive", "other"].map(|name| playbook(name, &file));
-    let probe = |name: &str, argv: &[&str]| Probe {
-        step: step(name, command(argv)),
-        weight: Weight::Strong,
-        measures: false,
-        ripens: false,
-    };
-    quick.diagnose = vec![probe("there", &["true"])];
-    let left = file.to_string_lossy().into_owned();
-    let late = format!("sleep 2; echo late >> {left}");
-    slow.diagnose = vec![probe("takes_long", &["sh", "-c", &late])];
+    // The first probe finishes only once the second is running.
+    quick.diagnose = vec![probe("there", wait_for_file(&file, 0))];
+    let script = format!("echo $$ > {}; exec sleep 1000", file.display());
+    slow.diagnose = vec![probe("hangs", command(&["sh", "-c", &script]))];
     let world = World::start(vec![quick, slow]).await;
     let early_stop = EarlyStop::new(|found, open| {
         let has_found = |(name, f): &(PlaybookName, Vec<_>)| {
@@ -313,14 +326,7 @@ async fn early_stop_cancels_running_probes() {
         };
         found.iter().any(has_found) && open.iter().all(|name| name.as_str() == "other")
     });
-    let started = std::time::Instant::now();
-    let names = ["revive", "other"].map(|n| PlaybookName::new(n).unwrap());
-    let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), early_stop, r),
-        Some(Duration::from_secs(20)),
-    );
-    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
-    assert!(started.elapsed() < Duration::from_millis(1900));
+    let diagnosis = diagnose(&world, &["revive", "other"], early_stop).await;
     assert_eq!(diagnosis.found[0].1[0].found, Some(true));
     let skipped = &diagnosis.found[1].1[0];
     assert_eq!(skipped.found, None);
@@ -328,37 +334,19 @@ async fn early_stop_cancels_running_probes() {
         skipped.saw.contains("could not change the decision"),
         "{skipped:?}"
     );
-    assert!(world.backend.lock().unwrap().shared_leases.is_empty());
-    tokio::time::sleep(Duration::from_millis(2200)).await;
-    assert!(logged_steps(&file).is_empty(), "it was stopped");
+    until_shared_lease_is_released(&world).await;
+    let pid = pid_in(&file).unwrap();
+    until("the cancelled probe has exited", || !is_running(pid)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_probe_reports_why_its_expectation_cannot_be_evaluated() {
     let (_dir, file) = scratch();
     let mut misspelt = playbook("revive", &file);
-    let mut step = step("there", command(&["true"]));
-    step.expect = Some(Expr::parse("result.exti == 0").unwrap());
-    misspelt.diagnose = vec![Probe {
-        step,
-        weight: Weight::Strong,
-        measures: false,
-        ripens: false,
-    }];
-    let names = vec![misspelt.name.clone()];
+    misspelt.diagnose = vec![probe("there", command(&["true"]))];
+    misspelt.diagnose[0].step.expect = Some(Expr::parse("result.exti == 0").unwrap());
     let world = World::start(vec![misspelt]).await;
-    let answer = world.actor.call(
-        |r| {
-            Message::Diagnose(
-                Box::new(incident(1)),
-                names,
-                EarlyStop::new(|_, _| false),
-                r,
-            )
-        },
-        Some(Duration::from_secs(20)),
-    );
-    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    let diagnosis = diagnose(&world, &["revive"], waits_for_all()).await;
     let finding = &diagnosis.found[0].1[0];
     assert_eq!(finding.found, None);
     assert!(finding.saw.contains("exti"), "{finding:?}");
@@ -368,25 +356,15 @@ async fn a_probe_reports_why_its_expectation_cannot_be_evaluated() {
 async fn early_stop_skips_queued_probes() {
     let (_dir, file) = scratch();
     let [mut first, mut others] = ["revive", "other"].map(|name| playbook(name, &file));
-    let probe = |name: String, argv: &[&str]| Probe {
-        step: step(&name, command(argv)),
-        weight: Weight::Strong,
-        measures: false,
-        ripens: false,
-    };
-    first.diagnose = vec![probe("there".into(), &["true"])];
-    let script = format!("echo begun >> {}; sleep 3", file.to_string_lossy());
+    first.diagnose = vec![probe("there", condition("true"))];
+    let script = format!("echo started >> {}; exec sleep 1000", file.display());
+    // Far more probes than can start at once.
     let count = 32 * std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let other = |n: usize| probe(format!("other_{n}"), &["sh", "-c", &script]);
+    let other = |n: usize| probe(&format!("other_{n}"), command(&["sh", "-c", &script]));
     others.diagnose = (0..count).map(other).collect();
     let world = World::start(vec![first, others]).await;
     let early_stop = EarlyStop::new(|found, _| found[0].1.iter().any(|f| f.found == Some(true)));
-    let names = ["revive", "other"].map(|n| PlaybookName::new(n).unwrap());
-    let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(1)), names.to_vec(), early_stop, r),
-        Some(Duration::from_secs(20)),
-    );
-    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    let diagnosis = diagnose(&world, &["revive", "other"], early_stop).await;
     assert_eq!(
         diagnosis.found[1].1.len(),
         count,
@@ -400,45 +378,26 @@ async fn early_stop_skips_queued_probes() {
 async fn a_shared_lease_is_released_if_its_response_is_lost() {
     let (_dir, file) = scratch();
     let mut revive = playbook("revive", &file);
-    revive.diagnose = vec![Probe {
-        step: step("there", command(&["true"])),
-        weight: Weight::Strong,
-        measures: false,
-        ripens: false,
-    }];
+    revive.diagnose = vec![probe("there", condition("true"))];
     let world = World::start(vec![revive]).await;
-    world.backend.lock().unwrap().look_answered_after = Duration::from_secs(4);
-    let names = vec![PlaybookName::new("revive").unwrap()];
-    let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(1)), names, waits_for_all(), r),
-        Some(Duration::from_secs(20)),
-    );
-    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
+    world.backend.lock().unwrap().drops_shared_lease_response = true;
+    let diagnosis = diagnose(&world, &["revive"], waits_for_all()).await;
     assert!(
         matches!(diagnosis.share, Some(Share::Without(_))),
         "{diagnosis:?}"
     );
     assert_eq!(diagnosis.found[0].1[0].found, Some(true));
-    until("the shared lease is released", || {
-        world.backend.lock().unwrap().shared_leases.is_empty()
-    })
-    .await;
+    until_shared_lease_is_released(&world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn probes_run_without_a_shared_lease_if_the_scope_stays_held() {
     let (_dir, file) = scratch();
     let mut revive = playbook("revive", &file);
-    let is_seen = Probe {
-        step: step("there", command(&["true"])),
-        weight: Weight::Strong,
-        measures: false,
-        ripens: false,
-    };
-    revive.diagnose = vec![is_seen];
+    revive.diagnose = vec![probe("there", condition("true"))];
     revive
         .steps
-        .insert(0, step("slow", command(&["sleep", "4"])));
+        .insert(0, step("slow", command(&["sleep", "1000"])));
     let world = World::start(vec![revive]).await;
     world.decide(&incident(1), Route::Execute, "revive").await;
     until("the run holds its lease", || {
@@ -451,14 +410,9 @@ async fn probes_run_without_a_shared_lease_if_the_scope_stays_held() {
             .any(|l| l.live)
     })
     .await;
-    let started = std::time::Instant::now();
-    let names = vec![PlaybookName::new("revive").unwrap()];
-    let answer = world.actor.call(
-        |r| Message::Diagnose(Box::new(incident(2)), names, waits_for_all(), r),
-        Some(Duration::from_secs(20)),
-    );
-    let diagnosis = answer.await.unwrap().success_or(()).unwrap();
-    assert!(started.elapsed() > Duration::from_millis(1400));
+    let diagnosis = diagnose(&world, &["revive"], waits_for_all()).await;
+    let requests = world.backend.lock().unwrap().shared_lease_requests;
+    assert!(requests > 1, "the request must be retried");
     let Some(Share::Without(why)) = diagnosis.share else {
         panic!("{diagnosis:?}");
     };

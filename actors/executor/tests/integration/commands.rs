@@ -166,7 +166,6 @@ async fn a_child_that_ignores_sigterm_is_killed_with_its_descendants() {
             file.display()
         );
         let (stopper, stop) = stop();
-        let started = Instant::now();
         let interrupt = async {
             until("the grandchild has started", || pid_in(&file).is_some()).await;
             stopper.send(level).unwrap();
@@ -175,7 +174,6 @@ async fn a_child_that_ignores_sigterm_is_killed_with_its_descendants() {
         let context = context();
         let (done, ()) = tokio::join!(tools.perform(&context, perform, stop), interrupt);
         assert_eq!(done.status, StepStatus::Interrupted, "{}", done.message);
-        assert!(started.elapsed() < Duration::from_secs(10));
         let pid = pid_in(&file).unwrap();
         until("the grandchild has exited", || !is_running(pid)).await;
     }
@@ -409,8 +407,11 @@ async fn a_zombie_is_reaped_through_its_parent() {
     let name = format!("zz{}", std::process::id());
     let program = dir.path().join(&name);
     std::fs::copy("/bin/sleep", &program).unwrap();
-    // After `exec`, the parent never reaps its child.
-    let script = format!("{} 0.01 & exec sleep 1000", program.display());
+    // The child exits only after its parent has become `sleep`, which never reaps it.
+    let script = format!(
+        "(until grep -qx sleep /proc/$$/comm; do sleep 0.01; done; exec {} 0) & exec sleep 1000",
+        program.display()
+    );
     let parent = Victim::start(&["sh", "-c", &script]);
     let zombies = || ProcessMatch {
         name: Some(text(&name)),
@@ -449,9 +450,9 @@ async fn the_cpu_threshold_distinguishes_busy_from_idle_processes() {
     let tools = tools(ExecutorConfig::default());
     let mark = format!("busy{}", std::process::id());
     let _busy = Victim::start(&["sh", "-c", "while :; do :; done", &mark]);
-    let _idle = Victim::start(&["sh", "-c", "while :; do sleep 1; done", &mark]);
+    let _idle = Victim::start(&["sh", "-c", "kill -STOP $$", &mark]);
     let matching = ProcessMatch {
-        min_cpu_percent: Some(5.0),
+        min_cpu_percent: Some(0.5),
         ..by_cmdline(&mark, 1)
     };
     let action = Action::Process {

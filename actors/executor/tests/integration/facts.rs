@@ -1,7 +1,6 @@
 //! When probes and runs read the facts. `facts.host.uptime_seconds` shows it, because it changes.
 
 use crate::world::*;
-#[allow(dead_code, reason = "`actor.rs` uses the rest")]
 use hale_executor::actor::Message;
 use hale_model::{EarlyStop, ExecutionReport, LogLine, OutcomeStatus, PlaybookName, Route};
 use hale_playbooks::Playbook;

@@ -5,14 +5,17 @@ use hale_executor::actions::Level;
 use hale_executor::{ActionResult, ExecutorConfig};
 use hale_model::StepStatus;
 use hale_playbooks::language::Action;
-use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
+async fn listen() -> TcpListener {
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    TcpListener::bind("127.0.0.1:0").await.unwrap()
+}
+
 /// Starts a server whose response depends on the request path, and returns its port.
 async fn server() -> u16 {
-    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = listen().await;
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
@@ -33,7 +36,6 @@ async fn server() -> u16 {
                             body.len()
                         )
                     }
-                    "/hang" => return tokio::time::sleep(Duration::from_secs(60)).await,
                     _ => "HTTP/1.1 503 No\r\nContent-Length: 4\r\n\r\nbusy".to_owned(),
                 };
                 let _ = stream.write_all(response.as_bytes()).await;
@@ -111,17 +113,17 @@ async fn an_invalid_url_or_a_refused_connection_is_a_clear_error() {
 
 #[tokio::test]
 async fn a_hanging_request_can_be_stopped() {
-    let url = format!("http://127.0.0.1:{}/hang", server().await);
+    let listener = listen().await;
+    let url = format!("http://{}/", listener.local_addr().unwrap());
     let tools = tools(ExecutorConfig::default());
     let (stopper, stop) = stop();
-    let started = Instant::now();
     let context = context();
     let work = tools.perform(&context, perform(check(&url, None), env()), stop);
     let end = async {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        let connection = listener.accept().await.unwrap();
         stopper.send(Level::Gently).unwrap();
+        connection
     };
-    let (r, ()) = tokio::join!(work, end);
+    let (r, _connection) = tokio::join!(work, end);
     assert_eq!(r.status, StepStatus::Interrupted);
-    assert!(started.elapsed() < Duration::from_secs(5));
 }

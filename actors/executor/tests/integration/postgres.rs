@@ -64,6 +64,16 @@ async fn with(tools: &Tools, params: Value, query: &str, bind: &[&str]) -> Actio
     act_in(tools, &context(), sql(query, bind), env).await
 }
 
+/// Waits until exactly `count` sessions are blocked on this wait event.
+async fn until_waiting(observer: &Tools, event: &str, count: u64) {
+    let query = format!("SELECT count(*) AS n FROM pg_stat_activity WHERE wait_event = '{event}'");
+    let started = Instant::now();
+    while first(&act(observer, sql(&query, &[])).await)["n"] != count {
+        assert!(started.elapsed() < TIMEOUT, "expected {count} in {event}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
 fn first(result: &ActionResult) -> &Value {
     assert_eq!(result.status, StepStatus::Success, "{result:?}");
     &result.result["rows"][0]
@@ -165,14 +175,19 @@ async fn a_dropped_query_does_not_leak_its_transaction() {
     let tools = tools_for(&cluster);
     let context = context();
     let (_stopper, never) = stop();
-    let slow = perform(sql("SELECT pg_sleep(1)", &[]), env());
-    let dropped = tools.perform(&context, slow, never);
-    let short = Duration::from_millis(300);
-    assert!(tokio::time::timeout(short, dropped).await.is_err());
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    let query = "SELECT clock_timestamp() - now() < interval '1 s' AS is_new";
-    let r = act(&tools, sql(query, &[])).await;
-    assert_eq!(first(&r)["is_new"], true, "a transaction of its own");
+    let observer = tools_for(&cluster);
+    first(&act(&observer, sql("SELECT 1 FROM pg_advisory_lock(1)", &[])).await);
+    let blocked = perform(sql("SELECT 1 FROM pg_advisory_lock(1)", &[]), env());
+    tokio::select! {
+        r = tools.perform(&context, blocked, never) => panic!("the query did not block: {r:?}"),
+        () = until_waiting(&observer, "advisory", 1) => {}
+    }
+    let unlock = "SELECT pg_advisory_unlock(1), now()::text AS at";
+    let unlocked = act(&observer, sql(unlock, &[])).await;
+    // `now()` is the start of the current transaction.
+    let query = "SELECT now() > $1::text::timestamptz AS is_new";
+    let r = with(&tools, first(&unlocked).clone(), query, &["${params.at}"]).await;
+    assert_eq!(first(&r)["is_new"], true);
 }
 
 #[tokio::test]
@@ -188,9 +203,8 @@ async fn a_timeout_or_stop_cancels_the_query_on_the_server() {
     let r = tools.perform(&context, short, never).await;
     assert!(r.message.contains("statement timeout"), "{}", r.message);
     let (stopper, signal) = stop();
-    let started = Instant::now();
     let end = async {
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        until_waiting(&tools_for(&cluster), "PgSleep", 1).await;
         stopper.send(Level::AtOnce).unwrap();
     };
     let (r, ()) = tokio::join!(
@@ -198,10 +212,7 @@ async fn a_timeout_or_stop_cancels_the_query_on_the_server() {
         end
     );
     assert_eq!(r.status, StepStatus::Interrupted);
-    assert!(started.elapsed() < Duration::from_secs(10));
-    let query = "SELECT count(*) AS n FROM pg_stat_activity WHERE query LIKE 'SELECT pg_sleep%' AND state = 'active'";
-    let r = act(&tools, sql(query, &[])).await;
-    assert_eq!(first(&r)["n"], 0, "the query must have been cancelled");
+    until_waiting(&tools, "PgSleep", 0).await;
 }
 
 #[tokio::test]

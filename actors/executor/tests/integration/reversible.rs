@@ -6,7 +6,6 @@ mod content;
 mod inspect;
 use crate::support::{context, env, perform, stop, tools, until};
 use crate::world::{World, incident};
-#[allow(dead_code, reason = "each test file uses its own part")]
 use hale_executor::actions::{Context, Tools};
 use hale_executor::{ActionResult, ExecutorConfig, Perform};
 use hale_model::ledger::ApprovalState;

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-use crate::support::{command, lookups, step, until};
+use crate::support::{TIMEOUT, command, lookups, step, until};
 
 #[derive(Default)]
 pub(crate) struct Backend {
@@ -34,7 +34,8 @@ pub(crate) struct Backend {
     pub frozen: bool,
     pub shared_leases: Vec<(Fence, Look)>,
     /// Whether the response to a shared lease request is lost after the lease is granted.
-    pub look_answered_after: Duration,
+    pub drops_shared_lease_response: bool,
+    pub shared_lease_requests: usize,
     shared_grants: u64,
     fences: u64,
     /// The number of journal writes after which all writes hang, to simulate a crash.
@@ -93,6 +94,7 @@ impl Backend {
     }
 
     fn acquire_shared(&mut self, look: Look) -> Answer {
+        self.shared_lease_requests += 1;
         if let Some(lease) = self.grants.values().find(|l| l.live) {
             return Answer::Refused(Refusal::Held {
                 scope: lease.scope.clone(),
@@ -233,13 +235,12 @@ fn ports(backend: &Arc<Mutex<Backend>>) -> Ports {
         }),
         ledger: port(move |c| {
             let mut backend = ledger.lock().unwrap();
-            let late = match &c {
-                Command::Look(_) => backend.look_answered_after,
-                _ => Duration::ZERO,
-            };
+            let is_lost = backend.drops_shared_lease_response && matches!(c, Command::Look(_));
             let answer = backend.apply(c);
             async move {
-                tokio::time::sleep(late).await;
+                if is_lost {
+                    std::future::pending::<()>().await;
+                }
                 Ok::<_, LedgerError>(answer)
             }
         }),
@@ -336,7 +337,7 @@ impl World {
             .insert(incident.id.clone(), incident.clone());
         let decision = Box::new(decision(incident, route, playbook));
         let incident = Box::new(incident.clone());
-        let wait = Some(Duration::from_secs(5));
+        let wait = Some(TIMEOUT);
         let reply = self
             .actor
             .call(|reply| Message::Decided(incident, decision, reply), wait)
