@@ -1,4 +1,5 @@
-//! The actor: it is shown rounds of samples, hands on what they came to, and keeps its state.
+//! The baseline actor. It evaluates batches of samples, forwards the results and persists its
+//! state.
 
 use crate::config::BaselineConfig;
 use crate::host::{HostBaselines, Known, Row, SeriesDetail, SeriesFilter, SeriesView};
@@ -7,85 +8,83 @@ use hale_model::{Batch, Observed, SeriesKey, Timestamp};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::time::Duration;
 
-/// How long to wait for who comes next before the round is let go.
-const HAND_ON: Duration = Duration::from_secs(30);
-/// How long to wait for the store.
-const STORE: Duration = Duration::from_secs(60);
-/// Rows given to the store at once.
-const ROWS: usize = 256;
+/// How long to wait for the next stage before a collection cycle is dropped.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(30);
+const STORE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum number of rows in one write.
+const MAX_ROWS_PER_WRITE: usize = 256;
 
-/// Why the store did not do its work, as it says it.
+/// An error message from the store.
 pub type StoreFailure = String;
 
-/// Saved rows as they come back: a series' name and its state.
+/// Stored rows, each with a series name and its encoded state.
 pub type SavedRows = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// What the actor needs.
+/// The actor's start-up arguments.
 pub struct Arguments {
-    /// How sensitive, how far back, how many.
+    /// The configuration.
     pub config: BaselineConfig,
-    /// Takes what a round came to.
+    /// Receives the result of each collection cycle.
     pub next: Port<Observed>,
-    /// Gives all rows that were saved.
+    /// Loads all stored rows.
     pub load: Port<(), Result<SavedRows, StoreFailure>>,
-    /// Saves rows, and removes those without a state, durably and in one step.
+    /// Writes rows atomically and durably. A row without a state is deleted.
     pub save: Port<Vec<Row>, Result<(), StoreFailure>>,
 }
 
-/// What can be asked.
+/// A message to the baseline actor.
 pub enum Message {
-    /// Takes a round in. Answered when what it came to was handed on.
+    /// Evaluates a batch, and replies once the result has been forwarded.
     Observe(Box<Batch>, RpcReplyPort<()>),
-    /// What is known of the series that fit.
+    /// Returns a summary of each matching series.
     Baselines(SeriesFilter, RpcReplyPort<Vec<SeriesView>>),
-    /// All that is known of one series; none if it is not known.
+    /// Returns the details of a series, or `None` if it is unknown.
     Detail(Box<SeriesKey>, RpcReplyPort<Option<Box<SeriesDetail>>>),
-    /// The series that are new here and for which nobody has been asked yet.
+    /// Returns the new series whose baselines have not been requested from peers.
     Newcomers(RpcReplyPort<Vec<SeriesKey>>),
-    /// Nobody answered for these series: they may be asked for again.
+    /// Reports that no peer responded for these series, so that they are requested again.
     NotAnswered(Vec<SeriesKey>),
-    /// What is known here of these series, for a sister.
+    /// Returns the encoded baselines of these series for a peer.
     States(Vec<SeriesKey>, RpcReplyPort<Vec<(SeriesKey, Vec<u8>)>>),
-    /// What sisters know of series that are new here. Answered with how many are tried.
+    /// Offers peer baselines for new series. Replies with the number of trials started.
     Known(Vec<Known>, RpcReplyPort<usize>),
-    /// A period is not normal for the series that fit: an incident, or what Hale does itself. The
-    /// end may lie up to a day ahead. Answered with how many series fit.
+    /// Excludes a period, such as an incident or a remediation, from learning. It may end up to a
+    /// day in the future.
     Exclude {
-        /// Which series.
+        /// The affected series.
         filter: SeriesFilter,
-        /// From when on.
+        /// The start of the period.
         from: Timestamp,
-        /// Until when.
+        /// The end of the period.
         until: Timestamp,
-        /// Who waits for the answer, if anybody does.
+        /// Receives the number of matching series.
         reply: Option<RpcReplyPort<usize>>,
     },
-    /// What was learned of the series that fit is forgotten: they begin anew. Answered with how many
-    /// fit.
+    /// Resets the baselines of the matching series, and replies with their number.
     Forget(SeriesFilter, RpcReplyPort<usize>),
-    /// How many series are kept, and how many gave way to others.
+    /// Returns the number of tracked and evicted series.
     Counts(RpcReplyPort<Counts>),
     /// Replaces the configuration, except for the save interval, and keeps what was learned.
     Reconfigure(Box<BaselineConfig>),
-    /// Saves what has changed; answered when it is saved or could not be.
+    /// Saves the changed baselines, and replies with the result.
     Save(Option<RpcReplyPort<Result<(), StoreFailure>>>),
 }
 
 impl ractor::Message for Message {}
 
-/// How full the actor is.
+/// Series counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Counts {
-    /// Series kept.
+    /// The number of tracked series.
     pub series: usize,
-    /// Series that gave way to others since the start.
+    /// The number of series evicted since start-up.
     pub evicted: u64,
 }
 
-/// The actor of a host's baselines.
+/// The actor that owns a host's baselines.
 pub struct BaselineActor;
 
-/// What the actor holds.
+/// The actor's state.
 pub struct State {
     host: HostBaselines,
     next: Port<Observed>,
@@ -108,9 +107,9 @@ impl Actor for BaselineActor {
             load,
             save,
         } = arguments;
-        let every = Duration::from_secs(config.save_every_seconds);
+        let interval = Duration::from_secs(config.save_every_seconds);
         let mut host = HostBaselines::new(config)?;
-        match tokio::time::timeout(STORE, load(())).await {
+        match tokio::time::timeout(STORE_TIMEOUT, load(())).await {
             Ok(Ok(rows)) => {
                 let (found, unreadable) = (rows.len(), host.restore(rows));
                 tracing::info!(found, unreadable, "baselines restored");
@@ -121,7 +120,7 @@ impl Actor for BaselineActor {
             Err(_) => tracing::warn!("timed out restoring baselines; learning from scratch"),
         }
         // The task ends with the actor.
-        drop(myself.send_interval(every, || Message::Save(None)));
+        drop(myself.send_interval(interval, || Message::Save(None)));
         Ok(State { host, next, save })
     }
 
@@ -134,7 +133,7 @@ impl Actor for BaselineActor {
         match message {
             Message::Observe(batch, reply) => {
                 let observed = state.host.observe(*batch);
-                if tokio::time::timeout(HAND_ON, (state.next)(observed))
+                if tokio::time::timeout(FORWARD_TIMEOUT, (state.next)(observed))
                     .await
                     .is_err()
                 {
@@ -142,9 +141,9 @@ impl Actor for BaselineActor {
                         "dropped a collection cycle: the receiver did not accept it in time"
                     );
                 }
-                answer(reply, ());
+                respond(reply, ());
             }
-            Message::Baselines(filter, reply) => answer(reply, state.host.views(&filter)),
+            Message::Baselines(filter, reply) => respond(reply, state.host.views(&filter)),
             Message::Exclude {
                 filter,
                 from,
@@ -153,16 +152,16 @@ impl Actor for BaselineActor {
             } => {
                 let count = state.host.exclude(&filter, from, until);
                 if let Some(reply) = reply {
-                    answer(reply, count);
+                    respond(reply, count);
                 }
             }
-            Message::Forget(filter, reply) => answer(reply, state.host.forget(&filter)),
-            Message::Newcomers(reply) => answer(reply, state.host.newcomers()),
-            Message::NotAnswered(of) => state.host.not_answered(&of),
-            Message::States(of, reply) => answer(reply, state.host.states(&of)),
-            Message::Known(known, reply) => answer(reply, state.host.try_known(known)),
-            Message::Detail(key, reply) => answer(reply, state.host.detail(&key).map(Box::new)),
-            Message::Counts(reply) => answer(
+            Message::Forget(filter, reply) => respond(reply, state.host.forget(&filter)),
+            Message::Newcomers(reply) => respond(reply, state.host.newcomers()),
+            Message::NotAnswered(keys) => state.host.not_answered(&keys),
+            Message::States(keys, reply) => respond(reply, state.host.states(&keys)),
+            Message::Known(known, reply) => respond(reply, state.host.try_known(known)),
+            Message::Detail(key, reply) => respond(reply, state.host.detail(&key).map(Box::new)),
+            Message::Counts(reply) => respond(
                 reply,
                 Counts {
                     series: state.host.len(),
@@ -181,7 +180,7 @@ impl Actor for BaselineActor {
                 };
                 let saved = state.save(rows).await;
                 if let Some(reply) = reply {
-                    answer(reply, saved);
+                    respond(reply, saved);
                 }
             }
         }
@@ -193,7 +192,7 @@ impl Actor for BaselineActor {
         _myself: ActorRef<Message>,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
-        // A failure is logged where it happens; there is nobody left to tell.
+        // `save` logs its failure, and there is no caller to return it to.
         let rows = state.host.unsaved();
         let _ = state.save(rows).await;
         Ok(())
@@ -202,22 +201,22 @@ impl Actor for BaselineActor {
 
 impl State {
     async fn save(&mut self, rows: Vec<Row>) -> Result<(), StoreFailure> {
-        for (n, part) in rows.chunks(ROWS).enumerate() {
-            let saved = tokio::time::timeout(STORE, (self.save)(part.to_vec())).await;
+        for (n, chunk) in rows.chunks(MAX_ROWS_PER_WRITE).enumerate() {
+            let saved = tokio::time::timeout(STORE_TIMEOUT, (self.save)(chunk.to_vec())).await;
             let failure = match saved {
                 Ok(Ok(())) => continue,
                 Ok(Err(failure)) => failure,
                 Err(_) => "the store timed out".to_owned(),
             };
             tracing::warn!(failure, "failed to save baselines; will retry");
-            self.host.not_saved(&rows[n * ROWS..]);
+            self.host.not_saved(&rows[n * MAX_ROWS_PER_WRITE..]);
             return Err(failure);
         }
         Ok(())
     }
 }
 
-fn answer<T: Send + 'static>(reply: RpcReplyPort<T>, value: T) {
-    // Who asked may have stopped waiting.
+fn respond<T: Send + 'static>(reply: RpcReplyPort<T>, value: T) {
+    // The caller may have stopped waiting.
     let _ = reply.send(value);
 }

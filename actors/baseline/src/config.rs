@@ -1,4 +1,4 @@
-//! How sensitive the baseline is, and for which series it is otherwise.
+//! The baseline configuration and its per-series overrides.
 
 use crate::engine::Profile;
 use crate::error::BaselineError;
@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The most overrides a configuration may have: each new series is held against all of them.
+/// The maximum number of overrides. Each new series is matched against all of them.
 pub const MAX_OVERRIDES: usize = 256;
 
 /// A host's tags.
 pub type Tags = BTreeMap<String, String>;
 
-/// From how many spreads on a reading is an anomaly.
+/// The threshold at which a reading is an anomaly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "snake_case")]
 pub enum Sensitivity {
-    /// From 5σ: only what is critical.
+    /// From 5σ, which reports only critical anomalies.
     Low,
     /// From 3σ.
     #[default]
@@ -28,7 +28,7 @@ pub enum Sensitivity {
 }
 
 impl Sensitivity {
-    /// Its name in configuration.
+    /// Returns the name used in the configuration.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Low => "low",
@@ -37,7 +37,7 @@ impl Sensitivity {
         }
     }
 
-    /// The threshold, in spreads.
+    /// Returns the threshold in spreads (σ).
     pub fn threshold(self) -> f64 {
         match self {
             Self::Low => 5.0,
@@ -47,27 +47,27 @@ impl Sensitivity {
     }
 }
 
-/// The part `[baseline]` of the configuration.
+/// The `[baseline]` section of the configuration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BaselineConfig {
-    /// For all series that no override names.
+    /// The sensitivity of series without an override.
     pub sensitivity: Sensitivity,
-    /// What surprises: `balanced` for hosts and services, `novelty` where what was never seen counts
-    /// most.
+    /// The weighting of the anomaly score: `balanced` for hosts and services, or `novelty` to
+    /// emphasize values that have not been seen before.
     pub profile: Profile,
-    /// What is older weighs little. From 1 to 60 days.
+    /// The age beyond which samples have little weight, from 1 to 60 days.
     pub window_days: u32,
-    /// Whose clock the seasons follow: a name of the IANA database, `UTC`, or `system`.
+    /// The time zone of daily and weekly patterns: an IANA name, `UTC` or `system`.
     pub timezone: String,
-    /// The most series kept; the one seen longest ago gives way. At most 200,000.
+    /// The maximum number of series, up to 200,000. The least recently seen are evicted.
     pub max_series: usize,
-    /// How many readings of each series are kept to be looked at; fewer where there are many series.
-    /// At most 2,000.
+    /// The number of readings per series that are kept for display, up to 2,000. Fewer are kept if
+    /// there are many series.
     pub history_points: usize,
-    /// Seconds between two savings of the state. From 1 to 86,400.
+    /// The interval between saves, from 1 to 86,400 seconds.
     pub save_every_seconds: u64,
-    /// For series that are otherwise; the first that fits holds.
+    /// Per-series settings. The first matching override applies.
     pub overrides: Vec<Override>,
 }
 
@@ -86,7 +86,7 @@ impl Default for BaselineConfig {
     }
 }
 
-/// What is otherwise, and for which series. All that is written must fit.
+/// Settings for the series that match all of the given patterns.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Override {
@@ -103,13 +103,13 @@ pub struct Override {
     /// `role = "database"`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, String>,
-    /// How sensitive.
+    /// Replaces the default sensitivity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sensitivity: Option<Sensitivity>,
-    /// What surprises.
+    /// Replaces the default profile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile: Option<Profile>,
-    /// Kept and shown, never judged.
+    /// Tracks and displays the series, but never reports an anomaly for it.
     pub ignore: bool,
 }
 
@@ -137,36 +137,39 @@ impl Override {
         }
     }
 
-    fn fits(&self, sample: &Sample, tags: &Tags) -> bool {
-        let all_like = |patterns: &BTreeMap<String, String>, of: &BTreeMap<String, String>| {
-            let is_like = |(name, pattern): (&String, &String)| {
-                of.get(name).is_some_and(|value| like(pattern, value))
+    fn applies_to(&self, sample: &Sample, tags: &Tags) -> bool {
+        let all_match = |patterns: &BTreeMap<String, String>, actual: &BTreeMap<String, String>| {
+            let is_match = |(name, pattern): (&String, &String)| {
+                actual
+                    .get(name)
+                    .is_some_and(|value| matches_glob(pattern, value))
             };
-            patterns.iter().all(is_like)
+            patterns.iter().all(is_match)
         };
         matches(
             self.series.as_deref(),
             self.service.as_deref(),
             &sample.series,
             sample.service.as_ref(),
-        ) && all_like(&self.labels, &sample.series.labels)
-            && all_like(&self.tags, tags)
+        ) && all_match(&self.labels, &sample.series.labels)
+            && all_match(&self.tags, tags)
     }
 }
 
-/// Whether a series and its service fit the patterns that are given.
+/// Returns whether a series and its service match the given patterns.
 pub(crate) fn matches(
     metric: Option<&str>,
     service: Option<&str>,
     series: &SeriesKey,
-    of: Option<&ServiceName>,
+    actual: Option<&ServiceName>,
 ) -> bool {
-    metric.is_none_or(|pattern| like(pattern, &series.metric))
-        && service.is_none_or(|pattern| of.is_some_and(|name| like(pattern, name.as_str())))
+    metric.is_none_or(|pattern| matches_glob(pattern, &series.metric))
+        && service
+            .is_none_or(|pattern| actual.is_some_and(|name| matches_glob(pattern, name.as_str())))
 }
 
-/// `*` stands for any text, also across slashes: mounts and units are no paths here.
-fn like(pattern: &str, text: &str) -> bool {
+/// Matches a glob in which `*` also spans slashes, because label values are not treated as paths.
+fn matches_glob(pattern: &str, text: &str) -> bool {
     if pattern.contains('/') || text.contains('/') {
         let flat = |s: &str| s.replace('/', "\u{1}");
         return glob_match(&flat(pattern), &flat(text));
@@ -175,20 +178,20 @@ fn like(pattern: &str, text: &str) -> bool {
 }
 
 impl BaselineConfig {
-    /// Checks what types can't.
+    /// Validates the configuration.
     ///
     /// # Errors
-    /// The first setting that makes no sense, with what to write instead.
+    /// Returns the first invalid setting, with a suggested fix.
     pub fn check(&self) -> Result<(), BaselineError> {
-        let range = |field, found: u64, least, most| {
-            if (least..=most).contains(&found) {
+        let range = |field, found: u64, min, max| {
+            if (min..=max).contains(&found) {
                 Ok(())
             } else {
                 Err(BaselineError::Range {
                     field,
                     found,
-                    least,
-                    most,
+                    least: min,
+                    most: max,
                 })
             }
         };
@@ -211,20 +214,20 @@ impl BaselineConfig {
         crate::moment::LocalTime::named(&self.timezone).map(drop)
     }
 
-    /// How far back a baseline reaches.
+    /// Returns the learning window.
     pub fn window(&self) -> Duration {
         Duration::from_secs(u64::from(self.window_days) * 86_400)
     }
 
-    /// What surprises, for a series.
+    /// Returns the scoring profile of a series.
     pub fn profile_for(&self, sample: &Sample, tags: &Tags) -> Profile {
-        let first = self.overrides.iter().find(|o| o.fits(sample, tags));
+        let first = self.overrides.iter().find(|o| o.applies_to(sample, tags));
         first.and_then(|o| o.profile).unwrap_or(self.profile)
     }
 
-    /// How sensitive to be for a series; none if it is never judged.
+    /// Returns the sensitivity of a series, or `None` if it is ignored.
     pub fn sensitivity_for(&self, sample: &Sample, tags: &Tags) -> Option<Sensitivity> {
-        match self.overrides.iter().find(|o| o.fits(sample, tags)) {
+        match self.overrides.iter().find(|o| o.applies_to(sample, tags)) {
             Some(o) if o.ignore => None,
             Some(o) => Some(o.sensitivity.unwrap_or(self.sensitivity)),
             None => Some(self.sensitivity),
@@ -249,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_told_with_what_to_write() {
+    fn invalid_settings_are_reported_with_a_fix() {
         check(json!({}), expect!["fine"]);
         check(
             json!({"window_days": 0}),
@@ -282,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_override_that_fits_holds() {
+    fn the_first_matching_override_applies() {
         let config: BaselineConfig = serde_json::from_value(json!({"overrides": [
             {"series": "system.disk_*", "labels": {"mount": "/backup*"}, "ignore": true},
             {"series": "system.*", "sensitivity": "low"},

@@ -1,58 +1,62 @@
-//! Whether a reading matters: severity, persistence, hysteresis, and time to the limit.
+//! Turns readings into anomalies, using severity, persistence, hysteresis and the time to a limit.
 //!
-//! One far value of a series that is known is critical at once; a young series has to show it
-//! twice, but for what can't be worse: down, full. A warning comes after two of three readings, an
-//! info after three in a row; and what has to last, by what its sample says, has to last. What is
-//! told stays told until readings were clearly normal for a while; the while grows as a series flaps.
+//! | Severity | Raised after |
+//! | --- | --- |
+//! | critical | 1 reading; for a young series 2 of 3, unless it is at its worst (down or full) |
+//! | warning | 2 of 3 readings |
+//! | info | 3 consecutive readings |
+//!
+//! A sample may also require a minimum duration. An anomaly stays active until several readings
+//! have been clearly normal, and that number grows if the series flaps.
 
 use crate::config::Sensitivity;
 use crate::engine::toward_harm;
 use hale_model::{Anomaly, Bounds, Harm, Reading, Severity, Timestamp};
 use std::time::Duration;
 
-/// A trend that reaches its limit within this is a warning; at a third of it and less, critical.
+/// A trend that reaches its limit within this time is a warning, and within a third of it critical.
 pub const ETA_HORIZON_S: f64 = 6.0 * 3600.0;
-/// More than that much urgency says nothing more.
 const MAX_URGENCY: f64 = 10.0;
-/// So far out of the ordinary a value must be for its trend to matter…
+/// The minimum deviation at which a trend counts.
 const HIGH_SIGMA: f64 = 3.0;
-/// …or so far, when the limit is minutes away and the series is too young to know better.
+/// The lower minimum for a series with little history whose limit is minutes away.
 const RISING_SIGMA: f64 = 1.0;
-const MINUTES_S: f64 = 600.0;
-const INEXPERIENCED_S: u64 = 86_400;
-/// A series younger than this is not yet trusted with one reading.
-const YOUNG_S: u64 = 300;
+const IMMINENT_ETA_S: f64 = 600.0;
+const SHORT_HISTORY_S: u64 = 86_400;
+/// A series younger than this needs a second reading to confirm a critical one.
+const MIN_TRUSTED_AGE_S: u64 = 300;
 /// Readings below this share of the threshold are clearly normal.
-const CALM_SHARE: f64 = 2.0 / 3.0;
-const CALM_READINGS: u32 = 3;
+const CLEAR_RATIO: f64 = 2.0 / 3.0;
+const READINGS_TO_CLEAR: u32 = 3;
 const MAX_FLAPS: u32 = 4;
-/// Rounds are not taken to the millisecond.
+/// The tolerance for the timing of collection cycles.
 const JITTER: Duration = Duration::from_secs(1);
-const FLAPPING: Duration = Duration::from_secs(3600);
+const FLAP_WINDOW: Duration = Duration::from_secs(3600);
 
-/// What is remembered of one series between readings.
+/// The detection state of one series.
 #[derive(Debug, Clone, Default)]
 pub struct AlertState {
-    /// The last readings' scores reached info, warning, critical: newest in the lowest bit.
-    over: [u8; 3],
-    /// Since when readings have been over the threshold.
+    /// For info, warning and critical, which recent readings reached that level. The lowest bit is
+    /// the latest reading.
+    exceeded: [u8; 3],
+    /// When readings first exceeded the threshold.
     since: Option<Timestamp>,
     active: Option<Anomaly>,
-    calm: u32,
+    normal_readings: u32,
     flaps: u32,
     cleared_at: Option<Timestamp>,
 }
 
 impl AlertState {
-    /// What is active.
+    /// Returns the active anomaly.
     pub fn active(&self) -> Option<&Anomaly> {
         self.active.as_ref()
     }
 
-    /// Ends what is active, if anything is.
+    /// Clears the active anomaly, and returns whether there was one.
     pub fn clear(&mut self, at: Timestamp) -> bool {
-        self.over = [0; 3];
-        (self.since, self.calm) = (None, 0);
+        self.exceeded = [0; 3];
+        (self.since, self.normal_readings) = (None, 0);
         let was_active = self.active.take().is_some();
         if was_active {
             self.cleared_at = Some(at);
@@ -60,22 +64,21 @@ impl AlertState {
         was_active
     }
 
-    /// Nobody looked for a while: what was out of the ordinary before says nothing of what is now.
+    /// Discards unconfirmed readings after a gap in the samples, because they are stale.
     pub fn after_silence(&mut self) {
         if self.active.is_none() {
-            (self.over, self.since) = ([0; 3], None);
+            (self.exceeded, self.since) = ([0; 3], None);
         }
     }
 
-    /// Whether nothing has been out of the ordinary lately, so that an ordinary reading changes
-    /// nothing.
+    /// Returns whether all recent readings were normal, so that another normal one has no effect.
     pub fn is_idle(&self) -> bool {
-        self.active.is_none() && self.since.is_none() && self.over == [0; 3]
+        self.active.is_none() && self.since.is_none() && self.exceeded == [0; 3]
     }
 
     fn persistent(&self, is_trusted: bool) -> Option<Severity> {
-        let last = |level: usize, n: u32| (self.over[level] & ((1 << n) - 1)).count_ones();
-        let now = |level: usize| self.over[level] & 1 == 1;
+        let last = |level: usize, n: u32| (self.exceeded[level] & ((1 << n) - 1)).count_ones();
+        let now = |level: usize| self.exceeded[level] & 1 == 1;
         if now(2) && (is_trusted || last(2, 3) >= 2) {
             Some(Severity::Critical)
         } else if now(1) && last(1, 3) >= 2 {
@@ -89,10 +92,10 @@ impl AlertState {
 
     fn raise(&mut self, reading: &Reading, severity: Severity) {
         if self.active.is_none() {
-            let again = self
+            let is_flapping = self
                 .cleared_at
-                .is_some_and(|t| reading.at.since(t) < FLAPPING);
-            self.flaps = if again {
+                .is_some_and(|t| reading.at.since(t) < FLAP_WINDOW);
+            self.flaps = if is_flapping {
                 (self.flaps + 1).min(MAX_FLAPS)
             } else {
                 0
@@ -111,25 +114,25 @@ impl AlertState {
     }
 }
 
-/// How much a reading matters, in spreads: its distance where it hurts, or the urgency of a limit
-/// that is near.
+/// Scores a reading in spreads, as the greater of its deviation in the unhealthy direction and the
+/// urgency of an approaching limit.
 pub fn score(sigma: f64, harm: Harm, seconds_to_limit: Option<f64>, age_seconds: u64) -> f64 {
-    let urgency = urgent(sigma, harm, seconds_to_limit, age_seconds);
+    let urgency = urgency_sigma(sigma, harm, seconds_to_limit, age_seconds);
     toward_harm(sigma, harm).max(urgency.min(MAX_URGENCY))
 }
 
-/// How much the limit that a reading is on its way to matters, as a surprise: 1 at the horizon,
-/// rising with the root of the time that is gone; zero if it is further off.
+/// Returns the urgency of an approaching limit on the scale of the anomaly score. It is 0 beyond
+/// the horizon, 1 at the horizon, and grows with the inverse square root of the time left.
 pub fn urgency(reading: &Reading) -> f64 {
     let age_s = reading.baseline.age_seconds;
-    urgent(reading.sigma, reading.harm, reading.seconds_to_limit, age_s) / 3.0
+    urgency_sigma(reading.sigma, reading.harm, reading.seconds_to_limit, age_s) / 3.0
 }
 
-/// The same in spreads.
-fn urgent(sigma: f64, harm: Harm, seconds_to_limit: Option<f64>, age_seconds: u64) -> f64 {
-    // Only what lies on the limit's side can be on its way there.
+/// Returns the urgency in spreads.
+fn urgency_sigma(sigma: f64, harm: Harm, seconds_to_limit: Option<f64>, age_seconds: u64) -> f64 {
+    // Only a deviation towards the limit counts.
     let ahead = if harm == Harm::Low { -sigma } else { sigma };
-    let is_near = |eta| eta <= MINUTES_S && age_seconds < INEXPERIENCED_S;
+    let is_near = |eta| eta <= IMMINENT_ETA_S && age_seconds < SHORT_HISTORY_S;
     match seconds_to_limit {
         Some(eta)
             if eta <= ETA_HORIZON_S
@@ -141,56 +144,57 @@ fn urgent(sigma: f64, harm: Harm, seconds_to_limit: Option<f64>, age_seconds: u6
     }
 }
 
-/// Judges a reading: the anomaly that its series is in, if it is in one. An anomaly carries the last
-/// reading that was out of the ordinary and the gravest severity since it began. There is none before
-/// readings were out of the ordinary for as long as `lasts`.
+/// Updates the state with a reading, and returns the series' active anomaly, if any.
+///
+/// The anomaly carries the latest abnormal reading and the highest severity so far. It is raised
+/// only after readings have been abnormal for `min_duration`.
 pub fn judge(
     reading: &Reading,
     sensitivity: Sensitivity,
-    lasts: Duration,
+    min_duration: Duration,
     state: &mut AlertState,
 ) -> Option<Anomaly> {
     let age_s = reading.baseline.age_seconds;
     let score = score(reading.sigma, reading.harm, reading.seconds_to_limit, age_s);
     let threshold = sensitivity.threshold();
-    for (level, least) in [2.0, 3.0, 5.0].into_iter().enumerate() {
-        let reached = score >= threshold.max(least);
-        state.over[level] = state.over[level] << 1 | u8::from(reached);
+    for (level, minimum) in [2.0, 3.0, 5.0].into_iter().enumerate() {
+        let reached = score >= threshold.max(minimum);
+        state.exceeded[level] = state.exceeded[level] << 1 | u8::from(reached);
     }
     if score >= threshold {
         state.since.get_or_insert(reading.at);
-    } else if state.over[0] & 0b111 == 0 {
+    } else if state.exceeded[0] & 0b111 == 0 {
         state.since = None;
     }
-    let is_twice = state.over[0] & 0b11 == 0b11;
-    let is_since = |t: Timestamp| reading.at.since(t) + JITTER >= lasts;
+    let is_twice = state.exceeded[0] & 0b11 == 0b11;
+    let is_old_enough = |t: Timestamp| reading.at.since(t) + JITTER >= min_duration;
     let has_lasted = state.active.is_some()
-        || lasts.is_zero()
-        || (is_twice && state.since.is_some_and(is_since));
+        || min_duration.is_zero()
+        || (is_twice && state.since.is_some_and(is_old_enough));
     let is_at_worst = |b: Bounds| b.is_at_worst(reading.value, reading.harm);
-    let is_trusted = age_s >= YOUNG_S || reading.bounds.is_some_and(is_at_worst);
+    let is_trusted = age_s >= MIN_TRUSTED_AGE_S || reading.bounds.is_some_and(is_at_worst);
     match state.persistent(is_trusted) {
         Some(severity) if score >= threshold && has_lasted => {
-            state.calm = 0;
+            state.normal_readings = 0;
             state.raise(reading, severity);
         }
-        _ if state.active.is_some() => settle(reading, score, threshold, state),
+        _ if state.active.is_some() => track_recovery(reading, score, threshold, state),
         _ => {}
     }
     state.active.clone()
 }
 
-/// Counts readings that are clearly normal, and clears when there were enough.
-fn settle(reading: &Reading, score: f64, threshold: f64, state: &mut AlertState) {
+/// Counts clearly normal readings, and clears the anomaly once there are enough.
+fn track_recovery(reading: &Reading, score: f64, threshold: f64, state: &mut AlertState) {
     if score >= threshold {
         let severity = state.active.as_ref().map_or(Severity::Info, |a| a.severity);
-        state.calm = 0;
+        state.normal_readings = 0;
         state.raise(reading, severity);
-    } else if score >= threshold * CALM_SHARE {
-        state.calm = 0;
+    } else if score >= threshold * CLEAR_RATIO {
+        state.normal_readings = 0;
     } else {
-        state.calm += 1;
-        if state.calm >= CALM_READINGS << state.flaps {
+        state.normal_readings += 1;
+        if state.normal_readings >= READINGS_TO_CLEAR << state.flaps {
             state.clear(reading.at);
         }
     }
@@ -221,8 +225,8 @@ mod tests {
         }
     }
 
-    /// The severities told, one for each reading.
-    fn told(sensitivity: Sensitivity, sigmas: &[f64]) -> Vec<Option<Severity>> {
+    /// Returns the active severity after each reading.
+    fn severities(sensitivity: Sensitivity, sigmas: &[f64]) -> Vec<Option<Severity>> {
         let mut state = AlertState::default();
         let each = sigmas.iter().enumerate();
         each.map(|(n, s)| {
@@ -233,43 +237,48 @@ mod tests {
     }
 
     #[test]
-    fn critical_comes_at_once_a_warning_after_two_and_an_info_after_three() {
+    fn critical_needs_one_reading_warning_two_and_info_three() {
         use Severity::*;
         assert_eq!(
-            told(Sensitivity::Medium, &[0.0, -7.0]),
+            severities(Sensitivity::Medium, &[0.0, -7.0]),
             [None, Some(Critical)]
         );
         assert_eq!(
-            told(Sensitivity::Medium, &[4.0, 0.0, 4.0]),
+            severities(Sensitivity::Medium, &[4.0, 0.0, 4.0]),
             [None, None, Some(Warning)]
         );
         assert_eq!(
-            told(Sensitivity::High, &[2.5, 2.5, 2.5]),
+            severities(Sensitivity::High, &[2.5, 2.5, 2.5]),
             [None, None, Some(Info)]
         );
-        assert_eq!(told(Sensitivity::Medium, &[2.5; 5]), [None; 5]);
-        assert_eq!(told(Sensitivity::Low, &[4.9; 5]), [None; 5]);
+        assert_eq!(severities(Sensitivity::Medium, &[2.5; 5]), [None; 5]);
+        assert_eq!(severities(Sensitivity::Low, &[4.9; 5]), [None; 5]);
     }
 
     #[test]
-    fn what_has_to_last_is_told_once_it_has_lasted() {
+    fn an_anomaly_is_raised_only_after_its_minimum_duration() {
         let mut state = AlertState::default();
-        let lasts = Duration::from_secs(100);
+        let min_duration = Duration::from_secs(100);
         let sigmas = [9.0, 9.0, 0.0, 9.0, 9.0, 0.0, 0.0, 0.0, 9.0];
         let mut at = 0;
-        let mut told = |sigma| {
+        let mut observe = |sigma| {
             at += 1;
-            judge(&reading(at, sigma), Sensitivity::Medium, lasts, &mut state)
+            judge(
+                &reading(at, sigma),
+                Sensitivity::Medium,
+                min_duration,
+                &mut state,
+            )
         };
-        let found: Vec<bool> = sigmas.into_iter().map(|s| told(s).is_some()).collect();
-        // The fifth comes 120 s after the first, the last begins anew.
+        let found: Vec<bool> = sigmas.into_iter().map(|s| observe(s).is_some()).collect();
+        // The fifth reading is 120 s after the first. The last one starts a new period.
         let expected = [false, false, false, false, true, true, true, false, false];
         assert_eq!(found, expected);
     }
 
     #[test]
-    fn what_was_told_stays_until_it_is_clearly_normal_for_a_while() {
-        let found = told(
+    fn an_anomaly_clears_only_after_several_normal_readings() {
+        let found = severities(
             Sensitivity::Medium,
             &[7.0, 2.5, 2.5, 0.0, 0.0, 2.5, 0.0, 0.0, 0.0],
         );
@@ -281,11 +290,11 @@ mod tests {
     }
 
     #[test]
-    fn a_series_that_flaps_is_told_ever_more_seldom() {
+    fn a_flapping_series_is_raised_less_and_less_often() {
         let sigmas: Vec<_> = (0..400)
             .map(|i| if i / 4 % 2 == 0 { 8.0 } else { 0.0 })
             .collect();
-        let found = told(Sensitivity::Medium, &sigmas);
+        let found = severities(Sensitivity::Medium, &sigmas);
         let raised = found
             .windows(2)
             .filter(|w| w[0].is_none() && w[1].is_some())
@@ -294,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_near_raises_what_is_already_high() {
+    fn a_near_limit_raises_the_score_of_a_high_value() {
         let s = |sigma, eta| score(sigma, Harm::High, Some(eta), 1_000_000);
         assert_eq!(s(2.9, 3600.0), 2.9);
         assert!((s(3.0, 6.0 * 3600.0) - 3.0).abs() < 1e-9);
@@ -309,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_young_series_has_to_show_it_twice() {
+    fn a_young_series_needs_two_critical_readings() {
         let mut state = AlertState::default();
         let mut young = |n| {
             let mut r = reading(n, 9.0);
@@ -328,7 +337,7 @@ mod tests {
         down.baseline.age_seconds = 8;
         (down.value, down.harm) = (0.0, Harm::Low);
         down.bounds = Some(Bounds { min: 0.0, max: 1.0 });
-        let told = |value| {
+        let is_raised = |value| {
             let down = Reading {
                 value,
                 ..down.clone()
@@ -336,6 +345,6 @@ mod tests {
             let state = &mut AlertState::default();
             judge(&down, Sensitivity::Medium, Duration::ZERO, state).is_some()
         };
-        assert_eq!([told(0.3), told(0.0)], [false, true]);
+        assert_eq!([is_raised(0.3), is_raised(0.0)], [false, true]);
     }
 }

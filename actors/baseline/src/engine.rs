@@ -1,13 +1,14 @@
-//! One series' baseline: it is shown samples, and says how far each is from what is normal.
+//! The baseline of one series: a streaming model of fixed size that scores a sample in constant
+//! time.
 //!
-//! A streaming engine of fixed size and constant time a sample. What is normal has three views:
-//! all values of the last days (`values`), the range and centre of each time of the week
-//! (`season`), and the level held lately. A sample is measured in spreads from what is expected,
-//! where a spread is never finer than the noise learned, the steps the series makes, a share of its
-//! range, and, while little is known, a large share of what it has shown. Samples are learned late
-//! (`pending`), and those that look like trouble are not learned until trouble has become normal.
-//! Beside that distance stands how surprising the sample is (`surprise`): it counts as the spreads it
-//! stands for, if those are more.
+//! It models the distribution of recent days (`values`), the range and centre at each time of the
+//! week (`season`), and the recent level. A sample's distance from the expected value is measured
+//! in spreads. A spread is at least the learned noise, the series' step size, a fraction of its
+//! range and, while the series is young, a large fraction of its observed span.
+//!
+//! Samples are learned after a delay (`pending`), and anomalous ones only once they persist or
+//! recur. Each sample also gets an anomaly score (`surprise`), which replaces the distance if it
+//! corresponds to more spreads.
 
 mod array;
 mod input;
@@ -28,33 +29,33 @@ use hale_model::{BaselineStats, Bounds, Harm, Reading, Sample, SeriesKind, Times
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Samples that have to be learned before anything is judged.
+/// The number of samples that must be learned before any is scored.
 pub const LEAST_SAMPLES: u64 = 5;
-/// Sigma is cut here: beyond it, more says nothing more.
+/// The upper limit of sigma.
 pub const MAX_SIGMA: f64 = 1000.0;
-/// From this many spreads on a sample is not learned as normal: a warning.
-const SUSPICIOUS: f64 = 3.0;
-/// A surprise alone warns at most, unless a week was seen and nothing like it, twice in a row: the next
-/// value of a wild series is often the greatest yet.
+/// Samples at this distance, the warning threshold, are withheld from learning.
+const ANOMALOUS_SIGMA: f64 = 3.0;
+/// The anomaly score alone causes at most a warning, because a volatile series often sets a new
+/// maximum. The cap is lifted for 2 consecutive unprecedented values after a week of history.
 const MAX_SURPRISE_SIGMA: f64 = 4.9;
-const EXPERIENCED_S: u64 = 7 * 86_400;
-/// A limit further off than this is none.
-const FARTHEST_LIMIT_S: f64 = 30.0 * 86_400.0;
+const MATURE_AGE_S: u64 = 7 * 86_400;
+/// A limit that is further away than this is not reported.
+const MAX_ETA_S: f64 = 30.0 * 86_400.0;
 
-/// How much a baseline knows.
+/// The maturity of a baseline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// Too few samples to judge.
+    /// There are too few samples for scoring.
     Starting,
-    /// Judged by what it has shown so far, with caution.
+    /// Samples are scored against all values so far, with wide margins.
     Learning,
-    /// Judged by what this time of the week is like.
+    /// Samples are scored against the same time of the week.
     Seasonal,
 }
 
 impl Phase {
-    /// Its name in answers.
+    /// Returns the name used in responses.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Starting => "starting",
@@ -64,38 +65,37 @@ impl Phase {
     }
 }
 
-/// A sample held against a series' baseline. Cheap to copy; [`Measured::reading`] names the series.
+/// A sample compared with its baseline. It is cheap to copy; [`Measured::reading`] adds the series.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Measured {
-    /// When.
+    /// The time of the sample.
     pub at: Timestamp,
-    /// The value judged: for a counter its rate per second.
+    /// The scored value. For a counter, this is its rate per second.
     pub value: f64,
-    /// The baseline it was held against.
+    /// The baseline's statistics.
     pub baseline: BaselineStats,
-    /// The least that is normal now.
+    /// The lower end of the normal range.
     pub low: f64,
-    /// The most that is normal now.
+    /// The upper end of the normal range.
     pub high: f64,
-    /// How many spreads away from what is expected; positive is above. A surprise counts as the
-    /// spreads it stands for ([`as_sigma`]), if those are more.
+    /// The signed distance from the expected value, in spreads. The anomaly score replaces it if
+    /// that corresponds to more spreads ([`as_sigma`]).
     pub sigma: f64,
-    /// The spreads alone, without the surprise.
+    /// The distance in spreads, regardless of the anomaly score.
     pub distance: f64,
-    /// How surprising it is: 1 is a warning, 3 is critical.
+    /// The anomaly score: 1 is a warning and 3 is critical.
     pub surprise: f64,
-    /// The share of what was learned that lies this far out or further.
+    /// The fraction of learned values that are at least this extreme.
     pub tail_probability: f64,
     /// The slope, in the series' unit per hour.
     pub trend_per_hour: f64,
     /// Seconds until a clear trend reaches the limit.
     pub seconds_to_limit: Option<f64>,
-    /// How surprising it is, view by view.
+    /// The components of the anomaly score.
     pub views: Views,
-    /// How much was known.
+    /// The baseline's maturity.
     pub phase: Phase,
-    /// Whether the sample was held back from learning, because it looks like trouble or the
-    /// period is excluded.
+    /// Whether the sample was withheld from learning, as anomalous or in an excluded period.
     pub held_back: bool,
 }
 
@@ -103,14 +103,13 @@ impl Measured {
     fn add(&mut self, views: Views, profile: Profile) {
         self.views = views;
         self.surprise = profile.surprise(&views, self.distance);
-        let most = if views.is_unheard_of && self.baseline.age_seconds >= EXPERIENCED_S {
+        let cap = if views.is_unheard_of && self.baseline.age_seconds >= MATURE_AGE_S {
             MAX_SIGMA
         } else {
             MAX_SURPRISE_SIGMA
         };
-        // What is no number is no surprise.
         let size = if self.surprise.is_finite() {
-            as_sigma(self.surprise).min(most)
+            as_sigma(self.surprise).min(cap)
         } else {
             0.0
         };
@@ -119,8 +118,8 @@ impl Measured {
         }
     }
 
-    /// Keeps value = expected + sigma · spread, as operators expect it; what is just as expected is
-    /// no spread away, however surprising.
+    /// Sets sigma and adjusts the spread to keep `value = expected + sigma * spread`. A value that
+    /// equals the expected one keeps a sigma of 0, whatever its anomaly score.
     fn set_sigma(&mut self, sigma: f64) {
         let spread = (self.value - self.baseline.expected).abs() / sigma.abs();
         if sigma == 0.0 {
@@ -131,7 +130,7 @@ impl Measured {
         }
     }
 
-    /// The same by the distance alone: as it counts where nothing else of the host is surprised.
+    /// Resets sigma to the plain distance, for a score that no other metric corroborates.
     pub fn by_distance(mut self) -> Self {
         if self.sigma != self.distance {
             self.set_sigma(self.distance);
@@ -139,7 +138,7 @@ impl Measured {
         self
     }
 
-    /// The same with the series' name and nature.
+    /// Combines the measurement with the series' name and properties.
     pub fn reading(&self, sample: &Sample) -> Reading {
         Reading {
             series: sample.series.clone(),
@@ -157,7 +156,7 @@ impl Measured {
     }
 }
 
-/// How far sigma points to where trouble lies; zero if it points away.
+/// Returns the deviation in the unhealthy direction, or 0 if sigma points the other way.
 pub fn toward_harm(sigma: f64, harm: Harm) -> f64 {
     match harm {
         Harm::High => sigma.max(0.0),
@@ -167,17 +166,17 @@ pub fn toward_harm(sigma: f64, harm: Harm) -> f64 {
     }
 }
 
-/// What a sample says of its series' nature.
+/// The validated properties that a sample declares for its series.
 #[derive(Debug, Clone, Copy)]
-struct Nature {
+struct Properties {
     kind: SeriesKind,
     bounds: Option<Bounds>,
     harm: Harm,
-    /// The least change that can matter.
+    /// The smallest significant change.
     grain: f64,
 }
 
-impl Nature {
+impl Properties {
     fn of(sample: &Sample) -> Self {
         let usable = |b: &Bounds| b.min.is_finite() && b.max.is_finite() && b.max > b.min;
         Self {
@@ -196,14 +195,14 @@ impl Nature {
         self.bounds.map_or(0.0, |b| b.max - b.min)
     }
 
-    /// Whether a value is at the end of its range where it hurts: full, or down. That is never
-    /// the new normal just because it lasts.
+    /// Returns whether a value is at the unhealthy end of its range, such as full or down. Such a
+    /// value does not become normal merely by lasting for hours.
     fn is_at_worst(&self, x: f64) -> bool {
         self.bounds.is_some_and(|b| b.is_at_worst(x, self.harm))
     }
 }
 
-/// What is normal for one series.
+/// The learned normal behavior of one series.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Baseline {
     half_life_s: f64,
@@ -217,7 +216,7 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    /// A baseline that has seen nothing yet. What is older than `window` weighs little: a quarter.
+    /// Creates an empty baseline. A sample as old as `window` has a quarter of a new one's weight.
     pub fn new(window: Duration) -> Self {
         Self {
             half_life_s: (window.as_secs_f64() / 2.0).max(3600.0),
@@ -231,51 +230,51 @@ impl Baseline {
         }
     }
 
-    /// Changes how far back it reaches.
+    /// Sets the learning window.
     pub fn set_window(&mut self, window: Duration) {
         self.half_life_s = (window.as_secs_f64() / 2.0).max(3600.0);
     }
 
-    /// Changes what its surprise is meant for.
+    /// Sets the weighting of the anomaly score.
     pub fn set_profile(&mut self, profile: Profile) {
         self.surprise.profile = profile;
     }
 
-    /// Holds a sample against what is normal, and learns it. None if there is nothing to judge: a
-    /// value that is not finite, a counter's first value or restart, a sample out of order.
+    /// Scores a sample and learns it. Returns `None` for a non-finite value, an out-of-order
+    /// sample, and a counter's first value or reset.
     pub fn observe(&mut self, sample: &Sample, now: Moment) -> Option<Reading> {
         self.measure(sample, now).map(|m| m.reading(sample))
     }
 
-    /// As [`Baseline::observe`], without naming the series; it allocates nothing.
+    /// Like [`Baseline::observe`], but omits the series' name and does not allocate.
     pub fn measure(&mut self, sample: &Sample, now: Moment) -> Option<Measured> {
-        let nature = Nature::of(sample);
+        let properties = Properties::of(sample);
         // An outside counter was read at its sender's times, so only its source knows the rate.
-        let taken = match sample.is_external {
+        let accepted = match sample.is_external {
             true => self
                 .input
                 .take(SeriesKind::Gauge, sample.reading()?, now.at),
             false => self.input.take(sample.kind, sample.value, now.at),
         }?;
-        self.pass_time(&taken, now);
+        self.advance_time(&accepted, now);
         let usual = if self.values.has_grid() {
             self.season.usual(self.values.scale, now)
         } else {
             None
         };
-        let place = Place {
-            y: self.values.scale.of(taken.value),
+        let position = Position {
+            y: self.values.scale.of(accepted.value),
             usual,
         };
-        let mut measured = self.weigh(taken.value, &place, &nature, now);
-        let views = self.views(&taken, &place, &measured, &nature, now);
-        measured.held_back = !self.learn(&measured, &nature, now);
+        let mut measured = self.score(accepted.value, &position, &properties, now);
+        let views = self.views(&accepted, &position, &measured, &properties, now);
+        measured.held_back = !self.learn(&measured, &properties, now);
         measured.add(views, self.surprise.profile);
         Some(measured)
     }
 
-    /// Excludes a period from what is normal: an incident, or what Hale did itself. What of it was
-    /// held back is forgotten, what is still to come (at most a day) is judged and not learned.
+    /// Excludes a period, such as an incident or a remediation, from learning. Its pending samples
+    /// are discarded. Its future samples, up to a day ahead, are scored but not learned.
     pub fn exclude(&mut self, from: Timestamp, until: Timestamp) {
         self.pending
             .forget_since(from.as_millis(), until.as_millis());
@@ -284,58 +283,64 @@ impl Baseline {
             .exclude_until(until.min(self.input.last_at().plus(Duration::from_secs(86_400))));
     }
 
-    /// When the last sample was taken in.
+    /// Returns the time of the latest sample.
     pub fn last_at(&self) -> Timestamp {
         self.input.last_at()
     }
 
-    /// Whether it began from what other hosts knew.
+    /// Returns whether the baseline was seeded from peers.
     pub fn is_inherited(&self) -> bool {
         self.input.inherited_s() > 0.0
     }
 
-    /// For how long it was watched here.
+    /// Returns how long the series has been observed on this host.
     pub fn own_age(&self) -> Duration {
         let own_s = self.input.age_s() - self.input.inherited_s();
         Duration::from_secs_f64(own_s.clamp(0.0, 1e12))
     }
 
-    /// For how long it was watched; a gap counts as an hour at most.
+    /// Returns how long the series has been observed. A gap counts as at most 1 hour.
     pub fn age(&self) -> Duration {
         Duration::from_secs_f64(self.input.age_s().clamp(0.0, 1e12))
     }
 
-    /// How far apart its samples are, typically.
+    /// Returns the typical interval between samples.
     pub fn step(&self) -> Duration {
         Duration::from_secs_f64(self.input.step_s().clamp(0.0, 1e6))
     }
 
-    fn pass_time(&mut self, taken: &input::Taken, now: Moment) {
-        if taken.clock_set_back {
+    fn advance_time(&mut self, accepted: &input::Accepted, now: Moment) {
+        if accepted.clock_set_back {
             self.pending = pending::Pending::default();
             self.learning.clock_set_back();
         }
-        if taken.after_a_gap || taken.clock_set_back {
+        if accepted.after_a_gap || accepted.clock_set_back {
             self.trend.restart();
             self.surprise.restart();
         }
-        // A clock that jumped ahead by months does not wipe out what is known.
+        // Cap the decay, so that a clock jump of months does not erase the baseline.
         self.values
-            .fade(taken.passed_s.min(7.0 * 86_400.0) / self.half_life_s);
-        if self.learning.turn_day(now.day(), taken.passed_s) {
-            self.surprise.turn_day();
+            .decay(accepted.elapsed_s.min(7.0 * 86_400.0) / self.half_life_s);
+        if self.learning.rotate_day(now.day(), accepted.elapsed_s) {
+            self.surprise.rotate_day();
             let before = self.values.scale;
-            if self.values.has_grid() && self.values.follow() {
+            if self.values.has_grid() && self.values.refit() {
                 self.rescale(before);
             }
         }
         self.trend
-            .push(now.at.as_millis(), taken.value, self.input.step_s());
+            .push(now.at.as_millis(), accepted.value, self.input.step_s());
     }
 
-    fn weigh(&mut self, value: f64, place: &Place, nature: &Nature, now: Moment) -> Measured {
+    fn score(
+        &mut self,
+        value: f64,
+        position: &Position,
+        properties: &Properties,
+        now: Moment,
+    ) -> Measured {
         let starting = self.values.learned < LEAST_SAMPLES;
-        let normal = self.normal(value, place.usual, nature);
+        let normal = self.normal(value, position.usual, properties);
         let d = value - normal.expected;
         let reach = if d >= 0.0 {
             normal.high - normal.expected
@@ -343,26 +348,26 @@ impl Baseline {
             normal.expected - normal.low
         };
         let raw = distance(d.abs(), reach, normal.unit);
-        let calm = self.learning.calm(d >= 0.0);
-        let size = (raw * calm).min(MAX_SIGMA);
+        let damping = self.learning.damping(d >= 0.0);
+        let size = (raw * damping).min(MAX_SIGMA);
         let sigma = if starting { 0.0 } else { size.copysign(d) };
-        // So that value = expected + sigma · spread, as operators expect it.
+        // Choose the spread so that `value = expected + sigma * spread`.
         let spread = if size > 1e-9 && d != 0.0 {
             d.abs() / size
         } else {
-            normal.unit.max(reach / 2.0) / calm
+            normal.unit.max(reach / 2.0) / damping
         };
         Measured {
             at: now.at,
             value,
-            baseline: self.told(normal.expected, spread),
+            baseline: self.stats(normal.expected, spread),
             low: normal.low,
             high: normal.high,
             sigma,
             distance: sigma,
-            tail_probability: self.values.tail(value, place.y, d >= 0.0),
+            tail_probability: self.values.tail(value, position.y, d >= 0.0),
             trend_per_hour: self.trend.line.slope * 3600.0,
-            seconds_to_limit: self.seconds_to_limit(value, nature, normal.unit),
+            seconds_to_limit: self.seconds_to_limit(value, properties, normal.unit),
             surprise: 0.0,
             views: Views::default(),
             phase: match (starting, normal.seasonal) {
@@ -376,13 +381,13 @@ impl Baseline {
 
     fn views(
         &mut self,
-        taken: &input::Taken,
-        place: &Place,
+        accepted: &input::Accepted,
+        position: &Position,
         measured: &Measured,
-        nature: &Nature,
+        properties: &Properties,
         now: Moment,
     ) -> Views {
-        let value = taken.value;
+        let value = accepted.value;
         if !self.values.has_grid() {
             return Views::default();
         }
@@ -393,24 +398,24 @@ impl Baseline {
             0.0
         };
         let floor = (0.005 * q.p50.abs() + steps)
-            .max(0.01 * nature.range())
-            .max(nature.grain);
+            .max(0.01 * properties.range())
+            .max(properties.grain);
         let span = q.span();
-        let (new, is_below) = self
+        let (gap, is_below) = self
             .surprise
-            .distance(self.values.scale, value, place.y)
+            .distance(self.values.scale, value, position.y)
             .unwrap_or((0.0, false));
-        let sparse = if new > 0.0 {
-            let nearest = if is_below { value - new } else { value + new };
+        let sparse = if gap > 0.0 {
+            let nearest = if is_below { value - gap } else { value + gap };
             self.values.sparse(nearest, is_below)
         } else {
             0.0
         };
-        // The band as it is told: it moves along with a level that moved for good.
+        // Use the reported range, which follows a permanent level shift.
         let outside = |_| (value - measured.high).max(measured.low - value).max(0.0);
-        let outside = place.usual.map(outside);
-        let learns = !self.learning.is_excluded(now.at);
-        let seen = surprise::Seen {
+        let outside = position.usual.map(outside);
+        let should_learn = !self.learning.is_excluded(now.at);
+        let seen = surprise::Observation {
             value,
             expected: measured.baseline.expected,
             span,
@@ -420,23 +425,25 @@ impl Baseline {
             age_s: self.input.age_s(),
         };
         let rare = if is_below { sparse } else { q.high - q.p99 };
-        let mut views = self.surprise.weigh(&seen, new, taken.passed_s, learns);
-        let is_far = new > rare.max(floor);
+        let mut views = self
+            .surprise
+            .score(&seen, gap, accepted.elapsed_s, should_learn);
+        let is_far = gap > rare.max(floor);
         let was_far = std::mem::replace(&mut self.surprise.was_far, is_far);
         views.is_unheard_of = is_far && was_far;
-        if learns {
-            self.surprise.learn(place.y, now.at.as_millis());
+        if should_learn {
+            self.surprise.learn(position.y, now.at.as_millis());
         }
         views
     }
 
-    /// Carries all that is packed on a scale over to the values' new one.
+    /// Converts all quantized data to the current scale of the values.
     fn rescale(&mut self, from: values::Scale) {
         self.season.rescale(from, self.values.scale);
         self.surprise.rescale(from, self.values.scale);
     }
 
-    fn told(&self, expected: f64, spread: f64) -> BaselineStats {
+    fn stats(&self, expected: f64, spread: f64) -> BaselineStats {
         let q = &self.values.quantiles;
         BaselineStats {
             mean: self.values.mean(),
@@ -451,17 +458,22 @@ impl Baseline {
         }
     }
 
-    fn normal(&mut self, value: f64, usual: Option<season::Usual>, nature: &Nature) -> Normal {
-        let unit = self.unit(value, nature);
-        let lately = self.learning.lately();
+    fn normal(
+        &mut self,
+        value: f64,
+        usual: Option<season::Usual>,
+        properties: &Properties,
+    ) -> Normal {
+        let unit = self.unit(value, properties);
+        let recent = self.learning.recent();
         match usual {
             Some(usual) => {
-                // A level that moved for good takes the band along; the old one stays normal too.
+                // A permanent level shift extends the range. The previous level remains normal.
                 let (low, high) = (
-                    usual.low + lately.shift.min(0.0),
-                    usual.high + lately.shift.max(0.0),
+                    usual.low + recent.shift.min(0.0),
+                    usual.high + recent.shift.max(0.0),
                 );
-                let expected = (usual.expected + lately.shift).clamp(low, high);
+                let expected = (usual.expected + recent.shift).clamp(low, high);
                 Normal {
                     expected,
                     low,
@@ -479,9 +491,9 @@ impl Baseline {
             },
             None => {
                 let q = &self.values.quantiles;
-                let (low, high) = (q.low.min(lately.level), q.high.max(lately.level));
+                let (low, high) = (q.low.min(recent.level), q.high.max(recent.level));
                 Normal {
-                    expected: lately.level,
+                    expected: recent.level,
                     low,
                     high,
                     unit,
@@ -491,11 +503,12 @@ impl Baseline {
         }
     }
 
-    /// What one spread is at least, in the series' unit.
-    fn unit(&self, value: f64, nature: &Nature) -> f64 {
+    /// Returns the minimum size of a spread, in the series' unit.
+    fn unit(&self, value: f64, properties: &Properties) -> f64 {
         let q = &self.values.quantiles;
         let age_s = self.input.age_s();
-        // Caution while young: 1 at the start, 0.13 and 0.26 after an hour, 0.01 and 0.05 after a week.
+        // These margins shrink with age: both start at 1, and are 0.13 and 0.26 after an hour, and
+        // 0.01 and 0.05 after a week.
         let young = 60.0 / (60.0 + age_s);
         let (young, long_young) = (young.sqrt(), young.cbrt());
         let few = 1.0 + 3.0 / (self.values.learned.max(1) as f64);
@@ -504,42 +517,42 @@ impl Baseline {
         let moved = self.values.finest < f64::MAX;
 
         let noise = self.learning.noise() * (1.1 + 2.0 * long_young);
-        let shown = span * (0.03 + 1.6 * long_young) * few;
-        // Where the rarest values lie far beyond the rare ones, the next may lie as far again.
+        let of_span = span * (0.03 + 1.6 * long_young) * few;
+        // With a heavy tail, the next extreme may be as far out again.
         let tail = if value > q.p50 { q.high - q.p99 } else { 0.0 };
         let of_median = median * (0.005 + 0.045 * young);
-        let of_range = nature.range() * (0.01 + 0.085 * young);
+        let of_range = properties.range() * (0.01 + 0.085 * young);
         let steps = if moved { 2.0 * self.values.finest } else { 0.0 };
-        // A series that never moved is trusted the more, the longer it has not.
-        let grain = if moved || nature.bounds.is_some() || nature.harm == Harm::Low {
+        // The longer a series has been constant, the smaller a change that counts.
+        let grain = if moved || properties.bounds.is_some() || properties.harm == Harm::Low {
             0.0
         } else {
-            self.grain(value, nature) * (0.15 + 10.0 * young)
+            self.grain(value, properties) * (0.15 + 10.0 * young)
         };
-        // A counter that begins to count is how services start.
-        let starting_counter = match nature.kind {
+        // A counter that starts counting usually indicates a service that is starting.
+        let starting_counter = match properties.kind {
             SeriesKind::Counter => 0.34 * long_young * (value - q.p50).abs(),
             SeriesKind::Gauge => 0.0,
         };
         [
             noise,
-            shown,
+            of_span,
             tail,
             of_median,
             of_range,
             steps,
             grain,
             starting_counter,
-            nature.grain,
+            properties.grain,
             1e-12 * value.abs(),
         ]
         .into_iter()
         .fold(1e-9, f64::max)
     }
 
-    /// The least step a series seems able to make: one event in an interval, one decimal place.
-    fn grain(&self, value: f64, nature: &Nature) -> f64 {
-        if nature.kind == SeriesKind::Counter {
+    /// Estimates the series' resolution: 1 event per interval, or its last decimal place.
+    fn grain(&self, value: f64, properties: &Properties) -> f64 {
+        if properties.kind == SeriesKind::Counter {
             return 1.0 / self.input.step_s().max(0.05);
         }
         let whole = |x: f64| (x - x.round()).abs() < 1e-6;
@@ -549,29 +562,29 @@ impl Baseline {
             .unwrap_or(1e-6)
     }
 
-    fn seconds_to_limit(&self, value: f64, nature: &Nature, unit: f64) -> Option<f64> {
-        let (bounds, line) = (nature.bounds?, self.trend.line);
-        let left = match (nature.harm, line.slope > 0.0) {
+    fn seconds_to_limit(&self, value: f64, properties: &Properties, unit: f64) -> Option<f64> {
+        let (bounds, line) = (properties.bounds?, self.trend.line);
+        let left = match (properties.harm, line.slope > 0.0) {
             (Harm::High | Harm::Both, true) => bounds.max - value,
             (Harm::Low, false) => bounds.min - value,
             _ => return None,
         };
-        // A line that explains most of what was seen, and rose by more than noise does.
-        let is_clear = line.fit >= 0.8 && line.rise.abs() >= unit.min(0.02 * nature.range());
+        // The line must explain most of the variance and rise by more than the noise.
+        let is_clear = line.fit >= 0.8 && line.rise.abs() >= unit.min(0.02 * properties.range());
         let eta_s = (left / line.slope).max(0.0);
-        (is_clear && eta_s.is_finite() && eta_s <= FARTHEST_LIMIT_S).then_some(eta_s)
+        (is_clear && eta_s.is_finite() && eta_s <= MAX_ETA_S).then_some(eta_s)
     }
 }
 
-/// Where a sample lies.
-struct Place {
-    /// On the scale of the values.
+/// A sample's position in the model.
+struct Position {
+    /// Its coordinate on the scale of the values.
     y: f64,
-    /// Among those of this time of the week.
+    /// The normal range at its time of the week.
     usual: Option<season::Usual>,
 }
 
-/// What is normal for one sample.
+/// The normal range for one sample.
 struct Normal {
     expected: f64,
     low: f64,
@@ -580,8 +593,9 @@ struct Normal {
     seasonal: bool,
 }
 
-/// Spreads from what is expected: within the band its edge counts as two at most; beyond it each
-/// unit counts as one more, the first of them as half, for the edge is only what happened to be seen.
+/// Converts a deviation to spreads. The edge of the normal range counts as at most 2. Each unit
+/// beyond it adds about 1, but the first only half, because the edge is merely the observed
+/// extreme.
 fn distance(d: f64, reach: f64, unit: f64) -> f64 {
     if d <= reach {
         return d / unit.max(reach / 2.0);

@@ -1,51 +1,51 @@
-//! What can go wrong in this crate.
+//! The crate's error type.
 
-/// Why a baseline can't be configured or restored.
+/// An invalid configuration or saved state.
 #[derive(Debug, thiserror::Error)]
 pub enum BaselineError {
-    /// A time zone that the host does not know.
+    /// The time zone is unknown on this host.
     #[error(
         "baseline.timezone: unknown time zone `{name}`; use a name such as `Europe/Berlin`, \
          `UTC` or `system`, and check that the tzdata package is installed"
     )]
     Zone {
-        /// As it was written.
+        /// The configured name.
         name: String,
-        /// Why not.
+        /// The cause.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// A setting out of its range.
+    /// A setting is out of range.
     #[error("baseline.{field}: {found} is out of range; use a value from {least} to {most}")]
     Range {
-        /// Which setting.
+        /// The setting's name.
         field: &'static str,
-        /// What was written.
+        /// The configured value.
         found: u64,
-        /// The least allowed.
+        /// The minimum.
         least: u64,
-        /// The most allowed.
+        /// The maximum.
         most: u64,
     },
-    /// An override that says nothing, or too much.
+    /// An override is incomplete or contradictory.
     #[error("baseline.overrides[{index}]: {why}")]
     Override {
-        /// Which, from 0.
+        /// The override's zero-based index.
         index: usize,
-        /// What is wrong, and what to write.
+        /// The problem and how to fix it.
         why: String,
     },
-    /// A state of a version that this binary does not know.
+    /// The saved state has an unsupported version.
     #[error(
         "the saved baseline has version {0}, but this binary supports {known}; use a newer \
          binary, or let the series be relearned",
         known = crate::engine::STATE_VERSION
     )]
     Version(u8),
-    /// A state whose bytes can't be read.
+    /// The saved state cannot be decoded.
     #[error("cannot decode the saved baseline; the series will be relearned")]
     Unreadable(#[source] hale_model::wire::WireError),
-    /// A state that can be read and makes no sense.
+    /// The saved state is empty or has invalid values.
     #[error("the saved baseline is damaged: {0}; the series will be relearned")]
     Damaged(&'static str),
 }

@@ -1,12 +1,13 @@
-//! Why a value is as normal or as strange as it is said to be, in words and in figures.
+//! Explains a reading's score in words and figures.
 
 use crate::engine::{Measured, Phase};
 use hale_model::HostName;
 use serde::{Deserialize, Serialize};
 
-/// A surprise, and how many false alerts a series gives in a week if one is told from there on:
-/// measured on 716 weeks of series in which nothing was wrong (Numenta Anomaly Benchmark 1.1 and
-/// ASD), an alert being told once in twelve hours unless it doubles.
+/// Score thresholds with their false alerts per series and week.
+///
+/// They were measured on 716 weeks of anomaly-free series (Numenta Anomaly Benchmark 1.1 and ASD),
+/// with at most one alert per 12 hours unless the score doubles.
 const FALSE_ALERTS: [(f64, f64); 7] = [
     (0.25, 1.46),
     (0.5, 0.56),
@@ -17,8 +18,8 @@ const FALSE_ALERTS: [(f64, f64); 7] = [
     (16.0, 0.0014),
 ];
 
-/// How many false alerts a series gives in a week if all that surprises at least so much is told:
-/// between the points of the table straight on a logarithmic scale, and its ends beyond them.
+/// Estimates the false alerts per series and week at a score threshold. It interpolates the table
+/// on a log-log scale and clamps at both ends.
 pub fn false_alerts_per_week(surprise: f64) -> f64 {
     let surprise = surprise.max(0.0);
     let next = FALSE_ALERTS.iter().position(|(s, _)| surprise < *s);
@@ -33,34 +34,34 @@ pub fn false_alerts_per_week(surprise: f64) -> f64 {
     }
 }
 
-/// What is told of one reading.
+/// The explanation of one reading.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// In sentences, the most telling first.
+    /// The reasons, most significant first.
     pub why: Vec<String>,
-    /// How surprising: 1 is a warning.
+    /// The anomaly score: 1 is a warning.
     pub surprise: f64,
-    /// False alerts per series and week at this surprise.
+    /// False alerts per series and week at this score.
     pub false_alerts_per_week: f64,
-    /// Of 1, how new the value is.
+    /// The score's component for a value that has not been seen before.
     pub novelty: f64,
-    /// How sudden.
+    /// The component for a sudden change.
     pub deviation: f64,
-    /// How unlike this time of the day.
+    /// The component for an unusual value at this time of day.
     pub time_of_day: f64,
-    /// How much was known.
+    /// The baseline's maturity.
     pub phase: Phase,
-    /// Seconds the series has been watched.
+    /// How long the series has been observed.
     pub age_seconds: u64,
-    /// Samples learned.
+    /// The number of learned samples.
     pub samples: u64,
 }
 
 impl Explanation {
-    /// Says where the baseline began, if it began elsewhere.
-    pub(crate) fn begun_from(&mut self, sisters: &[HostName]) {
-        if !sisters.is_empty() {
-            let names: Vec<&str> = sisters.iter().map(HostName::as_str).collect();
+    /// Names the peers that seeded the baseline, if any.
+    pub(crate) fn add_seed_peers(&mut self, peers: &[HostName]) {
+        if !peers.is_empty() {
+            let names: Vec<&str> = peers.iter().map(HostName::as_str).collect();
             self.why.push(format!(
                 "the baseline was seeded from peers with the same role ({}), because this \
                  host's first values matched theirs",
@@ -69,15 +70,15 @@ impl Explanation {
         }
     }
 
-    /// Says which jobs usually run at this time.
-    pub(crate) fn beside(&mut self, jobs: Vec<String>) {
+    /// Adds the jobs that usually run at this time.
+    pub(crate) fn add_jobs(&mut self, jobs: Vec<String>) {
         self.why.extend(jobs);
     }
 
-    /// Of a reading.
+    /// Explains a measurement.
     pub fn of(m: &Measured) -> Self {
         Self {
-            why: why(m),
+            why: reasons(m),
             surprise: m.surprise,
             false_alerts_per_week: false_alerts_per_week(m.surprise),
             novelty: m.views.novelty.into(),
@@ -90,10 +91,10 @@ impl Explanation {
     }
 }
 
-/// A view counts as telling from here on.
-const TELLING: f32 = 0.5;
+/// The minimum score at which a component is mentioned.
+const MIN_SIGNIFICANT_SCORE: f32 = 0.5;
 
-fn why(m: &Measured) -> Vec<String> {
+fn reasons(m: &Measured) -> Vec<String> {
     let known = match m.phase {
         Phase::Starting => {
             return vec!["too few samples to evaluate this series yet".to_owned()];
@@ -126,8 +127,8 @@ fn why(m: &Measured) -> Vec<String> {
         ),
     ];
     views.sort_by(|a, b| b.0.total_cmp(&a.0));
-    let telling = views.iter().filter(|(x, _)| *x >= TELLING);
-    why.extend(telling.map(|(_, text)| (*text).to_owned()));
+    let significant = views.iter().filter(|(x, _)| *x >= MIN_SIGNIFICANT_SCORE);
+    why.extend(significant.map(|(_, text)| (*text).to_owned()));
     if m.held_back {
         why.push("the value is excluded from the baseline for now".to_owned());
     }
@@ -141,7 +142,7 @@ fn why(m: &Measured) -> Vec<String> {
     why
 }
 
-/// Four digits that matter.
+/// Formats a number with 4 significant digits.
 fn short(x: f64) -> String {
     let size = x.abs();
     if size != 0.0 && !(1e-3..1e6).contains(&size) {
@@ -175,7 +176,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn the_rate_of_false_alerts_falls_with_the_surprise() {
+    fn the_false_alert_rate_decreases_with_the_score() {
         let rates: Vec<f64> = (0..400)
             .map(|i| false_alerts_per_week(f64::from(i) / 10.0))
             .collect();
@@ -199,14 +200,14 @@ mod tests {
         for n in 1..20_000 {
             measure(n, 71.0 + (n * 7919 % 100) as f64 / 100.0);
         }
-        let told = Explanation::of(&measure(20_000, 92.0).unwrap());
+        let explanation = Explanation::of(&measure(20_000, 92.0).unwrap());
         expect![[r#"
             92 is 19.4σ above the 71.46 expected at this time of the week (normal range 71 to 71.99)
             no similar value was seen in recent weeks, except possibly in the last few hours
             the change from the recent level is larger than on a typical day
             no similar value was seen at this time of day in the last 2 weeks
             the value is excluded from the baseline for now"#]]
-        .assert_eq(&told.why.join("\n"));
-        assert!(told.false_alerts_per_week < 0.01 && told.phase == Phase::Seasonal);
+        .assert_eq(&explanation.why.join("\n"));
+        assert!(explanation.false_alerts_per_week < 0.01 && explanation.phase == Phase::Seasonal);
     }
 }

@@ -1,5 +1,4 @@
-//! What reads bytes from outside here, to be held against hostile ones: states from the disk, and
-//! times and values of any kind.
+//! Fuzz targets for untrusted input: saved states, and arbitrary times and values.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -8,7 +7,7 @@ use hale_hostile::Parser;
 use hale_model::{Sample, SeriesKey, Timestamp};
 use std::time::Duration;
 
-/// All of them.
+/// The crate's fuzz targets.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "baseline_state",
@@ -40,7 +39,7 @@ fn with(sample: &Sample, value: f64) -> Sample {
     }
 }
 
-/// Baselines of a minute, and of some weeks.
+/// Returns encoded baselines with seconds to weeks of history.
 fn states() -> Vec<Vec<u8>> {
     let of = |sample: &Sample, count: i64, step_ms: i64| {
         let mut baseline = Baseline::new(WINDOW);
@@ -59,16 +58,16 @@ fn states() -> Vec<Vec<u8>> {
     ]
 }
 
-/// A state that is read is one that can be gone on from, whatever comes and whenever.
+/// Checks that any state that decodes stays valid after merging and after arbitrary samples.
 fn state(bytes: &[u8]) {
     let Ok(mut baseline) = Baseline::from_bytes(bytes) else {
         return;
     };
-    let sister = |bytes: &[u8]| Baseline::from_bytes(bytes).unwrap();
+    let decode = |bytes: &[u8]| Baseline::from_bytes(bytes).unwrap();
     for other in states() {
-        let sisters = vec![baseline.clone(), sister(&other)];
-        if let Some(merged) = Baseline::of_sisters(sisters, WINDOW, Profile::Balanced) {
-            sister(&merged.to_bytes().unwrap());
+        let peers = vec![baseline.clone(), decode(&other)];
+        if let Some(merged) = Baseline::from_peers(peers, WINDOW, Profile::Balanced) {
+            decode(&merged.to_bytes().unwrap());
         }
     }
     let last = baseline.last_at().as_millis();
@@ -98,7 +97,7 @@ fn values(count: i64, step_ms: i64) -> Vec<u8> {
     (0..count).flat_map(one).collect()
 }
 
-/// Pairs of a time and a value, eight bytes each.
+/// Replays pairs of an 8-byte time and an 8-byte value.
 fn observe(bytes: &[u8]) {
     let utc = LocalTime::named("UTC").unwrap();
     for sample in samples() {
@@ -119,12 +118,12 @@ mod tests {
     use hale_hostile::hold;
 
     #[test]
-    fn a_state_from_the_disk_may_be_anything() {
+    fn arbitrary_saved_states_do_not_panic() {
         hold(&PARSERS[0]);
     }
 
     #[test]
-    fn times_and_values_may_be_anything() {
+    fn arbitrary_times_and_values_do_not_panic() {
         hold(&PARSERS[1]);
     }
 }

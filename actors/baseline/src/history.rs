@@ -1,27 +1,27 @@
-//! The last readings of each series, kept to be looked at.
+//! The recent readings and anomalies of each series, for display.
 
 use crate::engine::Measured;
 use hale_model::{Severity, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// The most points that a host keeps of all its series together: 32 bytes each.
+/// The maximum number of points across all series of a host. Each takes 32 bytes.
 pub const MAX_POINTS: usize = 250_000;
 
-/// One reading as it was then.
+/// A past reading.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Point {
-    /// When.
+    /// The time of the sample.
     pub at: Timestamp,
-    /// The value judged: for a counter its rate per second.
+    /// The scored value. For a counter, this is its rate per second.
     pub value: f64,
-    /// What was expected.
+    /// The expected value.
     pub expected: f32,
-    /// The least that was normal.
+    /// The lower end of the normal range.
     pub low: f32,
-    /// The most that was normal.
+    /// The upper end of the normal range.
     pub high: f32,
-    /// How many spreads from what was expected.
+    /// The distance from the expected value, in spreads.
     pub sigma: f32,
 }
 
@@ -38,21 +38,21 @@ impl From<&Measured> for Point {
     }
 }
 
-/// A time in which a series was anomalous.
+/// A period during which a series was anomalous.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Episode {
-    /// Since when.
+    /// The start.
     pub from: Timestamp,
-    /// Until when; none while it goes on.
+    /// The end, or `None` while the anomaly is active.
     pub until: Option<Timestamp>,
-    /// The gravest it was.
+    /// The highest severity reached.
     pub severity: Severity,
 }
 
-/// How many episodes are kept of a series.
-const EPISODES: usize = 8;
+/// The maximum number of episodes per series.
+const MAX_EPISODES: usize = 8;
 
-/// What is kept of one series.
+/// The history of one series.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     points: VecDeque<Point>,
@@ -60,23 +60,23 @@ pub(crate) struct History {
 }
 
 impl History {
-    pub(crate) fn push(&mut self, point: Point, most: usize) {
-        while self.points.len() >= most.max(1) {
+    pub(crate) fn push(&mut self, point: Point, limit: usize) {
+        while self.points.len() >= limit.max(1) {
             self.points.pop_front();
         }
-        if most > 0 {
+        if limit > 0 {
             self.points.push_back(point);
         }
     }
 
-    /// Notes whether the series is anomalous now.
-    pub(crate) fn note(&mut self, at: Timestamp, active: Option<(Severity, Timestamp)>) {
+    /// Opens, updates or closes an episode according to the active anomaly.
+    pub(crate) fn record(&mut self, at: Timestamp, active: Option<(Severity, Timestamp)>) {
         let open = self.episodes.back_mut().filter(|e| e.until.is_none());
         match (open, active) {
             (Some(open), Some((severity, _))) => open.severity = open.severity.max(severity),
             (Some(open), None) => open.until = Some(at),
             (None, Some((severity, since))) => {
-                if self.episodes.len() >= EPISODES {
+                if self.episodes.len() >= MAX_EPISODES {
                     self.episodes.pop_front();
                 }
                 self.episodes.push_back(Episode {
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn an_episode_is_as_grave_as_it_became() {
+    fn an_episode_keeps_its_highest_severity() {
         let mut history = History::default();
         for (s, active) in [
             (1, None),
@@ -137,11 +137,11 @@ mod tests {
             (5, None),
             (6, None),
         ] {
-            history.note(at(s), active.map(|severity| (severity, at(2))));
+            history.record(at(s), active.map(|severity| (severity, at(2))));
         }
-        let told: Vec<_> = history.episodes().copied().collect();
+        let episodes: Vec<_> = history.episodes().copied().collect();
         assert_eq!(
-            told,
+            episodes,
             [Episode {
                 from: at(2),
                 until: Some(at(5)),

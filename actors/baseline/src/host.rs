@@ -1,9 +1,9 @@
-//! All series of a host: their baselines, what of them is anomalous, and what is to be saved.
+//! Tracks the baselines and anomalies of all series on a host.
 
+mod corroboration;
 mod eviction;
 mod jobs;
 mod peer_baselines;
-mod surprised;
 
 pub use peer_baselines::{Known, MAX_PEERS, MAX_REQUESTED_SERIES};
 
@@ -14,6 +14,7 @@ use crate::error::BaselineError;
 use crate::explain::Explanation;
 use crate::history::{Episode, History, MAX_POINTS, Point};
 use crate::moment::{LocalTime, Moment};
+use corroboration::{Corroboration, MIN_ELEVATED_SCORE};
 use hale_model::{
     Anomaly, Batch, Bounds, Harm, HostName, Observed, Sample, SeriesKey, SeriesKind, ServiceName,
     Severity, Timestamp,
@@ -23,27 +24,26 @@ use peer_baselines::Trial;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
-use surprised::{LEAST_SURPRISED, Surprised};
 
-/// The most anomalies handed on in one round, the gravest.
+/// The maximum number of anomalies per collection cycle. The most severe are kept.
 pub const MAX_ANOMALIES: usize = 1000;
-/// An active series that has been silent for so many of its steps, and at least a minute, is gone.
-const SILENT_STEPS: u32 = 10;
-const SILENT_LEAST: Duration = Duration::from_secs(60);
-/// So many rounds before a series is told for the first time are known to have been zero, where it
-/// was zero while it was not told.
-const MAX_ROUNDS: usize = 64;
+/// An anomaly is cleared once its series has missed this many intervals, and at least a minute.
+const MAX_MISSED_INTERVALS: u32 = 10;
+const MIN_STALE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of past collection cycles that are backfilled with zeros for a new `from_zero`
+/// series.
+const MAX_BACKFILL_CYCLES: usize = 64;
 
 /// An external series is in one of this many periodic saves.
 const SAVE_TURNS: u8 = 12;
 
-/// The row of the jobs: no name of a series.
+/// The store key of the job history. It is not a valid series name.
 const JOBS_ROW: &[u8] = b"{jobs}";
 
-/// One row of the store: a series' name and its state; no state removes it.
+/// A row of the store: a series name and its state. `None` deletes the row.
 pub type Row = (Vec<u8>, Option<Vec<u8>>);
 
-/// Which series are meant. What is not given fits all.
+/// Selects series. An absent pattern matches all of them.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SeriesFilter {
@@ -54,50 +54,50 @@ pub struct SeriesFilter {
 }
 
 impl SeriesFilter {
-    fn fits(&self, sample: &Sample) -> bool {
+    fn selects(&self, sample: &Sample) -> bool {
         let (series, service) = (self.series.as_deref(), self.service.as_deref());
         matches(series, service, &sample.series, sample.service.as_ref())
     }
 }
 
-/// What is known of one series, for people.
+/// A summary of one series, for display.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SeriesView {
-    /// Which.
+    /// The series.
     pub series: SeriesKey,
     /// The service it belongs to.
     pub service: Option<ServiceName>,
-    /// How its values are read.
+    /// Whether it is a gauge or a counter.
     pub kind: SeriesKind,
     /// Its natural range.
     pub bounds: Option<Bounds>,
-    /// Which way trouble lies.
+    /// The direction in which it is unhealthy.
     pub harm: Harm,
-    /// The last sample held against its baseline.
+    /// The latest measurement.
     pub latest: Option<Measured>,
-    /// How sensitive it is judged; none if it is never judged.
+    /// Its sensitivity, or `None` if it is ignored.
     pub sensitivity: Option<Sensitivity>,
-    /// How much is known.
+    /// Its baseline's maturity.
     pub phase: Phase,
-    /// Seconds between its samples, typically.
+    /// The typical interval between its samples.
     pub step_seconds: f64,
-    /// The severity of the anomaly it is in, and since when.
+    /// The severity and start of its active anomaly.
     pub anomaly: Option<(Severity, Timestamp)>,
 }
 
-/// All that is known of one series, for people.
+/// The details of one series, for display.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SeriesDetail {
-    /// What the list of series tells of it.
+    /// The summary.
     #[serde(flatten)]
     pub view: SeriesView,
-    /// The last readings, the oldest first.
+    /// The recent readings, oldest first.
     pub points: Vec<Point>,
-    /// When it was anomalous, as far as it is remembered; the oldest first.
+    /// The recent anomalies, oldest first.
     pub episodes: Vec<Episode>,
-    /// Why the last reading is as normal or as strange as it is said to be; none before the first.
+    /// The explanation of the latest reading, if there is one.
     pub explanation: Option<Explanation>,
-    /// The hosts of the same role from which it began, if it did.
+    /// The peers that seeded its baseline, if any.
     pub begun_from: Vec<HostName>,
 }
 
@@ -110,10 +110,10 @@ struct Series {
     latest: Option<Measured>,
     history: History,
     trial: Option<Box<Trial>>,
-    /// The sisters from which its baseline began.
-    begun_from: Vec<HostName>,
-    /// Whether sisters were asked for what they know.
-    asked: bool,
+    /// The peers that seeded the baseline.
+    seeded_from: Vec<HostName>,
+    /// Whether its baseline has been requested from peers.
+    requested: bool,
     seen_at: Timestamp,
     unsaved: bool,
     /// The store may have a row for it.
@@ -128,30 +128,30 @@ pub struct HostBaselines {
     local: LocalTime,
     series: HashMap<SeriesKey, Box<Series>>,
     active: BTreeSet<SeriesKey>,
-    /// Restored, and not yet seen since.
+    /// Restored baselines whose series has not been seen since start-up.
     restored: HashMap<SeriesKey, Box<Baseline>>,
-    /// To be removed from the store.
-    gone: BTreeSet<SeriesKey>,
+    /// Series to delete from the store.
+    deleted: BTreeSet<SeriesKey>,
     evicted: u64,
     /// The number of external series, which have a limit of their own.
     external: usize,
     /// When silent external series were last evicted.
     swept_at: Option<Timestamp>,
     save_turn: u8,
-    surprised: Surprised,
+    corroboration: Corroboration,
     tags: Tags,
     jobs: Jobs,
-    /// When the last round was taken.
+    /// The time of the latest collection cycle.
     now: Option<Moment>,
-    /// When the last rounds were taken, the oldest first.
-    rounds: VecDeque<Moment>,
+    /// The times of recent collection cycles, oldest first.
+    cycles: VecDeque<Moment>,
 }
 
 impl HostBaselines {
-    /// Without any series yet.
+    /// Creates an empty set of baselines.
     ///
     /// # Errors
-    /// If the configuration makes no sense.
+    /// Fails if the configuration is invalid.
     pub fn new(config: BaselineConfig) -> Result<Self, BaselineError> {
         config.check()?;
         let local = LocalTime::named(&config.timezone)?;
@@ -161,35 +161,35 @@ impl HostBaselines {
             series: HashMap::new(),
             active: BTreeSet::new(),
             restored: HashMap::new(),
-            gone: BTreeSet::new(),
+            deleted: BTreeSet::new(),
             evicted: 0,
             external: 0,
             swept_at: None,
             save_turn: 0,
-            surprised: Surprised::default(),
+            corroboration: Corroboration::default(),
             tags: Tags::new(),
             jobs: Jobs::default(),
             now: None,
-            rounds: VecDeque::new(),
+            cycles: VecDeque::new(),
         })
     }
 
-    /// How many series are kept.
+    /// Returns the number of tracked series.
     pub fn len(&self) -> usize {
         self.series.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether no series is tracked.
     pub fn is_empty(&self) -> bool {
         self.series.is_empty()
     }
 
-    /// How many series gave way to others since the start.
+    /// Returns the number of series evicted since start-up.
     pub fn evicted(&self) -> u64 {
         self.evicted
     }
 
-    /// Takes a round of samples in, and tells what of the host is anomalous.
+    /// Evaluates a batch of samples, and returns the host's anomalies.
     pub fn observe(&mut self, batch: Batch) -> Observed {
         let Batch {
             host,
@@ -200,24 +200,24 @@ impl HostBaselines {
             is_extra,
             ..
         } = batch;
-        self.take_tags(&snapshot);
+        self.update_tags(&snapshot);
         let now = self.local.moment(at);
         self.now = Some(now);
         if !is_extra {
-            if self.rounds.len() == MAX_ROUNDS {
-                self.rounds.pop_front();
+            if self.cycles.len() == MAX_BACKFILL_CYCLES {
+                self.cycles.pop_front();
             }
-            self.rounds.push_back(now);
+            self.cycles.push_back(now);
         }
         self.jobs.started(jobs_started(&snapshot), now);
-        self.surprised.forget(at);
+        self.corroboration.forget(at);
         let mut cleared = BTreeSet::new();
         let mut values = Vec::with_capacity(samples.len());
         for sample in samples {
             self.observe_one(sample, now, is_extra, &mut cleared, &mut values);
         }
         self.evict_external(at);
-        self.clear_the_silent(at, &mut cleared, &mut values);
+        self.clear_stale(at, &mut cleared, &mut values);
         let cleared = cleared.into_iter().collect();
         Observed {
             at,
@@ -231,11 +231,11 @@ impl HostBaselines {
         }
     }
 
-    /// Whoever changes a host's tags changes how its series are judged.
-    fn take_tags(&mut self, snapshot: &serde_json::Value) {
-        let told = snapshot.get("tags").and_then(|t| t.as_object());
-        let told = told.into_iter().flatten();
-        let tags: Tags = told
+    /// Updates the host's tags, which determine the overrides that apply.
+    fn update_tags(&mut self, snapshot: &serde_json::Value) {
+        let reported = snapshot.get("tags").and_then(|t| t.as_object());
+        let reported = reported.into_iter().flatten();
+        let tags: Tags = reported
             .filter_map(|(k, v)| Some((k.clone(), v.as_str()?.to_owned())))
             .collect();
         if tags == self.tags {
@@ -277,7 +277,7 @@ impl HostBaselines {
         cleared: &mut BTreeSet<SeriesKey>,
         values: &mut Vec<(SeriesKey, f64)>,
     ) {
-        let most_points = self.most_points();
+        let max_points = self.max_points();
         let Some(series) = self.series.get_mut(&sample.series) else {
             if sample.series.is_within_limits() {
                 self.admit(&sample, now.at);
@@ -298,7 +298,7 @@ impl HostBaselines {
                 .baseline
                 .set_profile(self.config.profile_for(&sample, &self.tags));
         }
-        if now.at.since(series.seen_at) > series.patience() {
+        if now.at.since(series.seen_at) > series.stale_timeout() {
             series.state.after_silence();
         }
         let previous = std::mem::replace(&mut series.sample, sample);
@@ -314,21 +314,23 @@ impl HostBaselines {
         if !is_extra {
             series.advance_trial(now);
         }
-        // Among thousands of external series some are always surprised, so they confirm nothing.
-        let is_alone = measured.surprise < LEAST_SURPRISED
+        // Some of thousands of external series always score high, so they corroborate nothing.
+        let is_uncorroborated = measured.surprise < MIN_ELEVATED_SCORE
             || series.sample.is_external
             || series.sensitivity.is_none()
-            || !self.surprised.note(&series.sample.series.metric, now.at);
-        if is_alone {
+            || !self
+                .corroboration
+                .record(&series.sample.series.metric, now.at);
+        if is_uncorroborated {
             measured = measured.by_distance();
         }
         series.latest = Some(measured);
-        series.history.push(Point::from(&measured), most_points);
+        series.history.push(Point::from(&measured), max_points);
         series.unsaved = true;
         let Some(sensitivity) = series.sensitivity else {
-            // It may have been judged until now.
+            // The series may have had an anomaly before it became ignored.
             if series.state.clear(now.at) {
-                series.history.note(now.at, None);
+                series.history.record(now.at, None);
                 self.active.remove(&series.sample.series);
                 cleared.insert(series.sample.series.clone());
             }
@@ -349,8 +351,8 @@ impl HostBaselines {
         let lasts = Duration::from_secs(sample.lasts_seconds.into());
         let reading = measured.reading(sample);
         let anomaly = judge(&reading, sensitivity, lasts, &mut series.state);
-        let told = anomaly.as_ref().map(|a| (a.severity, a.since));
-        series.history.note(now.at, told);
+        let active = anomaly.as_ref().map(|a| (a.severity, a.since));
+        series.history.record(now.at, active);
         match (was_active, anomaly.is_some()) {
             (false, true) => {
                 self.active.insert(sample.series.clone());
@@ -364,14 +366,14 @@ impl HostBaselines {
         }
     }
 
-    /// How many points of each series are kept.
-    fn most_points(&self) -> usize {
+    /// Returns the number of points to keep per series.
+    fn max_points(&self) -> usize {
         self.config
             .history_points
             .min(MAX_POINTS / self.series.len().max(1))
     }
 
-    /// All that is known of one series.
+    /// Returns the details of a series.
     pub fn detail(&self, key: &SeriesKey) -> Option<SeriesDetail> {
         let series = self.series.get(key)?;
         Some(SeriesDetail {
@@ -379,12 +381,12 @@ impl HostBaselines {
             points: series.history.points().copied().collect(),
             episodes: series.history.episodes().copied().collect(),
             explanation: series.latest.as_ref().map(|m| {
-                let mut told = Explanation::of(m);
-                told.begun_from(&series.begun_from);
-                told.beside(self.now.map(|now| self.jobs.at(now)).unwrap_or_default());
-                told
+                let mut explanation = Explanation::of(m);
+                explanation.add_seed_peers(&series.seeded_from);
+                explanation.add_jobs(self.now.map(|now| self.jobs.at(now)).unwrap_or_default());
+                explanation
             }),
-            begun_from: series.begun_from.clone(),
+            begun_from: series.seeded_from.clone(),
         })
     }
 
@@ -395,10 +397,10 @@ impl HostBaselines {
             self.evict_built_in();
         }
         let is_stored =
-            self.gone.remove(&sample.series) || self.restored.contains_key(&sample.series);
+            self.deleted.remove(&sample.series) || self.restored.contains_key(&sample.series);
         let mut baseline = match self.restored.remove(&sample.series) {
             Some(restored) => *restored,
-            None => self.begun(sample, at),
+            None => self.initial_baseline(sample, at),
         };
         baseline.set_profile(self.config.profile_for(sample, &self.tags));
         let series = Series {
@@ -409,8 +411,8 @@ impl HostBaselines {
             latest: None,
             history: History::default(),
             trial: None,
-            begun_from: vec![],
-            asked: false,
+            seeded_from: vec![],
+            requested: false,
             seen_at: at,
             unsaved: false,
             is_stored,
@@ -419,21 +421,20 @@ impl HostBaselines {
         self.series.insert(sample.series.clone(), Box::new(series));
     }
 
-    /// A baseline of a series that was never seen: it has seen nothing, or that it was zero in the
-    /// last rounds.
-    fn begun(&self, sample: &Sample, at: Timestamp) -> Baseline {
+    /// Creates the baseline of a new series. A `from_zero` series is backfilled with zeros.
+    fn initial_baseline(&self, sample: &Sample, at: Timestamp) -> Baseline {
         let mut baseline = Baseline::new(self.config.window());
         if sample.from_zero {
-            let mut nothing = sample.clone();
-            nothing.value = 0.0;
-            for round in self.rounds.iter().filter(|round| round.at < at) {
-                baseline.measure(&nothing, *round);
+            let mut zero = sample.clone();
+            zero.value = 0.0;
+            for cycle in self.cycles.iter().filter(|cycle| cycle.at < at) {
+                baseline.measure(&zero, *cycle);
             }
         }
         baseline
     }
 
-    fn clear_the_silent(
+    fn clear_stale(
         &mut self,
         at: Timestamp,
         cleared: &mut BTreeSet<SeriesKey>,
@@ -445,15 +446,15 @@ impl HostBaselines {
                 cleared.insert(key.clone());
                 return false;
             };
-            let is_silent = at.since(s.seen_at) > s.patience();
-            if is_silent {
+            let is_stale = at.since(s.seen_at) > s.stale_timeout();
+            if is_stale {
                 s.state.clear(at);
-                s.history.note(at, None);
+                s.history.record(at, None);
                 // Such a series is 0 while it is absent, like the CPU usage of a program that ended.
                 values.extend(s.sample.from_zero.then(|| (key.clone(), 0.0)));
                 cleared.insert(key.clone());
             }
-            !is_silent
+            !is_stale
         });
     }
 
@@ -465,66 +466,73 @@ impl HostBaselines {
         let mut anomalies: Vec<(bool, &Anomaly)> = active.collect();
         // Built-in series come first, so that external ones cannot displace them.
         anomalies.sort_by(|(a_is_external, a), (b_is_external, b)| {
-            let far = b.reading.sigma.abs().total_cmp(&a.reading.sigma.abs());
-            let graver = b.severity.cmp(&a.severity).then(far);
-            a_is_external.cmp(b_is_external).then(graver)
+            let by_sigma = b.reading.sigma.abs().total_cmp(&a.reading.sigma.abs());
+            let by_severity = b.severity.cmp(&a.severity).then(by_sigma);
+            a_is_external.cmp(b_is_external).then(by_severity)
         });
         anomalies.truncate(MAX_ANOMALIES);
         anomalies.into_iter().map(|(_, a)| a.clone()).collect()
     }
 
-    /// Excludes a period from what is normal, for the series that fit: an incident, or what Hale
-    /// did itself. They are judged all the same.
-    ///
-    /// Returns how many series fit.
+    /// Excludes a period, such as an incident or a remediation, from learning. Samples in it are
+    /// still scored. Returns the number of matching series.
     pub fn exclude(&mut self, filter: &SeriesFilter, from: Timestamp, until: Timestamp) -> usize {
         let mut count = 0;
-        for series in self.series.values_mut().filter(|s| filter.fits(&s.sample)) {
+        for series in self
+            .series
+            .values_mut()
+            .filter(|s| filter.selects(&s.sample))
+        {
             series.baseline.exclude(from, until);
-            // It would have learned of the period what the baseline has not; sisters may be asked again.
-            series.asked &= series.trial.take().is_none();
+            // A trial would learn the excluded period, so cancel it and allow a new request to
+            // peers.
+            series.requested &= series.trial.take().is_none();
             series.unsaved = true;
             count += 1;
         }
         count
     }
 
-    /// Forgets what was learned of the series that fit: they begin anew, from what hosts of the same
-    /// role know where there are some. An anomaly that goes on ends as any other does.
+    /// Resets the baselines of the matching series, which peers may then seed again. An active
+    /// anomaly clears in the usual way. Returns the number of matching series.
     pub fn forget(&mut self, filter: &SeriesFilter) -> usize {
         let mut count = 0;
-        for series in self.series.values_mut().filter(|s| filter.fits(&s.sample)) {
+        for series in self
+            .series
+            .values_mut()
+            .filter(|s| filter.selects(&s.sample))
+        {
             series.baseline = Baseline::new(self.config.window());
             let profile = self.config.profile_for(&series.sample, &self.tags);
             series.baseline.set_profile(profile);
             series.trial = None;
-            series.begun_from.clear();
-            series.asked = false;
+            series.seeded_from.clear();
+            series.requested = false;
             series.unsaved = true;
             count += 1;
         }
-        // Which service a series belongs to that was not seen since the start is not known.
+        // A restored series has no known service until it is seen again.
         if let (Some(_), None) = (&filter.series, &filter.service) {
-            let fits = |key: &SeriesKey| matches(filter.series.as_deref(), None, key, None);
-            let restored = self.restored.extract_if(|key, _| fits(key));
-            self.gone.extend(restored.map(|(key, _)| key));
+            let selects = |key: &SeriesKey| matches(filter.series.as_deref(), None, key, None);
+            let restored = self.restored.extract_if(|key, _| selects(key));
+            self.deleted.extend(restored.map(|(key, _)| key));
         }
         count
     }
 
-    /// The series that fit, in the order of their names.
+    /// Returns summaries of the matching series, sorted by name.
     pub fn views(&self, filter: &SeriesFilter) -> Vec<SeriesView> {
         let mut views: Vec<SeriesView> = self
             .series
             .values()
-            .filter(|s| filter.fits(&s.sample))
+            .filter(|s| filter.selects(&s.sample))
             .map(|s| s.view())
             .collect();
         views.sort_by(|a, b| a.series.cmp(&b.series));
         views
     }
 
-    /// What has changed since the last call, for the store.
+    /// Returns the rows that have changed since they were last returned.
     pub fn unsaved(&mut self) -> Vec<Row> {
         self.unsaved_rows(None)
     }
@@ -538,8 +546,8 @@ impl HostBaselines {
 
     fn unsaved_rows(&mut self, turn: Option<u8>) -> Vec<Row> {
         let is_due = |s: &Series| !s.sample.is_external || turn.is_none_or(|t| t == s.save_turn);
-        let gone = std::mem::take(&mut self.gone);
-        let mut rows: Vec<Row> = gone.into_iter().map(|key| (name(&key), None)).collect();
+        let deleted = std::mem::take(&mut self.deleted);
+        let mut rows: Vec<Row> = deleted.into_iter().map(|key| (name(&key), None)).collect();
         for (key, series) in self
             .series
             .iter_mut()
@@ -556,7 +564,7 @@ impl HostBaselines {
         rows
     }
 
-    /// Rows that could not be saved are to be saved again.
+    /// Marks rows as unsaved again after a failed write.
     pub fn not_saved(&mut self, rows: &[Row]) {
         if rows.iter().any(|(key, _)| key == JOBS_ROW) {
             self.jobs.not_saved();
@@ -564,17 +572,18 @@ impl HostBaselines {
         for key in rows.iter().filter_map(|(key, _)| series_of(key)) {
             match self.series.get_mut(&key) {
                 Some(series) => series.unsaved = true,
-                None => drop(self.gone.insert(key)),
+                None => drop(self.deleted.insert(key)),
             }
         }
-        // The store may fail for long. Rows that stay behind are removed at the next start.
-        while self.gone.len() > self.config.max_series + self.external {
-            self.gone.pop_first();
+        // Bound the backlog during a long outage of the store. Leftover rows are removed at the
+        // next start.
+        while self.deleted.len() > self.config.max_series + self.external {
+            self.deleted.pop_first();
         }
     }
 
-    /// Takes back what was saved; each series goes on when it is seen again. Returns how many
-    /// could not be read and will be learned anew.
+    /// Loads saved rows. Each baseline resumes when its series is next seen. Returns the number of
+    /// unreadable rows, whose series will be relearned.
     pub fn restore(&mut self, rows: Vec<(Vec<u8>, Vec<u8>)>) -> usize {
         let mut unreadable = 0;
         for (key, bytes) in rows {
@@ -592,7 +601,7 @@ impl HostBaselines {
                     if let Err(error) = result {
                         tracing::warn!(%error, "skipped an unreadable saved baseline");
                     }
-                    self.gone.extend(key);
+                    self.deleted.extend(key);
                 }
             }
         }
@@ -602,7 +611,7 @@ impl HostBaselines {
                 std::cmp::Reverse((SeriesKey::is_built_in(&key.metric), baseline.last_at()))
             });
             let rest = by_age.split_off(self.config.max_series);
-            self.gone.extend(rest.into_iter().map(|(key, _)| key));
+            self.deleted.extend(rest.into_iter().map(|(key, _)| key));
             self.restored = by_age.into_iter().collect();
         }
         unreadable
@@ -610,9 +619,9 @@ impl HostBaselines {
 }
 
 impl Series {
-    /// Silent for longer, it says nothing of what is now.
-    fn patience(&self) -> Duration {
-        (self.baseline.step() * SILENT_STEPS).max(SILENT_LEAST)
+    /// Returns the time without samples after which the series' state is stale.
+    fn stale_timeout(&self) -> Duration {
+        (self.baseline.step() * MAX_MISSED_INTERVALS).max(MIN_STALE_TIMEOUT)
     }
 
     fn view(&self) -> SeriesView {
@@ -639,11 +648,11 @@ impl Series {
     }
 }
 
-/// The jobs that telemetry was told of in this round.
+/// Returns the jobs whose start was logged during this collection cycle.
 fn jobs_started(snapshot: &serde_json::Value) -> impl Iterator<Item = &str> {
-    let told = snapshot.pointer("/metrics/log/jobs_started");
-    let told = told.and_then(|jobs| jobs.as_array());
-    told.into_iter().flatten().filter_map(|job| job.as_str())
+    let jobs = snapshot.pointer("/metrics/log/jobs_started");
+    let jobs = jobs.and_then(|jobs| jobs.as_array());
+    jobs.into_iter().flatten().filter_map(|job| job.as_str())
 }
 
 fn name(key: &SeriesKey) -> Vec<u8> {

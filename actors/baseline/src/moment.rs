@@ -1,28 +1,28 @@
-//! A point in time with the local clock beside it: seasons follow the clock on the wall.
+//! Timestamps with their UTC offset, because daily and weekly patterns follow local time.
 
 use crate::error::BaselineError;
 use hale_model::Timestamp;
 use jiff::tz::TimeZone;
 
-/// Quarter hours of a day.
+/// Quarter hours per day.
 pub(crate) const SLOTS: usize = 96;
-/// Hours of a week.
+/// Hours per week.
 pub(crate) const WEEK_HOURS: usize = 168;
-/// Seconds of a quarter hour.
+/// Seconds per quarter hour.
 pub(crate) const SLOT_S: i64 = 900;
 const DAY_S: i64 = 86_400;
 
-/// A point in time, and how far the local clock is ahead of UTC then.
+/// A point in time and the local UTC offset at that time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
-    /// When.
+    /// The point in time.
     pub at: Timestamp,
     /// Seconds the local clock is ahead of UTC.
     pub utc_offset_s: i32,
 }
 
 impl Moment {
-    /// A moment on a host whose clock shows UTC.
+    /// Creates a moment in UTC.
     pub const fn utc(at: Timestamp) -> Self {
         Self {
             at,
@@ -37,39 +37,39 @@ impl Moment {
             .saturating_sub(4 * DAY_S)
     }
 
-    /// The local day, counted from a Monday.
+    /// Returns the local day, counted from a Monday.
     pub(crate) fn day(self) -> i64 {
         self.local_s().div_euclid(DAY_S)
     }
 
-    /// The second of the local day.
+    /// Returns the second of the local day.
     pub(crate) fn second_of_day(self) -> i64 {
         self.local_s().rem_euclid(DAY_S)
     }
 
-    /// The quarter hour of the local week, 0 on Monday at midnight.
+    /// Returns the quarter hour of the local week, which starts on Monday at midnight.
     pub(crate) fn slot_of_week(self) -> u16 {
         (self.local_s().rem_euclid(7 * DAY_S) / SLOT_S) as u16
     }
 
-    /// Hours into the local week, with their fraction.
+    /// Returns the fractional hours since the start of the local week.
     pub(crate) fn hours_of_week(self) -> f64 {
         self.local_s().rem_euclid(7 * DAY_S) as f64 / 3600.0
     }
 }
 
-/// A time zone, and what the local clock shows in it.
+/// A time zone with a cached UTC offset.
 #[derive(Debug, Clone)]
 pub struct LocalTime {
     zone: TimeZone,
-    known: Option<(i64, i32)>,
+    cached: Option<(i64, i32)>,
 }
 
 impl LocalTime {
-    /// A zone by its name in the IANA database; `system` is the host's own.
+    /// Looks up a zone by its IANA name. `system` selects the host's zone.
     ///
     /// # Errors
-    /// If there is no such zone.
+    /// Fails if the zone is unknown.
     pub fn named(name: &str) -> Result<Self, BaselineError> {
         let zone = match name {
             "system" => TimeZone::system(),
@@ -79,19 +79,19 @@ impl LocalTime {
                 source: Box::new(source),
             })?,
         };
-        Ok(Self { zone, known: None })
+        Ok(Self { zone, cached: None })
     }
 
-    /// The moment that `at` is in this zone.
+    /// Returns `at` with its UTC offset in this zone.
     pub fn moment(&mut self, at: Timestamp) -> Moment {
-        // Clocks change at quarter hours; within one the offset is known.
+        // Offsets change only on quarter-hour boundaries, so cache one per quarter hour.
         let quarter = at.as_millis().div_euclid(SLOT_S * 1000);
-        let utc_offset_s = match self.known {
-            Some((known, offset)) if known == quarter => offset,
+        let utc_offset_s = match self.cached {
+            Some((cached, offset)) if cached == quarter => offset,
             _ => jiff::Timestamp::from_millisecond(at.as_millis())
                 .map_or(0, |t| self.zone.to_offset(t).seconds()),
         };
-        self.known = Some((quarter, utc_offset_s));
+        self.cached = Some((quarter, utc_offset_s));
         Moment { at, utc_offset_s }
     }
 }

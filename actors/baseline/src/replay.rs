@@ -1,5 +1,4 @@
-//! History run through a baseline: rows in, scores and alerts out. Pure, so that any tool can ask
-//! what would have been seen.
+//! Replays historical rows through a baseline to obtain their scores and alerts, without any I/O.
 
 use crate::config::Sensitivity;
 use crate::detect::{AlertState, judge, urgency};
@@ -9,41 +8,40 @@ use hale_model::{Sample, Severity, Timestamp};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// An alert is told again only if it is graver than any within this time.
+/// An alert is repeated within this time only if its severity is higher.
 pub const COOLDOWN: Duration = Duration::from_secs(12 * 3600);
 
-/// Less surprise than this is told nowhere.
-const LEAST_SCORED: f64 = 0.05;
+/// Lower anomaly scores are reported as 0.
+const MIN_SCORE: f64 = 0.05;
 
-/// What was normal for one row.
+/// The normal range at one row.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Normal {
-    /// What was expected.
+    /// The expected value.
     pub expected: f64,
-    /// The least.
+    /// The lower end.
     pub low: f64,
-    /// The most.
+    /// The upper end.
     pub high: f64,
 }
 
-/// What became of one row.
+/// The result for one row.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct ReplayRow {
-    /// From 0 to 1: `s / (s + 1)` of the surprise `s` where it enters a level, a power of two, that
-    /// is higher than any in the last twelve hours, and zero elsewhere: a half is a warning.
+    /// The anomaly score `s` as `s / (s + 1)`, so that 0.5 is a warning. It is 0 unless `s` reaches
+    /// a higher power of 2 than any score in the last 12 hours.
     pub score: f64,
-    /// Whether an alert is told here.
+    /// Whether this row raises an alert.
     pub alert: bool,
     /// The severity of that alert.
     pub severity: Option<Severity>,
-    /// Signed spreads from what was expected.
+    /// The signed distance from the expected value, in spreads.
     pub sigma: f64,
-    /// What was expected, and the least and the most that was normal; none for a row that can't be
-    /// judged.
+    /// The normal range, or `None` if the row cannot be scored.
     pub normal: Option<Normal>,
-    /// How surprising it is, whether it is news or not: 1 is a warning.
+    /// The anomaly score, regardless of the cooldown: 1 is a warning.
     pub surprise: f64,
-    /// The views that it was made of.
+    /// The score's components.
     pub views: Views,
 }
 
@@ -55,12 +53,12 @@ pub struct Replay {
     local: LocalTime,
     baseline: Baseline,
     state: AlertState,
-    told: News,
-    scored: News,
+    alerted: Cooldown,
+    scored: Cooldown,
 }
 
 impl Replay {
-    /// A replay of the series that `sample` describes; its value is not used.
+    /// Creates a replay of the series that `sample` describes. The sample's value is ignored.
     pub fn new(
         sample: Sample,
         sensitivity: Sensitivity,
@@ -73,17 +71,17 @@ impl Replay {
             local,
             baseline: Baseline::new(window),
             state: AlertState::default(),
-            told: News::default(),
-            scored: News::default(),
+            alerted: Cooldown::default(),
+            scored: Cooldown::default(),
         }
     }
 
-    /// Changes what surprises.
+    /// Sets the weighting of the anomaly score.
     pub fn set_profile(&mut self, profile: Profile) {
         self.baseline.set_profile(profile);
     }
 
-    /// The next row.
+    /// Scores the next row.
     pub fn row(&mut self, at: Timestamp, value: f64) -> ReplayRow {
         self.sample.value = value;
         let now = self.local.moment(at);
@@ -92,22 +90,22 @@ impl Replay {
         };
         let reading = measured.reading(&self.sample);
         let surprise = measured.surprise.max(urgency(&reading));
-        let is_scored = surprise >= LEAST_SCORED
+        let is_scored = surprise >= MIN_SCORE
             && self
                 .scored
-                .is_news(at, (surprise.log2() + 1e-9).floor() as i32);
+                .is_new_peak(at, (surprise.log2() + 1e-9).floor() as i32);
         let anomaly = judge(&reading, self.sensitivity, Duration::ZERO, &mut self.state);
-        let news = anomaly
+        let raised = anomaly
             .map(|a| a.severity)
-            .filter(|s| self.told.is_news(at, *s as i32));
+            .filter(|s| self.alerted.is_new_peak(at, *s as i32));
         ReplayRow {
             score: if is_scored {
                 surprise / (surprise + 1.0)
             } else {
                 0.0
             },
-            alert: news.is_some(),
-            severity: news,
+            alert: raised.is_some(),
+            severity: raised,
             sigma: reading.sigma,
             normal: Some(Normal {
                 expected: reading.baseline.expected,
@@ -120,27 +118,28 @@ impl Replay {
     }
 }
 
-/// What was told lately: each level that is higher than all since, and when it was last reached.
+/// A sliding maximum: each level that exceeds all later ones, with the time it was last reached.
 #[derive(Debug, Default)]
-struct News(VecDeque<(Timestamp, i32)>);
+struct Cooldown(VecDeque<(Timestamp, i32)>);
 
-impl News {
-    /// Whether `level` is higher than any within the cooldown. While it goes on, it stays told.
-    fn is_news(&mut self, at: Timestamp, level: i32) -> bool {
-        let is_over = |(t, _): &(Timestamp, i32)| at.since(*t) >= COOLDOWN;
-        while self.0.front().is_some_and(is_over) {
+impl Cooldown {
+    /// Records a level, and returns whether it exceeds all others within the cooldown. Repeating a
+    /// level extends its cooldown.
+    fn is_new_peak(&mut self, at: Timestamp, level: i32) -> bool {
+        let is_expired = |(t, _): &(Timestamp, i32)| at.since(*t) >= COOLDOWN;
+        while self.0.front().is_some_and(is_expired) {
             self.0.pop_front();
         }
-        let is_news = self.0.front().is_none_or(|(_, l)| *l < level);
+        let is_new_peak = self.0.front().is_none_or(|(_, l)| *l < level);
         while self.0.back().is_some_and(|(_, l)| *l <= level) {
             self.0.pop_back();
         }
         self.0.push_back((at, level));
-        is_news
+        is_new_peak
     }
 }
 
-/// Replays rows in their order.
+/// Replays rows in order.
 pub fn replay(
     rows: impl IntoIterator<Item = (Timestamp, f64)>,
     sample: Sample,

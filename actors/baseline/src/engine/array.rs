@@ -1,4 +1,4 @@
-//! Arrays longer than serde knows by itself, written as sequences and read back at their length.
+//! Serializes arrays that are too long for serde as sequences, and checks their length on reading.
 
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

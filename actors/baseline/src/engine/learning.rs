@@ -1,34 +1,36 @@
-//! What is learned, when, and what is not: late, and not while it looks like trouble. Trouble that
-//! lasts for hours is a new level; trouble that comes on three days of seven, or on the same day of
-//! the week again, is how the series is.
+//! Decides which samples are learned, and when.
+//!
+//! Samples are learned after a delay, and anomalous ones are withheld. An anomaly that lasts for
+//! hours becomes the new level. One that occurs on 3 of 7 days, or again on the same weekday, is
+//! learned as part of the series' pattern.
 
 use super::pending::Chunk;
 use super::season::Usual;
 use super::state::{MAX_VALUE, are_within};
-use super::{Baseline, Measured, Nature, Phase, SUSPICIOUS, toward_harm};
+use super::{ANOMALOUS_SIGMA, Baseline, Measured, Phase, Properties, toward_harm};
 use crate::moment::{Moment, SLOT_S};
 use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// So many samples, and so many seconds, are learned at once, to have something to judge by.
-const AT_ONCE: u64 = 8;
-const AT_ONCE_S: f64 = 5.0;
-/// How long samples are held back, at first and at most.
+/// The first samples and seconds are learned without delay, to bootstrap the baseline.
+const BOOTSTRAP_SAMPLES: u64 = 8;
+const BOOTSTRAP_S: f64 = 5.0;
+/// The minimum and maximum delay before a sample is learned.
 const DELAY_S: (f64, f64) = (15.0, 6300.0);
-/// How long trouble has to last to be a new level, for a young series and for an old one.
-const PATIENCE_S: (f64, f64) = (600.0, 3.0 * 3600.0);
-/// A series at the worst end of its range is in trouble for longer than anybody would wait.
-const PATIENCE_AT_WORST_S: f64 = 7.0 * 86_400.0;
-/// How fast a level that leaves the band takes it along. A level that was adopted is kept for a
-/// day: by then every time of the day has been seen at it.
+/// How long an anomaly must last to become the new level, for a young and for an old series.
+const ADOPTION_DELAY_S: (f64, f64) = (600.0, 3.0 * 3600.0);
+/// The same for a series at its worst value. It far exceeds any plausible time to repair.
+const ADOPTION_DELAY_AT_WORST_S: f64 = 7.0 * 86_400.0;
+/// The time constant with which the range follows a level outside it. An adopted level stays fixed
+/// for a day, until it has been observed at every time of day.
 const SHIFT_S: f64 = 7200.0;
 const ADOPTED_MS: i64 = 86_400_000;
 const DAYS: usize = 7;
-/// The daily maximum that is left after calibration: an ordinary day stays below a warning.
-const ORDINARY: f64 = 2.8;
-const MAX_USUAL: f64 = 10.0;
+/// The typical daily maximum after calibration, just below the warning threshold.
+const TARGET_DAILY_MAX: f64 = 2.8;
+const MAX_DAMPED_SIGMA: f64 = 10.0;
 
-/// Trouble that goes on.
+/// An ongoing sequence of anomalous samples.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Run {
     since_ms: i64,
@@ -36,11 +38,11 @@ struct Run {
     level: f64,
 }
 
-/// The level held lately.
+/// The series' recent level.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Lately {
+pub(super) struct RecentLevel {
     pub(super) level: f64,
-    /// How far it has moved away from the season.
+    /// Its offset from the seasonal expectation.
     pub(super) shift: f64,
 }
 
@@ -55,12 +57,12 @@ pub(super) struct Learning {
     excluded_until_ms: i64,
     day: i64,
     day_s: f32,
-    /// Today's farthest distances, above and below, and those of the days before.
+    /// Today's largest distances above and below. `before` has those of the previous days.
     tops: [f32; 2],
     before: [[f32; DAYS]; 2],
     days: u8,
     usual: [f32; 2],
-    /// Days with trouble, today in the lowest bit.
+    /// A bit for each day with an anomaly. The lowest bit is today.
     bad_days: u8,
 }
 
@@ -86,8 +88,8 @@ impl Default for Learning {
 }
 
 impl Learning {
-    /// Takes over what is ordinary for another, where that is wilder.
-    pub(super) fn absorb(&mut self, other: &Self) {
+    /// Merges a peer's noise and daily maxima, keeping the larger values.
+    pub(super) fn merge(&mut self, other: &Self) {
         self.noise = self.noise.max(other.noise);
         self.days = self.days.max(other.days);
         let own = self
@@ -101,8 +103,8 @@ impl Learning {
         }
     }
 
-    /// What went on elsewhere does not go on here.
-    pub(super) fn begin_here(&mut self) {
+    /// Discards the state that only applies to the host that the baseline came from.
+    pub(super) fn reset_local_state(&mut self) {
         self.run = None;
         self.shift = 0.0;
         (self.adopted_until_ms, self.excluded_until_ms) = (i64::MIN, i64::MIN);
@@ -110,23 +112,23 @@ impl Learning {
         self.tops = [0.0; 2];
     }
 
-    pub(super) fn lately(&self) -> Lately {
-        Lately {
+    pub(super) fn recent(&self) -> RecentLevel {
+        RecentLevel {
             level: self.level,
             shift: self.shift,
         }
     }
 
-    /// The mean distance from what was expected, as the deviation of a normal distribution.
+    /// Returns the mean absolute error, scaled to the standard deviation of a normal distribution.
     pub(super) fn noise(&self) -> f64 {
         1.2533 * self.noise
     }
 
-    /// What distances are multiplied by, so that an ordinary day of this series stays quiet.
-    pub(super) fn calm(&self, above: bool) -> f64 {
-        let usual = f64::from(self.usual[usize::from(!above)]).min(MAX_USUAL);
-        if usual > ORDINARY {
-            ORDINARY / usual
+    /// Returns the factor for distances that keeps a typical day below the warning threshold.
+    pub(super) fn damping(&self, above: bool) -> f64 {
+        let usual = f64::from(self.usual[usize::from(!above)]).min(MAX_DAMPED_SIGMA);
+        if usual > TARGET_DAILY_MAX {
+            TARGET_DAILY_MAX / usual
         } else {
             1.0
         }
@@ -145,9 +147,9 @@ impl Learning {
         (self.adopted_until_ms, self.excluded_until_ms) = (i64::MIN, i64::MIN);
     }
 
-    /// True if a new day has begun.
-    pub(super) fn turn_day(&mut self, day: i64, passed_s: f64) -> bool {
-        self.day_s += passed_s.min(3600.0) as f32;
+    /// Rotates the daily statistics if a new day has started, and returns whether one has.
+    pub(super) fn rotate_day(&mut self, day: i64, elapsed_s: f64) -> bool {
+        self.day_s += elapsed_s.min(3600.0) as f32;
         if day == self.day {
             return false;
         }
@@ -157,7 +159,7 @@ impl Learning {
             return false;
         }
         self.bad_days <<= 1;
-        // A quarter of a day tells of the day.
+        // A day needs 6 hours of data to be representative.
         if self.day_s >= 21_600.0 {
             for (ring, top) in self.before.iter_mut().zip(&mut self.tops) {
                 ring.rotate_right(1);
@@ -166,31 +168,31 @@ impl Learning {
             self.days = self.days.saturating_add(1).min(DAYS as u8);
             self.usual = self
                 .before
-                .map(|ring| usual_top(&ring[..usize::from(self.days)]));
+                .map(|ring| typical_daily_max(&ring[..usize::from(self.days)]));
             self.day_s = 0.0;
         }
         true
     }
 
-    /// Whether there was trouble on three of the last seven days, or a week ago today.
+    /// Returns whether there was an anomaly on 3 of the last 7 days, or exactly a week ago.
     fn is_recurrent(&self) -> bool {
         (self.bad_days & !1).count_ones() >= 3 || self.bad_days & 1 << 7 != 0
     }
 
-    fn note(&mut self, measured: &Measured) {
-        // Days before the time of day was known say nothing of those after.
+    fn record_distance(&mut self, measured: &Measured) {
+        // Distances from before the seasonal phase are not comparable with later ones.
         if measured.phase != Phase::Seasonal {
             self.day_s = 0.0;
             return;
         }
         let above = measured.sigma >= 0.0;
-        let raw = (measured.sigma.abs() / self.calm(above)) as f32;
+        let raw = (measured.sigma.abs() / self.damping(above)) as f32;
         let top = &mut self.tops[usize::from(!above)];
         *top = top.max(raw);
     }
 
-    /// Seconds that trouble has lasted.
-    fn run_on(&mut self, now_ms: i64, value: f64) -> f64 {
+    /// Records an anomalous sample, and returns the anomaly's duration in seconds.
+    fn extend_run(&mut self, now_ms: i64, value: f64) -> f64 {
         let run = self.run.get_or_insert(Run {
             since_ms: now_ms,
             last_ms: now_ms,
@@ -201,7 +203,7 @@ impl Learning {
         now_ms.saturating_sub(run.since_ms) as f64 / 1000.0
     }
 
-    fn calm_down(&mut self, now_ms: i64, after_s: f64) {
+    fn expire_run(&mut self, now_ms: i64, after_s: f64) {
         if self
             .run
             .is_some_and(|r| now_ms.saturating_sub(r.last_ms) as f64 / 1000.0 > after_s)
@@ -210,7 +212,7 @@ impl Learning {
         }
     }
 
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         are_within(MAX_VALUE, &[self.level, self.shift, self.noise])
             && self.run.is_none_or(|r| are_within(MAX_VALUE, [&r.level]))
             && usize::from(self.days) <= DAYS
@@ -225,67 +227,72 @@ impl Learning {
 }
 
 impl Baseline {
-    /// Learns a sample, now or later. False if it was held back as trouble.
-    pub(super) fn learn(&mut self, measured: &Measured, nature: &Nature, now: Moment) -> bool {
+    /// Learns a sample or queues it for learning. Returns false if it was withheld.
+    pub(super) fn learn(
+        &mut self,
+        measured: &Measured,
+        properties: &Properties,
+        now: Moment,
+    ) -> bool {
         let now_ms = now.at.as_millis();
         if self.learning.is_excluded(now.at) {
             return false;
         }
-        self.learning.note(measured);
+        self.learning.record_distance(measured);
         let (age_s, step_s) = (self.input.age_s(), self.input.step_s());
-        if toward_harm(measured.sigma, nature.harm) >= SUSPICIOUS {
+        if toward_harm(measured.sigma, properties.harm) >= ANOMALOUS_SIGMA {
             self.learning.bad_days |= 1;
-            let at_worst = nature.is_at_worst(measured.value);
+            let at_worst = properties.is_at_worst(measured.value);
             if at_worst || !self.learning.is_recurrent() {
-                let lasted_s = self.learning.run_on(now_ms, measured.value);
-                let patience_s = if at_worst {
-                    PATIENCE_AT_WORST_S
+                let lasted_s = self.learning.extend_run(now_ms, measured.value);
+                let adoption_delay_s = if at_worst {
+                    ADOPTION_DELAY_AT_WORST_S
                 } else {
-                    (age_s / 4.0).clamp(PATIENCE_S.0, PATIENCE_S.1)
+                    (age_s / 4.0).clamp(ADOPTION_DELAY_S.0, ADOPTION_DELAY_S.1)
                 };
-                if lasted_s < patience_s {
+                if lasted_s < adoption_delay_s {
                     return false;
                 }
                 self.adopt(now);
             }
         } else {
             let longest_s = (5.0 * step_s).max(600.0);
-            self.learning.calm_down(
+            self.learning.expire_run(
                 now_ms,
                 (age_s / 10.0).clamp((5.0 * step_s).min(600.0), longest_s),
             );
         }
-        self.hold_back(measured.value, now);
+        self.enqueue(measured.value, now);
         true
     }
 
-    fn hold_back(&mut self, value: f64, now: Moment) {
+    fn enqueue(&mut self, value: f64, now: Moment) {
         let age_s = self.input.age_s();
-        if self.values.learned < AT_ONCE || age_s < AT_ONCE_S {
-            self.take_in(&Chunk::new(now, value));
+        if self.values.learned < BOOTSTRAP_SAMPLES || age_s < BOOTSTRAP_S {
+            self.learn_chunk(&Chunk::new(now, value));
             return;
         }
         let delay_s = (age_s / 10.0).clamp(DELAY_S.0, DELAY_S.1);
         if let Some(chunk) = self.pending.push(now, value, delay_s) {
-            self.take_in(&chunk);
+            self.learn_chunk(&chunk);
         }
-        // While trouble goes on, what came before it may have been its beginning.
+        // During an anomaly, keep the earlier samples pending, because they may be its onset.
         while self.learning.run.is_none() {
             match self.pending.due(now.at.as_millis(), delay_s) {
-                Some(chunk) => self.take_in(&chunk),
+                Some(chunk) => self.learn_chunk(&chunk),
                 None => break,
             }
         }
     }
 
-    /// Takes the level of lasting trouble for the new normal.
+    /// Adopts the level of a lasting anomaly as normal.
     fn adopt(&mut self, now: Moment) {
         let Some(run) = self.learning.run.take() else {
             return;
         };
-        // What came before it belongs to the old level.
+        // The pending samples belong to the previous level.
         while let Some(chunk) = self.pending.due(i64::MAX, 0.0) {
-            self.take_in(&chunk);
+            self.learn_chunk(&chunk);
         }
         self.learning.level = run.level;
         if let Some(usual) = self.season.usual(self.values.scale, now) {
@@ -294,12 +301,12 @@ impl Baseline {
         }
     }
 
-    fn take_in(&mut self, chunk: &Chunk) {
-        let (began, middle) = (chunk.began(), chunk.middle());
+    fn learn_chunk(&mut self, chunk: &Chunk) {
+        let (start, median) = (chunk.start(), chunk.median());
         let step_s = self.input.step_s().max(1e-3);
-        let duration_s = (chunk.lasts_s() + step_s).min(SLOT_S as f64);
+        let duration_s = (chunk.span_s() + step_s).min(SLOT_S as f64);
         let usual = if self.values.has_grid() {
-            self.season.usual(self.values.scale, began)
+            self.season.usual(self.values.scale, start)
         } else {
             None
         };
@@ -308,58 +315,61 @@ impl Baseline {
         self.learn_noise(chunk, expected, duration_s);
         self.learn_values(chunk);
         if self.values.has_grid() {
-            let when = (began.day(), began.slot_of_week());
-            let what = (chunk.low, middle, chunk.high);
-            if self.season.learn(self.values.scale, when, what, duration_s) {
-                self.values.turn_week();
+            let slot = (start.day(), start.slot_of_week());
+            let summary = (chunk.low, median, chunk.high);
+            if self
+                .season
+                .learn(self.values.scale, slot, summary, duration_s)
+            {
+                self.values.rotate_week();
             }
         }
     }
 
     fn learn_level(&mut self, chunk: &Chunk, duration_s: f64, usual: Option<Usual>) {
-        let (middle, began_ms) = (chunk.middle(), chunk.began().at.as_millis());
+        let (median, start_ms) = (chunk.median(), chunk.start().at.as_millis());
         let age_s = self.input.age_s();
         let l = &mut self.learning;
         l.chunks = l.chunks.saturating_add(1);
-        let soonest_s = 5.0 * self.input.step_s();
-        let tau_s = (age_s / 10.0).min(3600.0).max(soonest_s).max(1e-3);
-        let follow = (duration_s / tau_s).max(1.0 / f64::from(l.chunks)).min(1.0);
-        l.level += (middle - l.level) * follow;
-        if began_ms < l.adopted_until_ms {
+        let min_tau_s = 5.0 * self.input.step_s();
+        let tau_s = (age_s / 10.0).min(3600.0).max(min_tau_s).max(1e-3);
+        let alpha = (duration_s / tau_s).max(1.0 / f64::from(l.chunks)).min(1.0);
+        l.level += (median - l.level) * alpha;
+        if start_ms < l.adopted_until_ms {
             return;
         }
-        let away = match usual {
-            Some(u) if middle < u.low || middle > u.high => middle - u.expected,
+        let offset = match usual {
+            Some(u) if median < u.low || median > u.high => median - u.expected,
             _ => 0.0,
         };
-        l.shift += (away - l.shift) * (duration_s / SHIFT_S).min(1.0);
+        l.shift += (offset - l.shift) * (duration_s / SHIFT_S).min(1.0);
     }
 
     fn learn_noise(&mut self, chunk: &Chunk, expected: f64, duration_s: f64) {
         let values = chunk.values();
-        let off =
+        let error =
             values.iter().map(|v| (v - expected).abs()).sum::<f64>() / values.len().max(1) as f64;
         let l = &mut self.learning;
-        // A memory of half a day, once there is as much.
-        let follow = (duration_s / 43_200.0).max(1.0 / f64::from(l.chunks));
-        l.noise += (off - l.noise) * follow.min(1.0);
+        // Average over half a day, once there is that much data.
+        let alpha = (duration_s / 43_200.0).max(1.0 / f64::from(l.chunks));
+        l.noise += (error - l.noise) * alpha.min(1.0);
     }
 
     fn learn_values(&mut self, chunk: &Chunk) {
         let before = self.values.scale;
         let mut rescaled = false;
-        if chunk.is_whole() {
+        if chunk.is_complete() {
             for v in chunk.values() {
                 rescaled |= self.values.learn(*v, 1.0);
             }
         } else {
-            // The extremes stand for themselves, the kept ones for all the others.
-            let each = f64::from(chunk.n.saturating_sub(2)) / chunk.values().len().max(1) as f64;
+            // Each extreme counts once, and the retained values represent all other samples.
+            let weight = f64::from(chunk.n.saturating_sub(2)) / chunk.values().len().max(1) as f64;
             for v in [chunk.low, chunk.high] {
                 rescaled |= self.values.learn(v, 1.0);
             }
             for v in chunk.values() {
-                rescaled |= self.values.learn(*v, each);
+                rescaled |= self.values.learn(*v, weight);
             }
         }
         if rescaled {
@@ -368,14 +378,14 @@ impl Baseline {
     }
 }
 
-/// What the farthest distance of a day usually is: the upper quartile of the last days, so that
-/// one bad day does not blind the series.
-fn usual_top(days: &[f32]) -> f32 {
+/// Returns the upper quartile of the daily maxima, so that a single bad day does not mask later
+/// anomalies.
+fn typical_daily_max(days: &[f32]) -> f32 {
     if days.len() < 3 {
         return 0.0;
     }
-    let mut room = [0.0; DAYS];
-    let sorted = &mut room[..days.len()];
+    let mut buffer = [0.0; DAYS];
+    let sorted = &mut buffer[..days.len()];
     sorted.copy_from_slice(days);
     sorted.sort_unstable_by(f32::total_cmp);
     sorted[(days.len() - 1) * 3 / 4]

@@ -1,51 +1,52 @@
-//! What hosts of one role know together, for a new one of them to begin with.
+//! Merges the baselines of peers with the same role to seed a new host.
 
 use super::{Baseline, Profile, input, pending, trend};
 use std::time::Duration;
 
-/// A sister that knows less than this has nothing to tell.
-const LEAST_AGE_S: f64 = 86_400.0;
-const LEAST_LEARNED: u64 = 500;
-/// What was seen elsewhere counts as half of what was seen here.
-const OF_THEIR_AGE: f64 = 0.5;
+/// The minimum history of a baseline that seeds another.
+const MIN_AGE_S: f64 = 86_400.0;
+const MIN_LEARNED: u64 = 500;
+/// Time observed on peers counts half as much as time observed locally.
+const INHERITED_AGE_FACTOR: f64 = 0.5;
 
 impl Baseline {
-    /// Whether another host can begin from it.
-    pub fn knows_enough(&self) -> bool {
-        self.input.age_s() >= LEAST_AGE_S
-            && self.values.learned >= LEAST_LEARNED
+    /// Returns whether this baseline has enough history to seed another.
+    pub fn can_seed(&self) -> bool {
+        self.input.age_s() >= MIN_AGE_S
+            && self.values.learned >= MIN_LEARNED
             && self.values.has_grid()
     }
 
-    /// Merges what sisters know of the same series: the values of all, at each time of the week the
-    /// widest range and the mean centre, and the wildest of their ordinary days. None if none of
-    /// them knows enough, or if what they say does not go together.
-    pub fn of_sisters(sisters: Vec<Self>, window: Duration, profile: Profile) -> Option<Self> {
-        let mut sisters: Vec<Self> = sisters.into_iter().filter(Self::knows_enough).collect();
-        // The oldest is where the others are added.
-        sisters.sort_by(|a, b| b.input.age_s().total_cmp(&a.input.age_s()));
-        let mut sisters = sisters.into_iter();
-        let mut merged = sisters.next()?;
+    /// Merges the peers' baselines of one series. The result has their combined distribution, the
+    /// widest range and mean centre at each time of the week, and the largest daily maxima.
+    ///
+    /// Returns `None` if no peer has enough history or the result is invalid.
+    pub fn from_peers(peers: Vec<Self>, window: Duration, profile: Profile) -> Option<Self> {
+        let mut peers: Vec<Self> = peers.into_iter().filter(Self::can_seed).collect();
+        // Merge the others into the oldest baseline.
+        peers.sort_by(|a, b| b.input.age_s().total_cmp(&a.input.age_s()));
+        let mut peers = peers.into_iter();
+        let mut merged = peers.next()?;
         let mut age_s = merged.input.age_s();
-        for (before, sister) in (1u32..).zip(sisters) {
-            age_s = age_s.min(sister.input.age_s());
+        for (merged_count, peer) in (1u32..).zip(peers) {
+            age_s = age_s.min(peer.input.age_s());
             let scale = merged.values.scale;
-            merged.values.absorb(&sister.values);
+            merged.values.merge(&peer.values);
             merged.rescale(scale);
-            let (own, theirs) = (merged.values.scale, sister.values.scale);
-            merged.season.absorb(own, &sister.season, theirs, before);
-            merged.surprise.absorb(own, &sister.surprise, theirs);
-            merged.learning.absorb(&sister.learning);
+            let (own, theirs) = (merged.values.scale, peer.values.scale);
+            merged.season.merge(own, &peer.season, theirs, merged_count);
+            merged.surprise.merge(own, &peer.surprise, theirs);
+            merged.learning.merge(&peer.learning);
         }
-        merged.input = input::Input::inherited(OF_THEIR_AGE * age_s);
+        merged.input = input::Input::inherited(INHERITED_AGE_FACTOR * age_s);
         merged.pending = pending::Pending::default();
         merged.trend = trend::Trend::default();
-        merged.learning.begin_here();
-        merged.surprise.begin_here();
+        merged.learning.reset_local_state();
+        merged.surprise.reset_local_state();
         merged.set_window(window);
         merged.set_profile(profile);
-        // A sister may tell anything.
-        merged.is_sound().then_some(merged)
+        // Data from peers is untrusted.
+        merged.is_valid().then_some(merged)
     }
 }
 
@@ -66,14 +67,14 @@ mod tests {
         Moment::utc(Timestamp::from_secs(MONDAY + n * 60))
     }
 
-    /// A day between `low` and `low` + 20, with noise.
+    /// Returns a noisy daily cycle between `low` and `low + 20`.
     fn value(n: i64, low: f64) -> f64 {
         let hour = (n * 60).rem_euclid(86_400) as f64 / 3600.0;
         let noise = (n.wrapping_mul(7919) % 101) as f64 / 50.0 - 1.0;
         low + 10.0 * (1.0 - (hour / 24.0 * std::f64::consts::TAU).cos()) + noise
     }
 
-    fn watched(days: i64, low: f64) -> Baseline {
+    fn trained(days: i64, low: f64) -> Baseline {
         let mut baseline = Baseline::new(WEEK);
         for n in 0..days * 1440 {
             baseline.measure(&sample(value(n, low)), at(n));
@@ -82,20 +83,22 @@ mod tests {
     }
 
     #[test]
-    fn a_new_host_begins_with_what_its_sisters_know() {
-        let sisters = vec![watched(10, 30.0), watched(8, 33.0)];
-        let mut begun = Baseline::of_sisters(sisters, WEEK, Profile::Balanced).unwrap();
-        assert!(Baseline::from_bytes(&begun.to_bytes().unwrap()).is_ok());
+    fn a_seeded_baseline_scores_like_those_of_its_peers() {
+        let peers = vec![trained(10, 30.0), trained(8, 33.0)];
+        let mut seeded = Baseline::from_peers(peers, WEEK, Profile::Balanced).unwrap();
+        assert!(Baseline::from_bytes(&seeded.to_bytes().unwrap()).is_ok());
         let start = 10 * 1440;
         for n in start..start + 30 {
-            let measured = begun.measure(&sample(value(n, 31.0)), at(n)).unwrap();
+            let measured = seeded.measure(&sample(value(n, 31.0)), at(n)).unwrap();
             assert!(measured.sigma.abs() < 3.0, "{measured:?}");
         }
-        let high = begun.measure(&sample(75.0), at(start + 30)).unwrap();
+        let high = seeded.measure(&sample(75.0), at(start + 30)).unwrap();
         assert!(high.sigma > 5.0, "{high:?}");
-        // The afternoon of the sisters is known before it has come.
+        // The peers' midday level is normal before this host has observed it.
         let noon = start + 720;
-        let measured = begun.measure(&sample(value(noon, 31.0)), at(noon)).unwrap();
+        let measured = seeded
+            .measure(&sample(value(noon, 31.0)), at(noon))
+            .unwrap();
         assert!(
             measured.sigma.abs() < 3.0 && measured.low < 52.0,
             "{measured:?}"
@@ -103,16 +106,16 @@ mod tests {
     }
 
     #[test]
-    fn who_knows_little_tells_nothing() {
-        let young = Baseline::of_sisters(vec![watched(0, 1.0)], WEEK, Profile::Balanced);
+    fn peers_with_little_history_seed_nothing() {
+        let young = Baseline::from_peers(vec![trained(0, 1.0)], WEEK, Profile::Balanced);
         assert!(young.is_none());
-        assert!(Baseline::of_sisters(vec![], WEEK, Profile::Balanced).is_none());
+        assert!(Baseline::from_peers(vec![], WEEK, Profile::Balanced).is_none());
     }
 
     #[test]
-    fn sisters_of_other_sizes_are_merged_without_loss() {
-        let merged = Baseline::of_sisters(
-            vec![watched(3, 1.0), watched(3, 70.0)],
+    fn peers_on_different_scales_are_merged_without_loss() {
+        let merged = Baseline::from_peers(
+            vec![trained(3, 1.0), trained(3, 70.0)],
             WEEK,
             Profile::Balanced,
         )

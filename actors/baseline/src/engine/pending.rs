@@ -1,5 +1,6 @@
-//! Samples held back before they are learned, so that a slow climb stays news: seven chunks, each
-//! at most a quarter hour, each thinned to a few values and its extremes.
+//! Delays samples before they are learned, so that a slow climb remains detectable.
+//!
+//! The queue has 7 chunks of at most 15 minutes, each downsampled to a few values and its extremes.
 
 use super::state::{MAX_VALUE, are_within};
 use crate::moment::Moment;
@@ -7,9 +8,9 @@ use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
 
 const CHUNKS: usize = 7;
-const KEPT: usize = 5;
+const MAX_RETAINED: usize = 5;
 
-/// Part of a quarter hour's samples.
+/// Consecutive samples within one quarter hour.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Chunk {
     from_ms: i64,
@@ -20,12 +21,12 @@ pub(super) struct Chunk {
     kept: u8,
     pub(super) low: f64,
     pub(super) high: f64,
-    values: [f64; KEPT],
+    values: [f64; MAX_RETAINED],
 }
 
 impl Chunk {
     pub(super) fn new(now: Moment, x: f64) -> Self {
-        let mut values = [0.0; KEPT];
+        let mut values = [0.0; MAX_RETAINED];
         values[0] = x;
         Self {
             from_ms: now.at.as_millis(),
@@ -40,14 +41,14 @@ impl Chunk {
         }
     }
 
-    /// Keeps every `stride`-th sample; when there is no more room, every other of those.
+    /// Retains every `stride`-th sample. When the chunk is full, the stride doubles.
     fn push(&mut self, now: Moment, x: f64) {
         let lasts_ms = now.at.as_millis().saturating_sub(self.from_ms);
         self.lasts_ms = u32::try_from(lasts_ms).unwrap_or(u32::MAX);
         (self.low, self.high) = (self.low.min(x), self.high.max(x));
         if self.n.is_multiple_of(u32::from(self.stride)) {
-            if usize::from(self.kept) == KEPT {
-                let half = KEPT.div_ceil(2);
+            if usize::from(self.kept) == MAX_RETAINED {
+                let half = MAX_RETAINED.div_ceil(2);
                 for i in 0..half {
                     self.values[i] = self.values[2 * i];
                 }
@@ -62,15 +63,15 @@ impl Chunk {
         self.n = self.n.saturating_add(1);
     }
 
-    /// When it began.
-    pub(super) fn began(&self) -> Moment {
+    /// Returns the time of the first sample.
+    pub(super) fn start(&self) -> Moment {
         Moment {
             at: Timestamp::from_millis(self.from_ms),
             utc_offset_s: self.utc_offset_s,
         }
     }
 
-    pub(super) fn lasts_s(&self) -> f64 {
+    pub(super) fn span_s(&self) -> f64 {
         f64::from(self.lasts_ms) / 1000.0
     }
 
@@ -78,19 +79,19 @@ impl Chunk {
         self.from_ms.saturating_add(i64::from(self.lasts_ms))
     }
 
-    /// The kept values.
+    /// Returns the retained values.
     pub(super) fn values(&self) -> &[f64] {
-        &self.values[..usize::from(self.kept).min(KEPT)]
+        &self.values[..usize::from(self.kept).min(MAX_RETAINED)]
     }
 
-    /// Whether the kept values are all there were.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Returns whether every sample was retained.
+    pub(super) fn is_complete(&self) -> bool {
         self.n == u32::from(self.kept)
     }
 
-    pub(super) fn middle(&self) -> f64 {
+    pub(super) fn median(&self) -> f64 {
         let mut sorted = self.values;
-        let sorted = &mut sorted[..usize::from(self.kept).clamp(1, KEPT)];
+        let sorted = &mut sorted[..usize::from(self.kept).clamp(1, MAX_RETAINED)];
         sorted.sort_unstable_by(f64::total_cmp);
         let (i, n) = (sorted.len() / 2, sorted.len());
         if n % 2 == 1 {
@@ -108,12 +109,12 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// Holds a sample back; gives the oldest chunk if there is no more room for a new one.
+    /// Queues a sample. Returns the oldest chunk if a new one displaces it.
     pub(super) fn push(&mut self, now: Moment, x: f64, delay_s: f64) -> Option<Chunk> {
         let len = usize::from(self.len).min(CHUNKS);
         if let Some(open) = self.chunks[..len].last_mut() {
             let age_s = now.at.as_millis().saturating_sub(open.from_ms) as f64 / 1000.0;
-            if age_s < delay_s / CHUNKS as f64 && open.began().slot_of_week() == now.slot_of_week()
+            if age_s < delay_s / CHUNKS as f64 && open.start().slot_of_week() == now.slot_of_week()
             {
                 open.push(now, x);
                 return None;
@@ -125,7 +126,7 @@ impl Pending {
         oldest
     }
 
-    /// The oldest chunk, if it was held back for long enough.
+    /// Removes and returns the oldest chunk if its delay has passed.
     pub(super) fn due(&mut self, now_ms: i64, delay_s: f64) -> Option<Chunk> {
         let age_s = now_ms.saturating_sub(self.chunks[0].from_ms) as f64 / 1000.0;
         if self.len > 0 && age_s >= delay_s {
@@ -142,7 +143,7 @@ impl Pending {
         Some(oldest)
     }
 
-    /// Forgets what was held back since `from_ms`.
+    /// Discards the chunks that overlap a period.
     pub(super) fn forget_since(&mut self, from_ms: i64, until_ms: i64) {
         let mut kept = 0;
         for i in 0..usize::from(self.len) {
@@ -155,10 +156,10 @@ impl Pending {
         self.len = kept as u8;
     }
 
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         usize::from(self.len) <= CHUNKS
             && self.chunks.iter().all(|c| {
-                usize::from(c.kept) <= KEPT
+                usize::from(c.kept) <= MAX_RETAINED
                     && (self.len == 0 || c.n == 0 || c.stride > 0)
                     && are_within(MAX_VALUE, c.values.iter().chain([&c.low, &c.high]))
             })
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_comes_out_after_the_delay_and_thinned() {
+    fn samples_are_released_downsampled_after_the_delay() {
         let mut pending = Pending::default();
         for s in 0..900 {
             assert!(pending.push(at(s), s as f64, 6300.0).is_none());
@@ -185,17 +186,17 @@ mod tests {
         assert!(pending.due(6_299_000, 6300.0).is_none());
         let chunk = pending.due(6_300_000, 6300.0).unwrap();
         assert_eq!((chunk.n, chunk.low, chunk.high), (900, 0.0, 899.0));
-        assert!(!chunk.is_whole() && chunk.values().len() >= 3);
+        assert!(!chunk.is_complete() && chunk.values().len() >= 3);
         assert!(
-            (200.0..700.0).contains(&chunk.middle()),
+            (200.0..700.0).contains(&chunk.median()),
             "{}",
-            chunk.middle()
+            chunk.median()
         );
-        assert!(pending.is_sound());
+        assert!(pending.is_valid());
     }
 
     #[test]
-    fn a_bad_period_can_be_forgotten() {
+    fn an_excluded_period_is_discarded() {
         let mut pending = Pending::default();
         for s in [0, 1000, 2000, 3000] {
             pending.push(at(s), s as f64, 6300.0);

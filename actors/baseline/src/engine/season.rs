@@ -1,20 +1,22 @@
-//! What each time of the week is like: for each quarter hour of the day the range it has shown in
-//! this week and the last, for each hour of the week its centre. Values are packed into 16 bits on
-//! the same asinh scale as the cells, a thousand steps a unit.
+//! The seasonal model: the range of each quarter hour of the day in the current and previous week,
+//! and the centre of each hour of the week.
+//!
+//! Values are quantized to 16 bits on the histogram's asinh scale, with 1,000 steps per unit.
 
 use super::array;
 use super::values::Scale;
 use crate::moment::{Moment, SLOT_S, SLOTS, WEEK_HOURS};
 use serde::{Deserialize, Serialize};
 
-/// Days a quarter hour must have been seen on before it is trusted.
-const KNOWN_DAYS: u8 = 4;
+/// The number of days on which a quarter hour must be observed before it is used.
+const MIN_DAYS: u8 = 4;
 const STEPS: f64 = 1000.0;
 const NONE: i16 = i16::MIN;
-/// How far an hour's centre follows a quarter hour of news: in a week's four, more than half.
-const FOLLOW: f64 = 0.2;
+/// The smoothing factor per quarter hour. A week's 4 updates move an hour's centre more than
+/// halfway.
+const ALPHA: f64 = 0.2;
 
-/// What this time of the week is like.
+/// The normal range and expected value at a time of the week.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Usual {
     pub(super) low: f64,
@@ -22,7 +24,7 @@ pub(super) struct Usual {
     pub(super) expected: f64,
 }
 
-/// The least and the most of a quarter hour, this week and the last.
+/// The minimum and maximum of a quarter hour, in the current and the previous week.
 type Ranges = [i16; 4];
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -36,27 +38,27 @@ pub(super) struct Season {
     week: i32,
     last: (i32, u16),
     #[serde(skip)]
-    near: Near,
+    cache: SlotCache,
 }
 
-/// The range around one quarter hour, so that it is not unpacked for each sample.
+/// Caches the unpacked range around one quarter hour.
 #[derive(Debug, Clone, Copy)]
-struct Near {
-    /// Which one; none is [`NOWHERE`].
+struct SlotCache {
+    /// The cached slot, or [`NO_SLOT`].
     slot: u16,
-    /// Not a number if it is not known.
+    /// NaN if the range is unknown.
     low: f64,
     high: f64,
-    /// The centres of the two hours that it lies between.
+    /// The centres of the 2 hours between which the slot lies.
     centres: [f64; 2],
 }
 
-const NOWHERE: u16 = u16::MAX;
+const NO_SLOT: u16 = u16::MAX;
 
-impl Default for Near {
+impl Default for SlotCache {
     fn default() -> Self {
         Self {
-            slot: NOWHERE,
+            slot: NO_SLOT,
             low: f64::NAN,
             high: f64::NAN,
             centres: [f64::NAN; 2],
@@ -72,11 +74,12 @@ impl Season {
             hours: [NONE; WEEK_HOURS],
             week: i32::MIN,
             last: (i32::MIN, 0),
-            near: Near::default(),
+            cache: SlotCache::default(),
         }
     }
 
-    /// Learns what a part of a quarter hour was like. True if a new week has begun with it.
+    /// Learns the range and median of part of a quarter hour. Returns whether a new week has
+    /// started.
     pub(super) fn learn(
         &mut self,
         scale: Scale,
@@ -84,12 +87,12 @@ impl Season {
         (low, middle, high): (f64, f64, f64),
         duration_s: f64,
     ) -> bool {
-        // Days beyond what fits are years that no clock shows.
+        // Only unrealistic dates overflow.
         let day = i32::try_from(day).unwrap_or(i32::MAX);
         let week = day.div_euclid(7);
-        let turned = week != self.week;
-        if turned {
-            self.turn_week();
+        let is_new_week = week != self.week;
+        if is_new_week {
+            self.rotate_week();
             self.week = week;
         }
         let slot = usize::from(slot_of_week) % SLOTS;
@@ -97,26 +100,27 @@ impl Season {
             self.last = (day, slot_of_week);
             self.days[slot] = self.days[slot].saturating_add(1);
         }
-        let [least, most, ..] = &mut self.ranges[slot];
+        let [min, max, ..] = &mut self.ranges[slot];
         let (low, high) = (pack(scale, low, f64::floor), pack(scale, high, f64::ceil));
-        *least = if *least == NONE { low } else { low.min(*least) };
-        *most = if *most == NONE { high } else { high.max(*most) };
+        *min = if *min == NONE { low } else { low.min(*min) };
+        *max = if *max == NONE { high } else { high.max(*max) };
         let hour = &mut self.hours[usize::from(slot_of_week) / 4 % WEEK_HOURS];
-        let follow = (FOLLOW * duration_s / SLOT_S as f64).clamp(0.0, FOLLOW);
+        let alpha = (ALPHA * duration_s / SLOT_S as f64).clamp(0.0, ALPHA);
         let moved = match *hour {
             NONE => middle,
             known => {
                 let known = unpack(scale, known);
-                known + (middle - known) * follow
+                known + (middle - known) * alpha
             }
         };
         *hour = pack(scale, moved, f64::round);
-        self.near = Near::default();
-        turned
+        self.cache = SlotCache::default();
+        is_new_week
     }
 
-    /// Takes over what another knows, on its scale; `before` have been taken over before it.
-    pub(super) fn absorb(&mut self, scale: Scale, other: &Self, theirs: Scale, before: u32) {
+    /// Merges a peer's model, which uses the scale `theirs`. `before` is the number of models that
+    /// `self` already combines.
+    pub(super) fn merge(&mut self, scale: Scale, other: &Self, theirs: Scale, before: u32) {
         let as_own = |packed: i16, round: fn(f64) -> f64| match packed {
             NONE => NONE,
             packed => pack(scale, unpack(theirs, packed), round),
@@ -148,32 +152,32 @@ impl Season {
                 }
             };
         }
-        self.near = Near::default();
+        self.cache = SlotCache::default();
     }
 
-    fn turn_week(&mut self) {
-        for [least, most, least_before, most_before] in &mut self.ranges {
-            (*least_before, *most_before) = (*least, *most);
-            (*least, *most) = (NONE, NONE);
+    fn rotate_week(&mut self) {
+        for [min, max, previous_min, previous_max] in &mut self.ranges {
+            (*previous_min, *previous_max) = (*min, *max);
+            (*min, *max) = (NONE, NONE);
         }
-        self.near = Near::default();
+        self.cache = SlotCache::default();
     }
 
-    /// What is usual now; none until this time of the day has been seen on some days.
+    /// Returns the normal range at `now`, or `None` until this time of day has enough history.
     pub(super) fn usual(&mut self, scale: Scale, now: Moment) -> Option<Usual> {
         let slot = now.slot_of_week();
-        if self.near.slot != slot {
-            self.near = self.near(scale, now).unwrap_or(Near {
+        if self.cache.slot != slot {
+            self.cache = self.unpack_slot(scale, now).unwrap_or(SlotCache {
                 slot,
-                ..Near::default()
+                ..SlotCache::default()
             });
         }
-        let Near {
+        let SlotCache {
             low,
             high,
             centres: [before, after],
             ..
-        } = self.near;
+        } = self.cache;
         if low.is_nan() {
             return None;
         }
@@ -184,14 +188,14 @@ impl Season {
         })
     }
 
-    fn near(&self, scale: Scale, now: Moment) -> Option<Near> {
+    fn unpack_slot(&self, scale: Scale, now: Moment) -> Option<SlotCache> {
         let slot = now.slot_of_week();
         let (low, high) = self.around(scale, usize::from(slot) % SLOTS)?;
         let hour = between_hours(now).0;
         let a = self.hour(scale, hour % WEEK_HOURS);
         let b = self.hour(scale, (hour + 1) % WEEK_HOURS);
         let (a, b) = (a.or(b)?, b.or(a)?);
-        Some(Near {
+        Some(SlotCache {
             slot,
             low,
             high,
@@ -199,23 +203,23 @@ impl Season {
         })
     }
 
-    /// The range of a quarter hour and its neighbours: a job may start some minutes off.
+    /// Returns the range of a quarter hour and its neighbours, since a job's start time may vary.
     fn around(&self, scale: Scale, slot: usize) -> Option<(f64, f64)> {
         let (mut low, mut high) = (i16::MAX, NONE);
         for slot in [(slot + SLOTS - 1) % SLOTS, slot, (slot + 1) % SLOTS] {
-            if self.days[slot] < KNOWN_DAYS {
+            if self.days[slot] < MIN_DAYS {
                 return None;
             }
             let [a, b, c, d] = self.ranges[slot];
-            for (least, most) in [(a, b), (c, d)].into_iter().filter(|(l, _)| *l != NONE) {
-                low = low.min(least);
-                high = high.max(most);
+            for (min, max) in [(a, b), (c, d)].into_iter().filter(|(l, _)| *l != NONE) {
+                low = low.min(min);
+                high = high.max(max);
             }
         }
         (low <= high).then(|| (unpack(scale, low), unpack(scale, high)))
     }
 
-    /// The centre of an hour of the week; until it is known, that of the same hour on other days.
+    /// Returns the centre of an hour of the week, or else the mean of that hour on other days.
     fn hour(&self, scale: Scale, hour: usize) -> Option<f64> {
         if self.hours[hour] != NONE {
             return Some(unpack(scale, self.hours[hour]));
@@ -231,21 +235,21 @@ impl Season {
         (n > 0).then(|| sum / f64::from(n))
     }
 
-    /// Packs everything anew after the scale has changed.
+    /// Requantizes all values for a new scale.
     pub(super) fn rescale(&mut self, from: Scale, to: Scale) {
-        let again = |packed: &mut i16| {
+        let repack = |packed: &mut i16| {
             if *packed != NONE {
                 *packed = pack(to, unpack(from, *packed), f64::round);
             }
         };
-        self.ranges.iter_mut().flatten().for_each(again);
-        self.hours.iter_mut().for_each(again);
-        self.near = Near::default();
+        self.ranges.iter_mut().flatten().for_each(repack);
+        self.hours.iter_mut().for_each(repack);
+        self.cache = SlotCache::default();
     }
 }
 
-/// The hour of the week whose middle was last, and how much of the way to the middle of the next
-/// has gone.
+/// Returns the hour of the week whose midpoint passed most recently, and the fraction of the way to
+/// the next midpoint.
 fn between_hours(now: Moment) -> (usize, f64) {
     let at = now.hours_of_week() - 0.5 + WEEK_HOURS as f64;
     (at as usize, at.fract())
@@ -277,7 +281,7 @@ mod tests {
         ))
     }
 
-    fn weeks(season: &mut Season, hours: std::ops::Range<u32>, level: impl Fn(f64) -> f64) {
+    fn train(season: &mut Season, hours: std::ops::Range<u32>, level: impl Fn(f64) -> f64) {
         for quarter in hours.start * 4..hours.end * 4 {
             let hour = f64::from(quarter) / 4.0;
             let (now, x) = (at(hour), level(hour));
@@ -293,9 +297,9 @@ mod tests {
     #[test]
     fn a_time_of_day_is_known_after_some_days() {
         let mut season = Season::new();
-        weeks(&mut season, 0..24 * 3, |_| 40.0);
+        train(&mut season, 0..24 * 3, |_| 40.0);
         assert!(season.usual(SCALE, at(24.0 * 3.0 + 7.0)).is_none());
-        weeks(&mut season, 24 * 3..24 * 5, |_| 40.0);
+        train(&mut season, 24 * 3..24 * 5, |_| 40.0);
         let usual = season.usual(SCALE, at(24.0 * 5.0 + 7.0)).unwrap();
         assert!(
             (usual.low - 39.0).abs() < 0.1 && (usual.high - 41.0).abs() < 0.1,
@@ -313,7 +317,7 @@ mod tests {
                 15.0
             }
         };
-        weeks(&mut season, 0..24 * 14, busy);
+        train(&mut season, 0..24 * 14, busy);
         for (day, level) in [(14.5, 60.0), (19.5, 15.0)] {
             let usual = season.usual(SCALE, at(24.0 * day)).unwrap();
             assert!((usual.expected - level).abs() < 0.5, "{usual:?}");
@@ -321,18 +325,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_two_weeks_ago_is_forgotten() {
+    fn ranges_expire_after_two_weeks() {
         let mut season = Season::new();
-        weeks(&mut season, 0..24 * 7, |_| 90.0);
-        weeks(&mut season, 24 * 7..24 * 21, |_| 50.0);
+        train(&mut season, 0..24 * 7, |_| 90.0);
+        train(&mut season, 24 * 7..24 * 21, |_| 50.0);
         let usual = season.usual(SCALE, at(24.0 * 21.0 + 3.0)).unwrap();
         assert!(usual.high < 52.0, "{usual:?}");
     }
 
     #[test]
-    fn a_new_scale_keeps_what_is_known() {
+    fn rescaling_preserves_the_ranges() {
         let mut season = Season::new();
-        weeks(&mut season, 0..24 * 7, |_| 47.0);
+        train(&mut season, 0..24 * 7, |_| 47.0);
         let before = season.usual(SCALE, at(170.0)).unwrap();
         let to = Scale {
             centre: 48.0,

@@ -1,5 +1,5 @@
-//! A baseline as bytes: one byte of version, then the value. What it can't read it refuses, and
-//! never trusts: the series is learned anew then.
+//! Encodes a baseline as a version byte followed by its state. Invalid data is rejected, and the
+//! series is then relearned.
 
 use super::Baseline;
 use crate::error::BaselineError;
@@ -8,44 +8,44 @@ use hale_model::wire;
 /// The version this binary writes.
 pub const STATE_VERSION: u8 = 2;
 
-/// What a state may hold, far beyond what samples of at most 1e30 in size lead to, a thousand a second:
-/// whoever goes on from a state within these bounds writes one within them.
+/// The bound on stored values. It far exceeds what 1,000 samples per second of magnitude 1e30 can
+/// produce, so a state within the bounds stays within them.
 pub(super) const MAX_VALUE: f64 = 1e40;
-/// Of seconds, of weights and of counts.
+/// The bound on durations, weights and counts.
 pub(super) const MAX_MEASURE: f64 = 1e18;
 
-/// Whether these are numbers of at most this size.
-pub(super) fn are_within<'a>(most: f64, numbers: impl IntoIterator<Item = &'a f64>) -> bool {
-    // No number is within anything.
-    numbers.into_iter().all(|x| x.abs() <= most)
+/// Returns whether the magnitude of every number is at most `max`.
+pub(super) fn are_within<'a>(max: f64, numbers: impl IntoIterator<Item = &'a f64>) -> bool {
+    // NaN fails the comparison.
+    numbers.into_iter().all(|x| x.abs() <= max)
 }
 
 impl Baseline {
-    /// Its state.
+    /// Encodes the state.
     ///
     /// # Errors
-    /// If it is over the limit of the wire format, which no baseline is.
+    /// Fails if the state exceeds the wire format's size limit, which its fixed size rules out.
     pub fn to_bytes(&self) -> Result<Vec<u8>, BaselineError> {
         let mut bytes = vec![STATE_VERSION];
         bytes.extend(wire::encode(self).map_err(BaselineError::Unreadable)?);
         Ok(bytes)
     }
 
-    /// Whether all its values are within what samples lead to.
-    pub(super) fn is_sound(&self) -> bool {
+    /// Returns whether all values are within the bounds that samples can produce.
+    pub(super) fn is_valid(&self) -> bool {
         (self.half_life_s.is_finite() && self.half_life_s >= 3600.0)
-            && self.input.is_sound()
-            && self.values.is_sound()
-            && self.pending.is_sound()
-            && self.trend.is_sound()
-            && self.learning.is_sound()
-            && self.surprise.is_sound()
+            && self.input.is_valid()
+            && self.values.is_valid()
+            && self.pending.is_valid()
+            && self.trend.is_valid()
+            && self.learning.is_valid()
+            && self.surprise.is_valid()
     }
 
-    /// Restores what [`Baseline::to_bytes`] wrote.
+    /// Decodes the output of [`Baseline::to_bytes`].
     ///
     /// # Errors
-    /// If the version is unknown, or the bytes are not such a state, or it makes no sense.
+    /// Fails if the version is unknown, the data is malformed or a value is out of range.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, BaselineError> {
         let (version, rest) = bytes
             .split_first()
@@ -54,7 +54,7 @@ impl Baseline {
             STATE_VERSION => wire::decode(rest).map_err(BaselineError::Unreadable)?,
             other => return Err(BaselineError::Version(other)),
         };
-        if baseline.is_sound() {
+        if baseline.is_valid() {
             Ok(baseline)
         } else {
             Err(BaselineError::Damaged("a value is out of range"))

@@ -1,61 +1,64 @@
-//! How surprising a sample is, as one number that means the same for every series: 1 is a warning.
+//! The anomaly score ("surprise"), which is comparable across series: 1 is a warning.
 //!
-//! Three views of it, each held against what is usual for the series itself: a value that was never
-//! seen (`novelty`), a sudden step away from the level held lately (`deviation`), and a value that
-//! this time of the day has not shown (`time of day`). What is usual is learned from the greatest
-//! of each day, so that a series that is wild every day is not told every day. Novelty has no upper
-//! end; the others have one, for what was seen before is not unheard of.
+//! | Component | Detects |
+//! | --- | --- |
+//! | novelty | a value that has not been seen before |
+//! | deviation | a sudden step away from the recent level |
+//! | time of day | a value that has not been seen at this time of day |
+//!
+//! Each component is normalized by the series' own daily maxima, so that a series that spikes every
+//! day does not alert every day. Deviation and time of day have a low cap, because they also apply
+//! to values that have been seen before.
 
 use super::state::are_within;
 use super::values::Scale;
 use serde::{Deserialize, Serialize};
 
-/// Cells of the grid of values seen: finer than that of the masses, for only one bit is kept.
+/// The size of the bitmap of seen values. At 1 bit per cell, it can be finer than the histogram.
 const CELLS: usize = 256;
 const PER_UNIT: f64 = 16.0;
 type Cells = [u64; CELLS / 64];
-/// Hours a value has to have been seen before it counts as known.
-const FRESH: usize = 3;
+/// The number of hours after which a new value counts as known.
+const FRESH_HOURS: usize = 3;
 const FRESH_MS: i64 = 3_600_000;
-/// Days whose greatest distances are kept.
-const RING: usize = 14;
-/// A day counts if it was watched for at least this long, in seconds.
-const LEAST_DAY_S: f32 = 21_600.0;
-/// Days after which the older half of what was seen is forgotten.
+/// The number of daily maxima that are kept.
+const HISTORY_DAYS: usize = 14;
+/// The minimum observed time for a day to count.
+const MIN_DAY_S: f32 = 21_600.0;
+/// The number of days after which the older generation of seen values is dropped.
 const GENERATION_DAYS: u8 = 28;
-/// The level follows a sample by this share: a mean of some sixteen samples.
-const FOLLOW: f64 = 2.0 / 17.0;
-/// Of novelty and of the distance from the time of day: what an ordinary day may show, and over how
-/// many days its greatest is averaged.
-const ORDINARY: [f32; 2] = [1.0, 0.05];
+/// The smoothing factor of the level, which averages about 16 samples.
+const ALPHA: f64 = 2.0 / 17.0;
+/// For novelty and time of day: the allowance for a normal day, and the number of days over which
+/// the daily maxima are averaged.
+const DAILY_ALLOWANCE: [f32; 2] = [1.0, 0.05];
 const MEAN_DAYS: [f32; 2] = [7.0, 14.0];
-/// A young series is not trusted fully before this age.
-const GROWN_S: f64 = 4.0 * 86_400.0;
-/// More novelty says nothing more.
+/// Scores are scaled down until the series reaches this age.
+const MATURE_AGE_S: f64 = 4.0 * 86_400.0;
 const MAX_NOVELTY: f64 = 1e6;
-/// Nor does more of the other views.
+/// The cap on the components other than novelty.
 const MAX_VIEW_SCORE: f64 = 8.0;
-/// Samples are of at most 1e30 in size, and what follows them is no larger.
+/// Samples are at most 1e30 in magnitude, and so are their averages.
 const MAX_LEVEL: f64 = 1e31;
 const MAX_OFFSET: f32 = 1e32;
-/// Spreads from what is expected count up to here.
+/// The cap on the distance that contributes to the score.
 const MAX_SIGMA: f64 = 12.0;
 
-/// What the surprise is meant for: how much each view counts.
+/// The weighting of the anomaly score's components.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// For series of hosts and services: few false alerts, and what belongs together is seen
-    /// together.
+    /// For hosts and services. It causes few false alerts and detects related anomalies together.
     #[default]
     Balanced,
-    /// For single series of which nothing else is known: what was never seen counts most.
+    /// For isolated series without context. Values that have not been seen before count most.
     Novelty,
 }
 
 impl Profile {
-    /// Novelty, deviation, time of day, and the distance from what is expected in units of three
-    /// spreads; the sum of them that is a warning. Chosen on the Numenta Anomaly Benchmark and ASD.
+    /// Returns the weights of novelty, deviation, time of day and distance (in units of 3 spreads),
+    /// and the weighted sum that equals a warning. They were tuned on the Numenta Anomaly Benchmark
+    /// and ASD.
     const fn weights(self) -> ([f64; 4], f64) {
         match self {
             Self::Balanced => ([2.0, 0.7, 0.3, 0.5], 2.4),
@@ -63,7 +66,7 @@ impl Profile {
         }
     }
 
-    /// The surprise of a sample that lies `sigma` spreads from what is expected.
+    /// Returns the anomaly score of a sample that is `sigma` spreads from its expected value.
     pub fn surprise(self, views: &Views, sigma: f64) -> f64 {
         let (weights, warning) = self.weights();
         let far = sigma.abs().min(MAX_SIGMA) / 3.0;
@@ -77,8 +80,8 @@ impl Profile {
     }
 }
 
-/// A surprise as operators know it, in spreads: a half is 2, 1 is 3, 3 is 5, on a logarithmic scale
-/// between and beyond.
+/// Converts an anomaly score to spreads. It maps 0.5 to 2, 1 to 3 and 3 to 5, logarithmically
+/// between and above these points.
 pub fn as_sigma(surprise: f64) -> f64 {
     if surprise < 0.5 {
         4.0 * surprise.max(0.0)
@@ -89,33 +92,33 @@ pub fn as_sigma(surprise: f64) -> f64 {
     }
 }
 
-/// What is known of the sample from elsewhere.
+/// A sample and its context from the rest of the model.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Seen {
+pub(super) struct Observation {
     pub(super) value: f64,
     pub(super) expected: f64,
-    /// The range of all but two in a thousand values.
+    /// The range of the central 99.8% of values.
     pub(super) span: f64,
-    /// The least difference that can matter.
+    /// The smallest significant difference.
     pub(super) floor: f64,
-    /// How far it lies outside of what this time of the day has shown; none if that is not known.
+    /// The distance outside the range for this time of day, or `None` if that range is unknown.
     pub(super) outside: Option<f64>,
-    /// How far apart values are, where the nearest one seen lies.
+    /// The spacing of learned values around the nearest one.
     pub(super) sparse: f64,
     pub(super) age_s: f64,
 }
 
-/// The views of one sample, each already held against what is usual.
+/// The normalized components of a sample's anomaly score.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 pub struct Views {
-    /// Never seen.
+    /// The distance from any value seen before.
     pub novelty: f32,
-    /// A step away from the level held lately.
+    /// The step away from the recent level.
     pub deviation: f32,
-    /// Not at this time of the day.
+    /// The distance outside the range for this time of day.
     pub time_of_day: f32,
-    /// Further from all that was seen than the rarest values lie beyond the rare ones, and the sample
-    /// before it too.
+    /// Whether this sample and the previous one are further from all known values than the
+    /// distribution's tail is wide.
     pub is_unheard_of: bool,
 }
 
@@ -124,25 +127,26 @@ pub(super) struct Surprise {
     pub(super) profile: Profile,
     /// A bit for each cell a value was seen in, for this generation and the last.
     cells: [Cells; 2],
-    /// What was seen in the last hours does not yet count as known, or slow climbs were never news.
-    fresh: [Cells; FRESH],
+    /// Values from the last few hours. They do not count as known yet, or a slow climb would never
+    /// be novel.
+    fresh: [Cells; FRESH_HOURS],
     fresh_since_ms: i64,
     generation_days: u8,
     level: f64,
     started: bool,
     day_s: f32,
-    /// Today's greatest deviation, those of the days before, and what is usual of them.
+    /// Today's largest deviation. `before` has those of previous days, and `usual` summarizes them.
     top: f32,
-    before: [f32; RING],
+    before: [f32; HISTORY_DAYS],
     days: u8,
     usual: Usual,
-    /// Today's greatest novelty and distance from the time of day, and their mean.
+    /// Today's maxima of novelty and time of day. `mean_most` has their moving averages.
     most: [f32; 2],
     mean_most: [f32; 2],
-    /// Days on which the time of the day was known, and whether it was today.
+    /// The number of days on which the seasonal range was available.
     known_days: u8,
     is_time_known: bool,
-    /// Whether the sample before lay far from all that was seen.
+    /// Whether the previous sample was far from all known values.
     pub(super) was_far: bool,
 }
 
@@ -152,7 +156,7 @@ struct Usual {
     spread: f32,
 }
 
-/// The cell that a place on the scale lies in.
+/// Returns the cell of a coordinate on the scale.
 fn cell(y: f64) -> usize {
     (y * PER_UNIT + CELLS as f64 / 2.0 + 0.5).clamp(0.0, CELLS as f64 - 1.0) as usize
 }
@@ -166,14 +170,14 @@ impl Surprise {
         Self {
             profile: Profile::default(),
             cells: [[0; CELLS / 64]; 2],
-            fresh: [[0; CELLS / 64]; FRESH],
+            fresh: [[0; CELLS / 64]; FRESH_HOURS],
             fresh_since_ms: i64::MIN,
             generation_days: 0,
             level: 0.0,
             started: false,
             day_s: 0.0,
             top: 0.0,
-            before: [0.0; RING],
+            before: [0.0; HISTORY_DAYS],
             days: 0,
             usual: Usual::default(),
             most: [0.0; 2],
@@ -184,14 +188,14 @@ impl Surprise {
         }
     }
 
-    /// Marks the value at `y` on the scale as seen: known after some hours.
+    /// Marks the coordinate `y` as seen. It counts as known after [`FRESH_HOURS`].
     pub(super) fn learn(&mut self, y: f64, now_ms: i64) {
         let hours = now_ms.saturating_sub(self.fresh_since_ms) / FRESH_MS;
-        for _ in 0..hours.clamp(0, FRESH as i64) {
+        for _ in 0..hours.clamp(0, FRESH_HOURS as i64) {
             self.fresh.rotate_right(1);
             let known = std::mem::take(&mut self.fresh[0]);
-            for (all, new) in self.cells[0].iter_mut().zip(known) {
-                *all |= new;
+            for (all, bits) in self.cells[0].iter_mut().zip(known) {
+                *all |= bits;
             }
         }
         if hours != 0 {
@@ -201,18 +205,19 @@ impl Surprise {
         self.fresh[0][at / 64] |= 1 << (at % 64);
     }
 
-    /// Forgets what was first seen since `from_ms` and is not known yet.
+    /// Discards the values seen since `from_ms` that do not count as known yet.
     pub(super) fn forget_fresh(&mut self, from_ms: i64) {
         for (hours, fresh) in self.fresh.iter_mut().enumerate() {
-            let began = self.fresh_since_ms.saturating_sub(hours as i64 * FRESH_MS);
-            // The hour that it began in goes with it: most of its values are known anyway.
-            if began.saturating_add(FRESH_MS) > from_ms {
+            let start_ms = self.fresh_since_ms.saturating_sub(hours as i64 * FRESH_MS);
+            // This includes the whole hour that contains `from_ms`, most of whose values are known
+            // anyway.
+            if start_ms.saturating_add(FRESH_MS) > from_ms {
                 *fresh = [0; CELLS / 64];
             }
         }
     }
 
-    /// Carries what was seen over to another scale.
+    /// Converts the bitmaps to another scale.
     pub(super) fn rescale(&mut self, from: Scale, to: Scale) {
         for generation in self.cells.iter_mut().chain(&mut self.fresh) {
             let old = std::mem::take(generation);
@@ -227,7 +232,8 @@ impl Surprise {
         }
     }
 
-    /// The distance of a value, which is at `y` on the scale, from the nearest one seen, and whether that lies below.
+    /// Returns the distance from `x`, whose coordinate is `y`, to the nearest known value, and
+    /// whether that value is below `x`.
     pub(super) fn distance(&self, scale: Scale, x: f64, y: f64) -> Option<(f64, bool)> {
         let seen: [u64; CELLS / 64] = std::array::from_fn(|i| self.cells[0][i] | self.cells[1][i]);
         let at = cell(y);
@@ -244,9 +250,9 @@ impl Surprise {
         }
     }
 
-    /// Takes over what another has seen, on its scale, and what is ordinary for it where that is
-    /// wilder.
-    pub(super) fn absorb(&mut self, scale: Scale, other: &Self, theirs: Scale) {
+    /// Merges a peer's seen values, which use the scale `theirs`, and keeps the larger daily
+    /// maxima.
+    pub(super) fn merge(&mut self, scale: Scale, other: &Self, theirs: Scale) {
         let mut seen = other.clone();
         seen.rescale(theirs, scale);
         for (own, their) in self.cells.iter_mut().zip(&seen.cells) {
@@ -261,11 +267,11 @@ impl Surprise {
         }
         self.days = self.days.max(other.days);
         self.known_days = self.known_days.max(other.known_days);
-        self.usual = usual(&self.before[..usize::from(self.days).min(RING)]);
+        self.usual = usual(&self.before[..usize::from(self.days).min(HISTORY_DAYS)]);
     }
 
-    /// What went on elsewhere does not go on here.
-    pub(super) fn begin_here(&mut self) {
+    /// Discards the state that only applies to the host that the baseline came from.
+    pub(super) fn reset_local_state(&mut self) {
         for fresh in std::mem::take(&mut self.fresh) {
             for (own, fresh) in self.cells[0].iter_mut().zip(fresh) {
                 *own |= fresh;
@@ -276,17 +282,17 @@ impl Surprise {
         (self.day_s, self.top, self.most) = (0.0, 0.0, [0.0; 2]);
     }
 
-    /// After a gap the level starts anew.
+    /// Resets the level after a gap.
     pub(super) fn restart(&mut self) {
         self.started = false;
     }
 
-    /// A day has ended.
-    pub(super) fn turn_day(&mut self) {
-        if self.day_s >= LEAST_DAY_S {
+    /// Rotates the statistics at the end of a day.
+    pub(super) fn rotate_day(&mut self) {
+        if self.day_s >= MIN_DAY_S {
             self.before.rotate_right(1);
             self.before[0] = std::mem::take(&mut self.top);
-            self.days = self.days.saturating_add(1).min(RING as u8);
+            self.days = self.days.saturating_add(1).min(HISTORY_DAYS as u8);
             self.usual = usual(&self.before[..usize::from(self.days)]);
             self.day_s = 0.0;
         }
@@ -294,10 +300,10 @@ impl Surprise {
             self.known_days = self.known_days.saturating_add(1);
         }
         for j in 0..2 {
-            let most = self.most[j].min(10.0 * (self.mean_most[j] + ORDINARY[j]));
-            // The first days count fully.
+            let peak = self.most[j].min(10.0 * (self.mean_most[j] + DAILY_ALLOWANCE[j]));
+            // Use a plain mean until the window is full.
             let days = f32::from([self.days, self.known_days][j].max(1)).min(MEAN_DAYS[j]);
-            self.mean_most[j] += (most - self.mean_most[j]) / days;
+            self.mean_most[j] += (peak - self.mean_most[j]) / days;
             self.most[j] = 0.0;
         }
         self.generation_days = self.generation_days.saturating_add(1);
@@ -307,10 +313,16 @@ impl Surprise {
         }
     }
 
-    /// The views of a sample; `new` is its distance from what was seen. What is ordinary is learned
-    /// of it only if it `learns`.
-    pub(super) fn weigh(&mut self, seen: &Seen, new: f64, passed_s: f64, learns: bool) -> Views {
-        let Seen {
+    /// Returns the components of a sample's score. `gap` is its distance from the nearest known
+    /// value. The daily maxima are updated only if `should_learn` is set.
+    pub(super) fn score(
+        &mut self,
+        seen: &Observation,
+        gap: f64,
+        elapsed_s: f64,
+        should_learn: bool,
+    ) -> Views {
+        let Observation {
             value,
             expected,
             span,
@@ -322,47 +334,47 @@ impl Surprise {
         if !self.started {
             (self.level, self.started) = (value, true);
         }
-        self.day_s += passed_s.min(3600.0) as f32;
-        let young = (age_s / GROWN_S).min(1.0).powi(2);
+        self.day_s += elapsed_s.min(3600.0) as f32;
+        let maturity = (age_s / MATURE_AGE_S).min(1.0).powi(2);
         let step = value - self.level;
-        let away = step.abs();
-        self.level += step * FOLLOW;
-        if learns {
-            self.top = self.top.max(away as f32);
+        let offset = step.abs();
+        self.level += step * ALPHA;
+        if should_learn {
+            self.top = self.top.max(offset as f32);
         }
-        // A step towards what is expected is a recovery.
+        // A step towards the expected value is a recovery.
         let is_leaving = step * (value - expected) > 0.0;
         let deviation = if self.days >= 1 && is_leaving {
             let centre = f64::from(self.usual.centre);
             let usual = f64::from(self.usual.spread) + 0.5 * centre + floor;
-            ((away - centre) / (usual + f64::MIN_POSITIVE)).clamp(0.0, MAX_VIEW_SCORE) * young
+            ((offset - centre) / (usual + f64::MIN_POSITIVE)).clamp(0.0, MAX_VIEW_SCORE) * maturity
         } else {
             0.0
         };
         let sparseness = 0.06 + 0.3 * 86_400.0 / age_s.max(86_400.0);
-        let ordinary = floor + 0.02 * span + sparseness * sparse;
-        let novelty = new / (ordinary + f64::MIN_POSITIVE);
+        let tolerance = floor + 0.02 * span + sparseness * sparse;
+        let novelty = gap / (tolerance + f64::MIN_POSITIVE);
         let time_of_day = outside.map_or(0.0, |d| {
             (d - floor).max(0.0) / (span + floor + f64::MIN_POSITIVE)
         });
-        let mut told = [0.0; 2];
+        let mut normalized = [0.0; 2];
         for (j, x) in [novelty, time_of_day].into_iter().enumerate() {
-            let x = (x.min(MAX_NOVELTY) * young) as f32;
-            if learns {
+            let x = (x.min(MAX_NOVELTY) * maturity) as f32;
+            if should_learn {
                 self.most[j] = self.most[j].max(x);
             }
-            told[j] = x / (self.mean_most[j] + ORDINARY[j]);
+            normalized[j] = x / (self.mean_most[j] + DAILY_ALLOWANCE[j]);
         }
         self.is_time_known |= outside.is_some();
         Views {
-            novelty: told[0],
+            novelty: normalized[0],
             deviation: deviation as f32,
-            time_of_day: told[1].min(MAX_VIEW_SCORE as f32),
+            time_of_day: normalized[1].min(MAX_VIEW_SCORE as f32),
             is_unheard_of: false,
         }
     }
 
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         let usual = [self.usual.centre, self.usual.spread];
         let all = [self.day_s, self.top];
         let mut all = all
@@ -370,9 +382,9 @@ impl Surprise {
             .chain(&self.before)
             .chain(&self.most)
             .chain(&self.mean_most);
-        // What is usual is computed from the others, and is a little larger at most.
+        // `usual` is derived from the other fields and can be slightly larger.
         are_within(MAX_LEVEL, [&self.level])
-            && usize::from(self.days) <= RING
+            && usize::from(self.days) <= HISTORY_DAYS
             && all.all(|x| (0.0..=MAX_OFFSET).contains(x))
             && usual.iter().all(|x| (0.0..=2.0 * MAX_OFFSET).contains(x))
     }
@@ -402,10 +414,10 @@ fn first_after(seen: &[u64; CELLS / 64], at: usize) -> Option<usize> {
     }
 }
 
-/// The middle of the days' greatest, and how far they lie from it.
+/// Returns the median and the scaled median absolute deviation of the daily maxima.
 fn usual(days: &[f32]) -> Usual {
-    let mut room = [0.0; RING];
-    let sorted = &mut room[..days.len()];
+    let mut buffer = [0.0; HISTORY_DAYS];
+    let sorted = &mut buffer[..days.len()];
     sorted.copy_from_slice(days);
     let centre = median(sorted);
     sorted.iter_mut().for_each(|x| *x = (*x - centre).abs());
@@ -436,7 +448,7 @@ mod tests {
     };
     const HOUR_MS: i64 = 3_600_000;
 
-    fn knowing(values: &[f64]) -> Surprise {
+    fn trained(values: &[f64]) -> Surprise {
         let mut surprise = Surprise::new();
         for x in values {
             surprise.learn(SCALE.of(*x), 0);
@@ -445,43 +457,43 @@ mod tests {
         surprise
     }
 
-    fn away(surprise: &Surprise, x: f64) -> f64 {
+    fn offset(surprise: &Surprise, x: f64) -> f64 {
         surprise.distance(SCALE, x, SCALE.of(x)).unwrap().0
     }
 
     #[test]
-    fn a_value_is_as_new_as_it_is_far_from_the_nearest_one_seen() {
-        let surprise = knowing(&[50.0, 52.0]);
-        assert_eq!(away(&surprise, 50.0), 0.0);
-        assert!((away(&surprise, 60.0) - 8.0).abs() < 0.3);
-        assert!((away(&surprise, 40.0) - 10.0).abs() < 0.3);
-        assert!((away(&surprise, 51.0) - 1.0).abs() < 0.2, "a gap between");
+    fn novelty_is_the_distance_to_the_nearest_known_value() {
+        let surprise = trained(&[50.0, 52.0]);
+        assert_eq!(offset(&surprise, 50.0), 0.0);
+        assert!((offset(&surprise, 60.0) - 8.0).abs() < 0.3);
+        assert!((offset(&surprise, 40.0) - 10.0).abs() < 0.3);
+        assert!((offset(&surprise, 51.0) - 1.0).abs() < 0.2, "a gap between");
     }
 
     #[test]
     fn a_value_is_known_some_hours_after_it_was_seen() {
-        let mut surprise = knowing(&[50.0]);
+        let mut surprise = trained(&[50.0]);
         surprise.learn(SCALE.of(70.0), 11 * HOUR_MS);
         surprise.learn(SCALE.of(50.0), 12 * HOUR_MS);
-        assert!(away(&surprise, 70.0) > 15.0);
+        assert!(offset(&surprise, 70.0) > 15.0);
         surprise.learn(SCALE.of(50.0), 14 * HOUR_MS);
-        assert_eq!(away(&surprise, 70.0), 0.0);
+        assert_eq!(offset(&surprise, 70.0), 0.0);
     }
 
     #[test]
-    fn what_was_not_seen_for_two_months_is_new_again() {
-        let mut surprise = knowing(&[50.0, 70.0]);
+    fn a_value_not_seen_for_two_months_is_novel_again() {
+        let mut surprise = trained(&[50.0, 70.0]);
         for day in 0..2 * i64::from(GENERATION_DAYS) {
             surprise.learn(SCALE.of(50.0), (11 + 24 * day) * HOUR_MS);
-            surprise.turn_day();
+            surprise.rotate_day();
         }
-        assert_eq!(away(&surprise, 50.0), 0.0);
-        assert!(away(&surprise, 70.0) > 15.0);
+        assert_eq!(offset(&surprise, 50.0), 0.0);
+        assert!(offset(&surprise, 70.0) > 15.0);
     }
 
     #[test]
-    fn a_series_that_is_wild_every_day_is_not_told_every_day() {
-        let seen = |value| Seen {
+    fn a_daily_spike_stops_scoring_high() {
+        let seen = |value| Observation {
             value,
             expected: 50.0,
             span: 10.0,
@@ -494,19 +506,19 @@ mod tests {
         let mut first = None;
         for _ in 0..20 {
             for _ in 0..40 {
-                surprise.weigh(&seen(50.0), 0.0, 1800.0, true);
+                surprise.score(&seen(50.0), 0.0, 1800.0, true);
             }
-            let views = surprise.weigh(&seen(90.0), 20.0, 1800.0, true);
+            let views = surprise.score(&seen(90.0), 20.0, 1800.0, true);
             first.get_or_insert(views.novelty);
             let quiet = views.novelty < 0.3 * first.unwrap() && views.deviation < 1.0;
             assert!(surprise.days < 12 || quiet, "{views:?}");
-            surprise.turn_day();
+            surprise.rotate_day();
         }
     }
 
     #[test]
-    fn a_step_back_to_what_is_expected_is_no_deviation() {
-        let seen = |value| Seen {
+    fn a_step_towards_the_expected_value_is_not_a_deviation() {
+        let seen = |value| Observation {
             value,
             expected: 50.0,
             span: 0.0,
@@ -517,38 +529,38 @@ mod tests {
         };
         let mut surprise = Surprise::new();
         for _ in 0..60 {
-            surprise.weigh(&seen(50.0), 0.0, 1800.0, true);
+            surprise.score(&seen(50.0), 0.0, 1800.0, true);
         }
-        surprise.turn_day();
-        assert_eq!(surprise.weigh(&seen(95.0), 0.0, 30.0, true).deviation, 8.0);
+        surprise.rotate_day();
+        assert_eq!(surprise.score(&seen(95.0), 0.0, 30.0, true).deviation, 8.0);
         for _ in 0..100 {
-            let views = surprise.weigh(&seen(50.0), 0.0, 30.0, true);
+            let views = surprise.score(&seen(50.0), 0.0, 30.0, true);
             assert_eq!(views.deviation, 0.0);
         }
     }
 
     proptest! {
         #[test]
-        fn another_scale_forgets_nothing(values in proptest::collection::vec(0.0..100.0f64, 1..40), unit in 0.3..20.0f64) {
-            let mut surprise = knowing(&values);
+        fn rescaling_preserves_seen_values(values in proptest::collection::vec(0.0..100.0f64, 1..40), unit in 0.3..20.0f64) {
+            let mut surprise = trained(&values);
             let to = Scale { centre: 40.0, unit };
             surprise.rescale(SCALE, to);
-            // As wide as a cell is there, on either scale.
+            // The tolerance is the local cell width on the coarser scale.
             for x in values {
                 let width = 0.25 * (x - 50.0).hypot(2.0).max((x - 40.0).hypot(unit));
-                let away = surprise.distance(to, x, to.of(x)).unwrap().0;
-                prop_assert!(away <= width, "{x} is {away} away");
+                let offset = surprise.distance(to, x, to.of(x)).unwrap().0;
+                prop_assert!(offset <= width, "{x} is {offset} away");
             }
         }
 
         #[test]
-        fn more_surprise_is_more_sigma(a in 0.0..1e4f64, b in 0.0..1e4f64) {
+        fn sigma_increases_with_the_score(a in 0.0..1e4f64, b in 0.0..1e4f64) {
             prop_assert_eq!(a < b, as_sigma(a) < as_sigma(b));
         }
     }
 
     #[test]
-    fn a_surprise_in_spreads_is_two_three_and_five() {
+    fn reference_scores_map_to_two_three_and_five_sigma() {
         for (surprise, sigma) in [(0.0, 0.0), (0.5, 2.0), (1.0, 3.0), (3.0, 5.0)] {
             assert!((as_sigma(surprise) - sigma).abs() < 1e-9);
         }

@@ -10,15 +10,15 @@ fn at(ms: i64) -> Moment {
     Moment::utc(Timestamp::from_millis(MONDAY + ms))
 }
 
-/// A series that is shown values at one interval.
-struct Shown {
+/// A series that is fed values at a fixed interval.
+struct TestSeries {
     baseline: Baseline,
     sample: Sample,
     step_ms: i64,
     now_ms: i64,
 }
 
-impl Shown {
+impl TestSeries {
     fn new(sample: Sample, step_ms: i64) -> Self {
         Self {
             baseline: Baseline::new(WEEK),
@@ -28,19 +28,19 @@ impl Shown {
         }
     }
 
-    fn show(&mut self, value: f64) -> Option<Measured> {
+    fn feed(&mut self, value: f64) -> Option<Measured> {
         self.now_ms += self.step_ms;
         self.sample.value = value;
         self.baseline.measure(&self.sample, at(self.now_ms))
     }
 
     fn sigma(&mut self, value: f64) -> f64 {
-        self.show(value).map_or(f64::NAN, |m| m.sigma)
+        self.feed(value).map_or(f64::NAN, |m| m.sigma)
     }
 
     fn learn(&mut self, values: impl IntoIterator<Item = f64>) -> &mut Self {
         for v in values {
-            let _ = self.show(v);
+            let _ = self.feed(v);
         }
         self
     }
@@ -61,53 +61,56 @@ fn a_series_takes_three_kilobytes_at_most() {
 }
 
 #[test]
-fn nothing_is_judged_before_five_samples() {
-    let mut up = Shown::new(share(), 1000);
+fn nothing_is_scored_before_five_samples() {
+    let mut up = TestSeries::new(share(), 1000);
     up.learn([1.0; 4]);
-    let m = up.show(0.0).unwrap();
+    let m = up.feed(0.0).unwrap();
     assert_eq!((m.sigma, m.phase), (0.0, Phase::Starting));
     assert!(m.baseline.spread > 0.0);
 }
 
 #[test]
-fn five_seconds_of_normal_are_enough_to_see_a_failure() {
+fn five_seconds_of_history_are_enough_to_detect_a_failure() {
     for step_ms in [100, 1000] {
         let n = 5000 / step_ms as usize;
         let jitter = |i: usize| 0.05 + 0.01 * f64::from(u8::from(i.is_multiple_of(3)));
 
-        let mut pool = Shown::new(share().harm(Harm::High), step_ms);
+        let mut pool = TestSeries::new(share().harm(Harm::High), step_ms);
         pool.learn((0..n).map(jitter));
         assert!(pool.sigma(0.95) >= 5.0, "a pool at {step_ms} ms");
 
-        let mut up = Shown::new(share().harm(Harm::Low), step_ms);
+        let mut up = TestSeries::new(share().harm(Harm::Low), step_ms);
         up.learn((0..n).map(|_| 1.0));
         assert!(up.sigma(0.0) <= -5.0, "a health check at {step_ms} ms");
 
-        let mut logs = Shown::new(Sample::gauge(series(), 0.0).harm(Harm::High), step_ms);
+        let mut logs = TestSeries::new(Sample::gauge(series(), 0.0).harm(Harm::High), step_ms);
         logs.learn((0..n).map(|_| 0.0));
         assert!(logs.sigma(50e6) >= 5.0, "a directory at {step_ms} ms");
-        assert!(logs.sigma(50e6) >= 5.0, "it stays so");
+        assert!(logs.sigma(50e6) >= 5.0, "the anomaly persists");
     }
 }
 
 #[test]
-fn a_failure_stays_one_for_as_long_as_it_takes_to_heal_it() {
-    let mut pool = Shown::new(share().harm(Harm::High), 1000);
+fn a_failure_stays_anomalous_until_it_recovers() {
+    let mut pool = TestSeries::new(share().harm(Harm::High), 1000);
     pool.learn([0.05; 8]);
     for second in 0..300 {
         assert!(pool.sigma(0.97) >= 5.0, "after {second} s");
     }
-    assert!(pool.sigma(0.05).abs() < 1.0, "and healed is normal");
+    assert!(
+        pool.sigma(0.05).abs() < 1.0,
+        "the recovered value is normal"
+    );
 }
 
 #[test]
-fn a_pool_that_leaks_within_a_minute_is_seen() {
+fn a_pool_that_leaks_within_a_minute_is_detected() {
     for per_second in [0.02, 0.05, 0.1] {
-        let mut pool = Shown::new(share().harm(Harm::High), 1000);
+        let mut pool = TestSeries::new(share().harm(Harm::High), 1000);
         pool.learn((0..10).map(|i| 0.04 + 0.01 * f64::from(i % 2)));
-        let seen = (1..=60).map(|s| {
+        let scores = (1..=60).map(|s| {
             let m = pool
-                .show((0.05 + per_second * f64::from(s)).min(0.97))
+                .feed((0.05 + per_second * f64::from(s)).min(0.97))
                 .unwrap();
             crate::detect::score(
                 m.sigma,
@@ -116,15 +119,15 @@ fn a_pool_that_leaks_within_a_minute_is_seen() {
                 m.baseline.age_seconds,
             )
         });
-        assert!(seen.fold(0.0, f64::max) >= 5.0, "{per_second} a second");
+        assert!(scores.fold(0.0, f64::max) >= 5.0, "{per_second} a second");
     }
 }
 
 #[test]
-fn a_value_that_never_moved_has_moved() {
-    let mut workers = Shown::new(Sample::gauge(series(), 0.0), 30_000);
+fn a_change_in_a_constant_series_is_detected() {
+    let mut workers = TestSeries::new(Sample::gauge(series(), 0.0), 30_000);
     workers.learn(std::iter::repeat_n(5.0, 10 * 2880));
-    let m = workers.show(6.0).unwrap();
+    let m = workers.feed(6.0).unwrap();
     assert!(m.sigma >= 3.0 && m.baseline.spread > 0.0, "{m:?}");
     assert_eq!((m.baseline.p50, m.baseline.p99), (5.0, 5.0));
 }
@@ -132,22 +135,22 @@ fn a_value_that_never_moved_has_moved() {
 #[test]
 fn a_lasting_shift_becomes_normal_after_hours_and_a_full_disk_does_not() {
     let jitter = |i: i64| (i % 7) as f64 * 0.1;
-    let mut cpu = Shown::new(Sample::percent(series(), 0.0), 30_000);
+    let mut cpu = TestSeries::new(Sample::percent(series(), 0.0), 30_000);
     cpu.learn((0..2880 * 8).map(|i| 30.0 + jitter(i)));
     assert!(cpu.sigma(55.0) > 5.0);
     cpu.learn((0..120).map(|i| 55.0 + jitter(i)));
     assert!(cpu.sigma(55.0) > 5.0, "an hour is not enough");
     cpu.learn((0..480).map(|i| 55.0 + jitter(i)));
-    assert!(cpu.sigma(55.0) < 2.0, "five hours are");
+    assert!(cpu.sigma(55.0) < 2.0, "5 hours are enough");
 
-    let mut disk = Shown::new(Sample::percent(series(), 0.0), 30_000);
+    let mut disk = TestSeries::new(Sample::percent(series(), 0.0), 30_000);
     disk.learn((0..2880 * 8).map(|i| 30.0 + jitter(i)));
     disk.learn((0..2880).map(|_| 100.0));
     assert!(disk.sigma(100.0) > 5.0);
 }
 
 #[test]
-fn an_outage_is_not_learned_and_what_recurs_is() {
+fn a_recurring_spike_is_learned_but_a_single_outage_is_not() {
     let day = |bad: bool| {
         (0..2880).map(move |i| {
             if bad && (960..1020).contains(&i) {
@@ -157,34 +160,34 @@ fn an_outage_is_not_learned_and_what_recurs_is() {
             }
         })
     };
-    let mut once = Shown::new(Sample::gauge(series(), 0.0), 30_000);
+    let mut once = TestSeries::new(Sample::gauge(series(), 0.0), 30_000);
     for d in 0..9 {
         once.learn(day(d == 7));
     }
     once.learn(day(false).take(970));
     assert!(
         once.sigma(80.0) > 5.0,
-        "the day before yesterday it was an outage"
+        "a single outage must not be learned"
     );
 
-    let mut nightly = Shown::new(Sample::gauge(series(), 0.0), 30_000);
+    let mut nightly = TestSeries::new(Sample::gauge(series(), 0.0), 30_000);
     for _ in 0..9 {
         nightly.learn(day(true));
     }
     nightly.learn(day(true).take(970));
-    assert!(nightly.sigma(80.0) <= 2.0, "every day it is a job");
+    assert!(nightly.sigma(80.0) <= 2.0, "a daily job is normal");
     nightly.learn(day(true).skip(970).take(700));
-    assert!(nightly.sigma(80.0) > 5.0, "but not at this hour");
+    assert!(nightly.sigma(80.0) > 5.0, "it is abnormal at other hours");
 }
 
 #[test]
-fn an_excluded_period_is_judged_and_not_learned() {
-    let mut m = Shown::new(Sample::gauge(series(), 0.0), 1000);
+fn an_excluded_period_is_scored_but_not_learned() {
+    let mut m = TestSeries::new(Sample::gauge(series(), 0.0), 1000);
     m.learn((0..60).map(|i| 10.0 + f64::from(i % 3)));
     let now = at(m.now_ms).at;
     m.baseline.exclude(now, now.plus(Duration::from_secs(30)));
-    let learned = m.show(11.0).unwrap().baseline.samples;
-    let during: Vec<Measured> = (0..20).filter_map(|_| m.show(11.0)).collect();
+    let learned = m.feed(11.0).unwrap().baseline.samples;
+    let during: Vec<Measured> = (0..20).filter_map(|_| m.feed(11.0)).collect();
     assert!(
         during
             .iter()
@@ -192,14 +195,14 @@ fn an_excluded_period_is_judged_and_not_learned() {
     );
     m.learn([11.0; 60]);
     assert!(
-        m.show(11.0).unwrap().baseline.samples > learned,
+        m.feed(11.0).unwrap().baseline.samples > learned,
         "afterwards it learns again"
     );
 }
 
 #[test]
-fn restarts_gaps_and_clocks_are_no_anomalies() {
-    let mut requests = Shown::new(Sample::counter(series(), 0.0), 30_000);
+fn counter_resets_gaps_and_clock_changes_are_not_anomalies() {
+    let mut requests = TestSeries::new(Sample::counter(series(), 0.0), 30_000);
     let mut count = 0.0;
     for i in 0..2880 * 6 {
         count = if i % 4000 == 3999 {
@@ -212,17 +215,17 @@ fn restarts_gaps_and_clocks_are_no_anomalies() {
             12_000 => requests.now_ms -= 3 * 3_600_000,
             _ => {}
         }
-        let sigma = requests.show(count).map_or(0.0, |m| m.sigma);
+        let sigma = requests.feed(count).map_or(0.0, |m| m.sigma);
         assert!(sigma.abs() < 3.0, "{sigma} at {i}");
     }
     assert!(
         requests.sigma(count + 300.0 * 8.0) > 5.0,
-        "eight times the rate is"
+        "8 times the rate is an anomaly"
     );
 }
 
 #[test]
-fn a_state_of_another_version_or_damaged_is_refused() {
+fn an_unknown_version_or_a_damaged_state_is_rejected() {
     let bytes = Baseline::new(WEEK).to_bytes().unwrap();
     let mut newer = bytes.clone();
     newer[0] = 9;
@@ -243,7 +246,7 @@ fn a_state_of_another_version_or_damaged_is_refused() {
     ));
 }
 
-/// Any value a sensor may come up with.
+/// Generates any value that a sensor could report.
 fn value() -> impl Strategy<Value = f64> {
     prop_oneof![
         4 => -1e3..1e3f64,
@@ -311,10 +314,10 @@ fn assert_finite(m: &Measured) {
 }
 
 #[test]
-fn what_is_just_as_expected_is_no_spread_away_however_surprising() {
-    let mut measured = Shown::new(Sample::gauge(series(), 0.0), 1000)
+fn the_expected_value_has_zero_sigma_whatever_its_score() {
+    let mut measured = TestSeries::new(Sample::gauge(series(), 0.0), 1000)
         .learn([1.0; 10])
-        .show(1.0)
+        .feed(1.0)
         .unwrap();
     assert_eq!(measured.value, measured.baseline.expected);
     let views = Views {
@@ -349,10 +352,10 @@ proptest! {
             sample.value = value;
             if let Some(m) = baseline.measure(&sample, Moment::utc(Timestamp::from_millis(now))) {
                 assert_finite(&m);
-                let told = m.baseline.expected + m.sigma * m.baseline.spread;
+                let reconstructed = m.baseline.expected + m.sigma * m.baseline.spread;
                 let scale = m.value.abs().max(m.baseline.expected.abs()).max(1e-9);
-                let cut = m.sigma == 0.0 || m.sigma.abs() >= MAX_SIGMA;
-                prop_assert!(cut || (told - m.value).abs() <= 1e-6 * scale, "{m:?}");
+                let is_clamped = m.sigma == 0.0 || m.sigma.abs() >= MAX_SIGMA;
+                prop_assert!(is_clamped || (reconstructed - m.value).abs() <= 1e-6 * scale, "{m:?}");
             }
         }
         let restored = Baseline::from_bytes(&baseline.to_bytes().unwrap());
@@ -360,21 +363,21 @@ proptest! {
     }
 
     #[test]
-    fn a_restored_baseline_goes_on_as_if_nothing_had_happened(
+    fn a_restored_baseline_behaves_like_the_original(
         before in proptest::collection::vec(-50.0..50.0f64, 1..400),
         after in proptest::collection::vec(-500.0..500.0f64, 1..100),
         step_ms in 100i64..400_000,
     ) {
-        let mut shown = Shown::new(Sample::gauge(series(), 0.0), step_ms);
-        shown.learn(before);
-        let bytes = shown.baseline.to_bytes().unwrap();
+        let mut original = TestSeries::new(Sample::gauge(series(), 0.0), step_ms);
+        original.learn(before);
+        let bytes = original.baseline.to_bytes().unwrap();
         let restored = Baseline::from_bytes(&bytes).unwrap();
-        let (sample, now_ms) = (shown.sample.clone(), shown.now_ms);
-        let mut again = Shown { baseline: restored, sample, step_ms, now_ms };
+        let (sample, now_ms) = (original.sample.clone(), original.now_ms);
+        let mut copy = TestSeries { baseline: restored, sample, step_ms, now_ms };
         for x in after {
-            prop_assert_eq!(shown.show(x), again.show(x));
+            prop_assert_eq!(original.feed(x), copy.feed(x));
         }
-        prop_assert_eq!(shown.baseline.to_bytes().unwrap(), again.baseline.to_bytes().unwrap());
+        prop_assert_eq!(original.baseline.to_bytes().unwrap(), copy.baseline.to_bytes().unwrap());
     }
 
     #[test]
@@ -386,16 +389,16 @@ proptest! {
             *version = STATE_VERSION;
         }
         let _ = Baseline::from_bytes(&bytes);
-        let mut shown = Shown::new(Sample::gauge(series(), 0.0), 1000);
-        let mut bytes = shown.learn((0..200).map(f64::from)).baseline.to_bytes().unwrap();
+        let mut original = TestSeries::new(Sample::gauge(series(), 0.0), 1000);
+        let mut bytes = original.learn((0..200).map(f64::from)).baseline.to_bytes().unwrap();
         for (i, to) in flips {
             let i = i % bytes.len();
             bytes[i] = to;
         }
         if let Ok(mut baseline) = Baseline::from_bytes(&bytes) {
             for i in 0..50 {
-                shown.sample.value = f64::from(i);
-                let _ = baseline.measure(&shown.sample, at(300_000 + i64::from(i) * 60_000));
+                original.sample.value = f64::from(i);
+                let _ = baseline.measure(&original.sample, at(300_000 + i64::from(i) * 60_000));
             }
         }
     }

@@ -1,15 +1,15 @@
-//! Where a series is heading: a line fitted through some levels of the recent past. While a series
-//! is young the levels are close together; later they are five minutes apart and span an hour.
+//! Estimates a series' trend by fitting a line to its recent mean levels. The levels start close
+//! together, and widen until they are up to 5 minutes apart and span an hour.
 
 use super::state::{MAX_MEASURE, MAX_VALUE, are_within};
 use serde::{Deserialize, Serialize};
 
 const LEVELS: usize = 16;
-/// Levels that a line is fitted through.
-const FITTED: usize = 13;
-const LEAST_FITTED: usize = 8;
-const WIDEST_S: f64 = 300.0;
-/// Samples are of at most 1e30 in size, and their means are no larger.
+/// The maximum number of levels in a fit.
+const MAX_FITTED: usize = 13;
+const MIN_FITTED: usize = 8;
+const MAX_SPACING_S: f64 = 300.0;
+/// Samples are at most 1e30 in magnitude, and so are their means.
 const MAX_BASE: f64 = 1e31;
 const MAX_OFFSET: f32 = 1e32;
 
@@ -18,7 +18,7 @@ const MAX_OFFSET: f32 = 1e32;
 pub(super) struct Line {
     /// In the series' unit, per second.
     pub(super) slope: f64,
-    /// How far it rose over the levels fitted.
+    /// The total change over the fitted levels.
     pub(super) rise: f64,
     /// The share of the variance that the line explains (R²), 0 while there are too few levels.
     pub(super) fit: f64,
@@ -26,11 +26,11 @@ pub(super) struct Line {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Trend {
-    /// Their distances from `base`, the first one there was.
+    /// The levels as offsets from `base`, which is the first level.
     levels: [f32; LEVELS],
     base: f64,
     len: u8,
-    /// Seconds between levels; zero while each sample is one.
+    /// Seconds between levels, or 0 while each sample is its own level.
     spacing_s: f64,
     step_s: f64,
     opened_ms: i64,
@@ -47,7 +47,7 @@ impl Trend {
         }
         self.sum += x;
         self.n = self.n.saturating_add(1);
-        self.make_room();
+        self.compact();
         let open_s = at_ms.saturating_sub(self.opened_ms) as f64 / 1000.0 + step_s;
         if open_s + 1e-6 >= self.spacing_s {
             let level = self.sum / f64::from(self.n);
@@ -56,7 +56,7 @@ impl Trend {
         }
     }
 
-    /// Starts anew: after a gap the past says nothing of where it is heading.
+    /// Discards the levels, which do not predict the trend after a gap.
     pub(super) fn restart(&mut self) {
         *self = Self {
             spacing_s: self.spacing_s,
@@ -64,13 +64,14 @@ impl Trend {
         };
     }
 
-    /// Widens the spacing when all levels are taken, until the widest; then the oldest goes.
-    fn make_room(&mut self) {
+    /// Frees a slot by doubling the spacing or, at the maximum spacing, by dropping the oldest
+    /// level.
+    fn compact(&mut self) {
         if usize::from(self.len) < LEVELS {
             return;
         }
         let wider = 2.0 * self.spacing_s.max(self.step_s);
-        if wider <= WIDEST_S {
+        if wider <= MAX_SPACING_S {
             for i in 0..LEVELS / 2 {
                 self.levels[i] = 0.5 * (self.levels[2 * i] + self.levels[2 * i + 1]);
             }
@@ -91,11 +92,11 @@ impl Trend {
         self.line = self.fit();
     }
 
-    /// Least squares over equally spaced levels.
+    /// Fits a least-squares line to the equally spaced levels.
     fn fit(&self) -> Line {
         let len = usize::from(self.len);
-        let levels = &self.levels[len.saturating_sub(FITTED)..len];
-        if levels.len() < LEAST_FITTED {
+        let levels = &self.levels[len.saturating_sub(MAX_FITTED)..len];
+        if levels.len() < MIN_FITTED {
             return Line::default();
         }
         let n = levels.len() as f64;
@@ -108,7 +109,7 @@ impl Trend {
             xy += dx * dy;
             yy += dy * dy;
         }
-        let each = xy / xx;
+        let per_level = xy / xx;
         let fit = if yy > 0.0 {
             (xy * xy / (xx * yy)).clamp(0.0, 1.0)
         } else {
@@ -116,8 +117,8 @@ impl Trend {
         };
         let spacing_s = self.spacing_s.max(self.step_s).max(1e-3);
         let line = Line {
-            slope: each / spacing_s,
-            rise: each * (n - 1.0),
+            slope: per_level / spacing_s,
+            rise: per_level * (n - 1.0),
             fit,
         };
         if line.slope.is_finite() && line.rise.is_finite() && fit.is_finite() {
@@ -127,13 +128,13 @@ impl Trend {
         }
     }
 
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         usize::from(self.len) <= LEVELS
             && are_within(MAX_BASE, [&self.base])
             && self.levels.iter().all(|y| y.abs() <= MAX_OFFSET)
             && are_within(MAX_MEASURE, &[self.spacing_s, self.step_s])
             && self.sum.abs() <= MAX_BASE * f64::from(self.n)
-            // A difference of two values over a time.
+            // A slope is a difference of values divided by a duration.
             && are_within(
                 MAX_VALUE * MAX_MEASURE,
                 &[self.line.slope, self.line.rise, self.line.fit],
@@ -156,7 +157,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_line_is_found_at_every_interval(
+        fn a_linear_trend_is_found_at_any_interval(
             step_s in 1i64..300, slope in -10.0..10.0f64, n in 8usize..2000,
         ) {
             let line = pushed(step_s, (0..n).map(|i| 5.0 + slope * (i as i64 * step_s) as f64)).line;
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn noise_is_no_trend() {
+    fn noise_has_no_trend() {
         let noise = (0..400).map(|i| f64::from((i * 7919) % 101));
         assert!(pushed(30, noise).line.fit < 0.6);
     }

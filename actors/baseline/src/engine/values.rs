@@ -1,26 +1,28 @@
-//! Which values a series has shown: the first few as they are, later as masses in cells of an
-//! asinh grid (fine near the median, coarse far away) that fade by forward decay (Cormode et al.,
-//! ICDE 2009: new values weigh more, old ones are never touched).
+//! The distribution of a series' values.
+//!
+//! The first few values are stored exactly. After that, they form a histogram on an asinh grid,
+//! which is fine near the median and coarse far from it. It ages by forward decay (Cormode et al.,
+//! ICDE 2009): new values get larger weights, so old ones need no updates.
 
 use super::array;
 use super::state::{MAX_MEASURE, MAX_VALUE, are_within};
 use serde::{Deserialize, Serialize};
 
 const CELLS: usize = 112;
-/// Cells for each unit of asinh: a sixth of half the interquartile range near the median.
+/// Cells per unit of asinh. Near the median, a cell is about 1/12 of the interquartile range.
 const PER_UNIT: f64 = 6.5;
-/// A value that would land beyond this makes the grid coarser, so that the outermost cells stay free.
-const REACH: f64 = 1000.0;
-/// The least unit, for values that hardly differ.
-const LEAST_UNIT: f64 = 1e-9;
-/// How many values are kept as they are before there is a grid.
-pub(super) const FIRST: usize = 12;
-/// A weight that is off by less than this share of its half-life is good enough.
-const LEAST_FADED: f32 = 1.0 / 1024.0;
+/// A value beyond this many units coarsens the grid, so that the outermost cells stay empty.
+const MAX_UNITS: f64 = 1000.0;
+/// The minimum unit, for nearly constant series.
+const MIN_UNIT: f64 = 1e-9;
+/// The number of values that are stored exactly before the grid is built.
+pub(super) const EXACT_VALUES: usize = 12;
+/// Decay is deferred until this fraction of a half-life has accumulated.
+const MIN_DECAY: f32 = 1.0 / 1024.0;
 /// Above this the weights are scaled down, long before f32 would lose small masses.
 const MAX_WEIGHT: f64 = 1_048_576.0;
 
-/// Where a grid is fine, and how fine. Also how seasons pack their values into 16 bits.
+/// The centre and resolution of a grid. The seasonal model quantizes its values on the same scale.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(super) struct Scale {
     pub(super) centre: f64,
@@ -45,13 +47,13 @@ impl Scale {
     }
 }
 
-/// The cell that a place on the scale lies in, and as its fraction where in it.
+/// Returns the fractional cell index of a coordinate on the scale.
 fn cell_at(y: f64) -> f64 {
-    // The centre lies in the middle of a cell, so that a constant is read back as it is.
+    // The centre is in the middle of a cell, so that a constant is reproduced exactly.
     (y * PER_UNIT + CELLS as f64 / 2.0 + 0.5).clamp(0.0, CELLS as f64 - 1e-9)
 }
 
-/// What is told of a distribution.
+/// The quantiles that summarize a distribution.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 pub(super) struct Quantiles {
     /// p0.1
@@ -81,7 +83,7 @@ impl Quantiles {
         }
     }
 
-    /// The range that all but two in a thousand values lie in.
+    /// Returns the range of the central 99.8% of values.
     pub(super) fn span(&self) -> f64 {
         self.high - self.low
     }
@@ -100,7 +102,7 @@ pub(super) struct Values {
     /// The extremes of this week and the last.
     least: [f64; 2],
     most: [f64; 2],
-    /// The finest step between neighbours that was learned.
+    /// The smallest non-zero difference between consecutive learned values.
     pub(super) finest: f64,
     last: f64,
     /// Half-lives that have passed and are not yet in the weight.
@@ -109,21 +111,21 @@ pub(super) struct Values {
     kept: Kept,
 }
 
-/// What is kept of the values themselves.
+/// The representation of the values.
 #[allow(
     clippy::large_enum_variant,
-    reason = "the large one is the usual one, and a series takes no memory but its own"
+    reason = "the large variant is the common one, and a baseline must not allocate"
 )]
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum Kept {
-    /// The first few.
-    First([f64; FIRST]),
-    /// How much weight each cell has.
+    /// The first few values.
+    First([f64; EXACT_VALUES]),
+    /// The weight of each cell.
     Masses(#[serde(with = "array")] [f32; CELLS]),
 }
 
 impl Kept {
-    /// The masses; none while there is no grid.
+    /// Returns the cell weights, which are empty until the grid is built.
     fn masses(&self) -> &[f32] {
         match self {
             Self::First(_) => &[],
@@ -158,7 +160,7 @@ impl Values {
             last: 0.0,
             passed: 0.0,
             stale: 0,
-            kept: Kept::First([0.0; FIRST]),
+            kept: Kept::First([0.0; EXACT_VALUES]),
         }
     }
 
@@ -178,32 +180,32 @@ impl Values {
         }
     }
 
-    /// Lets what was learned weigh less: by half in each half-life.
-    pub(super) fn fade(&mut self, half_lives: f64) {
+    /// Halves the relative weight of all learned values for each half-life.
+    pub(super) fn decay(&mut self, half_lives: f64) {
         self.passed += half_lives as f32;
-        if self.passed < LEAST_FADED {
+        if self.passed < MIN_DECAY {
             return;
         }
         self.weight *= f64::from(std::mem::take(&mut self.passed)).exp2();
         if self.weight > MAX_WEIGHT {
-            let by = 1.0 / self.weight;
+            let factor = 1.0 / self.weight;
             self.kept
                 .masses_mut()
                 .iter_mut()
-                .for_each(|m| *m *= by as f32);
-            self.total *= by;
-            self.squares *= by;
+                .for_each(|m| *m *= factor as f32);
+            self.total *= factor;
+            self.squares *= factor;
             self.weight = 1.0;
         }
     }
 
-    /// Lets the extremes of the week before last go.
-    pub(super) fn turn_week(&mut self) {
+    /// Drops the extremes of the week before last.
+    pub(super) fn rotate_week(&mut self) {
         self.least = [f64::MAX, self.least[0]];
         self.most = [f64::MIN, self.most[0]];
     }
 
-    /// Learns a value that stands for `n` samples. True if the scale has changed by it.
+    /// Learns a value that represents `n` samples. Returns whether the scale changed.
     pub(super) fn learn(&mut self, x: f64, n: f64) -> bool {
         let w = self.weight * n;
         self.total += w;
@@ -220,11 +222,11 @@ impl Values {
         match &mut self.kept {
             Kept::First(first) => {
                 first[self.learned as usize] = x;
-                let full = (self.learned as usize + 1 == FIRST).then_some(*first);
+                let full = (self.learned as usize + 1 == EXACT_VALUES).then_some(*first);
                 self.learned += 1;
-                self.quantiles = self.of_the_first();
+                self.quantiles = self.exact_quantiles();
                 if let Some(first) = full {
-                    self.found_grid(first);
+                    self.build_grid(first);
                 }
             }
             Kept::Masses(_) => self.add(x, n, w),
@@ -232,8 +234,8 @@ impl Values {
         before != self.scale
     }
 
-    fn found_grid(&mut self, first: [f64; FIRST]) {
-        self.scale = self.fitting();
+    fn build_grid(&mut self, first: [f64; EXACT_VALUES]) {
+        self.scale = self.fitted_scale();
         let mut masses = [0.0; CELLS];
         for x in first {
             masses[self.scale.cell(x)] += self.weight as f32;
@@ -242,8 +244,8 @@ impl Values {
     }
 
     fn add(&mut self, x: f64, n: f64, weight: f64) {
-        if ((x - self.scale.centre) / self.scale.unit).abs() > REACH {
-            let unit = (x - self.scale.centre).abs() / REACH * 2.0;
+        if ((x - self.scale.centre) / self.scale.unit).abs() > MAX_UNITS {
+            let unit = (x - self.scale.centre).abs() / MAX_UNITS * 2.0;
             self.regrid(Scale { unit, ..self.scale });
         }
         let cell = self.scale.cell(x);
@@ -257,19 +259,19 @@ impl Values {
         }
     }
 
-    /// Takes over the values of another, each weighing what it weighs there.
-    pub(super) fn absorb(&mut self, other: &Self) {
-        let by = self.weight / other.weight;
+    /// Merges another distribution, preserving the decay of its weights.
+    pub(super) fn merge(&mut self, other: &Self) {
+        let factor = self.weight / other.weight;
         for (cell, mass) in other.kept.masses().iter().enumerate() {
-            let weight = f64::from(*mass) * by;
+            let weight = f64::from(*mass) * factor;
             if weight <= 0.0 {
                 continue;
             }
             let middle = other
                 .scale
                 .at((cell as f64 - CELLS as f64 / 2.0) / PER_UNIT);
-            if ((middle - self.scale.centre) / self.scale.unit).abs() > REACH {
-                let unit = (middle - self.scale.centre).abs() / REACH * 2.0;
+            if ((middle - self.scale.centre) / self.scale.unit).abs() > MAX_UNITS {
+                let unit = (middle - self.scale.centre).abs() / MAX_UNITS * 2.0;
                 self.regrid(Scale { unit, ..self.scale });
             }
             let cell = self.scale.cell(middle);
@@ -277,12 +279,12 @@ impl Values {
                 masses[cell] += weight as f32;
             }
         }
-        // Means and squares of both together (Chan, Golub and LeVeque, 1979).
-        let (a, b) = (self.total, other.total * by);
+        // Combine the means and sums of squares (Chan, Golub and LeVeque, 1979).
+        let (a, b) = (self.total, other.total * factor);
         if b > 0.0 {
             let d = other.mean - self.mean;
             self.mean += d * b / (a + b);
-            self.squares += other.squares * by + d * d * a * b / (a + b);
+            self.squares += other.squares * factor + d * d * a * b / (a + b);
             self.total = a + b;
         }
         for i in 0..2 {
@@ -294,13 +296,13 @@ impl Values {
         self.refresh();
     }
 
-    /// Lets the grid follow the values, if they have moved away from it. True if it has moved.
-    pub(super) fn follow(&mut self) -> bool {
+    /// Refits the grid if the values have drifted away from it. Returns whether it changed.
+    pub(super) fn refit(&mut self) -> bool {
         if !self.has_grid() {
             return false;
         }
         self.refresh();
-        let (old, new) = (self.scale, self.fitting());
+        let (old, new) = (self.scale, self.fitted_scale());
         let moved = (new.centre - old.centre).abs() > 2.0 * old.unit
             || new.unit > 2.0 * old.unit
             || new.unit < 0.5 * old.unit;
@@ -310,10 +312,9 @@ impl Values {
         moved
     }
 
-    /// The share of what was learned that lies at `x`, which is at `y` on the scale, or beyond it,
-    /// away from the middle.
+    /// Returns the fraction of learned values at or beyond `x`, whose coordinate is `y`.
     pub(super) fn tail(&self, x: f64, y: f64, above: bool) -> f64 {
-        // One more sample like this is assumed: a share is never zero for want of samples.
+        // Add-one smoothing keeps the result above 0.
         let masses = match &self.kept {
             Kept::First(first) => {
                 let beyond = |v: &&f64| if above { **v >= x } else { **v <= x };
@@ -335,24 +336,24 @@ impl Values {
         ((mass + self.weight) / (self.total + self.weight)).clamp(0.0, 1.0)
     }
 
-    /// How far apart values are at the end of what was learned: the range that the four samples
-    /// nearest to `x` and beyond take, downwards or upwards.
+    /// Returns the spacing of values in a tail, as the range of the 4 samples from `x` downwards or
+    /// upwards.
     pub(super) fn sparse(&self, x: f64, downwards: bool) -> f64 {
         let Kept::Masses(masses) = &self.kept else {
             return 0.0;
         };
-        let enough = 4.0 * self.weight;
+        let target = 4.0 * self.weight;
         let first = self.scale.cell(x);
-        let (mut run, mut last) = (0.0, first);
+        let (mut cumulative, mut last) = (0.0, first);
         loop {
-            run += f64::from(masses[last]);
+            cumulative += f64::from(masses[last]);
             let next = if downwards {
                 last.checked_sub(1)
             } else {
                 Some(last + 1).filter(|c| *c < CELLS)
             };
             match next {
-                Some(next) if run < enough => last = next,
+                Some(next) if cumulative < target => last = next,
                 _ => break,
             }
         }
@@ -365,31 +366,33 @@ impl Values {
         self.stale = 0;
         let masses = self.kept.masses();
         let total: f64 = masses.iter().map(|m| f64::from(*m)).sum();
-        let (least, most) = (
+        let (min, max) = (
             self.least[0].min(self.least[1]),
             self.most[0].max(self.most[1]),
         );
-        let is_known = total > 0.0 && least <= most && least.abs().max(most.abs()) < f64::MAX;
+        let is_known = total > 0.0 && min <= max && min.abs().max(max.abs()) < f64::MAX;
         if !is_known {
             return;
         }
-        let mut found = [most; 7];
-        let (mut run, mut next) = (0.0, 0);
+        let mut found = [max; 7];
+        let (mut cumulative, mut next) = (0.0, 0);
         for (cell, mass) in masses.iter().enumerate() {
             let mass = f64::from(*mass);
-            while next < found.len() && mass > 0.0 && run + mass >= Quantiles::SHARES[next] * total
+            while next < found.len()
+                && mass > 0.0
+                && cumulative + mass >= Quantiles::SHARES[next] * total
             {
                 let (a, b) = (self.scale.lower_edge(cell), self.scale.lower_edge(cell + 1));
-                let part = (Quantiles::SHARES[next] * total - run) / mass;
-                found[next] = (a + (b - a) * part).clamp(least, most);
+                let part = (Quantiles::SHARES[next] * total - cumulative) / mass;
+                found[next] = (a + (b - a) * part).clamp(min, max);
                 next += 1;
             }
-            run += mass;
+            cumulative += mass;
         }
         self.quantiles = Quantiles::from(found);
     }
 
-    fn of_the_first(&self) -> Quantiles {
+    fn exact_quantiles(&self) -> Quantiles {
         let Kept::First(mut sorted) = self.kept else {
             return self.quantiles;
         };
@@ -404,14 +407,14 @@ impl Values {
         }))
     }
 
-    fn fitting(&self) -> Scale {
+    fn fitted_scale(&self) -> Scale {
         let q = &self.quantiles;
         let unit = (0.5 * (q.p75 - q.p25))
             .max(0.02 * q.span())
             .max(1e-4 * q.p50.abs())
-            .max(LEAST_UNIT)
+            .max(MIN_UNIT)
             // Both ends of what was seen stay well inside the grid.
-            .max((q.high - q.p50).max(q.p50 - q.low) / REACH);
+            .max((q.high - q.p50).max(q.p50 - q.low) / MAX_UNITS);
         Scale {
             centre: q.p50,
             unit,
@@ -429,7 +432,7 @@ impl Values {
         }
     }
 
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         let q = &self.quantiles;
         let all = [
             self.mean,
@@ -444,32 +447,34 @@ impl Values {
             q.p99,
             q.high,
         ];
-        // A number, or what stands for none yet.
-        let is_end = |x: &f64, none: f64| *x == none || x.abs() <= MAX_VALUE;
+        // An extreme is either in range or the sentinel for "unset".
+        let is_extreme = |x: &f64, none: f64| *x == none || x.abs() <= MAX_VALUE;
         let kept = match &self.kept {
-            Kept::First(first) => self.learned < FIRST as u64 && are_within(MAX_VALUE, first),
+            Kept::First(first) => {
+                self.learned < EXACT_VALUES as u64 && are_within(MAX_VALUE, first)
+            }
             Kept::Masses(masses) => {
-                self.learned >= FIRST as u64
+                self.learned >= EXACT_VALUES as u64
                     && masses
                         .iter()
                         .all(|m| (0.0..=MAX_MEASURE as f32).contains(m))
             }
         };
         kept && are_within(MAX_VALUE, &all)
-            && self.least.iter().all(|x| is_end(x, f64::MAX))
-            && self.most.iter().all(|x| is_end(x, f64::MIN))
-            && is_end(&self.finest, f64::MAX)
+            && self.least.iter().all(|x| is_extreme(x, f64::MAX))
+            && self.most.iter().all(|x| is_extreme(x, f64::MIN))
+            && is_extreme(&self.finest, f64::MAX)
             && self.finest >= 0.0
             && are_within(MAX_MEASURE, [&self.weight, &self.total])
             && are_within(MAX_VALUE * MAX_VALUE * MAX_MEASURE, [&self.squares])
-            && self.scale.unit >= LEAST_UNIT
+            && self.scale.unit >= MIN_UNIT
             && self.weight > 0.0
             && self.total >= 0.0
             && (0.0..=1.0).contains(&self.passed)
     }
 }
 
-/// In eight sums side by side, which takes an eighth of the time.
+/// Sums in 8 independent lanes, so that the loop is vectorized.
 fn sum(masses: &[f32]) -> f32 {
     let (eights, rest) = masses.as_chunks::<8>();
     let mut sums = [0.0; 8];
@@ -491,13 +496,13 @@ mod tests {
         for x in values {
             v.learn(x, 1.0);
         }
-        v.follow();
+        v.refit();
         v.refresh();
         v
     }
 
     #[test]
-    fn a_constant_is_read_back_as_it_is() {
+    fn a_constant_is_reproduced_exactly() {
         let v = of(std::iter::repeat_n(0.05, 100));
         let q = v.quantiles;
         assert_eq!((q.low, q.p50, q.p99), (0.05, 0.05, 0.05));
@@ -505,12 +510,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_learned_long_ago_weighs_little() {
+    fn old_values_have_little_weight() {
         let mut v = of(std::iter::repeat_n(10.0, 1000));
-        v.fade(10.0);
+        v.decay(10.0);
         for _ in 0..200 {
             v.learn(20.0, 1.0);
-            v.follow();
+            v.refit();
         }
         assert!(
             v.mean() > 19.8 && v.quantiles.p50 > 19.8,
@@ -522,7 +527,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn quantiles_are_those_of_the_values(
+        fn quantiles_approximate_the_exact_ones(
             mut values in proptest::collection::vec(-1e4..1e4f64, 200..600),
         ) {
             let v = of(values.iter().copied());
@@ -537,11 +542,11 @@ mod tests {
         }
 
         #[test]
-        fn any_values_give_finite_answers(
+        fn any_values_give_finite_results(
             values in proptest::collection::vec(-1e30..1e30f64, 1..80), probe in -1e30..1e30f64,
         ) {
             let v = of(values);
-            prop_assert!(v.is_sound());
+            prop_assert!(v.is_valid());
             let p = v.tail(probe, v.scale.of(probe), true);
             prop_assert!(p > 0.0 && p <= 1.0);
         }

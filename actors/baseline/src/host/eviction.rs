@@ -10,8 +10,8 @@ use std::time::Duration;
 const MIN_EXTERNAL_SILENCE: Duration = Duration::from_secs(15 * 60);
 
 impl HostBaselines {
-    /// Evicts the sixteenth of the built-in series that was seen longest ago, so that a flood of new
-    /// series does not cause a search for each.
+    /// Evicts the least recently seen 1/16 of the built-in series. Evicting in batches avoids a
+    /// search for each new series during a flood.
     pub(super) fn evict_built_in(&mut self) {
         let count = ((self.series.len() - self.external) / 16).max(1);
         self.evict_oldest(count, &|series| !series.sample.is_external);
@@ -46,7 +46,7 @@ impl HostBaselines {
                 .remove(&key)
                 .is_some_and(|series| series.is_stored)
             {
-                self.gone.insert(key);
+                self.deleted.insert(key);
             }
             self.evicted += 1;
         }

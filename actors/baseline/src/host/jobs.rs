@@ -1,37 +1,37 @@
-//! Jobs that logs name: those that start at one time of the day are told beside what they move.
+//! Learns the daily start times of jobs from logs, so that explanations can mention them.
 
 use crate::moment::{Moment, SLOT_S, SLOTS};
 use hale_model::wire;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The most jobs that are remembered; the one that started longest ago gives way.
+/// The maximum number of jobs. The least recently started one is evicted.
 const MAX_JOBS: usize = 64;
-/// So many starts of a job are remembered.
-const STARTS: usize = 32;
-/// Days that are looked back.
+/// The maximum number of starts per job.
+const MAX_STARTS: usize = 32;
+/// The number of past days that are considered.
 const DAYS: i64 = 7;
-/// On so many of them a job has to have started about then.
-const LEAST_DAYS: usize = 3;
-/// What starts more often in a day belongs to no time of it.
+/// The number of those days on which a job must have started at about the same time.
+const MIN_DAYS: usize = 3;
+/// A job that starts more often than this has no characteristic time of day.
 const MAX_STARTS_PER_DAY: usize = 4;
-/// How long after its start a job is told, in seconds.
-const TOLD_FOR_S: i64 = 3600;
+/// How long after its start a job is mentioned.
+const MENTION_PERIOD_S: i64 = 3600;
 
-/// When one started: the local day, and the second of it.
+/// The local day and second of the day at which a job started.
 type Start = (i64, i64);
 
 /// The jobs of a host.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Jobs {
     starts: BTreeMap<String, VecDeque<Start>>,
-    /// Not saved yet.
+    /// Whether there are unsaved changes.
     #[serde(skip)]
     changed: bool,
 }
 
 impl Jobs {
-    /// These have started.
+    /// Records the start of these jobs.
     pub(super) fn started<'a>(&mut self, names: impl Iterator<Item = &'a str>, now: Moment) {
         let at = (now.day(), now.second_of_day());
         for name in names {
@@ -46,7 +46,7 @@ impl Jobs {
             if starts.back() == Some(&at) {
                 continue;
             }
-            if starts.len() >= STARTS {
+            if starts.len() >= MAX_STARTS {
                 starts.pop_front();
             }
             starts.push_back(at);
@@ -54,14 +54,14 @@ impl Jobs {
         }
     }
 
-    /// What is told of those that usually run now.
+    /// Describes the jobs that usually run at this time.
     pub(super) fn at(&self, now: Moment) -> Vec<String> {
         let all = self.starts.iter();
-        all.filter_map(|(name, starts)| told(name, starts, now))
+        all.filter_map(|(name, starts)| describe(name, starts, now))
             .collect()
     }
 
-    /// For the store, if anything changed since the last call.
+    /// Returns the encoded state if it has changed since the last call.
     pub(super) fn unsaved(&mut self) -> Option<Vec<u8>> {
         if !std::mem::take(&mut self.changed) {
             return None;
@@ -69,33 +69,34 @@ impl Jobs {
         wire::encode(self).ok()
     }
 
-    /// It could not be saved.
+    /// Marks the state as unsaved again after a failed write.
     pub(super) fn not_saved(&mut self) {
         self.changed = true;
     }
 
-    /// What was saved; nothing if it can't be read.
+    /// Decodes a saved state. Returns `None` if it is invalid.
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let read: Self = wire::decode(bytes).ok()?;
-        let fits = read.starts.len() <= MAX_JOBS && read.starts.values().all(|s| s.len() <= STARTS);
+        let fits =
+            read.starts.len() <= MAX_JOBS && read.starts.values().all(|s| s.len() <= MAX_STARTS);
         fits.then_some(read)
     }
 }
 
-fn told(name: &str, starts: &VecDeque<Start>, now: Moment) -> Option<String> {
+fn describe(name: &str, starts: &VecDeque<Start>, now: Moment) -> Option<String> {
     let (today, second) = (now.day(), now.second_of_day());
-    let lately = |start: &&Start| (1..=DAYS).contains(&(today - start.0));
+    let is_recent = |start: &&Start| (1..=DAYS).contains(&(today - start.0));
     let mut days: BTreeMap<i64, usize> = BTreeMap::new();
     let mut about_now: BTreeMap<i64, i64> = BTreeMap::new();
-    for (day, at) in starts.iter().filter(lately) {
+    for (day, at) in starts.iter().filter(is_recent) {
         *days.entry(*day).or_default() += 1;
-        // A job may start some minutes off; midnight lies between no two of them here.
-        if (0..TOLD_FOR_S + SLOT_S).contains(&(second - at + SLOT_S)) {
+        // Allow the start to vary by a quarter hour. The window does not wrap around midnight.
+        if (0..MENTION_PERIOD_S + SLOT_S).contains(&(second - at + SLOT_S)) {
             about_now.insert(*day, *at);
         }
     }
-    let often = days.values().copied().max().unwrap_or_default();
-    if about_now.len() < LEAST_DAYS || often > MAX_STARTS_PER_DAY {
+    let max_per_day = days.values().copied().max().unwrap_or_default();
+    if about_now.len() < MIN_DAYS || max_per_day > MAX_STARTS_PER_DAY {
         return None;
     }
     let mut times: Vec<i64> = about_now.values().copied().collect();
@@ -104,7 +105,7 @@ fn told(name: &str, starts: &VecDeque<Start>, now: Moment) -> Option<String> {
     let today = starts
         .iter()
         .rev()
-        .find(|(day, at)| *day == today && (0..=TOLD_FOR_S).contains(&(second - at)));
+        .find(|(day, at)| *day == today && (0..=MENTION_PERIOD_S).contains(&(second - at)));
     let since = match today {
         Some((_, at)) => format!("it started {} min ago", (second - at) / 60),
         None => "its log shows no start today".to_owned(),
@@ -126,7 +127,7 @@ mod tests {
     use crate::host::HostBaselines;
     use hale_model::{Batch, Sample, SeriesKey, Timestamp};
 
-    /// A moment of a day, with the local clock two hours ahead.
+    /// Returns a local time in UTC+2.
     fn at(day: i64, hour: i64, minute: i64) -> Moment {
         let s = (20_000 + day) * 86_400 + hour * 3600 + minute * 60;
         Moment {
@@ -144,25 +145,25 @@ mod tests {
     }
 
     #[test]
-    fn a_job_is_told_at_its_time_once_it_has_one() {
+    fn a_regular_job_is_mentioned_around_its_start_time() {
         assert!(nightly(0..2).at(at(2, 3, 20)).is_empty());
         let jobs = nightly(0..4);
-        let told = jobs.at(at(4, 3, 20));
+        let notes = jobs.at(at(4, 3, 20));
         assert!(
-            told[0].contains("`backup` starts at about 03:0"),
-            "{told:?}"
+            notes[0].contains("`backup` starts at about 03:0"),
+            "{notes:?}"
         );
-        assert!(told[0].contains("on 4 of the last 7 days"), "{told:?}");
-        assert!(told[0].contains("no start today"), "{told:?}");
+        assert!(notes[0].contains("on 4 of the last 7 days"), "{notes:?}");
+        assert!(notes[0].contains("no start today"), "{notes:?}");
         assert!(jobs.at(at(4, 2, 30)).is_empty(), "before");
         assert!(jobs.at(at(4, 4, 30)).is_empty(), "long after");
-        assert!(jobs.at(at(14, 3, 20)).is_empty(), "it is gone");
-        let told = nightly(0..5).at(at(4, 3, 20));
-        assert!(told[0].contains("it started 19 min ago"), "{told:?}");
+        assert!(jobs.at(at(14, 3, 20)).is_empty(), "expired");
+        let notes = nightly(0..5).at(at(4, 3, 20));
+        assert!(notes[0].contains("it started 19 min ago"), "{notes:?}");
     }
 
     #[test]
-    fn what_starts_all_day_belongs_to_no_time() {
+    fn a_frequent_job_is_not_mentioned() {
         let mut jobs = Jobs::default();
         for day in 0..3 {
             for hour in 0..8 {
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_tells_its_jobs_beside_its_series_also_after_a_restart() {
+    fn explanations_mention_jobs_after_a_restart() {
         let key = SeriesKey::new("system.cpu_percent");
         let new = || {
             let config = BaselineConfig {
@@ -182,7 +183,7 @@ mod tests {
             };
             HostBaselines::new(config).unwrap()
         };
-        let round = |host: &mut HostBaselines, s: i64, jobs: &[&str]| {
+        let observe = |host: &mut HostBaselines, s: i64, jobs: &[&str]| {
             host.observe(Batch {
                 host: "db-1".parse().unwrap(),
                 at: Timestamp::from_secs(1_769_990_400 + s),
@@ -197,7 +198,7 @@ mod tests {
         for day in 0..4 {
             for quarter in 0..96 {
                 let jobs: &[&str] = if quarter == 12 { &["backup"] } else { &[] };
-                round(&mut host, day * 86_400 + quarter * 900, jobs);
+                observe(&mut host, day * 86_400 + quarter * 900, jobs);
             }
         }
         let rows = host.unsaved();
@@ -205,12 +206,12 @@ mod tests {
             .into_iter()
             .filter_map(|(k, v)| Some((k, v?)))
             .collect();
-        let mut back = new();
-        assert_eq!(back.restore(rows), 0);
+        let mut restarted = new();
+        assert_eq!(restarted.restore(rows), 0);
         for n in 0..3 {
-            round(&mut back, 4 * 86_400 + 11_400 + n * 60, &[]);
+            observe(&mut restarted, 4 * 86_400 + 11_400 + n * 60, &[]);
         }
-        let why = back.detail(&key).unwrap().explanation.unwrap().why;
+        let why = restarted.detail(&key).unwrap().explanation.unwrap().why;
         assert!(
             why.iter()
                 .any(|w| w.contains("`backup` starts at about 03:00")),
@@ -219,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn they_are_bounded_and_read_back() {
+    fn the_job_history_is_bounded_and_round_trips() {
         let mut jobs = nightly(0..100);
         let names: Vec<String> = (0..200).map(|n| format!("job-{n}")).collect();
         jobs.started(names.iter().map(String::as_str), at(101, 1, 0));

@@ -55,7 +55,9 @@ impl HostBaselines {
     /// Returns the new series not yet requested from peers, and marks them as requested.
     pub fn newcomers(&mut self) -> Vec<SeriesKey> {
         let is_new = |s: &&mut Box<Series>| {
-            !s.asked && s.baseline.step() > Duration::ZERO && s.baseline.age() < MAX_NEW_SERIES_AGE
+            !s.requested
+                && s.baseline.step() > Duration::ZERO
+                && s.baseline.age() < MAX_NEW_SERIES_AGE
         };
         let new = self
             .series
@@ -63,32 +65,32 @@ impl HostBaselines {
             .filter(is_new)
             .take(MAX_REQUESTED_SERIES);
         new.map(|s| {
-            s.asked = true;
+            s.requested = true;
             s.sample.series.clone()
         })
         .collect()
     }
 
     /// Marks series as not requested after no peer responded, so that they are retried.
-    pub fn not_answered(&mut self, of: &[SeriesKey]) {
-        for key in of {
+    pub fn not_answered(&mut self, keys: &[SeriesKey]) {
+        for key in keys {
             if let Some(series) = self.series.get_mut(key) {
-                series.asked = false;
+                series.requested = false;
             }
         }
     }
 
     /// Returns the encoded baselines of those series that this host has observed long enough to
     /// share.
-    pub fn states(&self, of: &[SeriesKey]) -> Vec<(SeriesKey, Vec<u8>)> {
-        let known = of.iter().take(MAX_REQUESTED_SERIES).filter_map(|key| {
+    pub fn states(&self, keys: &[SeriesKey]) -> Vec<(SeriesKey, Vec<u8>)> {
+        let known = keys.iter().take(MAX_REQUESTED_SERIES).filter_map(|key| {
             let series = self.series.get(key)?;
-            let enough = if series.baseline.is_inherited() {
+            let min_age = if series.baseline.is_inherited() {
                 MIN_SEEDED_SHARE_AGE
             } else {
                 MAX_NEW_SERIES_AGE
             };
-            let is_own = series.baseline.own_age() >= enough;
+            let is_own = series.baseline.own_age() >= min_age;
             let bytes = series.baseline.to_bytes().ok()?;
             is_own.then(|| (key.clone(), bytes))
         });
@@ -108,7 +110,7 @@ impl HostBaselines {
             let (mut hosts, mut states) = (vec![], vec![]);
             for (host, bytes) in peers.into_iter().take(MAX_PEERS) {
                 match Baseline::from_bytes(&bytes) {
-                    Ok(state) if state.knows_enough() => {
+                    Ok(state) if state.can_seed() => {
                         hosts.push(host);
                         states.push(state);
                     }
@@ -119,7 +121,7 @@ impl HostBaselines {
                 }
             }
             let profile = self.config.profile_for(&series.sample, &self.tags);
-            let merged = Baseline::of_sisters(states, self.config.window(), profile);
+            let merged = Baseline::from_peers(states, self.config.window(), profile);
             series.trial = merged.map(|baseline| {
                 count += 1;
                 Box::new(Trial {
@@ -158,7 +160,7 @@ impl Series {
             && is_similar
         {
             self.baseline = trial.baseline;
-            self.begun_from = trial.peers;
+            self.seeded_from = trial.peers;
         }
     }
 }
@@ -181,7 +183,7 @@ mod tests {
         .unwrap()
     }
 
-    fn round(host: &mut HostBaselines, name: &str, n: i64, value: f64) {
+    fn observe(host: &mut HostBaselines, name: &str, n: i64, value: f64) {
         let sample = Sample::percent(SeriesKey::new("system.cpu_percent"), value);
         host.observe(Batch {
             host: name.parse().unwrap(),
@@ -202,7 +204,7 @@ mod tests {
     fn a_forgotten_series_is_relearned_and_requested_again() {
         let mut host = host();
         for n in 0..1440 {
-            round(&mut host, "web-01", n, value(n));
+            observe(&mut host, "web-01", n, value(n));
         }
         let key = SeriesKey::new("system.cpu_percent");
         let age = |host: &HostBaselines| {
@@ -216,8 +218,8 @@ mod tests {
         };
         assert_eq!(host.forget(&other), 0);
         assert_eq!(host.forget(&SeriesFilter::default()), 1);
-        round(&mut host, "web-01", 1440, value(1440));
-        round(&mut host, "web-01", 1441, value(1441));
+        observe(&mut host, "web-01", 1440, value(1440));
+        observe(&mut host, "web-01", 1441, value(1441));
         assert!(age(&host) < 600);
         assert_eq!(host.newcomers(), std::slice::from_ref(&key));
     }
@@ -226,18 +228,18 @@ mod tests {
     fn a_new_host_is_seeded_from_a_similar_peer_and_reports_it() {
         let mut old = host();
         for n in 0..3 * 1440 {
-            round(&mut old, "web-01", n, value(n));
+            observe(&mut old, "web-01", n, value(n));
         }
         let start = 3 * 1440;
         for (level, is_similar) in [(0.0, true), (40.0, false)] {
             let mut new = host();
-            round(&mut new, "web-02", start, level + value(start));
-            round(&mut new, "web-02", start + 1, level + value(start + 1));
-            let asked = new.newcomers();
-            assert_eq!(asked, [SeriesKey::new("system.cpu_percent")]);
+            observe(&mut new, "web-02", start, level + value(start));
+            observe(&mut new, "web-02", start + 1, level + value(start + 1));
+            let requested = new.newcomers();
+            assert_eq!(requested, [SeriesKey::new("system.cpu_percent")]);
             assert_eq!(new.newcomers(), [], "a series is requested once");
-            assert_eq!(new.states(&asked), [], "the series is too new to share");
-            let shared = old.states(&asked);
+            assert_eq!(new.states(&requested), [], "the series is too new to share");
+            let shared = old.states(&requested);
             assert_eq!(shared.len(), 1);
             let known = shared
                 .into_iter()
@@ -248,9 +250,9 @@ mod tests {
                 .collect();
             assert_eq!(new.try_known(known), 1);
             for n in start + 2..start + 30 {
-                round(&mut new, "web-02", n, level + value(n));
+                observe(&mut new, "web-02", n, level + value(n));
             }
-            let detail = new.detail(&asked[0]).unwrap();
+            let detail = new.detail(&requested[0]).unwrap();
             let why = detail.explanation.unwrap().why.join("\n");
             assert_eq!(why.contains("web-01"), is_similar, "{why}");
             assert!(!why.contains("web-03"), "{why}");

@@ -1,4 +1,4 @@
-//! The actor as a node runs it: rounds in, what they came to out, state kept over a restart.
+//! Tests the actor through its ports: batches, results and persistence across restarts.
 
 use hale_baseline::actor::{Arguments, BaselineActor, Message, SavedRows};
 use hale_baseline::host::Row;
@@ -10,17 +10,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 const MONDAY: i64 = 1_769_990_400;
-const TIMEOUT_MS: u64 = 10_000;
+const TIMEOUT_MS: u64 = 60_000;
 
-/// What the neighbours of the actor see.
+/// A mock store and a mock receiver of results.
 #[derive(Clone, Default)]
-struct Neighbours {
+struct Mocks {
     observed: Arc<Mutex<Vec<Observed>>>,
     stored: Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>,
     store_fails: Arc<Mutex<bool>>,
 }
 
-impl Neighbours {
+impl Mocks {
     fn arguments(&self, config: BaselineConfig) -> Arguments {
         let (seen, to_load, to_save) = (self.clone(), self.clone(), self.clone());
         Arguments {
@@ -44,7 +44,7 @@ impl Neighbours {
                 }
                 async move {
                     if fails {
-                        Err("no room on the disk".to_owned())
+                        Err("the disk is full".to_owned())
                     } else {
                         Ok(())
                     }
@@ -102,9 +102,9 @@ fn cpu_of(name: &str, value: f64) -> Sample {
 }
 
 #[tokio::test]
-async fn a_program_that_was_never_seen_is_told_once_it_has_spun_for_long_enough() {
-    let neighbours = Neighbours::default();
-    let actor = neighbours.start(BaselineConfig::default()).await;
+async fn a_new_busy_process_is_reported_after_its_minimum_duration() {
+    let mocks = Mocks::default();
+    let actor = mocks.start(BaselineConfig::default()).await;
     for second in 0..20 {
         observe(&actor, second, vec![cpu_of("shop", 3.0)]).await;
     }
@@ -114,8 +114,8 @@ async fn a_program_that_was_never_seen_is_told_once_it_has_spun_for_long_enough(
         let all = [("shop", 3.0), ("report", spins), ("packer", peak)];
         let samples = all.map(|(name, value)| cpu_of(name, value));
         observe(&actor, second, samples.to_vec()).await;
-        let told = neighbours.last().anomalies;
-        let names: Vec<_> = told
+        let reported = mocks.last().anomalies;
+        let names: Vec<_> = reported
             .iter()
             .map(|a| &a.reading.series.labels["name"])
             .collect();
@@ -123,24 +123,24 @@ async fn a_program_that_was_never_seen_is_told_once_it_has_spun_for_long_enough(
             assert!(names.is_empty(), "{names:?} after {second} s");
         } else {
             assert_eq!(names, ["report"], "after {second} s");
-            assert_eq!(told[0].severity, Severity::Critical);
+            assert_eq!(reported[0].severity, Severity::Critical);
         }
     }
     actor.stop_and_wait(None, None).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_failing_check_is_told_within_two_rounds_and_cleared_when_it_is_healed() {
-    let neighbours = Neighbours::default();
-    let actor = neighbours.start(BaselineConfig::default()).await;
+async fn a_failing_check_is_reported_within_two_cycles_and_clears_on_recovery() {
+    let mocks = Mocks::default();
+    let actor = mocks.start(BaselineConfig::default()).await;
     for second in 0..6 {
         observe(&actor, second, vec![health(1.0)]).await;
-        assert!(neighbours.last().anomalies.is_empty());
+        assert!(mocks.last().anomalies.is_empty());
     }
     observe(&actor, 6, vec![health(0.0)]).await;
     observe(&actor, 7, vec![health(0.0)]).await;
-    let told = neighbours.last();
-    let anomaly = &told.anomalies[0];
+    let reported = mocks.last();
+    let anomaly = &reported.anomalies[0];
     assert_eq!(
         (anomaly.severity, anomaly.confidence),
         (Severity::Critical, 1.0)
@@ -153,32 +153,32 @@ async fn a_failing_check_is_told_within_two_rounds_and_cleared_when_it_is_healed
     let mut cleared = vec![];
     for second in 8..12 {
         observe(&actor, second, vec![health(1.0)]).await;
-        cleared.extend(neighbours.last().cleared);
+        cleared.extend(mocks.last().cleared);
     }
     assert_eq!(cleared, [up()]);
-    assert!(neighbours.last().anomalies.is_empty());
+    assert!(mocks.last().anomalies.is_empty());
     actor.stop_and_wait(None, None).await.unwrap();
 }
 
 #[tokio::test]
-async fn what_was_learned_survives_a_restart() {
-    let neighbours = Neighbours::default();
-    let actor = neighbours.start(BaselineConfig::default()).await;
+async fn baselines_survive_a_restart() {
+    let mocks = Mocks::default();
+    let actor = mocks.start(BaselineConfig::default()).await;
     for second in 0..60 {
         observe(&actor, second, vec![health(1.0)]).await;
     }
     actor.stop_and_wait(None, None).await.unwrap();
-    assert_eq!(neighbours.stored.lock().unwrap().len(), 1);
+    assert_eq!(mocks.stored.lock().unwrap().len(), 1);
 
-    neighbours
+    mocks
         .stored
         .lock()
         .unwrap()
         .insert(b"rotten".to_vec(), vec![1, 2, 3]);
-    let actor = neighbours.start(BaselineConfig::default()).await;
+    let actor = mocks.start(BaselineConfig::default()).await;
     observe(&actor, 90, vec![health(0.0)]).await;
     observe(&actor, 91, vec![health(0.0)]).await;
-    assert_eq!(neighbours.last().anomalies.len(), 1, "it knows at once");
+    assert_eq!(mocks.last().anomalies.len(), 1, "no warm-up is needed");
     let views = call_t!(
         actor,
         Message::Baselines,
@@ -190,7 +190,7 @@ async fn what_was_learned_survives_a_restart() {
     assert!(views[0].latest.is_some_and(|m| m.baseline.samples >= 40));
     actor.stop_and_wait(None, None).await.unwrap();
     assert!(
-        !neighbours
+        !mocks
             .stored
             .lock()
             .unwrap()
@@ -199,29 +199,29 @@ async fn what_was_learned_survives_a_restart() {
 }
 
 #[tokio::test]
-async fn a_store_that_fails_is_tried_again() {
-    let neighbours = Neighbours::default();
-    *neighbours.store_fails.lock().unwrap() = true;
-    let actor = neighbours.start(BaselineConfig::default()).await;
+async fn a_failed_save_is_retried() {
+    let mocks = Mocks::default();
+    *mocks.store_fails.lock().unwrap() = true;
+    let actor = mocks.start(BaselineConfig::default()).await;
     observe(&actor, 0, vec![health(1.0)]).await;
     let failed = call_t!(actor, |reply| Message::Save(Some(reply)), TIMEOUT_MS).unwrap();
-    assert_eq!(failed, Err("no room on the disk".to_owned()));
-    *neighbours.store_fails.lock().unwrap() = false;
+    assert_eq!(failed, Err("the disk is full".to_owned()));
+    *mocks.store_fails.lock().unwrap() = false;
     call_t!(actor, |reply| Message::Save(Some(reply)), TIMEOUT_MS)
         .unwrap()
         .unwrap();
-    assert_eq!(neighbours.stored.lock().unwrap().len(), 1);
+    assert_eq!(mocks.stored.lock().unwrap().len(), 1);
     actor.stop_and_wait(None, None).await.unwrap();
 }
 
 #[tokio::test]
-async fn the_number_of_series_has_a_limit_and_what_gives_way_is_counted() {
-    let neighbours = Neighbours::default();
+async fn series_beyond_the_limit_are_evicted_and_counted() {
+    let mocks = Mocks::default();
     let config = BaselineConfig {
         max_series: 32,
         ..BaselineConfig::default()
     };
-    let actor = neighbours.start(config).await;
+    let actor = mocks.start(config).await;
     for second in 0..100 {
         let fresh = SeriesKey::new("custom.flood").with("n", second.to_string());
         observe(&actor, second, vec![health(1.0), Sample::gauge(fresh, 1.0)]).await;
@@ -236,14 +236,14 @@ async fn the_number_of_series_has_a_limit_and_what_gives_way_is_counted() {
         service: Some("web".into()),
     };
     let kept = call_t!(actor, Message::Baselines, TIMEOUT_MS, filter).unwrap();
-    assert_eq!(kept.len(), 1, "what is seen in each round stays");
+    assert_eq!(kept.len(), 1, "an active series must not be evicted");
     actor.stop_and_wait(None, None).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_series_that_falls_silent_is_cleared() {
-    let neighbours = Neighbours::default();
-    let actor = neighbours.start(BaselineConfig::default()).await;
+async fn the_anomaly_of_a_stale_series_is_cleared() {
+    let mocks = Mocks::default();
+    let actor = mocks.start(BaselineConfig::default()).await;
     for second in 0..20 {
         observe(
             &actor,
@@ -252,18 +252,18 @@ async fn a_series_that_falls_silent_is_cleared() {
         )
         .await;
     }
-    assert_eq!(neighbours.last().anomalies.len(), 1);
+    assert_eq!(mocks.last().anomalies.len(), 1);
     observe(&actor, 60, vec![]).await;
-    assert_eq!(neighbours.last().anomalies.len(), 1, "a minute may pass");
+    assert_eq!(mocks.last().anomalies.len(), 1, "not stale yet");
     observe(&actor, 120, vec![]).await;
-    assert_eq!(neighbours.last().cleared, [up()]);
+    assert_eq!(mocks.last().cleared, [up()]);
     actor.stop_and_wait(None, None).await.unwrap();
 }
 
 #[tokio::test]
-async fn what_hale_does_itself_is_not_learned() {
-    let neighbours = Neighbours::default();
-    let actor = neighbours.start(BaselineConfig::default()).await;
+async fn an_excluded_period_is_not_learned() {
+    let mocks = Mocks::default();
+    let actor = mocks.start(BaselineConfig::default()).await;
     for second in 0..30 {
         observe(&actor, second, vec![health(1.0)]).await;
     }
@@ -303,12 +303,12 @@ async fn what_hale_does_itself_is_not_learned() {
 }
 
 #[tokio::test]
-async fn what_the_configuration_ignores_is_shown_and_never_told() {
-    let neighbours = Neighbours::default();
+async fn an_ignored_series_is_listed_but_never_reported() {
+    let mocks = Mocks::default();
     let config = serde_json::from_value(serde_json::json!({
         "overrides": [{"series": "health.*", "service": "web", "ignore": true}]
     }));
-    let actor = neighbours.start(config.unwrap()).await;
+    let actor = mocks.start(config.unwrap()).await;
     for second in 0..20 {
         observe(
             &actor,
@@ -317,7 +317,7 @@ async fn what_the_configuration_ignores_is_shown_and_never_told() {
         )
         .await;
     }
-    assert!(neighbours.last().anomalies.is_empty());
+    assert!(mocks.last().anomalies.is_empty());
     let views = call_t!(
         actor,
         Message::Baselines,

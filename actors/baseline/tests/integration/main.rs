@@ -3,5 +3,5 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 mod actor;
-mod all_stories;
-mod stories;
+mod benchmark_scenarios;
+mod scenarios;

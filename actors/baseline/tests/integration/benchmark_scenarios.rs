@@ -1,4 +1,4 @@
-//! The stories of the detection bench, each with three seeds.
+//! Runs each scenario of the detection benchmark with 3 seeds.
 
 #[path = "../../../../tests/bench/detection/src/stories.rs"]
 #[allow(
@@ -21,36 +21,37 @@ fn alerts(story: &Story) -> Vec<Alert> {
         .iter()
         .map(|(t, x)| (Timestamp::from_secs(*t), *x))
         .collect();
-    let told = replay(
+    let results = replay(
         rows,
         story.sample.clone(),
         Sensitivity::Medium,
         LocalTime::named(story.zone).unwrap(),
         Duration::from_secs(7 * 86_400),
     );
-    assert_eq!(told.len(), story.rows.len(), "{}", story.name);
+    assert_eq!(results.len(), story.rows.len(), "{}", story.name);
     assert!(
-        told.iter().all(|r| (0.0..=1.0).contains(&r.score)),
-        "{}: a score is no number from 0 to 1",
+        results.iter().all(|r| (0.0..=1.0).contains(&r.score)),
+        "{}: a score is outside 0..=1",
         story.name
     );
-    let rows = story.rows.iter().zip(&told);
+    let rows = story.rows.iter().zip(&results);
     rows.filter_map(|((t, _), row)| Some((*t, row.severity?)))
         .filter(|(_, severity)| *severity >= Severity::Warning)
         .collect()
 }
 
 #[test]
-fn every_story_is_told_as_it_should_be() {
-    let mut wrong = vec![];
+fn every_benchmark_scenario_raises_the_expected_alerts() {
+    let mut failures = vec![];
     for seed in 1..=3 {
         for story in stories::all(seed) {
-            let told = story.grade(&alerts(&story));
-            wrong.extend(
-                told.iter()
+            let results = story.grade(&alerts(&story));
+            failures.extend(
+                results
+                    .iter()
                     .map(|w| format!("{}, seed {seed}: {w}", story.name)),
             );
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
