@@ -4,21 +4,19 @@ mod corroboration;
 mod eviction;
 mod jobs;
 mod peer_baselines;
+mod views;
 
 pub use peer_baselines::{Known, MAX_PEERS, MAX_REQUESTED_SERIES};
+pub use views::{SeriesDetail, SeriesView};
 
 use crate::config::{BaselineConfig, Sensitivity, Tags, matches};
 use crate::detect::{self, AlertState, judge};
-use crate::engine::{Baseline, Measured, Phase};
+use crate::engine::{Baseline, Measured};
 use crate::error::BaselineError;
-use crate::explain::Explanation;
-use crate::history::{Episode, History, MAX_POINTS, Point};
+use crate::history::{History, MAX_POINTS, Point};
 use crate::moment::{LocalTime, Moment};
 use corroboration::{Corroboration, MIN_ELEVATED_SCORE};
-use hale_model::{
-    Anomaly, Batch, Bounds, Harm, HostName, Observed, Sample, SeriesKey, SeriesKind, ServiceName,
-    Severity, Timestamp,
-};
+use hale_model::{Anomaly, Batch, HostName, Observed, Sample, SeriesKey, Timestamp};
 use jobs::Jobs;
 use peer_baselines::Trial;
 use serde::{Deserialize, Serialize};
@@ -58,47 +56,6 @@ impl SeriesFilter {
         let (series, service) = (self.series.as_deref(), self.service.as_deref());
         matches(series, service, &sample.series, sample.service.as_ref())
     }
-}
-
-/// A summary of one series, for display.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct SeriesView {
-    /// The series.
-    pub series: SeriesKey,
-    /// The service it belongs to.
-    pub service: Option<ServiceName>,
-    /// Whether it is a gauge or a counter.
-    pub kind: SeriesKind,
-    /// Its natural range.
-    pub bounds: Option<Bounds>,
-    /// The direction in which it is unhealthy.
-    pub harm: Harm,
-    /// The latest measurement.
-    pub latest: Option<Measured>,
-    /// Its sensitivity, or `None` if it is ignored.
-    pub sensitivity: Option<Sensitivity>,
-    /// Its baseline's maturity.
-    pub phase: Phase,
-    /// The typical interval between its samples.
-    pub step_seconds: f64,
-    /// The severity and start of its active anomaly.
-    pub anomaly: Option<(Severity, Timestamp)>,
-}
-
-/// The details of one series, for display.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct SeriesDetail {
-    /// The summary.
-    #[serde(flatten)]
-    pub view: SeriesView,
-    /// The recent readings, oldest first.
-    pub points: Vec<Point>,
-    /// The recent anomalies, oldest first.
-    pub episodes: Vec<Episode>,
-    /// The explanation of the latest reading, if there is one.
-    pub explanation: Option<Explanation>,
-    /// The peers that seeded its baseline, if any.
-    pub begun_from: Vec<HostName>,
 }
 
 #[derive(Debug)]
@@ -373,23 +330,6 @@ impl HostBaselines {
             .min(MAX_POINTS / self.series.len().max(1))
     }
 
-    /// Returns the details of a series.
-    pub fn detail(&self, key: &SeriesKey) -> Option<SeriesDetail> {
-        let series = self.series.get(key)?;
-        Some(SeriesDetail {
-            view: series.view(),
-            points: series.history.points().copied().collect(),
-            episodes: series.history.episodes().copied().collect(),
-            explanation: series.latest.as_ref().map(|m| {
-                let mut explanation = Explanation::of(m);
-                explanation.add_seed_peers(&series.seeded_from);
-                explanation.add_jobs(self.now.map(|now| self.jobs.at(now)).unwrap_or_default());
-                explanation
-            }),
-            begun_from: series.seeded_from.clone(),
-        })
-    }
-
     fn admit(&mut self, sample: &Sample, at: Timestamp) {
         if sample.is_external {
             self.external += 1;
@@ -520,18 +460,6 @@ impl HostBaselines {
         count
     }
 
-    /// Returns summaries of the matching series, sorted by name.
-    pub fn views(&self, filter: &SeriesFilter) -> Vec<SeriesView> {
-        let mut views: Vec<SeriesView> = self
-            .series
-            .values()
-            .filter(|s| filter.selects(&s.sample))
-            .map(|s| s.view())
-            .collect();
-        views.sort_by(|a, b| a.series.cmp(&b.series));
-        views
-    }
-
     /// Returns the rows that have changed since they were last returned.
     pub fn unsaved(&mut self) -> Vec<Row> {
         self.unsaved_rows(None)
@@ -622,29 +550,6 @@ impl Series {
     /// Returns the time without samples after which the series' state is stale.
     fn stale_timeout(&self) -> Duration {
         (self.baseline.step() * MAX_MISSED_INTERVALS).max(MIN_STALE_TIMEOUT)
-    }
-
-    fn view(&self) -> SeriesView {
-        let Sample {
-            series,
-            service,
-            kind,
-            bounds,
-            harm,
-            ..
-        } = self.sample.clone();
-        SeriesView {
-            series,
-            service,
-            kind,
-            bounds,
-            harm,
-            latest: self.latest,
-            sensitivity: self.sensitivity,
-            phase: self.latest.map_or(Phase::Starting, |m| m.phase),
-            step_seconds: self.baseline.step().as_secs_f64(),
-            anomaly: self.state.active().map(|a| (a.severity, a.since)),
-        }
     }
 }
 
