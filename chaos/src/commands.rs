@@ -1,4 +1,4 @@
-//! One file a subcommand.
+//! The subcommands, one per module.
 
 pub(crate) mod real;
 pub(crate) mod scale;

@@ -1,225 +1,225 @@
-//! The event log: what a run of the simulation, or a real cluster, tells the oracle.
+//! The events that a simulation or a real cluster records for the oracle.
 
 use hale_model::ledger::{Disposition, Scope};
 use hale_model::{Digest, ExecutionId, Fence};
 use serde::Serialize;
 
-/// One thing that happened.
+/// A timestamped event.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Happened {
-    /// When, in milliseconds of true time since the world began.
+    /// Milliseconds since the start, unaffected by the hosts' clock faults.
     pub at_ms: u64,
-    /// What.
+    /// The event.
     #[serde(flatten)]
     pub what: What,
 }
 
-/// What a client asks of the ledger.
+/// A client's request to the ledger.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// To write a value under a key. No two writes of one key have the same.
+    /// Writes a key. Every write to a key has a unique value.
     Write {
-        /// Under which key.
+        /// The key.
         key: String,
-        /// What.
+        /// The value.
         value: u64,
     },
-    /// What is written there.
+    /// Reads a key.
     Read {
-        /// Under which key.
+        /// The key.
         key: String,
     },
-    /// To be granted a lease.
+    /// Acquires a lease.
     Acquire {
-        /// On what.
+        /// The scope.
         scope: Scope,
-        /// For which run.
+        /// The run.
         execution: ExecutionId,
     },
-    /// To run a lease for another full ttl.
+    /// Renews a lease for a full TTL.
     Renew {
-        /// For which run.
+        /// The run.
         execution: ExecutionId,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
     },
-    /// To close a grant.
+    /// Closes a grant.
     Close {
-        /// For which run.
+        /// The run.
         execution: ExecutionId,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
     },
-    /// Which lease is live.
+    /// Reads the live lease on a scope.
     Watch {
-        /// On what.
+        /// The scope.
         scope: Scope,
     },
 }
 
-/// What it is answered.
+/// The response to an [`Operation`].
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// It is written.
+    /// The value was written.
     Written,
-    /// This is written there, if anything is.
+    /// The key's value, if any.
     Value(Option<u64>),
-    /// The lease is granted, or was before.
+    /// The lease was granted, by this request or an earlier one.
     Granted(Fence),
-    /// Another has it.
+    /// Another run holds the lease.
     Held(Fence),
-    /// It runs for another full ttl.
+    /// The lease was renewed.
     Renewed,
-    /// The grant is closed, now or before.
+    /// The grant was closed, by this request or an earlier one.
     Closed,
-    /// This lease is live, or none is.
+    /// The live lease, if any.
     Live(Option<Fence>),
-    /// Something else, which tells nothing of what was asked for.
+    /// A response that implies nothing about the operation's effect.
     Other,
 }
 
-/// What happened.
+/// An event.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "what")]
 pub enum What {
     /// The ledger granted a lease.
     Granted {
-        /// Its fence.
+        /// The fencing token.
         fence: Fence,
-        /// On what.
+        /// The scope.
         scope: Scope,
-        /// To which host.
+        /// The host.
         host: usize,
-        /// For which run.
+        /// The run.
         execution: ExecutionId,
     },
-    /// The ledger ran a lease for another full ttl.
+    /// The ledger renewed a lease.
     Renewed {
-        /// Its fence.
+        /// The fencing token.
         fence: Fence,
     },
-    /// The ledger ended a lease; its grant stays open.
+    /// The ledger expired a lease. Its grant stays open.
     Expired {
-        /// Its fence.
+        /// The fencing token.
         fence: Fence,
     },
     /// The ledger closed a grant.
     Closed {
-        /// Its fence.
+        /// The fencing token.
         fence: Fence,
-        /// How.
+        /// The run's outcome.
         disposition: Disposition,
     },
-    /// The ledger granted a share of a scope, to look at it: nobody acts there meanwhile.
+    /// The ledger granted a shared lease for probes, which excludes remediation in its scope.
     Looks {
-        /// Its fence.
+        /// The fencing token.
         fence: Fence,
-        /// On what.
+        /// The scope.
         scope: Scope,
-        /// For how long, in milliseconds.
+        /// The lease's TTL.
         ttl_ms: u64,
-        /// For what it was asked.
+        /// The shared lease's ID.
         id: ExecutionId,
     },
-    /// A host begins to give a share back, whether or not it has heard that it was granted.
+    /// A host started to release a shared lease, whether or not it has received the grant.
     GivesBack {
-        /// For what it was asked.
+        /// The shared lease's ID.
         id: ExecutionId,
     },
-    /// The ledger ended a share.
+    /// The ledger ended a shared lease.
     LookEnded {
-        /// Its fence.
+        /// The fencing token.
         fence: Fence,
     },
-    /// The chain grew.
+    /// An entry was appended to the audit log.
     Appended {
-        /// The entry's number.
+        /// The entry's index.
         index: u64,
-        /// Its hash.
+        /// The entry's hash.
         hash: Digest,
-        /// The hash before it.
+        /// The previous entry's hash.
         previous: Digest,
     },
-    /// A host's own copy of the chain got an entry that another's had before.
+    /// A host applied an audit entry that another host had applied before.
     Copied {
-        /// Which host.
+        /// The host.
         host: usize,
-        /// The entry's number.
+        /// The entry's index.
         index: u64,
-        /// Its hash there.
+        /// The entry's hash on that host.
         hash: Digest,
     },
-    /// A host leads from now on.
+    /// A host became the leader.
     Leads {
-        /// Which.
+        /// The host.
         host: usize,
-        /// In which term.
+        /// The term.
         term: u64,
     },
-    /// A host was told that its record is on the chain.
+    /// A host received the acknowledgement that its record is in the audit log.
     Acknowledged {
-        /// The entry's number.
+        /// The entry's index.
         index: u64,
-        /// Its hash.
+        /// The entry's hash.
         hash: Digest,
     },
-    /// A step began to change something.
+    /// A step started to make a change.
     Acted {
-        /// On which host.
+        /// The host.
         host: usize,
-        /// In which run.
+        /// The run.
         execution: ExecutionId,
-        /// Which step.
+        /// The step's name.
         step: String,
-        /// Whether it may run again.
+        /// Whether the step may be repeated.
         idempotent: bool,
     },
-    /// Execution was frozen or thawed, at the ledger.
+    /// The ledger froze or thawed the cluster.
     Frozen {
-        /// Frozen or thawed.
+        /// Whether the cluster is now frozen.
         frozen: bool,
     },
-    /// From now on at most so many runs may be open at once, in the whole cluster.
+    /// A cluster-wide limit on concurrent runs took effect.
     Budget {
-        /// How many.
+        /// The limit.
         at_most: u32,
     },
-    /// A run got a place in the line for its lease, or asked again.
+    /// A run joined the queue for its lease, or repeated its request.
     Waits {
-        /// Which.
+        /// The run.
         execution: ExecutionId,
-        /// Its place: whoever asked first has the smaller one.
+        /// The queue position. Earlier requests have smaller numbers.
         place: u64,
-        /// On what it waits: its scope, or nothing where it waits for the budget that all need.
+        /// The scope that the run waits for, or `None` if it waits for the global budget.
         scope: Option<Scope>,
     },
-    /// A run waits no more: it was granted, gave up, or asked no more.
+    /// A run left the queue, because it got its lease, gave up or stopped retrying.
     WaitEnded {
-        /// Which.
+        /// The run.
         execution: ExecutionId,
     },
-    /// A client asks something. It takes effect, if at all, from now on, and before it is answered.
+    /// A client sent a request. It takes effect, if at all, between now and its response.
     Asked {
-        /// The number of what is asked.
+        /// The request's ID.
         ask: u64,
-        /// The host that is asked.
+        /// The host.
         host: usize,
-        /// What.
+        /// The request.
         operation: Operation,
     },
-    /// It is answered.
+    /// A client received a response.
     Answered {
-        /// The number of what was asked.
+        /// The request's ID.
         ask: u64,
-        /// What.
+        /// The response.
         outcome: Outcome,
     },
-    /// The client waits no more for an answer: it may take effect at any later time, or never. So may
-    /// what is neither answered nor given up.
+    /// A client stopped waiting. Like any request without a response, this one may take effect at
+    /// any later time, or never.
     Unanswered {
-        /// The number of what was asked.
+        /// The request's ID.
         ask: u64,
     },
     /// The audit log has these Merkle leaves from an index on. After a recovery, they replace the
@@ -256,18 +256,18 @@ pub enum What {
         /// The step's error.
         error: String,
     },
-    /// A fault was put in, for people.
+    /// A fault was injected. The oracle ignores this event.
     Fault {
-        /// Which.
+        /// A description of the fault.
         fault: String,
     },
-    /// The faults are over and everything had time to end.
+    /// The faults have ended and the cluster has had time to settle.
     Quiet,
-    /// So long is a host's chain then.
+    /// The final length of a host's audit log.
     Ends {
-        /// Which host.
+        /// The host.
         host: usize,
-        /// How many entries it has.
+        /// The number of entries.
         entries: u64,
     },
 }

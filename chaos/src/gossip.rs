@@ -1,5 +1,6 @@
-//! Gossip in memory: the product's own membership machines on a network that delays and loses
-//! packets, in virtual time, from one seed. Exchanges go over streams and do not get lost.
+//! Simulates gossip deterministically, using the real membership state machines in virtual time.
+//!
+//! The network delays and drops packets. Full state exchanges use streams and are not dropped.
 
 mod queue;
 
@@ -8,71 +9,71 @@ use hale_membership::{
     Contact, Effect, Event, Member, Membership, MembershipError, Profile, Settings, State, Tuning,
 };
 use hale_model::{HostName, Keypair, NodeId};
-use queue::{Queue, What};
+use queue::{Input, Queue};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The least and the most that a packet takes, in milliseconds: a few milliseconds of way, and jitter.
+/// The minimum and maximum packet latency.
 const DELAY_MS: (u64, u64) = (1, 21);
-/// Formed clusters have been up for at most so long: periodic work of the nodes does not fall
-/// together.
-const AGE_MS: u64 = 30_000;
-/// How often it is looked whether something is so.
-const LOOK: Duration = Duration::from_millis(10);
+/// The maximum initial uptime in a formed cluster. Random uptimes stagger the nodes' timers.
+const MAX_UPTIME_MS: u64 = 30_000;
+/// The interval at which `run_until` evaluates its condition.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What a node was told by its machine.
+/// A membership change that a node observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Heard {
-    /// In virtual time.
+    /// The virtual time.
     pub at: Duration,
-    /// Which node.
+    /// The observer.
     pub by: usize,
-    /// Of which.
+    /// The node whose state changed.
     pub of: usize,
-    /// Alive, or down.
+    /// Whether that node is now considered alive.
     pub up: bool,
 }
 
-/// What was sent since the beginning.
+/// Cumulative traffic counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Traffic {
-    /// Datagrams, those that got lost too.
+    /// The number of datagrams, including lost ones.
     pub packets: u64,
     /// Their bytes, without the headers of QUIC, UDP and IP.
     pub bytes: u64,
-    /// Exchanges of everything known; each goes both ways.
+    /// The number of bidirectional full state exchanges.
     pub exchanges: u64,
 }
 
-/// The nodes, their network and its time.
+/// The simulated nodes, network and clock.
 pub struct Cluster {
     now: Duration,
     nodes: Vec<Option<Membership>>,
     /// When each node was started.
     started: Vec<Duration>,
-    /// When each is to be woken.
+    /// The next timer of each node.
     wakes: Vec<Option<Duration>>,
     contacts: Vec<Contact>,
     keys: Vec<Keypair>,
-    places: BTreeMap<NodeId, usize>,
+    indices: BTreeMap<NodeId, usize>,
     roster: Arc<BTreeSet<NodeId>>,
     queue: Queue,
     rng: Rng,
-    /// What the clock of nodes that start said at the beginning, in milliseconds since the epoch.
+    /// The wall clock at virtual time 0, in milliseconds since the epoch. It applies to nodes that
+    /// start afterwards.
     pub clock_ms: u64,
-    /// So many packets of a hundred get lost.
+    /// The packet loss rate.
     pub loss_percent: u64,
-    /// Pairs of nodes, sender first, between which nothing gets through.
+    /// The blocked links, as pairs of sender and receiver.
     pub cut: BTreeSet<(usize, usize)>,
-    /// What the machines told of who is up and down.
+    /// The membership changes observed so far.
     pub heard: Vec<Heard>,
     traffic: Traffic,
     trace: u64,
 }
 
-/// What the node of this number says of itself.
+/// Returns the profile that node `n` advertises.
 fn profile_of(n: usize) -> Option<Profile> {
     Some(Profile {
         host: HostName::new(format!("host-{n}")).ok()?,
@@ -85,7 +86,7 @@ fn profile_of(n: usize) -> Option<Profile> {
 }
 
 impl Cluster {
-    /// So many nodes on the roster, none of them started.
+    /// Creates a roster of `size` nodes, none of which is running.
     pub fn new(size: usize, seed: u64, loss_percent: u64) -> Self {
         let key = |n: usize| {
             let mut seed = [1; 32];
@@ -104,7 +105,7 @@ impl Cluster {
             nodes: (0..size).map(|_| None).collect(),
             started: vec![Duration::ZERO; size],
             wakes: vec![None; size],
-            places: nodes
+            indices: nodes
                 .clone()
                 .enumerate()
                 .map(|(n, node)| (node, n))
@@ -123,17 +124,17 @@ impl Cluster {
         }
     }
 
-    /// A cluster whose first `alive` nodes know each other already and have been up for a while.
+    /// Creates a cluster whose first `alive` nodes are running and already know each other.
     ///
     /// # Errors
-    /// If a node can't be made.
+    /// Fails if a node cannot be created.
     pub fn formed(size: usize, alive: usize, seed: u64) -> Result<Self, MembershipError> {
         let mut cluster = Self::new(size, seed, 0);
-        cluster.now = Duration::from_millis(AGE_MS);
+        cluster.now = Duration::from_millis(MAX_UPTIME_MS);
         let mut nodes = vec![];
         for n in 0..alive.min(size) {
-            cluster.started[n] = Duration::from_millis(cluster.rng.within(0, AGE_MS));
-            nodes.push(cluster.make(n)?);
+            cluster.started[n] = Duration::from_millis(cluster.rng.within(0, MAX_UPTIME_MS));
+            nodes.push(cluster.create_node(n)?);
         }
         Membership::acquaint(&mut nodes);
         for (n, node) in nodes.into_iter().enumerate() {
@@ -144,53 +145,53 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The key of a node.
+    /// Returns a node's key.
     pub fn key(&self, n: usize) -> &Keypair {
         &self.keys[n]
     }
 
-    /// Who and where a node is.
+    /// Returns a node's ID and address.
     pub fn contact(&self, n: usize) -> Contact {
         self.contacts[n]
     }
 
-    /// What a node says of itself.
+    /// Returns the profile that a node advertises.
     pub fn profile(n: usize) -> Option<Profile> {
         profile_of(n)
     }
 
-    /// Virtual time.
+    /// Returns the virtual time.
     pub fn now(&self) -> Duration {
         self.now
     }
 
-    /// What was sent.
+    /// Returns the traffic so far.
     pub fn traffic(&self) -> Traffic {
         self.traffic
     }
 
-    /// A number that two runs share only if all that was sent in them was alike.
+    /// Returns a hash of the packet trace, for checking determinism.
     pub fn trace(&self) -> u64 {
         self.trace
     }
 
-    /// A number below `n`, from the seed.
+    /// Returns a seeded random number below `n`.
     pub fn random(&mut self, n: u64) -> u64 {
         self.rng.within(0, n)
     }
 
-    /// The machine of a node that runs.
+    /// Returns the state machine of a running node.
     pub fn node(&self, n: usize) -> Option<&Membership> {
         self.nodes.get(n)?.as_ref()
     }
 
-    /// The numbers of the nodes that run.
+    /// Returns the indices of the running nodes.
     pub fn running(&self) -> impl Iterator<Item = usize> {
         let nodes = self.nodes.iter().enumerate();
         nodes.filter(|(_, node)| node.is_some()).map(|(n, _)| n)
     }
 
-    fn make(&mut self, n: usize) -> Result<Membership, MembershipError> {
+    fn create_node(&mut self, n: usize) -> Result<Membership, MembershipError> {
         let roster = Arc::clone(&self.roster);
         let settings = Settings {
             key: self.keys[n].clone(),
@@ -207,21 +208,21 @@ impl Cluster {
     /// Starts a node, which joins through the seeds.
     ///
     /// # Errors
-    /// If it can't be made.
+    /// Fails if the node cannot be created.
     pub fn start(&mut self, n: usize, seeds: &[usize]) -> Result<(), MembershipError> {
         self.started[n] = self.now;
-        self.nodes[n] = Some(self.make(n)?);
+        self.nodes[n] = Some(self.create_node(n)?);
         let seeds = seeds.iter().map(|s| self.contacts[*s]).collect();
         self.give(n, Event::Join(seeds));
         Ok(())
     }
 
-    /// A node is gone from one moment to the next.
+    /// Stops a node without notice.
     pub fn kill(&mut self, n: usize) {
         self.nodes[n] = None;
     }
 
-    /// Gives a node an event.
+    /// Delivers an event to a node.
     pub fn give(&mut self, n: usize, event: Event) {
         let local = self.now.saturating_sub(self.started[n]);
         let Some(node) = &mut self.nodes[n] else {
@@ -237,21 +238,21 @@ impl Cluster {
         }
     }
 
-    /// A node is woken then, if it is not sooner.
+    /// Sets a node's timer, unless an earlier one is set.
     fn wake(&mut self, n: usize, at: Duration) {
         let at = at.max(self.now);
         if self.wakes[n].is_none_or(|sooner| at < sooner) {
             self.wakes[n] = Some(at);
-            self.queue.push(at, What::Wake(n));
+            self.queue.push(at, Input::Wake(n));
         }
     }
 
-    fn place(&self, contact: Contact) -> Option<usize> {
-        self.places.get(&contact.node).copied()
+    fn index_of(&self, contact: Contact) -> Option<usize> {
+        self.indices.get(&contact.node).copied()
     }
 
-    fn hear(&mut self, by: usize, of: Contact, up: bool) {
-        if let Some(of) = self.place(of) {
+    fn record_change(&mut self, by: usize, of: Contact, up: bool) {
+        if let Some(of) = self.index_of(of) {
             let at = self.now;
             self.heard.push(Heard { at, by, of, up });
         }
@@ -264,17 +265,19 @@ impl Cluster {
                 self.traffic.packets += 1;
                 self.traffic.bytes += bytes.len() as u64;
                 let is_lost = self.rng.within(0, 100) < self.loss_percent;
-                let Some(to) = self.place(to) else { return };
-                self.note([self.now.as_nanos() as u64, n as u64, to as u64]);
-                self.note([bytes.len() as u64, u64::from(is_lost), 0]);
+                let Some(to) = self.index_of(to) else { return };
+                self.hash([self.now.as_nanos() as u64, n as u64, to as u64]);
+                self.hash([bytes.len() as u64, u64::from(is_lost), 0]);
                 if !is_lost && !self.cut.contains(&(n, to)) {
                     let from = n;
                     self.queue
-                        .push(self.now + delay, What::Packet { from, to, bytes });
+                        .push(self.now + delay, Input::Packet { from, to, bytes });
                 }
             }
             Effect::Exchange { with } => {
-                let Some(with) = self.place(with) else { return };
+                let Some(with) = self.index_of(with) else {
+                    return;
+                };
                 let of = |n: usize| self.nodes[n].as_ref().and_then(|n| n.everything().ok());
                 let (Some(mine), Some(theirs)) = (of(n), of(with)) else {
                     return;
@@ -285,79 +288,80 @@ impl Cluster {
                 self.traffic.exchanges += 1;
                 for (to, bytes) in [(with, mine), (n, theirs)] {
                     self.queue
-                        .push(self.now + delay, What::Everything { to, bytes });
+                        .push(self.now + delay, Input::Everything { to, bytes });
                 }
             }
-            Effect::Up(contact) => self.hear(n, contact, true),
-            Effect::Down(contact) => self.hear(n, contact, false),
+            Effect::Up(contact) => self.record_change(n, contact, true),
+            Effect::Down(contact) => self.record_change(n, contact, false),
             Effect::Rejoined { .. } => {}
         }
     }
 
-    /// FNV-1a over words (Fowler, Noll, Vo).
-    fn note(&mut self, words: [u64; 3]) {
+    /// Adds words to the trace hash, using FNV-1a (Fowler, Noll, Vo).
+    fn hash(&mut self, words: [u64; 3]) {
         for word in words {
             self.trace = (self.trace ^ word).wrapping_mul(0x0100_0000_01b3);
         }
     }
 
-    /// Lives on for so long.
-    pub fn run(&mut self, so_long: Duration) {
-        self.run_until(so_long, |_| false);
+    /// Advances the simulation by `duration`.
+    pub fn run(&mut self, duration: Duration) {
+        self.run_until(duration, |_| false);
     }
 
-    /// Lives on for so long or until it is so; whether it is.
-    pub fn run_until(&mut self, so_long: Duration, until: impl Fn(&Self) -> bool) -> bool {
-        let end = self.now + so_long;
-        let mut looked = None;
+    /// Advances the simulation until a condition holds or `duration` has passed. Returns whether
+    /// the condition holds.
+    pub fn run_until(&mut self, duration: Duration, until: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now + duration;
+        let mut polled_at = None;
         loop {
-            // Not at each of what may be thousands of things that happen in one moment.
-            if looked.is_none_or(|before| self.now >= before + LOOK) {
-                looked = Some(self.now);
+            // Thousands of events can share an instant, so do not evaluate the condition for each.
+            if polled_at.is_none_or(|before| self.now >= before + POLL_INTERVAL) {
+                polled_at = Some(self.now);
                 if until(self) {
                     return true;
                 }
             }
-            let Some((at, what)) = self.queue.pop_until(end) else {
+            let Some((at, input)) = self.queue.pop_until(end) else {
                 self.now = end;
                 return until(self);
             };
             self.now = at;
-            match what {
-                What::Packet { from, to, bytes } => {
+            match input {
+                Input::Packet { from, to, bytes } => {
                     let from = self.contacts[from].node;
                     self.give(to, Event::Packet { from, bytes });
                 }
-                What::Everything { to, bytes } => self.give(to, Event::Everything(bytes)),
-                What::Wake(n) if self.wakes[n] == Some(at) => {
+                Input::Everything { to, bytes } => self.give(to, Event::Everything(bytes)),
+                Input::Wake(n) if self.wakes[n] == Some(at) => {
                     self.wakes[n] = None;
                     self.give(n, Event::Tick);
                 }
-                What::Wake(_) => {}
+                Input::Wake(_) => {}
             }
         }
     }
 
-    /// A packet of this node's that is on its way, and to whom.
+    /// Returns the recipient and payload of a packet in flight from node `n`.
     pub fn packet_from(&self, n: usize) -> Option<(usize, Vec<u8>)> {
-        self.queue.iter().find_map(|what| match what {
-            What::Packet { from, to, bytes } if *from == n => Some((*to, bytes.clone())),
+        self.queue.iter().find_map(|input| match input {
+            Input::Packet { from, to, bytes } if *from == n => Some((*to, bytes.clone())),
             _ => None,
         })
     }
 
-    /// How a node sees the others, and itself.
+    /// Returns a node's member list, which includes the node itself.
     pub fn view(&self, n: usize) -> Vec<Member> {
         self.node(n).map(Membership::members).unwrap_or_default()
     }
 
-    /// How many a node takes for alive.
+    /// Returns the number of members that a node considers alive.
     pub fn alive(&self, n: usize) -> usize {
         let view = self.view(n);
         view.iter().filter(|m| m.state != State::Down).count()
     }
 
-    /// Whether every node that runs takes so many for alive.
+    /// Returns whether every running node considers exactly `alive` members alive.
     pub fn all_see(&self, alive: usize) -> bool {
         self.running().all(|n| self.alive(n) == alive)
     }

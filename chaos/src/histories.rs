@@ -1,6 +1,6 @@
-//! What clients asked and were answered, key by key and scope by scope, put before the checker of
-//! [`linear`](crate::linear): a history is linearizable if each object's is (Herlihy, Wing, 1990,
-//! theorem 1).
+//! Splits the clients' requests and responses by key and scope, and checks each part with
+//! [`linear`](crate::linear). A history is linearizable if the history of each object is (Herlihy
+//! and Wing, 1990, theorem 1).
 
 use crate::event::{Happened, Operation, Outcome, What};
 use crate::linear::{self, Finding, Lease, NEVER, Register, Timed, Watched};
@@ -10,18 +10,18 @@ use hale_model::{ExecutionId, Fence};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// So many views of a lease are searched at once.
+/// The number of lease observations per search.
 const WINDOW: usize = 100;
 
-/// What has a history of its own.
+/// An object with its own history.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Of {
+enum Subject {
     Key(String),
     Leases(Scope),
     Watched(Scope),
 }
 
-impl fmt::Display for Of {
+impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Key(key) => write!(f, "key {key}"),
@@ -31,78 +31,78 @@ impl fmt::Display for Of {
     }
 }
 
-/// One line of the log that says something of an object, and its place there.
-type Heard<'a> = (usize, &'a Happened);
+/// An event and its index in the log.
+type Indexed<'a> = (usize, &'a Happened);
 
-/// What did not hold of what was answered.
+/// Returns the linearizability violations in a log.
 pub(crate) fn judge(log: &[Happened]) -> Vec<Violation> {
-    let mut wrong = vec![];
-    for (of, heard) in histories(log) {
-        match decide(&of, &heard) {
+    let mut violations = vec![];
+    for (subject, events) in histories(log) {
+        match decide(&subject, &events) {
             Finding::Linear => {}
-            Finding::Impossible => wrong.push(first_impossible(&of, &heard)),
-            Finding::Undecided => wrong.push(Violation::Undecided {
-                history: of.to_string(),
-                events: heard.len(),
+            Finding::Impossible => violations.push(first_impossible(&subject, &events)),
+            Finding::Undecided => violations.push(Violation::Undecided {
+                history: subject.to_string(),
+                events: events.len(),
             }),
         }
     }
-    wrong
+    violations
 }
 
-/// Each object's part of the log.
-fn histories(log: &[Happened]) -> BTreeMap<Of, Vec<Heard<'_>>> {
-    let mut all: BTreeMap<Of, Vec<Heard<'_>>> = BTreeMap::new();
-    let mut asked: BTreeMap<u64, Of> = BTreeMap::new();
+/// Groups the events by object.
+fn histories(log: &[Happened]) -> BTreeMap<Subject, Vec<Indexed<'_>>> {
+    let mut all: BTreeMap<Subject, Vec<Indexed<'_>>> = BTreeMap::new();
+    let mut requested: BTreeMap<u64, Subject> = BTreeMap::new();
     let mut runs: BTreeMap<&ExecutionId, &Scope> = BTreeMap::new();
     let mut grants: BTreeMap<Fence, &Scope> = BTreeMap::new();
-    for (place, happened) in log.iter().enumerate() {
-        let of = match &happened.what {
+    for (index, happened) in log.iter().enumerate() {
+        let subject = match &happened.what {
             What::Asked { ask, operation, .. } => {
-                let of = match operation {
+                let subject = match operation {
                     Operation::Write { key, .. } | Operation::Read { key } => {
-                        Some(Of::Key(key.clone()))
+                        Some(Subject::Key(key.clone()))
                     }
                     Operation::Acquire { scope, execution } => {
                         runs.insert(execution, scope);
-                        Some(Of::Leases(scope.clone()))
+                        Some(Subject::Leases(scope.clone()))
                     }
                     Operation::Renew { execution, .. } | Operation::Close { execution, .. } => {
-                        runs.get(execution).map(|s| Of::Leases((*s).clone()))
+                        runs.get(execution).map(|s| Subject::Leases((*s).clone()))
                     }
-                    Operation::Watch { scope } => Some(Of::Watched(scope.clone())),
+                    Operation::Watch { scope } => Some(Subject::Watched(scope.clone())),
                 };
-                asked.extend(of.clone().map(|of| (*ask, of)));
-                of
+                requested.extend(subject.clone().map(|subject| (*ask, subject)));
+                subject
             }
-            What::Answered { ask, .. } => asked.get(ask).cloned(),
+            What::Answered { ask, .. } => requested.get(ask).cloned(),
             What::Granted { fence, scope, .. } => {
                 grants.insert(*fence, scope);
                 None
             }
-            What::Expired { fence } => grants.get(fence).map(|s| Of::Leases((*s).clone())),
+            What::Expired { fence } => grants.get(fence).map(|s| Subject::Leases((*s).clone())),
             _ => None,
         };
-        if let Some(of) = of {
-            all.entry(of).or_default().push((place, happened));
+        if let Some(subject) = subject {
+            all.entry(subject).or_default().push((index, happened));
         }
     }
     all
 }
 
-fn decide(of: &Of, heard: &[Heard<'_>]) -> Finding {
-    match of {
-        Of::Key(_) => linear::check(&register(heard)),
-        Of::Leases(_) => linear::check(&leases(heard)),
-        Of::Watched(_) => in_windows(watched(heard)),
+fn decide(subject: &Subject, events: &[Indexed<'_>]) -> Finding {
+    match subject {
+        Subject::Key(_) => linear::check(&register(events)),
+        Subject::Leases(_) => linear::check(&leases(events)),
+        Subject::Watched(_) => in_windows(watched(events)),
     }
 }
 
-/// The first line that fits nothing: what goes before it is linearizable.
-fn first_impossible(of: &Of, heard: &[Heard<'_>]) -> Violation {
-    // A history is linearizable only if each beginning of it is.
-    let is_possible = |lines: &usize| decide(of, &heard[..*lines]) != Finding::Impossible;
-    let (mut good, mut bad) = (0, heard.len());
+/// Finds the event that ends the shortest prefix that is not linearizable.
+fn first_impossible(subject: &Subject, events: &[Indexed<'_>]) -> Violation {
+    // Every prefix of a linearizable history is linearizable, so a binary search works.
+    let is_possible = |lines: &usize| decide(subject, &events[..*lines]) != Finding::Impossible;
+    let (mut good, mut bad) = (0, events.len());
     while bad - good > 1 {
         let middle = good.midpoint(bad);
         match is_possible(&middle) {
@@ -110,53 +110,53 @@ fn first_impossible(of: &Of, heard: &[Heard<'_>]) -> Violation {
             false => bad = middle,
         }
     }
-    let at_ms = heard[bad - 1].1.at_ms;
-    let what = match &heard[bad - 1].1.what {
+    let at_ms = events[bad - 1].1.at_ms;
+    let what = match &events[bad - 1].1.what {
         What::Answered { ask, outcome } => {
-            let asked = heard.iter().find_map(|(_, h)| match &h.what {
+            let requested = events.iter().find_map(|(_, h)| match &h.what {
                 What::Asked {
                     ask: a, operation, ..
                 } if a == ask => Some(operation),
                 _ => None,
             });
-            asked.map_or_else(
+            requested.map_or_else(
                 || format!("{outcome:?}"),
-                |asked| format!("{asked:?} was answered {outcome:?}, which"),
+                |requested| format!("{requested:?} was answered {outcome:?}, which"),
             )
         }
         other => format!("{other:?}"),
     };
     Violation::NotLinearizable {
         at_ms,
-        history: of.to_string(),
+        history: subject.to_string(),
         what,
     }
 }
 
-/// What was asked and how it was answered: the places of both, if there are both.
+/// A request and its response, if any, with their indices in the log.
 struct Exchange<'a> {
     from: usize,
     operation: &'a Operation,
-    answer: Option<(usize, &'a Outcome)>,
+    response: Option<(usize, &'a Outcome)>,
 }
 
-fn exchanges<'a>(heard: &[Heard<'a>]) -> Vec<Exchange<'a>> {
+fn exchanges<'a>(events: &[Indexed<'a>]) -> Vec<Exchange<'a>> {
     let mut all: Vec<Exchange<'a>> = vec![];
-    let mut asked: BTreeMap<u64, usize> = BTreeMap::new();
-    for (place, happened) in heard {
+    let mut requested: BTreeMap<u64, usize> = BTreeMap::new();
+    for (index, happened) in events {
         match &happened.what {
             What::Asked { ask, operation, .. } => {
-                asked.insert(*ask, all.len());
+                requested.insert(*ask, all.len());
                 all.push(Exchange {
-                    from: *place,
+                    from: *index,
                     operation,
-                    answer: None,
+                    response: None,
                 });
             }
             What::Answered { ask, outcome } => {
-                let exchange = asked.get(ask).and_then(|n| all.get_mut(*n));
+                let exchange = requested.get(ask).and_then(|n| all.get_mut(*n));
                 if let Some(exchange) = exchange {
-                    exchange.answer.get_or_insert((*place, outcome));
+                    exchange.response.get_or_insert((*index, outcome));
                 }
             }
             _ => {}
@@ -165,21 +165,21 @@ fn exchanges<'a>(heard: &[Heard<'a>]) -> Vec<Exchange<'a>> {
     all
 }
 
-fn register(heard: &[Heard<'_>]) -> Vec<Timed<Register>> {
+fn register(events: &[Indexed<'_>]) -> Vec<Timed<Register>> {
     let mut all = vec![];
     for Exchange {
         from,
         operation,
-        answer,
-    } in exchanges(heard)
+        response,
+    } in exchanges(events)
     {
-        let (until, what) = match (operation, answer) {
+        let (until, what) = match (operation, response) {
             (Operation::Write { value, .. }, Some((until, Outcome::Written))) => {
                 (until, Register::Write(*value))
             }
             (Operation::Write { value, .. }, _) => (NEVER, Register::Write(*value)),
             (_, Some((until, Outcome::Value(value)))) => (until, Register::Read(*value)),
-            // A read without an answer says nothing.
+            // A read without a response constrains nothing.
             _ => continue,
         };
         all.push(Timed { from, until, what });
@@ -188,8 +188,8 @@ fn register(heard: &[Heard<'_>]) -> Vec<Timed<Register>> {
     all
 }
 
-/// A write without an answer that nobody read is as one that never took effect; one that somebody
-/// read took effect before that reader had its answer. So the search meets none that stays open.
+/// Eliminates open-ended writes from the search. An unacknowledged write that was never read is
+/// dropped. One that was read took effect before the first such read returned.
 fn close_open_writes(all: &mut Vec<Timed<Register>>) {
     let mut read: BTreeMap<u64, usize> = BTreeMap::new();
     let mut writes: BTreeMap<u64, usize> = BTreeMap::new();
@@ -206,7 +206,7 @@ fn close_open_writes(all: &mut Vec<Timed<Register>>) {
     all.retain_mut(|timed| match (timed.what, timed.until) {
         (Register::Write(value), NEVER) => {
             let first = read.get(&value);
-            // Only if it is known whose value that was.
+            // This requires the value to identify the write.
             if writes.get(&value) == Some(&1) {
                 timed.until = first.map_or(NEVER, |first| timed.from.max(*first));
             }
@@ -216,25 +216,25 @@ fn close_open_writes(all: &mut Vec<Timed<Register>>) {
     });
 }
 
-/// A run asks for its lease again and again, and has one grant: that took effect between the first
-/// time it asked and the first sign of it. So it is with closing.
-fn leases(heard: &[Heard<'_>]) -> Vec<Timed<Lease>> {
-    let mut first_asked: BTreeMap<&ExecutionId, usize> = BTreeMap::new();
-    // By fence: from when on it was asked for, and the first sign.
+/// Builds the history of a scope's leases. A run may repeat its request but has one grant, which
+/// took effect between the first request and the first evidence of it. The same holds for closing.
+fn leases(events: &[Indexed<'_>]) -> Vec<Timed<Lease>> {
+    let mut first_request: BTreeMap<&ExecutionId, usize> = BTreeMap::new();
+    // The indices of the first request and the first evidence, by fencing token.
     let mut grants: BTreeMap<Fence, (usize, usize)> = BTreeMap::new();
     let mut closes: BTreeMap<Fence, (usize, usize)> = BTreeMap::new();
-    let mut lives: Vec<Timed<Fence>> = vec![];
-    let exchanges = exchanges(heard);
+    let mut observed: Vec<Timed<Fence>> = vec![];
+    let exchanges = exchanges(events);
     for Exchange {
         from, operation, ..
     } in &exchanges
     {
         if let Operation::Acquire { execution, .. } = operation {
-            first_asked.entry(execution).or_insert(*from);
+            first_request.entry(execution).or_insert(*from);
         }
     }
-    let mut sign = |execution: &ExecutionId, fence: Fence, at: usize| {
-        if let Some(from) = first_asked.get(execution) {
+    let mut record_evidence = |execution: &ExecutionId, fence: Fence, at: usize| {
+        if let Some(from) = first_request.get(execution) {
             let grant = grants.entry(fence).or_insert((*from, at));
             grant.1 = grant.1.min(at);
         }
@@ -242,26 +242,26 @@ fn leases(heard: &[Heard<'_>]) -> Vec<Timed<Lease>> {
     for Exchange {
         from,
         operation,
-        answer,
+        response,
     } in exchanges
     {
-        let mut seen = |what: Fence, until: usize| lives.push(Timed { from, until, what });
-        match (operation, answer) {
+        let mut seen = |what: Fence, until: usize| observed.push(Timed { from, until, what });
+        match (operation, response) {
             (Operation::Acquire { execution, .. }, Some((at, Outcome::Granted(fence)))) => {
-                sign(execution, *fence, at);
+                record_evidence(execution, *fence, at);
                 seen(*fence, at);
             }
             (Operation::Acquire { .. }, Some((at, Outcome::Held(fence)))) => seen(*fence, at),
-            (Operation::Renew { execution, fence }, answer) => {
-                sign(execution, *fence, from);
-                if let Some((at, Outcome::Renewed)) = answer {
+            (Operation::Renew { execution, fence }, response) => {
+                record_evidence(execution, *fence, from);
+                if let Some((at, Outcome::Renewed)) = response {
                     seen(*fence, at);
                 }
             }
-            (Operation::Close { execution, fence }, answer) => {
-                sign(execution, *fence, from);
+            (Operation::Close { execution, fence }, response) => {
+                record_evidence(execution, *fence, from);
                 let close = closes.entry(*fence).or_insert((from, NEVER));
-                if let Some((at, Outcome::Closed)) = answer {
+                if let Some((at, Outcome::Closed)) = response {
                     close.1 = close.1.min(at);
                 }
             }
@@ -276,35 +276,37 @@ fn leases(heard: &[Heard<'_>]) -> Vec<Timed<Lease>> {
     for (fence, span) in closes {
         add(span, Lease::Close(fence.0));
     }
-    // Of a grant that nobody speaks for it is not known when it was.
-    lives.retain(|seen| grants.contains_key(&seen.what));
-    for Timed { from, until, what } in lives {
-        add((from, until), Lease::Lives(what.0));
+    // Without evidence from its holder, the time of a grant is unknown.
+    observed.retain(|seen| grants.contains_key(&seen.what));
+    for Timed { from, until, what } in observed {
+        add((from, until), Lease::Live(what.0));
     }
-    for (place, happened) in heard {
+    for (index, happened) in events {
         if let What::Expired { fence } = &happened.what
             && grants.contains_key(fence)
         {
-            add((*place, *place), Lease::Expire(fence.0));
+            add((*index, *index), Lease::Expire(fence.0));
         }
     }
     all
 }
 
-fn watched(heard: &[Heard<'_>]) -> Vec<Timed<Watched>> {
-    let all = exchanges(heard).into_iter().filter_map(|e| match e.answer {
-        Some((until, Outcome::Live(fence))) => Some(Timed {
-            from: e.from,
-            until,
-            what: Watched(fence.map(|f| f.0)),
-        }),
-        _ => None,
-    });
+fn watched(events: &[Indexed<'_>]) -> Vec<Timed<Watched>> {
+    let all = exchanges(events)
+        .into_iter()
+        .filter_map(|e| match e.response {
+            Some((until, Outcome::Live(fence))) => Some(Timed {
+                from: e.from,
+                until,
+                what: Watched(fence.map(|f| f.0)),
+            }),
+            _ => None,
+        });
     all.collect()
 }
 
-/// Views change nothing, so some of them may be left out: each part is searched together with what
-/// had been seen before it of the highest fence, and of there being none.
+/// Checks observations in windows, which is sound because they have no effect. Each window also
+/// gets 2 earlier observations: the highest fencing token, and the latest absence of a lease.
 fn in_windows(mut views: Vec<Timed<Watched>>) -> Finding {
     views.sort_by_key(|v| v.from);
     let mut found = Finding::Linear;

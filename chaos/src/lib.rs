@@ -1,6 +1,7 @@
-//! What must always hold, checked by a program: a seeded simulation in which the pure machines of
-//! Hale live through crashes, lost packets, drifting clocks and partitions, and an oracle that
-//! reads what happened and knows nothing of how it came about.
+//! Checks Hale's invariants under faults.
+//!
+//! A seeded simulation runs the pure state machines through crashes, packet loss, clock drift and
+//! partitions. An independent oracle then checks the event log.
 
 mod archived;
 pub mod cosigning;

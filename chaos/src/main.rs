@@ -60,11 +60,11 @@ Examples:
 
 fn main() -> ExitCode {
     let held = match Cli::parse().command {
-        Command::Sim(asked) => sim::run(&asked)
+        Command::Sim(args) => sim::run(&args)
             .map(|failed| failed == 0)
             .map_err(Into::into),
-        Command::Real(asked) => real::run(&asked),
-        Command::Scale(asked) => scale::run(&asked),
+        Command::Real(args) => real::run(&args),
+        Command::Scale(args) => scale::run(&args),
     };
     match held {
         Ok(true) => ExitCode::SUCCESS,

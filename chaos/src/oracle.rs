@@ -1,5 +1,4 @@
-//! The oracle: reads an event log and says what did not hold. It shares no code with what it
-//! judges.
+//! Checks an event log for invariant violations. It shares no code with the system under test.
 
 mod audit;
 
@@ -9,191 +8,191 @@ use hale_model::ledger::Scope;
 use hale_model::{Digest, ExecutionId, Fence};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Something that must always hold and did not.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    /// Two leases that exclude each other were live at once.
+    /// Two conflicting leases were live at once.
     #[error("at {at_ms} ms fence {later} was granted on a scope still held under fence {earlier}")]
     TwoLeases {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// The lease that was live.
+        /// The existing lease.
         earlier: Fence,
-        /// The lease granted beside it.
+        /// The new lease.
         later: Fence,
     },
-    /// A fence did not rise.
+    /// A fencing token did not increase.
     #[error("at {at_ms} ms fence {later} was granted after fence {earlier}")]
     FenceFell {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// The highest before.
+        /// The highest earlier token.
         earlier: Fence,
-        /// The one granted.
+        /// The new lease.
         later: Fence,
     },
-    /// Something was changed without a live lease.
+    /// A step made a change without a live lease.
     #[error("at {at_ms} ms step `{step}` of {execution} ran without a live lease")]
     ActedWithoutLease {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// In which run.
+        /// The run.
         execution: ExecutionId,
-        /// Which step.
+        /// The step's name.
         step: String,
     },
-    /// A step that may not run again did.
+    /// A step that is not idempotent was repeated.
     #[error("at {at_ms} ms step `{step}` of {execution} ran again but is not repeatable")]
     RanAgain {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// In which run.
+        /// The run.
         execution: ExecutionId,
-        /// Which step.
+        /// The step's name.
         step: String,
     },
     /// A grant was closed twice, or was never granted.
     #[error("at {at_ms} ms fence {fence} was closed, and it was not open")]
     ClosedTwice {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
     },
-    /// A grant was open in the end.
+    /// A grant was still open at the end.
     #[error("fence {fence} was never closed")]
     LeftOpen {
-        /// Which.
+        /// The fencing token.
         fence: Fence,
     },
-    /// The chain has a gap, a fork or a wrong link.
+    /// The audit log has a gap, a fork or a wrong link.
     #[error("at {at_ms} ms entry {index} does not follow the entry before it")]
     ChainBroken {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which entry.
+        /// The entry's index.
         index: u64,
     },
-    /// What was acknowledged is not on the chain.
+    /// An acknowledged entry is missing from the audit log.
     #[error("entry {index} was acknowledged but is not in the audit log")]
     AcknowledgedLost {
-        /// Which entry.
+        /// The entry's index.
         index: u64,
     },
-    /// Two hosts' chains differ.
+    /// The audit logs of two hosts differ.
     #[error(
         "at {at_ms} ms host {host} has an entry {index} that differs from the first one written"
     )]
     ChainsDiffer {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// On which host.
+        /// The host.
         host: usize,
-        /// Which entry.
+        /// The entry's index.
         index: u64,
     },
-    /// A host's chain lacks entries though everything had time to reach it.
+    /// A host's audit log is incomplete after the cluster has settled.
     #[error("host {host} ended with {entries} of the audit log's {all} entries")]
     ChainShort {
-        /// Which host.
+        /// The host.
         host: usize,
-        /// How many it has.
+        /// The number of entries on that host.
         entries: u64,
-        /// How many there are.
+        /// The total number of entries.
         all: u64,
     },
-    /// Two hosts lead in one term.
+    /// A term had two leaders.
     #[error("at {at_ms} ms host {host} leads in term {term}, which had a leader")]
     TwoLeaders {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// The later one.
+        /// The second leader.
         host: usize,
-        /// In which term.
+        /// The term.
         term: u64,
     },
-    /// A lease was renewed that had ended.
+    /// A lease was renewed after it had ended.
     #[error("at {at_ms} ms fence {fence} was renewed, and its lease had ended")]
     RenewedLate {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
     },
     /// More runs were open at once than the budget allows.
     #[error("at {at_ms} ms fence {fence} was granted as number {open}, {at_most} are allowed")]
     BudgetExceeded {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
-        /// How many were open then.
+        /// The number of open grants.
         open: u32,
-        /// How many may be.
+        /// The limit.
         at_most: u32,
     },
-    /// A run was granted its lease before one that asked earlier for the same scope.
+    /// A run got its lease before one that was queued earlier for the same scope.
     #[error("at {at_ms} ms fence {fence} overtook {overtaken}, which was queued earlier")]
     Overtook {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
-        /// Whom.
+        /// The run that was queued earlier.
         overtaken: ExecutionId,
     },
-    /// No order of what was asked leads to what was answered.
+    /// A history is not linearizable.
     #[error("at {at_ms} ms {what} is not linearizable in the history of {history}")]
     NotLinearizable {
-        /// When the first line came that fits nothing.
+        /// The time of the first event that cannot be linearized.
         at_ms: u64,
-        /// What it was.
+        /// The event.
         what: String,
-        /// Of which key or scope.
+        /// The key or scope.
         history: String,
     },
-    /// Whether there is such an order was not found out.
+    /// The linearizability check reached its step limit.
     #[error("the linearizability check of {history} ({events} events) was inconclusive")]
     Undecided {
-        /// Of which key or scope.
+        /// The key or scope.
         history: String,
-        /// How many lines of the log tell of it.
+        /// The length of the history.
         events: usize,
     },
-    /// A lease was granted on what was being looked at, or a share of what is leased.
+    /// A shared and an exclusive lease overlapped.
     #[error(
         "at {at_ms} ms fence {later} was granted beside fence {earlier}, one shared and one exclusive"
     )]
     ActedWhileLooking {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// What was there.
+        /// The existing lease.
         earlier: Fence,
-        /// What was granted beside it.
+        /// The new lease.
         later: Fence,
     },
-    /// A share ended before its time, and nobody gave it back.
+    /// A shared lease ended before its TTL without being released.
     #[error("at {at_ms} ms the shared lease under fence {fence} ended after {after_ms} ms")]
     LookEndedEarly {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
-        /// How old it was.
+        /// The lease's age.
         after_ms: u64,
     },
-    /// A share never ended.
+    /// A shared lease never ended.
     #[error("the shared lease under fence {fence} never ended")]
     LooksForever {
-        /// Which.
+        /// The fencing token.
         fence: Fence,
     },
-    /// A frozen cluster started something.
+    /// A lease was granted during a freeze.
     #[error("at {at_ms} ms fence {fence} was granted while the cluster was frozen")]
     StartedFrozen {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The fencing token.
         fence: Fence,
     },
     /// A cosigned checkpoint is not a prefix of the audit log, or of a later one of its origin.
@@ -207,7 +206,7 @@ pub enum Violation {
     /// A host deleted an entry that the archive lacks.
     #[error("at {at_ms} ms host {host} had pruned entry {index}, which is not in the archive")]
     PrunedEarly {
-        /// The time.
+        /// The time in milliseconds.
         at_ms: u64,
         /// The host.
         host: usize,
@@ -217,7 +216,7 @@ pub enum Violation {
     /// A step of the simulation failed.
     #[error("at {at_ms} ms the simulation failed: {error}")]
     Failed {
-        /// The time.
+        /// The time in milliseconds.
         at_ms: u64,
         /// The step's error.
         error: String,
@@ -237,38 +236,38 @@ struct Share {
     id: ExecutionId,
 }
 
-/// What did not hold, in the order it was found.
+/// Returns the violations in a log, in the order in which they were found.
 pub fn judge(log: &[Happened]) -> Vec<Violation> {
-    let mut judge = Judge::default();
+    let mut judge = Checker::default();
     for happened in log {
-        judge.hear(happened);
+        judge.observe(happened);
     }
-    judge.wrong.extend(histories::judge(log));
-    judge.wrong.extend(audit::judge(log));
-    judge.wrong
+    judge.violations.extend(histories::judge(log));
+    judge.violations.extend(audit::judge(log));
+    judge.violations
 }
 
 #[derive(Default)]
-struct Judge {
-    wrong: Vec<Violation>,
+struct Checker {
+    violations: Vec<Violation>,
     open: BTreeMap<Fence, Grant>,
     shares: BTreeMap<Fence, Share>,
-    given_back: BTreeSet<ExecutionId>,
+    released: BTreeSet<ExecutionId>,
     highest: Fence,
     chain: Vec<Digest>,
-    /// Who leads, by term.
+    /// The leader of each term.
     terms: BTreeMap<u64, usize>,
     frozen: bool,
     ran: BTreeMap<(ExecutionId, String), u32>,
     at_most: Option<u32>,
-    /// Who waits, by place, and on what.
-    waits: BTreeMap<u64, (ExecutionId, Option<Scope>)>,
-    /// Who left the line last, and its place.
-    left: Option<(ExecutionId, u64)>,
+    /// The queued runs and their scopes, by position.
+    queue: BTreeMap<u64, (ExecutionId, Option<Scope>)>,
+    /// The run that most recently left the queue, and its position.
+    dequeued: Option<(ExecutionId, u64)>,
 }
 
-impl Judge {
-    fn hear(&mut self, happened: &Happened) {
+impl Checker {
+    fn observe(&mut self, happened: &Happened) {
         let at_ms = happened.at_ms;
         match &happened.what {
             What::Granted {
@@ -282,12 +281,13 @@ impl Judge {
             What::Renewed { fence } => {
                 if !self.open.get(fence).is_some_and(|grant| grant.live) {
                     let fence = *fence;
-                    self.wrong.push(Violation::RenewedLate { at_ms, fence });
+                    self.violations
+                        .push(Violation::RenewedLate { at_ms, fence });
                 }
             }
             What::Copied { host, index, hash } => {
                 if self.chain.get(*index as usize) != Some(hash) {
-                    self.wrong.push(Violation::ChainsDiffer {
+                    self.violations.push(Violation::ChainsDiffer {
                         at_ms,
                         host: *host,
                         index: *index,
@@ -296,7 +296,7 @@ impl Judge {
             }
             What::Leads { host, term } => {
                 if self.terms.insert(*term, *host).is_some() {
-                    self.wrong.push(Violation::TwoLeaders {
+                    self.violations.push(Violation::TwoLeaders {
                         at_ms,
                         host: *host,
                         term: *term,
@@ -306,7 +306,7 @@ impl Judge {
             What::Ends { host, entries } => {
                 let all = self.chain.len() as u64;
                 if *entries != all {
-                    self.wrong.push(Violation::ChainShort {
+                    self.violations.push(Violation::ChainShort {
                         host: *host,
                         entries: *entries,
                         all,
@@ -320,7 +320,7 @@ impl Judge {
             }
             What::Closed { fence, .. } => {
                 if self.open.remove(fence).is_none() {
-                    self.wrong.push(Violation::ClosedTwice {
+                    self.violations.push(Violation::ClosedTwice {
                         at_ms,
                         fence: *fence,
                     });
@@ -338,10 +338,10 @@ impl Judge {
                     ttl_ms: *ttl_ms,
                     id: id.clone(),
                 };
-                self.looks(at_ms, *fence, share);
+                self.shared_granted(at_ms, *fence, share);
             }
-            What::GivesBack { id } => drop(self.given_back.insert(id.clone())),
-            What::LookEnded { fence } => self.look_ended(at_ms, *fence),
+            What::GivesBack { id } => drop(self.released.insert(id.clone())),
+            What::LookEnded { fence } => self.shared_ended(at_ms, *fence),
             What::Appended {
                 index,
                 hash,
@@ -349,7 +349,7 @@ impl Judge {
             } => {
                 let last = self.chain.last().copied().unwrap_or(Digest::ZERO);
                 if *index != self.chain.len() as u64 || *previous != last {
-                    self.wrong.push(Violation::ChainBroken {
+                    self.violations.push(Violation::ChainBroken {
                         at_ms,
                         index: *index,
                     });
@@ -358,7 +358,7 @@ impl Judge {
             }
             What::Acknowledged { index, hash } => {
                 if self.chain.get(*index as usize) != Some(hash) {
-                    self.wrong
+                    self.violations
                         .push(Violation::AcknowledgedLost { index: *index });
                 }
             }
@@ -377,13 +377,13 @@ impl Judge {
                 place,
                 scope,
             } => {
-                self.waits
+                self.queue
                     .insert(*place, (execution.clone(), scope.clone()));
             }
             What::WaitEnded { execution } => {
-                let place = self.waits.iter().find(|(_, (e, _))| e == execution);
-                self.left = place.map(|(place, _)| (execution.clone(), *place));
-                self.waits.retain(|_, (e, _)| e != execution);
+                let place = self.queue.iter().find(|(_, (e, _))| e == execution);
+                self.dequeued = place.map(|(place, _)| (execution.clone(), *place));
+                self.queue.retain(|_, (e, _)| e != execution);
             }
             // See `histories`.
             What::Asked { .. } | What::Answered { .. } | What::Unanswered { .. } => {}
@@ -392,21 +392,21 @@ impl Judge {
             What::Archived { .. } | What::Pruned { .. } | What::Failed { .. } => {}
             What::Fault { .. } => {}
             What::Quiet => {
-                let left = self
+                let unclosed = self
                     .open
                     .keys()
                     .map(|fence| Violation::LeftOpen { fence: *fence });
-                self.wrong.extend(left);
+                self.violations.extend(unclosed);
                 let shares = self.shares.keys();
                 let shares = shares.map(|fence| Violation::LooksForever { fence: *fence });
-                self.wrong.extend(shares);
+                self.violations.extend(shares);
             }
         }
     }
 
-    fn rises(&mut self, at_ms: u64, fence: Fence) {
+    fn check_fence_order(&mut self, at_ms: u64, fence: Fence) {
         if fence <= self.highest {
-            self.wrong.push(Violation::FenceFell {
+            self.violations.push(Violation::FenceFell {
                 at_ms,
                 earlier: self.highest,
                 later: fence,
@@ -415,12 +415,12 @@ impl Judge {
         self.highest = self.highest.max(fence);
     }
 
-    fn looks(&mut self, at_ms: u64, fence: Fence, share: Share) {
-        self.rises(at_ms, fence);
+    fn shared_granted(&mut self, at_ms: u64, fence: Fence, share: Share) {
+        self.check_fence_order(at_ms, fence);
         let mut acting = self.open.iter();
         let acts = |g: &Grant| g.live && g.scope.conflicts(&share.scope);
         if let Some((earlier, _)) = acting.find(|(_, g)| acts(g)) {
-            self.wrong.push(Violation::ActedWhileLooking {
+            self.violations.push(Violation::ActedWhileLooking {
                 at_ms,
                 earlier: *earlier,
                 later: fence,
@@ -429,13 +429,13 @@ impl Judge {
         self.shares.insert(fence, share);
     }
 
-    fn look_ended(&mut self, at_ms: u64, fence: Fence) {
+    fn shared_ended(&mut self, at_ms: u64, fence: Fence) {
         let Some(share) = self.shares.remove(&fence) else {
             return;
         };
         let after_ms = at_ms.saturating_sub(share.since_ms);
-        if !self.given_back.contains(&share.id) && after_ms < share.ttl_ms {
-            self.wrong.push(Violation::LookEndedEarly {
+        if !self.released.contains(&share.id) && after_ms < share.ttl_ms {
+            self.violations.push(Violation::LookEndedEarly {
                 at_ms,
                 fence,
                 after_ms,
@@ -444,36 +444,37 @@ impl Judge {
     }
 
     fn granted(&mut self, at_ms: u64, fence: Fence, scope: &Scope, execution: &ExecutionId) {
-        self.rises(at_ms, fence);
+        self.check_fence_order(at_ms, fence);
         let mut shares = self.shares.iter();
         if let Some((earlier, _)) = shares.find(|(_, s)| s.scope.conflicts(scope)) {
-            self.wrong.push(Violation::ActedWhileLooking {
+            self.violations.push(Violation::ActedWhileLooking {
                 at_ms,
                 earlier: *earlier,
                 later: fence,
             });
         }
         if self.frozen {
-            self.wrong.push(Violation::StartedFrozen { at_ms, fence });
+            self.violations
+                .push(Violation::StartedFrozen { at_ms, fence });
         }
         let held = self
             .open
             .iter()
             .find(|(_, g)| g.live && g.scope.conflicts(scope));
         if let Some((earlier, _)) = held {
-            self.wrong.push(Violation::TwoLeases {
+            self.violations.push(Violation::TwoLeases {
                 at_ms,
                 earlier: *earlier,
                 later: fence,
             });
         }
-        // Whoever is granted has just left its place; whoever never waited has none.
-        let left = self.left.take().filter(|(e, _)| e == execution);
-        let place = left.map_or(u64::MAX, |(_, place)| place);
-        let goes_before = |on: &Option<Scope>| on.as_ref().is_none_or(|s| s.conflicts(scope));
-        let mut earlier = self.waits.range(..place);
-        if let Some((_, (overtaken, _))) = earlier.find(|(_, (_, on))| goes_before(on)) {
-            self.wrong.push(Violation::Overtook {
+        // A queued run leaves the queue just before its grant. Any other run ranks last.
+        let dequeued = self.dequeued.take().filter(|(e, _)| e == execution);
+        let place = dequeued.map_or(u64::MAX, |(_, place)| place);
+        let competes = |on: &Option<Scope>| on.as_ref().is_none_or(|s| s.conflicts(scope));
+        let mut earlier = self.queue.range(..place);
+        if let Some((_, (overtaken, _))) = earlier.find(|(_, (_, on))| competes(on)) {
+            self.violations.push(Violation::Overtook {
                 at_ms,
                 fence,
                 overtaken: overtaken.clone(),
@@ -482,7 +483,7 @@ impl Judge {
         if let Some(at_most) = self.at_most {
             let open = self.open.len() as u32 + 1;
             if open > at_most {
-                self.wrong.push(Violation::BudgetExceeded {
+                self.violations.push(Violation::BudgetExceeded {
                     at_ms,
                     fence,
                     open,
@@ -504,7 +505,7 @@ impl Judge {
             .values()
             .any(|g| g.live && g.execution == *execution);
         if !leased {
-            self.wrong.push(Violation::ActedWithoutLease {
+            self.violations.push(Violation::ActedWithoutLease {
                 at_ms,
                 execution: execution.clone(),
                 step: step.to_owned(),
@@ -516,7 +517,7 @@ impl Judge {
             .or_default();
         *times += 1;
         if *times > 1 && !idempotent {
-            self.wrong.push(Violation::RanAgain {
+            self.violations.push(Violation::RanAgain {
                 at_ms,
                 execution: execution.clone(),
                 step: step.to_owned(),

@@ -1,9 +1,8 @@
-//! Real faults: `hale` processes on hosts of their own, clients that write and contend for leases,
-//! faults by a seeded schedule, and in the end the chain and what was seen on the way are put before
-//! the same oracle that judges the simulation.
+//! Injects faults into a cluster of real `hale` processes while clients write and contend for
+//! leases. The simulation's oracle then checks the audit logs and the clients' history.
 //!
-//! Every host is a network namespace where root can make some, else a port on loopback, and the
-//! report says which. The schedule is the seed's; when a step of it happens on the wall clock is not.
+//! Each host gets a network namespace if possible, and otherwise a loopback port; the report states
+//! which. The seed determines the fault schedule, but not its exact timing.
 
 mod audit;
 mod caps;
@@ -13,7 +12,7 @@ mod faults;
 mod host;
 mod hosts;
 mod inject;
-mod line;
+mod link;
 mod network;
 mod playbooks;
 mod report;
@@ -33,41 +32,41 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use workload::Workload;
 
-/// What to do.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The schedule's seed.
     pub seed: u64,
-    /// How many hosts.
+    /// The number of hosts.
     pub hosts: usize,
-    /// Which faults.
+    /// The kinds of fault to inject.
     pub scenario: Scenario,
-    /// For how long faults come.
+    /// How long faults are injected.
     pub time: Duration,
-    /// Between the end of one fault and the next, on average.
+    /// The average pause between faults.
     pub pause: Duration,
     /// The `hale` to run.
     pub hale: PathBuf,
-    /// What the hosts begin with instead, until the first rolling restart.
+    /// An older binary that the hosts run until the first rolling restart.
     pub from: Option<PathBuf>,
-    /// Where everything is kept; removed in the end unless something did not hold.
+    /// The working directory. It is removed afterwards unless an invariant was violated.
     pub dir: PathBuf,
-    /// Only on loopback, also where namespaces can be made.
+    /// Whether to use loopback even if namespaces are available.
     pub loopback: bool,
 }
 
-/// Why it could not be done. What did not hold is no error: the report tells it.
+/// A failure of the harness. Violated invariants appear in the report instead.
 #[derive(Debug, thiserror::Error)]
 pub enum RealError {
-    /// A file or a process.
+    /// A file or process operation failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation.
         what: String,
-        /// Why not.
+        /// The cause.
         source: std::io::Error,
     },
-    /// A host did not get ready, or the cluster did not form.
+    /// A host did not become ready, or the cluster did not form.
     #[error("{0}")]
     NotReady(String),
 }
@@ -79,56 +78,58 @@ impl RealError {
     }
 }
 
-/// Does it, and says what came of it, with the log that the oracle judged. `tell` hears of each
-/// step.
+/// Runs the plan, and returns the report and the event log. `progress` receives a line per step.
 ///
 /// # Errors
-/// If the cluster can't be made.
+/// Fails if the cluster cannot be set up.
 pub async fn run(
     plan: &Plan,
-    mut tell: impl FnMut(&str),
+    mut progress: impl FnMut(&str),
 ) -> Result<(Report, Vec<Happened>), RealError> {
-    let mut hosts = Hosts::make(plan, &mut tell).await?;
-    let began = Instant::now();
-    tell("clients start writing and contending for leases");
+    let mut hosts = Hosts::create(plan, &mut progress).await?;
+    let start_time = Instant::now();
+    progress("clients start writing and contending for leases");
     let workload = Workload::start(&hosts);
-    let sampler = audit::Sampler::start(&hosts, began);
+    let sampler = audit::Sampler::start(&hosts, start_time);
     let (mut done, mut left_out) = (vec![], vec![]);
     for step in scenario::plan(plan.seed, plan.hosts, plan.pause, plan.scenario) {
-        if began.elapsed() >= plan.time {
+        if start_time.elapsed() >= plan.time {
             break;
         }
         tokio::time::sleep(step.after).await;
         let leader = hosts.leader().await;
-        let from_ms = began.elapsed().as_millis() as u64;
-        let told = match hosts.begin(&step.fault, leader).await {
-            Ok(told) => told,
+        let from_ms = start_time.elapsed().as_millis() as u64;
+        let description = match hosts.begin(&step.fault, leader).await {
+            Ok(description) => description,
             Err(why) => {
                 let at = from_ms as f64 / 1000.0;
-                tell(&format!("{at:>6.1} s  skipped ({why}): {:?}", step.fault));
+                progress(&format!("{at:>6.1} s  skipped ({why}): {:?}", step.fault));
                 left_out.push((step.fault, why));
                 hosts.end()?;
                 continue;
             }
         };
         let was_led = leader.is_some();
-        tell(&format!("{:>6.1} s  {told}", from_ms as f64 / 1000.0));
+        progress(&format!(
+            "{:>6.1} s  {description}",
+            from_ms as f64 / 1000.0
+        ));
         tokio::time::sleep(step.lasts).await;
         hosts.end()?;
-        let until_ms = began.elapsed().as_millis() as u64;
+        let until_ms = start_time.elapsed().as_millis() as u64;
         done.push(report::Done {
             from_ms,
             until_ms,
             fault: step.fault,
             was_led,
-            told,
+            description,
         });
     }
-    tell("fault injection finished; waiting for the cluster to settle");
+    progress("fault injection finished; waiting for the cluster to settle");
     hosts.all_up().await?;
     let seen = workload.end().await;
-    let mut verdict = verdict::of(&hosts, &seen, sampler, began).await?;
-    verdict.wrong.append(&mut hosts.failed);
+    let mut verdict = verdict::of(&hosts, &seen, sampler, start_time).await?;
+    verdict.violations.append(&mut hosts.failed);
     let log = std::mem::take(&mut verdict.log);
     let report = report::of(
         plan,
@@ -136,8 +137,8 @@ pub async fn run(
         (&done, left_out),
         seen,
         verdict,
-        began.elapsed(),
+        start_time.elapsed(),
     );
-    hosts.take_down(report.wrong.is_empty());
+    hosts.tear_down(report.wrong.is_empty());
     Ok((report, log))
 }

@@ -6,12 +6,12 @@
 pub struct Rng(u64);
 
 impl Rng {
-    /// From a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 bits.
     pub fn bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -20,7 +20,7 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// A number in `low..high`; `low` if the range is empty.
+    /// Returns a number in `low..high`, or `low` if the range is empty.
     pub fn within(&mut self, low: u64, high: u64) -> u64 {
         match high.checked_sub(low) {
             Some(width) if width > 0 => low + self.bits() % width,
@@ -28,7 +28,7 @@ impl Rng {
         }
     }
 
-    /// True `per_mille` times in a thousand.
+    /// Returns true with a probability of `per_mille / 1000`.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.within(0, 1000) < per_mille
     }

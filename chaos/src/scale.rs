@@ -1,5 +1,5 @@
-//! How a cluster grows: what gossip does in it, what its leader has to do, and what gives first. What
-//! things cost is measured on this machine, in this run; what follows from it is arithmetic.
+//! Estimates gossip and leader load as a cluster grows, and finds the first bottleneck. Component
+//! costs are measured on the local machine and then extrapolated.
 
 pub mod costs;
 mod cpu;
@@ -20,101 +20,101 @@ use leader::{Assumed, Leader};
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// The sizes that a simulation has to have, so that a larger one follows from it.
-const BASE: [usize; 2] = [500, 5_000];
+/// The default sizes to simulate as a basis for extrapolation.
+const BASE_SIZES: [usize; 2] = [500, 5_000];
 
-/// What can go wrong.
+/// A failed measurement.
 #[derive(Debug, thiserror::Error)]
 pub enum ScaleError {
-    /// A made-up input is not what a product's part takes.
+    /// A generated input is invalid.
     #[error("invalid benchmark input: {0}")]
     Input(&'static str),
     /// A ledger refused a command.
     #[error("the ledger rejected a valid command")]
     Refused(#[source] hale_model::ledger::Refusal),
-    /// A ledger's state.
+    /// The ledger's state cannot be encoded or decoded.
     #[error(transparent)]
     State(#[from] hale_consensus::StateError),
-    /// A value can't be encoded.
+    /// A value cannot be encoded.
     #[error(transparent)]
     Wire(#[from] hale_model::wire::WireError),
-    /// A node of the simulation.
+    /// A simulated node cannot be created.
     #[error(transparent)]
     Gossip(#[from] hale_membership::MembershipError),
-    /// The port.
+    /// The transport failed.
     #[error("QUIC on loopback could not be measured")]
     Quic(#[from] hale_transport::TransportError),
-    /// The disk, or the system.
+    /// An I/O operation failed.
     #[error("{0}")]
     Io(#[from] std::io::Error),
 }
 
-/// What is asked.
+/// The parameters of a study.
 #[derive(Debug, Clone)]
 pub struct Asked {
-    /// How many nodes, each a line of the table.
+    /// The cluster sizes, one per table row.
     pub nodes: Vec<usize>,
     /// The simulation's seed.
     pub seed: u64,
-    /// Incidents of each host in an hour.
+    /// Incidents per host and hour.
     pub incidents_per_hour: f64,
-    /// For how long a run holds its lease, in seconds.
+    /// How long a run holds its lease.
     pub run_seconds: f64,
-    /// Larger clusters are not simulated: what gossip does in them follows from two smaller ones.
+    /// The largest size to simulate. Larger ones are extrapolated from 2 smaller ones.
     pub simulate_up_to: usize,
-    /// On whose disk syncs are measured.
+    /// The directory in which syncs are measured.
     pub dir: PathBuf,
 }
 
-/// What was found.
+/// The results of a study.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// The report's shape.
+    /// The schema version.
     pub schema: &'static str,
     /// The simulation's seed.
     pub seed: u64,
-    /// Cores of this machine.
+    /// The number of available cores.
     pub cores: usize,
-    /// What was assumed.
+    /// The model's assumptions.
     pub assumed: Assumed,
     /// The simulated clusters.
     pub gossip: Vec<Gossip>,
-    /// What commands cost.
+    /// The costs of ledger commands.
     pub ledger: costs::LedgerCosts,
-    /// What states cost.
+    /// The costs of snapshots.
     pub states: Vec<costs::StateCosts>,
-    /// What the disk takes.
+    /// The disk's sync latency.
     pub disk: disk::Disk,
-    /// What the port takes.
+    /// The transport's costs.
     pub quic: quic::Quic,
-    /// The leader of each size.
+    /// The leader's load at each size.
     pub leaders: Vec<Leader>,
-    /// What gives, at this rate of incidents: the first comes first.
+    /// The limits, in the order in which they are reached at this incident rate.
     pub limits: Vec<Limit>,
 }
 
-/// Measures, simulates and reckons. `tell` hears what is being done, and how far it is, from 0 to 1.
+/// Runs the study. `progress` receives the current stage and its completion from 0 to 1.
 ///
 /// # Errors
-/// If something can't be measured.
-pub fn study(asked: &Asked, tell: impl Fn(&str, f64)) -> Result<Report, ScaleError> {
-    tell("the disk", 0.0);
-    let disk = disk::measure(&asked.dir)?;
-    tell("QUIC", 0.0);
+/// Fails if a measurement fails.
+pub fn study(params: &Asked, progress: impl Fn(&str, f64)) -> Result<Report, ScaleError> {
+    progress("the disk", 0.0);
+    let disk = disk::measure(&params.dir)?;
+    progress("QUIC", 0.0);
     let quic = quic::measure()?;
     let lease = ExecutorConfig::default().lease_ttl;
-    let simulated = simulated(asked);
-    let (ledger, states) = costs::measure(&simulated, lease.as_millis() as u64, |part| {
-        tell("the ledger", part);
+    let simulated = simulated(params);
+    let (ledger, states) = costs::measure(&simulated, lease.as_millis() as u64, |fraction| {
+        progress("the ledger", fraction);
     })?;
     let mut clusters = vec![];
     for nodes in &simulated {
-        let doing = format!("gossip of {nodes} nodes");
-        clusters.push(gossip::study(*nodes, asked.seed, |part| {
-            tell(&doing, part)
+        let stage = format!("gossip of {nodes} nodes");
+        clusters.push(gossip::study(*nodes, params.seed, |fraction| {
+            progress(&stage, fraction)
         })?);
     }
-    let assumed = Assumed::new(asked, lease);
+    let assumed = Assumed::new(params, lease);
     let measured = leader::Measured {
         assumed: &assumed,
         gossip: &clusters,
@@ -123,11 +123,11 @@ pub fn study(asked: &Asked, tell: impl Fn(&str, f64)) -> Result<Report, ScaleErr
         disk: &disk,
         quic: &quic,
     };
-    let leaders = asked.nodes.iter().map(|n| measured.leader(*n)).collect();
+    let leaders = params.nodes.iter().map(|n| measured.leader(*n)).collect();
     let limits = limits::all(&measured);
     Ok(Report {
         schema: "hale.chaos.scale.v1",
-        seed: asked.seed,
+        seed: params.seed,
         cores: std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
         leaders,
         limits,
@@ -140,13 +140,18 @@ pub fn study(asked: &Asked, tell: impl Fn(&str, f64)) -> Result<Report, ScaleErr
     })
 }
 
-/// Which clusters are simulated: those that are asked for as far as they can be, and two from which
-/// the others follow.
-fn simulated(asked: &Asked) -> Vec<usize> {
-    let most = asked.simulate_up_to;
-    let mut sizes: Vec<usize> = asked.nodes.iter().copied().filter(|n| *n <= most).collect();
-    if sizes.len() < 2 && sizes.len() < asked.nodes.len() {
-        sizes.extend(BASE.map(|n| n.min(most)));
+/// Returns the sizes to simulate: the requested ones up to the limit, plus base sizes if
+/// extrapolation needs them.
+fn simulated(params: &Asked) -> Vec<usize> {
+    let limit = params.simulate_up_to;
+    let mut sizes: Vec<usize> = params
+        .nodes
+        .iter()
+        .copied()
+        .filter(|n| *n <= limit)
+        .collect();
+    if sizes.len() < 2 && sizes.len() < params.nodes.len() {
+        sizes.extend(BASE_SIZES.map(|n| n.min(limit)));
     }
     sizes.sort_unstable();
     sizes.dedup();

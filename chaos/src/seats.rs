@@ -1,12 +1,13 @@
-//! A simulated world of joins and seats: nodes come with tokens, die, return, flap, lag behind, are
-//! cut off and are removed, while the product's planner gives the seats of the group, and an oracle
-//! reads what happened.
+//! Simulates joins and voter changes. Nodes join with tokens, crash, restart, flap, lag, and are
+//! partitioned or removed, while the planner assigns their Raft roles. An oracle checks the events.
 //!
-//! Real are the planner ([`hale_consensus::voters::planner`]), the words and proofs of joining
-//! ([`hale_membership::join`]) and the ledger's state machine, which spends tokens and keeps the
-//! roster. A model are gossip (who is seen alive, late and at times wrongly), Raft's changes of
-//! membership (one at a time, in two halves, each as soon as a majority has it) and elections, and
-//! the rule that nobody is removed without whom no majority is left.
+//! The real code provides the planner ([`hale_consensus::voters::planner`]), the join messages and
+//! proofs ([`hale_membership::join`]), and the ledger, which consumes tokens and holds the roster.
+//! The rest is modelled:
+//!
+//! - Gossip, whose view is delayed and sometimes wrong.
+//! - Raft elections, and membership changes that commit one at a time in 2 phases.
+//! - The rule that a removal must leave a quorum.
 
 pub mod event;
 mod faults;
@@ -19,12 +20,12 @@ pub use event::{Happened, What};
 pub use oracle::{Violation, judge};
 pub use world::World;
 
-/// What is simulated.
+/// The parameters of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario {
-    /// For how long nodes come and faults happen, in virtual milliseconds.
+    /// The virtual time during which nodes join and faults occur.
     pub duration_ms: u64,
-    /// How many faults.
+    /// The number of faults.
     pub faults: u64,
 }
 

@@ -1,14 +1,13 @@
-//! A schedule of faults that leads to a violation is made shorter, as long as it still does (Zeller,
-//! Hildebrandt, "Simplifying and isolating failure-inducing input", IEEE TSE 2002: faults are left
-//! out in ever smaller parts).
+//! Minimizes a failing fault schedule by omitting ever smaller groups of faults (Zeller and
+//! Hildebrandt, "Simplifying and isolating failure-inducing input", IEEE TSE 2002).
 
 use crate::oracle::judge;
 use crate::world::{Scenario, World};
 
-/// The most worlds that are lived for it.
+/// The maximum number of simulations for one minimization.
 const MAX_TRIES: usize = 400;
 
-/// The scenario with as many faults left out as can be; the seed's world must end badly.
+/// Returns the scenario with as many faults omitted as possible. The seed must cause a violation.
 pub fn shrink(seed: u64, scenario: &Scenario) -> Scenario {
     let fails = |s: &Scenario| !judge(&World::run(seed, s)).is_empty();
     let mut shortest = scenario.clone();
@@ -16,8 +15,8 @@ pub fn shrink(seed: u64, scenario: &Scenario) -> Scenario {
     let mut size = (scenario.faults as usize).max(1);
     loop {
         let all = 0..scenario.faults as usize;
-        let left: Vec<usize> = all.filter(|n| !shortest.without.contains(n)).collect();
-        let shorter = left.chunks(size).find_map(|part| {
+        let remaining: Vec<usize> = all.filter(|n| !shortest.without.contains(n)).collect();
+        let shorter = remaining.chunks(size).find_map(|part| {
             if tries >= MAX_TRIES {
                 return None;
             }

@@ -1,4 +1,4 @@
-//! Many simulated worlds, one after the other on every core, each judged as it ends.
+//! Runs many simulations on all cores and checks each with the oracle.
 
 use crate::event::Happened;
 use crate::oracle::{Violation, judge};
@@ -8,55 +8,56 @@ use std::num::NonZero;
 use std::ops::Range;
 use std::thread;
 
-/// One world that was lived.
+/// The result of one simulation.
 #[derive(Debug)]
 pub struct Lived {
     /// Its seed.
     pub seed: u64,
-    /// What happened in it.
+    /// Its events.
     pub log: Vec<Happened>,
-    /// What did not hold.
+    /// Its violations.
     pub wrong: Vec<Violation>,
 }
 
-/// How many worlds each thread lives before they are told of.
-const BLOCK: u64 = 16;
+/// The number of simulations per thread in one batch.
+const BATCH_SIZE: u64 = 16;
 
-/// Lives the worlds of these seeds and tells of each, in order, until told to stop.
+/// Simulates these seeds and passes each result to `report`, in order, until that returns false.
 ///
 /// # Errors
-/// What `tell` says.
+/// Returns the error of `report`.
 pub fn live<E>(
     seeds: Range<u64>,
     scenario: &Scenario,
     mistake: Option<Mistake>,
-    tell: impl FnMut(Lived) -> Result<bool, E>,
+    report: impl FnMut(Lived) -> Result<bool, E>,
 ) -> Result<(), E> {
-    simulate(seeds, &|seed| World::run(seed, scenario), mistake, tell)
+    simulate(seeds, &|seed| World::run(seed, scenario), mistake, report)
 }
 
-/// Does the same as [`live`] for any model, given as a function from a seed to its events.
+/// Like [`live`], for any model that maps a seed to its events.
 ///
 /// # Errors
-/// Returns the error of `tell`.
+/// Returns the error of `report`.
 pub fn simulate<E>(
     seeds: Range<u64>,
     model: &(dyn Fn(u64) -> Vec<Happened> + Sync),
     mistake: Option<Mistake>,
-    mut tell: impl FnMut(Lived) -> Result<bool, E>,
+    mut report: impl FnMut(Lived) -> Result<bool, E>,
 ) -> Result<(), E> {
     let jobs = thread::available_parallelism().map_or(1, NonZero::get) as u64;
     let mut next = seeds.start;
     while next < seeds.end {
-        let block = next..seeds.end.min(next.saturating_add(jobs * BLOCK));
+        let block = next..seeds.end.min(next.saturating_add(jobs * BATCH_SIZE));
         next = block.end;
-        let lived = thread::scope(|scope| {
+        let joined = thread::scope(|scope| {
             let threads: Vec<_> = (0..jobs)
                 .map(|job| {
-                    let mine = block.clone().skip(job as usize).step_by(jobs as usize);
+                    let own_seeds = block.clone().skip(job as usize).step_by(jobs as usize);
                     scope.spawn(move || {
                         plant(mistake);
-                        mine.map(|seed| judged(seed, model(seed)))
+                        own_seeds
+                            .map(|seed| judged(seed, model(seed)))
                             .collect::<Vec<_>>()
                     })
                 })
@@ -67,13 +68,13 @@ pub fn simulate<E>(
                 .collect::<Vec<_>>()
         });
         let mut all = vec![];
-        for result in lived {
-            // A panic in a world is this program's own, with the seed in its backtrace's message.
+        for result in joined {
+            // A panic in a simulation is a bug, so propagate it.
             all.extend(result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         }
-        all.sort_by_key(|lived| lived.seed);
-        for lived in all {
-            if !tell(lived)? {
+        all.sort_by_key(|simulation| simulation.seed);
+        for simulation in all {
+            if !report(simulation)? {
                 return Ok(());
             }
         }
@@ -82,11 +83,15 @@ pub fn simulate<E>(
 }
 
 fn judged(seed: u64, log: Vec<Happened>) -> Lived {
-    let wrong = judge(&log);
-    Lived { seed, log, wrong }
+    let violations = judge(&log);
+    Lived {
+        seed,
+        log,
+        wrong: violations,
+    }
 }
 
-/// Plants a mistake on this thread, in a build that can.
+/// Enables a known bug on this thread, if the feature `planted` is on.
 pub fn plant(mistake: Option<Mistake>) {
     #[cfg(feature = "planted")]
     hale_model::planted::plant(mistake);

@@ -1,6 +1,5 @@
-//! The simulated world: hosts with the real run machine, each with a copy of the ledger that the
-//! real state machine keeps, and between them a network, disks and clocks that misbehave. Elections
-//! and replication are a model ([`group`]). One seed is one run.
+//! A deterministic simulation of hosts with the real run and ledger state machines, and with faulty
+//! networks, disks and clocks. Elections and replication are modelled ([`group`]).
 
 mod clients;
 mod faults;
@@ -14,7 +13,7 @@ pub use faults::{Fault, FaultKind};
 
 use crate::event::{Happened, What};
 use crate::rng::Rng;
-use clients::Ask;
+use clients::Request;
 use group::Replica;
 use hale_executor::grants::Grants;
 use hale_executor::journal::{Finished, JournalRecord};
@@ -28,30 +27,29 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::time::Duration;
 
-/// Where the wall clock begins; nothing depends on it.
+/// The initial wall clock. Its value is arbitrary.
 const EPOCH: Timestamp = Timestamp::from_secs(1_770_000_000);
 const TTL_MS: u64 = 10_000;
-/// An unanswered question is given up after this long.
-const PATIENCE_MS: u64 = 5_000;
-/// How long a host may look before it acts.
-const LOOK_TTL_MS: u64 = 3_000;
-/// After the faults, everything has this long to end.
-const QUIET_MS: u64 = 600_000;
+const REQUEST_TIMEOUT_MS: u64 = 5_000;
+/// The TTL of the shared lease that a host holds before it acts.
+const SHARED_TTL_MS: u64 = 3_000;
+/// The time that the cluster has to settle after the faults.
+const SETTLE_MS: u64 = 600_000;
 
-/// What is simulated.
+/// The parameters of a simulation.
 #[derive(Debug, Clone)]
 pub struct Scenario {
-    /// How many hosts; all of them vote.
+    /// The number of hosts. All are voters.
     pub hosts: usize,
-    /// For how long faults and incidents come, in virtual milliseconds.
+    /// The virtual time during which faults and incidents start.
     pub duration_ms: u64,
-    /// How many incidents begin in that time.
+    /// The number of incidents.
     pub incidents: u64,
-    /// How many faults.
+    /// The number of faults.
     pub faults: u64,
-    /// How many writes and reads of a few keys of the ledger.
+    /// The number of reads and writes of ledger keys.
     pub operations: u64,
-    /// The numbers of faults that are left out: how a schedule is shrunk.
+    /// The indices of the faults to omit, for minimizing a schedule.
     pub without: BTreeSet<usize>,
 }
 
@@ -68,11 +66,11 @@ impl Default for Scenario {
     }
 }
 
-/// One thing that is due.
+/// A scheduled event.
 #[derive(Debug)]
 enum Due {
     Incident(usize),
-    /// For a run on a host, unless the host has died since.
+    /// An event for a run. It is dropped if the host has crashed since.
     ForRun {
         host: usize,
         boot: u32,
@@ -85,45 +83,45 @@ enum Due {
         to: usize,
         message: Message,
     },
-    /// A host's disk has its log up to here, if it was not cut shorter meanwhile.
+    /// A log sync completes. It is ignored if the log has been truncated since.
     Synced {
         host: usize,
         boot: u32,
         cuts: u32,
         upto: usize,
     },
-    /// A leader tells its followers how far it is, news or not.
+    /// A leader sends a heartbeat.
     Heartbeat {
         host: usize,
         term: u64,
     },
-    /// A leader's clock reaches what runs out next.
+    /// A leader's next expiry timer fires.
     Expiry {
         host: usize,
         boot: u32,
     },
-    /// A host hands its ended runs over, again and again.
-    HandOver {
+    /// A host submits the reports in its outbox, and retries until they are acknowledged.
+    SubmitReports {
         host: usize,
         boot: u32,
     },
-    /// A host that started looks for runs that it did not end.
-    TakeUp {
+    /// A restarted host recovers its interrupted runs.
+    Recover {
         host: usize,
         boot: u32,
     },
-    /// A host has looked at what it looked at.
-    Looked {
+    /// A host's probes have finished.
+    ProbesDone {
         host: usize,
         boot: u32,
         id: ExecutionId,
     },
     /// A client writes or reads a key at a host.
     Operation(Planned),
-    /// Who misses a leader stands for election.
+    /// An election is held if there is no working leader.
     Elect,
-    Begins(usize),
-    Ends(usize),
+    FaultStart(usize),
+    FaultEnd(usize),
 }
 
 struct Host {
@@ -132,32 +130,32 @@ struct Host {
     up: bool,
     boot: u32,
     booted_ms: u64,
-    /// Stopped, as by SIGSTOP: its clock goes on, it does nothing.
+    /// Whether the host is suspended, as by SIGSTOP. Its clock keeps running.
     stopped: bool,
-    /// What happens to it once it goes on.
-    held: VecDeque<Due>,
+    /// The events that are deferred until it resumes.
+    deferred: VecDeque<Due>,
     disk_full: bool,
     disk_slow: bool,
-    /// How fast its clock runs, in parts per million too fast or too slow.
+    /// The drift of its monotonic clock.
     drift_ppm: i64,
-    /// By how much its wall clock is wrong, in milliseconds.
+    /// The offset of its wall clock.
     wall_ms: i64,
-    /// What is on its disk.
+    /// The journal on its disk.
     journal: BTreeMap<String, Vec<(u64, JournalRecord)>>,
     runs: BTreeMap<ExecutionId, Run>,
-    /// When each run is woken next.
+    /// The next timer of each run.
     wakes: BTreeMap<ExecutionId, u64>,
     grants: Grants,
     /// Reports the ledger has not acknowledged; on disk.
     outbox: BTreeMap<ExecutionId, Finished>,
     replica: Replica,
-    /// What it asked the leader and waits for, by number.
-    asks: BTreeMap<u64, Ask>,
-    /// What it may answer once it has applied as much of the log.
+    /// Its pending requests to the leader, by ID.
+    requests: BTreeMap<u64, Request>,
+    /// The reads that wait for the log to be applied up to their index.
     reads: Vec<Read>,
 }
 
-/// The world.
+/// The state of a simulation.
 pub struct World {
     rng: Rng,
     now_ms: u64,
@@ -165,19 +163,19 @@ pub struct World {
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     due: BTreeMap<u64, Due>,
     hosts: Vec<Host>,
-    /// Which way nothing gets through.
+    /// The blocked links, as pairs of sender and receiver.
     cuts: BTreeSet<(usize, usize)>,
-    /// How many packets of a thousand are lost.
+    /// The packet loss rate, per mille.
     loss: u64,
-    /// The highest term there was.
+    /// The highest term so far.
     term: u64,
-    /// How far the oracle was told what the ledger did.
-    told: usize,
-    /// Whether the ledger, as the oracle was told, is frozen.
+    /// The number of log entries whose events have been emitted.
+    emitted: usize,
+    /// Whether the ledger is frozen, according to the emitted events.
     is_frozen: bool,
-    asked: u64,
+    last_request: u64,
     faults: Vec<Fault>,
-    /// Which of them are going on.
+    /// The indices of the active faults.
     active: BTreeSet<usize>,
     without: BTreeSet<usize>,
     log: Vec<Happened>,
@@ -186,23 +184,23 @@ pub struct World {
 }
 
 impl World {
-    /// Lives one seed's world to its end and returns what happened.
+    /// Runs the simulation of a seed and returns its events.
     pub fn run(seed: u64, scenario: &Scenario) -> Vec<Happened> {
         let mut world = Self::new(seed, scenario);
         while let Some(Reverse((at, seq))) = world.queue.pop() {
-            if at > world.end_ms + QUIET_MS {
+            if at > world.end_ms + SETTLE_MS {
                 break;
             }
             world.now_ms = at;
             if let Some(due) = world.due.remove(&seq) {
-                world.happen(due);
+                world.dispatch(due);
             }
         }
         world.end();
         world.log
     }
 
-    /// The faults of a seed's world, by number, whether or not they are left out.
+    /// Returns the fault schedule of a seed, including omitted faults.
     pub fn faults(seed: u64, scenario: &Scenario) -> Vec<Fault> {
         Self::new(seed, scenario).faults
     }
@@ -219,7 +217,7 @@ impl World {
                 boot: 0,
                 booted_ms: 0,
                 stopped: false,
-                held: VecDeque::new(),
+                deferred: VecDeque::new(),
                 disk_full: false,
                 disk_slow: false,
                 drift_ppm: rng.within(0, 2000) as i64 - 1000,
@@ -230,7 +228,7 @@ impl World {
                 grants: Grants::default(),
                 outbox: BTreeMap::new(),
                 replica: Replica::default(),
-                asks: BTreeMap::new(),
+                requests: BTreeMap::new(),
                 reads: vec![],
             })
         });
@@ -244,9 +242,9 @@ impl World {
             cuts: BTreeSet::new(),
             loss: 30,
             term: 0,
-            told: 0,
+            emitted: 0,
             is_frozen: false,
-            asked: 0,
+            last_request: 0,
             faults: vec![],
             active: BTreeSet::new(),
             without: scenario.without.clone(),
@@ -256,7 +254,7 @@ impl World {
             rng,
         };
         world.plan_faults(scenario);
-        world.found();
+        world.bootstrap();
         for _ in 0..scenario.incidents {
             let at = world.rng.within(1_000, scenario.duration_ms);
             let host = world.any_host();
@@ -281,14 +279,14 @@ impl World {
         self.at(self.now_ms + ms, due);
     }
 
-    fn tell(&mut self, what: What) {
+    fn emit(&mut self, what: What) {
         self.log.push(Happened {
             at_ms: self.now_ms,
             what,
         });
     }
 
-    /// A host's wall clock.
+    /// Returns a host's wall clock.
     fn wall(&self, host: usize) -> Timestamp {
         let ms = self.now_ms as i64 + self.hosts[host].wall_ms;
         let by = Duration::from_millis(ms.unsigned_abs());
@@ -299,35 +297,35 @@ impl World {
         }
     }
 
-    /// A host's monotonic clock since it booted.
+    /// Returns a host's monotonic time since boot.
     fn clock(&self, host: usize) -> Duration {
         let host = &self.hosts[host];
         let ms = (self.now_ms - host.booted_ms) as i64;
         Duration::from_millis((ms + ms * host.drift_ppm / 1_000_000).max(0) as u64)
     }
 
-    /// How long it takes until a host's clock, which may run slow, has run this long.
+    /// Returns the milliseconds until a host's clock reaches `when`, allowing for drift.
     fn until(&self, host: usize, when: Duration) -> u64 {
-        let left = when.saturating_sub(self.clock(host)).as_millis() as u64;
-        left + left / 500 + 2
+        let remaining = when.saturating_sub(self.clock(host)).as_millis() as u64;
+        remaining + remaining / 500 + 2
     }
 
-    fn happen(&mut self, due: Due) {
-        let on = match &due {
+    fn dispatch(&mut self, due: Due) {
+        let target = match &due {
             Due::Incident(host)
             | Due::ForRun { host, .. }
             | Due::Heartbeat { host, .. }
             | Due::Expiry { host, .. }
-            | Due::TakeUp { host, .. }
-            | Due::HandOver { host, .. }
-            | Due::Looked { host, .. } => Some(*host),
+            | Due::Recover { host, .. }
+            | Due::SubmitReports { host, .. }
+            | Due::ProbesDone { host, .. } => Some(*host),
             Due::Operation(planned) => Some(planned.host),
             Due::Message { to, .. } => Some(*to),
-            // The kernel ends what a stopped process asked of it.
-            Due::Synced { .. } | Due::Elect | Due::Begins(_) | Due::Ends(_) => None,
+            // The kernel completes a suspended process's pending I/O.
+            Due::Synced { .. } | Due::Elect | Due::FaultStart(_) | Due::FaultEnd(_) => None,
         };
-        if let Some(host) = on.filter(|h| self.hosts[*h].stopped) {
-            self.hosts[host].held.push_back(due);
+        if let Some(host) = target.filter(|h| self.hosts[*h].stopped) {
+            self.hosts[host].deferred.push_back(due);
             return;
         }
         match due {
@@ -352,16 +350,16 @@ impl World {
             Due::Heartbeat { host, term } => self.heartbeat(host, term),
             Due::Expiry { host, boot } => {
                 if self.is_alive(host, boot) {
-                    self.run_out(host);
+                    self.expire(host);
                 }
             }
-            Due::HandOver { host, boot } => self.hand_over(host, boot),
-            Due::TakeUp { host, boot } => self.take_up(host, boot),
-            Due::Looked { host, boot, id } => self.looked(host, boot, id),
+            Due::SubmitReports { host, boot } => self.submit_reports(host, boot),
+            Due::Recover { host, boot } => self.recover(host, boot),
+            Due::ProbesDone { host, boot, id } => self.release_shared(host, boot, id),
             Due::Operation(planned) => self.operation(planned),
             Due::Elect => self.elect(),
-            Due::Begins(fault) => self.begins(fault),
-            Due::Ends(fault) => self.ends(fault),
+            Due::FaultStart(fault) => self.start_fault(fault),
+            Due::FaultEnd(fault) => self.end_fault(fault),
         }
     }
 
@@ -369,12 +367,12 @@ impl World {
         self.hosts[host].up && self.hosts[host].boot == boot
     }
 
-    /// What is left when the faults are over and everything had time to end.
+    /// Emits the final state, after the cluster has had time to settle.
     fn end(&mut self) {
-        self.tell(What::Quiet);
+        self.emit(What::Quiet);
         for host in 0..self.hosts.len() {
             let entries = self.hosts[host].replica.chain.len() as u64;
-            self.tell(What::Ends { host, entries });
+            self.emit(What::Ends { host, entries });
         }
     }
 }

@@ -96,7 +96,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("schemars", &["actors/model/", "actors/host/", "node/api/"]),
     ("clap", &["node/src/", "chaos/"]),
     ("indicatif", &["node/src/", "chaos/src/commands/"]),
-    ("tappers", &["chaos/src/real/line.rs"]),
+    ("tappers", &["chaos/src/real/link.rs"]),
     ("todc_utils", &["chaos/src/linear.rs"]),
     ("libc", &["node/daemon/src/daemon/memory.rs"]),
     ("toml", &["node/daemon/src/config/"]),

@@ -56,59 +56,59 @@ fn scenario(name: &str) -> Result<Scenario, String> {
         .ok_or_else(|| format!("expected one of {names}"))
 }
 
-/// What the help says of the scenarios.
+/// Returns the list of scenarios for the help text.
 pub(crate) fn scenarios() -> String {
     let mut out = String::from("Scenarios:\n");
-    for (_, name, what) in Scenario::ALL {
-        out += &format!("  {name:<11} {what}\n");
+    for (_, name, description) in Scenario::ALL {
+        out += &format!("  {name:<11} {description}\n");
     }
     out
 }
 
-/// Whether everything held.
-pub(crate) fn run(asked: &Real) -> Result<bool, Box<dyn Error>> {
+/// Runs the command, and returns whether all invariants held.
+pub(crate) fn run(args: &Real) -> Result<bool, Box<dyn Error>> {
     let seconds =
         |s: f64| Duration::try_from_secs_f64(s).map_err(|_| format!("{s} is not a valid duration"));
-    let (time, pause) = (seconds(asked.minutes * 60.0)?, seconds(asked.pause)?);
-    if asked.dry_run {
-        return show_schedule(asked, time, pause).map(|()| true);
+    let (time, pause) = (seconds(args.minutes * 60.0)?, seconds(args.pause)?);
+    if args.dry_run {
+        return show_schedule(args, time, pause).map(|()| true);
     }
-    let hale = match &asked.hale {
+    let hale = match &args.hale {
         Some(path) => path.clone(),
-        None => beside_this_program()?,
+        None => sibling_hale_binary()?,
     };
     let name = format!("hale-chaos-{}", std::process::id());
     let plan = Plan {
-        seed: asked.seed,
-        hosts: asked.hosts as usize,
-        scenario: asked.scenario,
+        seed: args.seed,
+        hosts: args.hosts as usize,
+        scenario: args.scenario,
         time,
         pause,
         hale: program(&hale)?,
-        from: asked.from.as_deref().map(program).transpose()?,
-        dir: asked
+        from: args.from.as_deref().map(program).transpose()?,
+        dir: args
             .dir
             .clone()
             .unwrap_or_else(|| std::env::temp_dir().join(name)),
-        loopback: asked.loopback,
+        loopback: args.loopback,
     };
-    // What a client needs to be made, though nothing here speaks TLS.
+    // The HTTP client requires a crypto provider, even though it does not use TLS here.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()?;
     let (report, log) = runtime.block_on(async {
-        let told = |told: &str| {
-            let _ = writeln!(std::io::stderr(), "{told}");
+        let progress = |line: &str| {
+            let _ = writeln!(std::io::stderr(), "{line}");
         };
         tokio::select! {
-            done = real::run(&plan, told) => Ok(done?),
-            // Hosts and network are taken down as they are dropped.
+            done = real::run(&plan, progress) => Ok(done?),
+            // Dropping the future tears down the hosts and the network.
             _ = tokio::signal::ctrl_c() => Err::<_, Box<dyn Error>>("interrupted".into()),
         }
     })?;
-    if let Some(dir) = &asked.report {
+    if let Some(dir) = &args.report {
         fs::create_dir_all(dir)?;
         let put = |name: &str, text: &str| write(&dir.join(name), text);
         put("report.md", &real::markdown(&report))?;
@@ -118,7 +118,7 @@ pub(crate) fn run(asked: &Real) -> Result<bool, Box<dyn Error>> {
         put("events.jsonl", &(lines?.join("\n") + "\n"))?;
     }
     let mut out = std::io::stdout().lock();
-    match asked.json {
+    match args.json {
         true => writeln!(out, "{}", serde_json::to_string(&report)?)?,
         false => write!(out, "{}", real::markdown(&report))?,
     }
@@ -133,16 +133,16 @@ pub(crate) fn run(asked: &Real) -> Result<bool, Box<dyn Error>> {
     Ok(report.wrong.is_empty())
 }
 
-fn show_schedule(asked: &Real, time: Duration, pause: Duration) -> Result<(), Box<dyn Error>> {
+fn show_schedule(args: &Real, time: Duration, pause: Duration) -> Result<(), Box<dyn Error>> {
     let mut out = std::io::stdout().lock();
     let mut at = Duration::ZERO;
-    for step in real::plan(asked.seed, asked.hosts as usize, pause, asked.scenario) {
+    for step in real::plan(args.seed, args.hosts as usize, pause, args.scenario) {
         at += step.after;
         if at >= time {
             break;
         }
         let (from, lasts) = (at.as_secs_f64(), step.lasts.as_secs_f64());
-        match asked.json {
+        match args.json {
             true => writeln!(
                 out,
                 "{}",
@@ -163,7 +163,7 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
     fs::write(path, text).map_err(|e| format!("cannot write {}: {e}", path.display()))
 }
 
-fn beside_this_program() -> Result<PathBuf, Box<dyn Error>> {
+fn sibling_hale_binary() -> Result<PathBuf, Box<dyn Error>> {
     let path = std::env::current_exe()?.with_file_name("hale");
     match path.exists() {
         true => Ok(path),

@@ -32,47 +32,47 @@ pub(crate) struct Scale {
     json: bool,
 }
 
-/// Nothing in it can fail to hold: it is true whenever the study could be made.
-pub(crate) fn run(asked: &Scale) -> Result<bool, Box<dyn Error>> {
+/// Runs the study. It checks no invariant, so the result is true unless a measurement fails.
+pub(crate) fn run(args: &Scale) -> Result<bool, Box<dyn Error>> {
     for (name, value) in [
-        ("--incidents-per-hour", asked.incidents_per_hour),
-        ("--run-seconds", asked.run_seconds),
+        ("--incidents-per-hour", args.incidents_per_hour),
+        ("--run-seconds", args.run_seconds),
     ] {
         if !(value.is_finite() && value > 0.0) {
             return Err(format!("{name} must be greater than 0").into());
         }
     }
     let bar = progress();
-    let doing = RefCell::new(String::new());
+    let current_stage = RefCell::new(String::new());
     let report = scale::study(
         &Asked {
-            nodes: asked.nodes.iter().map(|n| *n as usize).collect(),
-            seed: asked.seed,
-            incidents_per_hour: asked.incidents_per_hour,
-            run_seconds: asked.run_seconds,
-            simulate_up_to: asked.simulate_up_to as usize,
-            dir: asked.dir.clone(),
+            nodes: args.nodes.iter().map(|n| *n as usize).collect(),
+            seed: args.seed,
+            incidents_per_hour: args.incidents_per_hour,
+            run_seconds: args.run_seconds,
+            simulate_up_to: args.simulate_up_to as usize,
+            dir: args.dir.clone(),
         },
-        |what, part| {
-            if *doing.borrow() != what {
-                bar.set_message(what.to_owned());
-                what.clone_into(&mut doing.borrow_mut());
+        |stage, fraction| {
+            if *current_stage.borrow() != stage {
+                bar.set_message(stage.to_owned());
+                stage.clone_into(&mut current_stage.borrow_mut());
             }
-            bar.set_position((part * 1_000.0) as u64);
+            bar.set_position((fraction * 1_000.0) as u64);
         },
     );
     bar.finish_and_clear();
-    let report = report.map_err(|e| told(&e))?;
+    let report = report.map_err(|e| error_chain(&e))?;
     let mut out = std::io::stdout().lock();
-    match asked.json {
+    match args.json {
         true => writeln!(out, "{}", serde_json::to_string(&report)?)?,
         false => write!(out, "{}", scale::markdown(&report))?,
     }
     Ok(true)
 }
 
-/// An error with its causes, on one line.
-fn told(error: &dyn Error) -> String {
+/// Formats an error and its causes on one line.
+fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(source) = cause {

@@ -9,7 +9,7 @@ use std::io::{BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Which world.
+/// The model to simulate.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Kind {
     /// Executions under leases, and the ledger that grants them.
@@ -94,7 +94,7 @@ impl Sim {
         None
     }
 
-    /// The command that lives this world again.
+    /// Returns the command line that reproduces a simulation.
     fn replay(&self, seed: u64, without: &BTreeSet<usize>) -> String {
         let mut line = format!("hale-chaos sim --seed {seed} --runs 1 --no-shrink");
         let defaults = Scenario::default();
@@ -119,86 +119,90 @@ impl Sim {
     }
 }
 
-/// How many worlds failed that are shown in full; of the others only the seed.
-pub(super) const SHOWN: usize = 5;
+/// The number of failures that are printed in full. The others are listed by seed.
+pub(super) const MAX_DETAILED_FAILURES: usize = 5;
 
-/// How many worlds failed.
-pub(crate) fn run(asked: &Sim) -> std::io::Result<usize> {
-    if asked.world == Kind::Seats {
-        return super::seats::run(asked);
+/// Runs the simulations, and returns the number that failed.
+pub(crate) fn run(args: &Sim) -> std::io::Result<usize> {
+    if args.world == Kind::Seats {
+        return super::seats::run(args);
     }
-    let scenario = asked.scenario();
-    let mut log = event_log(asked)?;
+    let scenario = args.scenario();
+    let mut log = event_log(args)?;
     let mut out = std::io::stdout().lock();
-    let bar = progress(asked.runs);
-    let began = Instant::now();
+    let bar = progress(args.runs);
+    let start_time = Instant::now();
     let (mut events, mut failed) = (0, vec![]);
-    let seeds = asked.seed..asked.seed.saturating_add(asked.runs);
-    let model = |seed| match asked.world {
+    let seeds = args.seed..args.seed.saturating_add(args.runs);
+    let model = |seed| match args.world {
         Kind::Audit => cosigning::run(seed),
         _ => World::run(seed, &scenario),
     };
-    sim::simulate(seeds, &model, asked.mistake(), |lived: Lived| {
-        events += lived.log.len();
+    sim::simulate(seeds, &model, args.mistake(), |simulation: Lived| {
+        events += simulation.log.len();
         if let Some(log) = &mut log {
-            for happened in &lived.log {
+            for happened in &simulation.log {
                 serde_json::to_writer(&mut *log, happened)?;
                 log.write_all(b"\n")?;
             }
         }
         bar.inc(1);
-        if !lived.wrong.is_empty() {
-            failed.push(lived.seed);
-            if failed.len() <= SHOWN && !asked.json {
-                bar.suspend(|| show(&mut out, asked, &scenario, &lived))?;
+        if !simulation.wrong.is_empty() {
+            failed.push(simulation.seed);
+            if failed.len() <= MAX_DETAILED_FAILURES && !args.json {
+                bar.suspend(|| show(&mut out, args, &scenario, &simulation))?;
             }
         }
         Ok::<_, std::io::Error>(true)
     })?;
     bar.finish_and_clear();
-    if let (Some(log), Some(path)) = (&mut log, &asked.log) {
+    if let (Some(log), Some(path)) = (&mut log, &args.log) {
         log.flush().map_err(|e| with_path(&e, path))?;
     }
-    let world = if asked.world == Kind::Audit {
+    let world = if args.world == Kind::Audit {
         "audit"
     } else {
         "runs"
     };
-    summarise(&mut out, asked, world, events, &failed, began.elapsed())?;
+    summarise(&mut out, args, world, events, &failed, start_time.elapsed())?;
     Ok(failed.len())
 }
 
-/// The last line of a run, or its JSON.
+/// Prints the summary as text or JSON.
 pub(super) fn summarise(
     out: &mut impl Write,
-    asked: &Sim,
+    args: &Sim,
     world: &str,
     events: usize,
     failed: &[u64],
-    took: Duration,
+    elapsed: Duration,
 ) -> std::io::Result<()> {
-    let per_minute = asked.runs as f64 / took.as_secs_f64() * 60.0;
-    if asked.json {
+    let per_minute = args.runs as f64 / elapsed.as_secs_f64() * 60.0;
+    if args.json {
         let summary = json!({
             "schema": "hale.chaos.sim.v1",
             "world": world,
             "commit": commit(),
-            "seed": asked.seed,
-            "runs": asked.runs,
-            "hosts": asked.hosts,
+            "seed": args.seed,
+            "runs": args.runs,
+            "hosts": args.hosts,
             "events": events,
             "failed_seeds": failed,
             "worlds_per_minute": per_minute.round(),
         });
         return writeln!(out, "{summary}");
     }
-    if failed.len() > SHOWN {
-        writeln!(out, "other failing seeds: {:?}", &failed[SHOWN..])?;
+    if failed.len() > MAX_DETAILED_FAILURES {
+        writeln!(
+            out,
+            "other failing seeds: {:?}",
+            &failed[MAX_DETAILED_FAILURES..]
+        )?;
     }
     writeln!(
         out,
         "{} worlds of {world}, {events} events, {} with violations, {per_minute:.0} worlds per minute",
-        asked.runs,
+        args.runs,
         failed.len(),
     )
 }
@@ -208,9 +212,9 @@ fn with_path(e: &std::io::Error, path: &Path) -> std::io::Error {
     std::io::Error::new(e.kind(), why)
 }
 
-/// The file that every event is written to, if one was asked for.
-pub(super) fn event_log(asked: &Sim) -> std::io::Result<Option<BufWriter<File>>> {
-    let Some(path) = &asked.log else {
+/// Creates the event log, if `--log` was given.
+pub(super) fn event_log(args: &Sim) -> std::io::Result<Option<BufWriter<File>>> {
+    let Some(path) = &args.log else {
         return Ok(None);
     };
     let file = File::create(path).map_err(|e| with_path(&e, path))?;
@@ -229,22 +233,22 @@ pub(super) fn progress(runs: u64) -> indicatif::ProgressBar {
 
 fn show(
     out: &mut impl Write,
-    asked: &Sim,
+    args: &Sim,
     scenario: &Scenario,
-    lived: &Lived,
+    simulation: &Lived,
 ) -> std::io::Result<()> {
-    let seed = lived.seed;
+    let seed = simulation.seed;
     writeln!(out, "seed {seed}, commit {}:", commit())?;
-    for violation in lived.wrong.iter().take(10) {
+    for violation in simulation.wrong.iter().take(10) {
         writeln!(out, "  {violation}")?;
     }
-    if asked.world == Kind::Audit {
-        let replay = asked.replay(seed, &BTreeSet::new());
+    if args.world == Kind::Audit {
+        let replay = args.replay(seed, &BTreeSet::new());
         return writeln!(out, "  replay: {replay} --world audit");
     }
     let mut shortest = scenario.clone();
-    if !asked.no_shrink {
-        sim::plant(asked.mistake());
+    if !args.no_shrink {
+        sim::plant(args.mistake());
         shortest = shrink(seed, scenario);
         sim::plant(None);
     }
@@ -259,12 +263,12 @@ fn show(
             writeln!(out, "    {number}: {from_ms} to {until_ms} ms, {kind:?}")?;
         }
     }
-    writeln!(out, "  replay: {}", asked.replay(seed, &shortest.without))
+    writeln!(out, "  replay: {}", args.replay(seed, &shortest.without))
 }
 
-/// The commit of the working copy that this is run in, if it is one.
+/// Returns the commit of the source tree, or `unknown`.
 pub(super) fn commit() -> String {
-    let asked = std::process::Command::new("git")
+    let output = std::process::Command::new("git")
         .args([
             "-C",
             env!("CARGO_MANIFEST_DIR"),
@@ -273,8 +277,8 @@ pub(super) fn commit() -> String {
             "HEAD",
         ])
         .output();
-    let said = asked.ok().filter(|o| o.status.success());
-    said.map_or_else(
+    let output = output.ok().filter(|o| o.status.success());
+    output.map_or_else(
         || "unknown".to_owned(),
         |o| String::from_utf8_lossy(&o.stdout).trim().to_owned(),
     )

@@ -22,19 +22,19 @@ impl World {
     }
 
     /// A compromised voter that is in the minority asks for cosignatures on another history.
-    pub(super) fn cosign_forged_tree(&mut self, liar: usize) -> Result<(), Failure> {
+    pub(super) fn cosign_forged_tree(&mut self, compromised: usize) -> Result<(), Failure> {
         let active = self.ledger.cosigners().active.clone();
         if let Some(active) = active.filter(|a| a.set.quorum() > 1) {
             self.fault("forged tree");
             let size = self.rng.within(active.entry, self.ledger.tip().entries) + 1;
             let root = Digest::of(b"forged");
-            self.collect(Tree { size, root }, &[active.set], Some(liar))?;
+            self.collect(Tree { size, root }, &[active.set], Some(compromised))?;
         }
         Ok(())
     }
 
     /// A compromised voter reports entries as archived that it never uploaded.
-    pub(super) fn forge_receipt(&mut self, liar: usize) {
+    pub(super) fn forge_receipt(&mut self, compromised: usize) {
         let receipt = Receipt {
             destination: DESTINATION.into(),
             first: self.ledger.archive_cursor(DESTINATION).map_or(0, |c| c.end),
@@ -43,7 +43,7 @@ impl World {
             version_id: None,
             retain_until: None,
         };
-        let node = self.hosts[&liar].key.node_id();
+        let node = self.hosts[&compromised].key.node_id();
         if self.commit(Command::Archived { node, receipt }) {
             self.fault("forged receipt");
         }

@@ -71,12 +71,12 @@ impl World {
     }
 
     /// Asks the voters to cosign a tree, and returns the checkpoint if every set endorses it. Some
-    /// are unreachable or lag. The host `liar` signs without any check.
+    /// are unreachable or lag. The host `compromised` signs without any check.
     pub(super) fn collect(
         &mut self,
         tree: Tree,
         sets: &[VoterSet],
-        liar: Option<usize>,
+        compromised: Option<usize>,
     ) -> Result<Option<Note>, Failure> {
         let mut note = Note::new(&sets[0].origin, tree);
         let line = sets[0]
@@ -92,7 +92,7 @@ impl World {
             if self.rng.chance(700) {
                 host.apply(&self.committed, usize::MAX)?;
             }
-            let line = match liar == Some(*number) {
+            let line = match compromised == Some(*number) {
                 true => Some(set.cosigner(voter).sign(&note, &host.key, 1)),
                 false => host.cosign(set, &note).filter(|_| self.rng.chance(900)),
             };

@@ -1,26 +1,26 @@
-//! What happens next: the earliest first, those of one moment in the order in which they came.
+//! An event queue that is ordered by time, and then by insertion.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// What happens to a node.
-pub(super) enum What {
+/// An input to a node.
+pub(super) enum Input {
     Packet {
         from: usize,
         to: usize,
         bytes: Vec<u8>,
     },
-    /// One end of an exchange.
+    /// One direction of a full state exchange.
     Everything { to: usize, bytes: Vec<u8> },
-    /// A timer of its own.
+    /// The node's timer.
     Wake(usize),
 }
 
 struct Due {
     at: Duration,
     number: u64,
-    what: What,
+    input: Input,
 }
 
 impl Ord for Due {
@@ -50,20 +50,20 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn push(&mut self, at: Duration, what: What) {
+    pub(super) fn push(&mut self, at: Duration, input: Input) {
         self.number += 1;
         let number = self.number;
-        self.heap.push(Reverse(Due { at, number, what }));
+        self.heap.push(Reverse(Due { at, number, input }));
     }
 
-    /// The next before this moment.
-    pub(super) fn pop_until(&mut self, end: Duration) -> Option<(Duration, What)> {
+    /// Removes and returns the earliest event before `end`.
+    pub(super) fn pop_until(&mut self, end: Duration) -> Option<(Duration, Input)> {
         let next = self.heap.peek().is_some_and(|Reverse(due)| due.at < end);
         let Reverse(due) = next.then(|| self.heap.pop())??;
-        Some((due.at, due.what))
+        Some((due.at, due.input))
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &What> {
-        self.heap.iter().map(|Reverse(due)| &due.what)
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Input> {
+        self.heap.iter().map(|Reverse(due)| &due.input)
     }
 }

@@ -1,4 +1,4 @@
-//! Every kind of violation is found, and a clean run is clean.
+//! Tests that the oracle finds every kind of violation, and none in a valid log.
 
 use super::*;
 use hale_model::ledger::Disposition;
@@ -70,7 +70,7 @@ fn waits(execution: u32, place: u64, scope: Option<Scope>) -> What {
 }
 
 #[test]
-fn who_waits_no_more_or_for_something_else_is_not_overtaken() {
+fn a_run_that_left_the_queue_or_waits_for_another_scope_is_not_overtaken() {
     let elsewhere = Scope::Host(HostName::new("other").unwrap());
     let log = vec![
         waits(2, 1, Some(elsewhere)),
@@ -80,10 +80,10 @@ fn who_waits_no_more_or_for_something_else_is_not_overtaken() {
         closed(3),
         What::Quiet,
     ];
-    assert_eq!(found(log), []);
+    assert_eq!(check(log), []);
 }
 
-fn found(log: Vec<What>) -> Vec<Violation> {
+fn check(log: Vec<What>) -> Vec<Violation> {
     let log: Vec<_> = log
         .into_iter()
         .map(|what| Happened { at_ms: 1, what })
@@ -91,7 +91,7 @@ fn found(log: Vec<What>) -> Vec<Violation> {
     judge(&log)
 }
 
-fn looks(fence: u64) -> What {
+fn shared_granted(fence: u64) -> What {
     What::Looks {
         fence: Fence(fence),
         scope: scope(),
@@ -100,22 +100,22 @@ fn looks(fence: u64) -> What {
     }
 }
 
-fn look_ended(fence: u64) -> What {
+fn shared_ended(fence: u64) -> What {
     What::LookEnded {
         fence: Fence(fence),
     }
 }
 
 #[test]
-fn a_clean_run_is_clean() {
+fn a_valid_log_has_no_violations() {
     let log = vec![
         leads(0, 1),
-        looks(1),
-        looks(2),
+        shared_granted(1),
+        shared_granted(2),
         What::GivesBack { id: run(1) },
-        look_ended(1),
+        shared_ended(1),
         What::GivesBack { id: run(2) },
-        look_ended(2),
+        shared_ended(2),
         granted(3, 1),
         acted(1, false),
         renewed(3),
@@ -129,7 +129,7 @@ fn a_clean_run_is_clean() {
             entries: 0,
         },
     ];
-    assert_eq!(found(log), []);
+    assert_eq!(check(log), []);
 }
 
 #[test]
@@ -160,11 +160,11 @@ fn every_kind_of_violation_is_found() {
         ),
         (vec![granted(3, 1), closed(3), closed(3)], "was not open"),
         (vec![granted(3, 1), What::Quiet], "never closed"),
-        (vec![looks(3), granted(4, 1)], "one shared"),
-        (vec![granted(3, 1), looks(4)], "one shared"),
-        (vec![looks(3), look_ended(3)], "ended after 0 ms"),
-        (vec![looks(3), What::Quiet], "never ended"),
-        (vec![looks(3), looks(3)], "granted after"),
+        (vec![shared_granted(3), granted(4, 1)], "one shared"),
+        (vec![granted(3, 1), shared_granted(4)], "one shared"),
+        (vec![shared_granted(3), shared_ended(3)], "ended after 0 ms"),
+        (vec![shared_granted(3), What::Quiet], "never ended"),
+        (vec![shared_granted(3), shared_granted(3)], "granted after"),
         (vec![entry(1, Digest::ZERO)], "does not follow"),
         (vec![entry(0, Digest::of(b"x"))], "does not follow"),
         (
@@ -215,9 +215,13 @@ fn every_kind_of_violation_is_found() {
             "overtook",
         ),
     ];
-    for (log, word) in cases {
-        let wrong = found(log);
-        assert_eq!(wrong.len(), 1, "{word}: {wrong:?}");
-        assert!(wrong[0].to_string().contains(word), "{}", wrong[0]);
+    for (log, expected) in cases {
+        let violations = check(log);
+        assert_eq!(violations.len(), 1, "{expected}: {violations:?}");
+        assert!(
+            violations[0].to_string().contains(expected),
+            "{}",
+            violations[0]
+        );
     }
 }

@@ -1,12 +1,12 @@
-//! A cap on what a host may use: a control group (version 1) of its own while the fault lasts.
+//! Limits a host's CPU or memory with a temporary cgroup (version 1).
 
 use std::fs;
 use std::path::PathBuf;
 
-/// Where version 1's controllers are.
+/// The mount point of the cgroup v1 controllers.
 const ROOT: &str = "/sys/fs/cgroup";
 
-/// A control group that a process is in until this is dropped.
+/// A cgroup that contains a process until it is dropped.
 #[derive(Debug)]
 pub(super) struct Cap {
     dir: PathBuf,
@@ -15,29 +15,29 @@ pub(super) struct Cap {
 }
 
 impl Cap {
-    /// So many thousandths of a core; or why that can't be done.
-    pub(super) fn cpu(pid: i32, thousandths: u64) -> Result<Self, String> {
-        // Of a period of 100 ms, in microseconds.
-        Self::set(pid, "cpu", "cpu.cfs_quota_us", thousandths * 100)
+    /// Limits a process's CPU usage.
+    pub(super) fn cpu(pid: i32, millicores: u64) -> Result<Self, String> {
+        // The quota is in microseconds per 100 ms period.
+        Self::set(pid, "cpu", "cpu.cfs_quota_us", millicores * 100)
     }
 
-    /// So many bytes of memory on top of what it has.
+    /// Limits a process to `bytes` of additional memory.
     pub(super) fn memory(pid: i32, bytes: u64) -> Result<Self, String> {
         Self::set(pid, "memory", "memory.limit_in_bytes", bytes)
     }
 
     fn set(pid: i32, controller: &'static str, file: &str, value: u64) -> Result<Self, String> {
-        let this = Self::make(pid, controller)?;
+        let this = Self::create(pid, controller)?;
         this.write(file, value)?;
         this.enter()?;
         Ok(this)
     }
 
-    fn make(pid: i32, controller: &'static str) -> Result<Self, String> {
+    fn create(pid: i32, controller: &'static str) -> Result<Self, String> {
         let name = format!("hale-chaos-{}-{pid}", std::process::id());
         let dir = PathBuf::from(ROOT).join(controller).join(name);
-        let made = fs::create_dir(&dir);
-        made.map_err(|e| format!("cannot create control group {}: {e}", dir.display()))?;
+        let created = fs::create_dir(&dir);
+        created.map_err(|e| format!("cannot create control group {}: {e}", dir.display()))?;
         Ok(Self {
             dir,
             controller,
@@ -57,7 +57,7 @@ impl Cap {
 
 impl Drop for Cap {
     fn drop(&mut self) {
-        // Its children came in with it. Who has ended need not be moved.
+        // Move its children out too. A write fails harmlessly if the process has exited.
         let inside = fs::read_to_string(self.dir.join("cgroup.procs")).unwrap_or_default();
         let root = PathBuf::from(ROOT).join(self.controller);
         for pid in inside.lines() {

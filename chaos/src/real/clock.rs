@@ -1,5 +1,4 @@
-//! A host's wall clock that can be set while it runs, by `libfaketime`; its monotonic clock is the
-//! machine's.
+//! Shifts a running host's wall clock with `libfaketime`. The monotonic clock is unaffected.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,8 +12,8 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// One that tells the machine's time, if the library is here.
-    pub(super) fn make(file: PathBuf) -> Option<Self> {
+    /// Creates a clock without an offset, or returns `None` if the library is not installed.
+    pub(super) fn create(file: PathBuf) -> Option<Self> {
         let multiarch = fs::read_dir("/usr/lib").ok()?.flatten();
         let library = multiarch
             .map(|d| d.path().join("faketime/libfaketimeMT.so.1"))
@@ -24,24 +23,24 @@ impl Clock {
         Some(this)
     }
 
-    /// By how many seconds it is wrong from now on, or within a second.
+    /// Sets the offset, which takes effect within a second.
     pub(super) fn set(&self, seconds: i64) -> Result<(), String> {
-        // Never half a file: the host reads it at any time.
+        // Replace the file atomically, because the host may read it at any time.
         let new = self.file.with_extension("new");
         let written = fs::write(&new, format!("{seconds:+}\n"));
         let placed = written.and_then(|()| fs::rename(&new, &self.file));
         placed.map_err(|e| format!("{}: {e}", self.file.display()))
     }
 
-    /// Has a host that is about to start look at it.
-    pub(super) fn give(&self, command: &mut Command) {
+    /// Makes a command use this clock.
+    pub(super) fn apply_to(&self, command: &mut Command) {
         let env = |command: &mut Command, name: &str, value: &Path| {
             command.env(name, value);
         };
         env(command, "LD_PRELOAD", &self.library);
         env(command, "FAKETIME_TIMESTAMP_FILE", &self.file);
         env(command, "FAKETIME_DONT_FAKE_MONOTONIC", Path::new("1"));
-        // How long it goes without reading the file, in seconds.
+        // The interval between reads of the file, in seconds.
         env(command, "FAKETIME_CACHE_DURATION", Path::new("1"));
     }
 }

@@ -1,108 +1,110 @@
-//! A disk for each host: an ext4 file system of its own in a file, that can be filled, frozen, made
-//! to fail and robbed of what was not synced.
+//! A file-backed ext4 file system per host, which can fill up, hang, fail and lose unsynced writes.
 
 use super::RealError;
-use super::tool::{found, run};
+use super::tool::{is_installed, run};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// How large it is, in bytes; the file is sparse.
+/// The size of the sparse image, in bytes.
 const SIZE: u64 = 2 << 30;
-/// After this many seconds a frozen disk is thawed even if this program is no more.
-const LONGEST_FREEZE: u32 = 30;
+/// A frozen disk is thawed after this time even if the harness has died.
+const MAX_FREEZE_SECONDS: u32 = 30;
 
 /// A mounted disk. It is unmounted when dropped.
 #[derive(Debug)]
 pub(super) struct Disk {
     image: PathBuf,
-    at: PathBuf,
+    mount_point: PathBuf,
     is_frozen: bool,
 }
 
-/// A directory below which disks are mounted, so that a disk that is unmounted is unmounted everywhere:
-/// processes with mounts of their own, such as those of `ip netns exec`, would keep a copy of it, and
-/// it could not be mounted anew. Taken away when dropped.
+/// A shared mount point for the disks, which is removed on drop.
+///
+/// It propagates unmounts to other mount namespaces, such as those of `ip netns exec`. They would
+/// otherwise keep a disk mounted and prevent a remount.
 #[derive(Debug)]
 pub(super) struct Shared(PathBuf);
 
 impl Shared {
-    /// Makes a directory one; where that can't be done no disk can be mounted either.
-    pub(super) fn make(dir: &Path) -> Option<Self> {
-        let at = text(dir);
-        run("mount", &["--bind", &at, &at]).ok()?;
+    /// Turns a directory into a shared mount. If that fails, disks cannot be mounted either.
+    pub(super) fn create(dir: &Path) -> Option<Self> {
+        let mount_point = text(dir);
+        run("mount", &["--bind", &mount_point, &mount_point]).ok()?;
         let this = Self(dir.to_owned());
-        run("mount", &["--make-shared", &at]).ok()?;
+        run("mount", &["--make-shared", &mount_point]).ok()?;
         Some(this)
     }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        // Lazily, as the disks below it.
+        // Unmount lazily, like the disks below it.
         let _ = run("umount", &["-l", &text(&self.0)]);
     }
 }
 
-/// What a power loss takes; without it a disk can only be filled and frozen.
+/// The tool that shuts a file system down to simulate a power loss.
 const SHUTDOWN: &str = "xfs_io";
 
 impl Disk {
-    /// Makes one and mounts it; or why that can't be done here.
-    pub(super) fn make(image: PathBuf, at: PathBuf) -> Result<Self, String> {
+    /// Creates and mounts a disk.
+    pub(super) fn create(image: PathBuf, mount_point: PathBuf) -> Result<Self, String> {
         for (program, package) in [
             ("mkfs.ext4", "e2fsprogs"),
             ("mount", "mount"),
             (SHUTDOWN, "xfsprogs"),
         ] {
-            if !found(program) {
+            if !is_installed(program) {
                 return Err(format!("`{program}` is not installed (Debian: {package})"));
             }
         }
         let file = File::create(&image).and_then(|f| f.set_len(SIZE));
         file.map_err(|e| format!("{}: {e}", image.display()))?;
-        fs::create_dir_all(&at).map_err(|e| format!("{}: {e}", at.display()))?;
+        fs::create_dir_all(&mount_point).map_err(|e| format!("{}: {e}", mount_point.display()))?;
         run("mkfs.ext4", &["-q", "-F", &text(&image)])?;
         let this = Self {
             image,
-            at,
+            mount_point,
             is_frozen: false,
         };
         this.mount("noatime")?;
         Ok(this)
     }
 
-    fn mount(&self, how: &str) -> Result<(), String> {
-        let options = format!("loop,{how}");
-        let args = ["-o", &options, &text(&self.image), &text(&self.at)];
-        // The system may still be letting go of what was mounted there.
-        patiently(|| run("mount", &args))
+    fn mount(&self, options: &str) -> Result<(), String> {
+        let options = format!("loop,{options}");
+        let args = ["-o", &options, &text(&self.image), &text(&self.mount_point)];
+        // The kernel may still be releasing the previous mount.
+        retry(|| run("mount", &args))
     }
 
     fn unmount(&self) -> Result<(), String> {
-        // A child of a host may have to end first.
-        patiently(|| match self.is_mounted() {
-            true => run("umount", &[&text(&self.at)]),
+        // A host's child process may not have exited yet.
+        retry(|| match self.is_mounted() {
+            true => run("umount", &[&text(&self.mount_point)]),
             false => Ok(()),
         })
     }
 
     fn is_mounted(&self) -> bool {
         let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-        let at = text(&self.at);
-        mounts.lines().any(|l| l.split(' ').nth(1) == Some(&at))
+        let mount_point = text(&self.mount_point);
+        mounts
+            .lines()
+            .any(|l| l.split(' ').nth(1) == Some(&mount_point))
     }
 
     fn ballast(&self) -> PathBuf {
-        self.at.join("ballast")
+        self.mount_point.join("ballast")
     }
 
-    /// Takes all its room.
+    /// Allocates all free space.
     pub(super) fn fill(&self) -> Result<(), String> {
-        let told = |e: std::io::Error| format!("{}: {e}", self.at.display());
-        let file = File::create(self.ballast()).map_err(told)?;
-        // In ever smaller pieces, down to a block.
+        let with_path = |e: std::io::Error| format!("{}: {e}", self.mount_point.display());
+        let file = File::create(self.ballast()).map_err(with_path)?;
+        // Halve the allocation size down to one block.
         let (mut end, mut piece) = (0, SIZE / 2);
         while piece >= 4096 {
             let flags = rustix::fs::FallocateFlags::empty();
@@ -114,44 +116,47 @@ impl Disk {
         Ok(())
     }
 
-    /// Stops every write until it is thawed.
+    /// Blocks all writes until the disk is thawed.
     pub(super) fn freeze(&mut self) -> Result<(), String> {
-        let at = text(&self.at);
-        // Should this program die meanwhile, nobody must wait for the disk for ever.
-        let guard = format!("sleep {LONGEST_FREEZE}; fsfreeze -u \"$0\" 2>/dev/null");
+        let mount_point = text(&self.mount_point);
+        // A watchdog thaws the disk in case the harness dies.
+        let watchdog = format!("sleep {MAX_FREEZE_SECONDS}; fsfreeze -u \"$0\" 2>/dev/null");
         let mut sh = Command::new("sh");
-        sh.args(["-c", &guard, &at]);
+        sh.args(["-c", &watchdog, &mount_point]);
         sh.stdin(Stdio::null()).stdout(Stdio::null());
         let spawned = sh.stderr(Stdio::null()).spawn();
         spawned.map_err(|e| format!("sh: {e}"))?;
-        run("fsfreeze", &["-f", &at])?;
+        run("fsfreeze", &["-f", &mount_point])?;
         self.is_frozen = true;
         Ok(())
     }
 
-    /// From now on every access fails, and what was not synced is lost, until it is mounted anew.
+    /// Discards unsynced writes, and fails every access until the disk is remounted.
     pub(super) fn fail(&self) -> Result<(), String> {
-        run(SHUTDOWN, &["-x", "-c", "shutdown", &text(&self.at)])
+        run(
+            SHUTDOWN,
+            &["-x", "-c", "shutdown", &text(&self.mount_point)],
+        )
     }
 
-    /// Mounts it anew, for writing or not: nobody may have files open on it.
-    pub(super) fn mount_anew(&self, writable: bool) -> Result<(), String> {
+    /// Remounts the disk. No file on it may be open.
+    pub(super) fn remount(&self, writable: bool) -> Result<(), String> {
         self.unmount()?;
         self.mount(if writable { "noatime" } else { "noatime,ro" })
     }
 
-    /// Makes it empty.
+    /// Reformats the disk.
     pub(super) fn wipe(&self) -> Result<(), String> {
         self.unmount()?;
         run("mkfs.ext4", &["-q", "-F", &text(&self.image)])?;
         self.mount("noatime")
     }
 
-    /// There is room again, and it answers.
+    /// Thaws the disk and frees the space that `fill` took.
     pub(super) fn recover(&mut self) {
         if std::mem::take(&mut self.is_frozen) {
-            // The guard may have been first.
-            let _ = run("fsfreeze", &["-u", &text(&self.at)]);
+            // The watchdog may have thawed it already.
+            let _ = run("fsfreeze", &["-u", &text(&self.mount_point)]);
         }
         let _ = fs::remove_file(self.ballast());
     }
@@ -160,38 +165,38 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         self.recover();
-        // Lazily: a child of a host may have a file open still.
-        let _ = run("umount", &["-l", &text(&self.at)]);
+        // Unmount lazily, because a host's child process may still have a file open.
+        let _ = run("umount", &["-l", &text(&self.mount_point)]);
     }
 }
 
-/// Unmounts what processes left that were killed: disks below directories of theirs.
+/// Unmounts the disks that killed runs of the harness left behind.
 pub(super) fn sweep() {
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    for at in mounts.lines().filter_map(|l| l.split(' ').nth(1)) {
-        let pid = at.split("hale-chaos-").nth(1);
+    for mount_point in mounts.lines().filter_map(|l| l.split(' ').nth(1)) {
+        let pid = mount_point.split("hale-chaos-").nth(1);
         let pid = pid.and_then(|rest| rest.split('/').next()?.parse::<u32>().ok());
         if pid.is_some_and(|pid| !Path::new(&format!("/proc/{pid}")).exists()) {
-            let _ = run("umount", &["-l", at]);
+            let _ = run("umount", &["-l", mount_point]);
         }
     }
 }
 
-/// Tries for ten seconds, and gives what came of the last time.
+/// Retries an operation for 10 s, and returns the last result.
 #[allow(
     clippy::disallowed_methods,
-    reason = "nothing else can be done meanwhile, and the clients have a worker of their own"
+    reason = "the harness has no other work, and the clients run on other threads"
 )]
-fn patiently(mut act: impl FnMut() -> Result<(), String>) -> Result<(), String> {
-    let mut done = act();
+fn retry(mut operation: impl FnMut() -> Result<(), String>) -> Result<(), String> {
+    let mut result = operation();
     for _ in 0..100 {
-        if done.is_ok() {
+        if result.is_ok() {
             break;
         }
         std::thread::sleep(Duration::from_millis(100));
-        done = act();
+        result = operation();
     }
-    done
+    result
 }
 
 fn text(path: &Path) -> String {

@@ -3,78 +3,77 @@
 use serde::Serialize;
 use std::time::Duration;
 
-/// To whom a fault is done. Who leads is seen when it begins.
+/// The target of a fault. The leader is determined when the fault starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Whom {
-    /// Whoever leads.
+    /// The current leader.
     Leader,
-    /// Another: this host, or the next one if it leads.
+    /// This host, or the next one if this host is the leader.
     Follower(usize),
 }
 
-/// What goes wrong.
+/// A fault to inject.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RealFault {
-    /// SIGKILL, and started again.
+    /// Kills a host with SIGKILL and restarts it.
     Kill(Whom),
-    /// SIGKILL of whoever holds a lease.
+    /// Kills a host that holds a lease.
     KillHolder,
-    /// SIGKILL of two at once, the leader and another.
+    /// Kills the leader and one other host.
     KillTwo(usize),
-    /// SIGKILL of all at once.
+    /// Kills all hosts.
     KillAll,
-    /// SIGSTOP, and goes on.
+    /// Suspends a host with SIGSTOP and resumes it.
     Stop(Whom),
-    /// Nothing gets to it or from it.
+    /// Drops all traffic between a host and its peers.
     CutOff(Whom),
-    /// What the leader says is not heard by the others; it hears them.
+    /// Drops the leader's outgoing traffic only.
     MuteLeader,
-    /// Nothing gets between the first hosts, counted from this one on, and the others.
+    /// Partitions half of the hosts, starting with this one, from the rest.
     Partition(usize),
-    /// What it sends and receives comes late, at odds, and in part not at all.
+    /// Delays, reorders and drops a host's packets.
     BadLine(Whom),
-    /// Its disk has no room.
+    /// Fills a host's disk.
     DiskFull(Whom),
-    /// Its disk answers nothing until the fault is over.
+    /// Makes a host's disk hang.
     DiskStuck(Whom),
-    /// Its disk fails every access until it is mounted anew.
+    /// Makes every disk access fail until the disk is remounted.
     DiskFails(Whom),
-    /// It starts on a disk that can only be read.
+    /// Restarts a host on a read-only disk.
     DiskReadOnly(usize),
-    /// The machine loses power: what was not synced is gone.
+    /// Kills a host and discards its unsynced writes.
     PowerLoss(Whom),
-    /// Every sync takes long.
+    /// Delays every sync.
     SlowSync(Whom),
-    /// Every sync fails.
+    /// Makes every sync fail.
     FailingSync(Whom),
-    /// Its wall clock is wrong by so many seconds, until the fault is over.
+    /// Shifts a host's wall clock by this many seconds.
     ClockJump(Whom, i64),
-    /// It gets a twentieth of a core.
+    /// Limits a host to 5% of a core.
     LittleCpu(Whom),
-    /// It gets hardly more memory than it has.
+    /// Limits a host to slightly more memory than it already uses.
     LittleMemory(Whom),
-    /// One after the other is asked to end, and started again; with the newer binary if the hosts
-    /// began with an older one.
+    /// Restarts the hosts gracefully in turn, upgrading them if they run the older binary.
     RollingRestart,
-    /// It dies and loses everything; the operator removes it and a new node takes its place.
+    /// Kills a host, erases its data, removes it from the cluster and joins a replacement.
     Replace(usize),
 }
 
 /// A step of the schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Step {
-    /// How long after the last one.
+    /// The pause after the previous step.
     pub after: Duration,
-    /// How long it lasts.
+    /// The fault's duration.
     pub lasts: Duration,
-    /// What it is.
+    /// The fault.
     pub fault: RealFault,
 }
 
 impl RealFault {
-    /// Whether it kills whoever leads.
+    /// Returns whether the fault kills the leader.
     pub fn kills_leader(&self) -> bool {
         matches!(
             self,

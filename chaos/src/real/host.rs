@@ -1,5 +1,4 @@
-//! A host: a `hale` process with a directory, a disk, a clock, an address and a configuration of its
-//! own.
+//! A `hale` process with its own directory, disk, clock, address and configuration.
 
 use super::RealError;
 use super::caps::Cap;
@@ -15,27 +14,26 @@ use std::process::{Child, Command, Stdio};
 #[derive(Debug)]
 pub(super) struct Host {
     pub(super) name: String,
-    /// Where it answers over HTTP, and where over QUIC.
+    /// The address for both HTTP and QUIC.
     pub(super) addr: SocketAddr,
     pub(super) dir: PathBuf,
     pub(super) namespace: Option<String>,
     pub(super) hale: PathBuf,
-    /// How it joins: the others' addresses and a token. The first one founds.
+    /// The seed addresses and join token, or `None` for the founding host.
     pub(super) join: Option<(Vec<String>, String)>,
     pub(super) disk: Result<Disk, String>,
-    /// Whether its disk has to be mounted anew.
-    disk_is_lost: bool,
+    needs_remount: bool,
     pub(super) clock: Option<Clock>,
     child: Option<Child>,
     is_stopped: bool,
-    /// What is done to it while a fault lasts.
+    /// The active system call fault.
     injected: Option<Injected>,
     cap: Option<Cap>,
 }
 
 impl Host {
-    /// One that does not run yet, with a disk of its own where that can be made.
-    pub(super) fn make(
+    /// Creates a stopped host, with its own disk if possible.
+    pub(super) fn create(
         dir: &Path,
         name: String,
         addr: SocketAddr,
@@ -43,20 +41,20 @@ impl Host {
         hale: &Path,
         archive: Option<&Path>,
     ) -> Result<Self, RealError> {
-        let disk = Disk::make(
+        let disk = Disk::create(
             dir.join(format!("{name}.ext4")),
             dir.join(format!("{name}-disk")),
         );
         let host = Self {
             disk,
-            clock: Clock::make(dir.join(format!("{name}.clock"))),
+            clock: Clock::create(dir.join(format!("{name}.clock"))),
             dir: dir.to_owned(),
             namespace,
             hale: hale.to_owned(),
             join: None,
             child: None,
             is_stopped: false,
-            disk_is_lost: false,
+            needs_remount: false,
             injected: None,
             cap: None,
             name,
@@ -77,12 +75,12 @@ impl Host {
         self.dir.join(format!("{}.{kind}", self.name))
     }
 
-    /// Its data directory.
+    /// Returns the data directory.
     pub(super) fn data(&self) -> PathBuf {
         self.dir.join(format!("{}-disk", self.name)).join("data")
     }
 
-    /// Where its output goes.
+    /// Returns the path of the log file.
     pub(super) fn log(&self) -> PathBuf {
         self.file("log")
     }
@@ -92,7 +90,7 @@ impl Host {
         let (data, directory) = (self.data(), self.dir.join("playbooks"));
         let library = hale_playbooks::load_all(hale_playbooks::library()).unwrap_or_default();
         let disabled: Vec<String> = library.iter().map(|p| p.name.to_string()).collect();
-        // Only what is provoked shall happen: the machine is not watched.
+        // Ignore the machine's own metrics, so that they cause no unplanned incidents.
         let quiet = ["system.*", "process.*"]
             .map(|s| format!("[[baseline.overrides]]\nseries = {s:?}\nignore = true\n"))
             .concat();
@@ -104,19 +102,19 @@ impl Host {
         )
     }
 
-    /// A command of `hale` on this host.
+    /// Builds a `hale` command that runs on this host.
     pub(super) fn hale(&self, args: &[&str]) -> Command {
         let mut command = match &self.namespace {
             None => Command::new(&self.hale),
             Some(namespace) => {
-                // Not `ip netns exec`: each of those would keep every disk mounted that it found.
+                // `ip netns exec` would create a mount namespace that keeps every disk mounted.
                 let mut command = Command::new("nsenter");
                 command.arg(format!("--net=/run/netns/{namespace}"));
                 command.arg(&self.hale);
                 command
             }
         };
-        // Nothing of the caller's own settings.
+        // Do not inherit the caller's Hale settings.
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("HALE_") {
                 command.env_remove(name);
@@ -126,12 +124,12 @@ impl Host {
         command.args(args).arg("--config").arg(self.file("toml"));
         command.stdin(Stdio::null());
         if let Some(clock) = &self.clock {
-            clock.give(&mut command);
+            clock.apply_to(&mut command);
         }
         command
     }
 
-    /// Starts it, if it does not run.
+    /// Starts the node unless it is running.
     pub(super) fn start(&mut self) -> Result<(), RealError> {
         if self.is_running() {
             return Ok(());
@@ -144,8 +142,8 @@ impl Host {
         }
         let log = File::options().create(true).append(true).open(self.log());
         let log = log.and_then(|log| Ok((log.try_clone()?, log)));
-        let (one, two) = log.map_err(RealError::io("cannot write the log"))?;
-        let spawned = self.hale(&args).stdout(one).stderr(two).spawn();
+        let (stdout, stderr) = log.map_err(RealError::io("cannot write the log"))?;
+        let spawned = self.hale(&args).stdout(stdout).stderr(stderr).spawn();
         let what = format!("cannot run {}", self.hale.display());
         self.child = Some(spawned.map_err(RealError::io(what))?);
         Ok(())
@@ -164,12 +162,12 @@ impl Host {
 
     pub(super) fn signal(&self, signal: rustix::process::Signal) {
         if let Some(child) = &self.child {
-            // It may have ended by itself.
+            // The process may have exited already.
             let _ = rustix::process::kill_process(rustix::process::Pid::from_child(child), signal);
         }
     }
 
-    /// SIGSTOP, until it goes on.
+    /// Suspends the process until [`Self::clear_faults`].
     pub(super) fn stop(&mut self) {
         self.signal(rustix::process::Signal::STOP);
         self.is_stopped = true;
@@ -179,34 +177,32 @@ impl Host {
         self.disk.as_mut().map_err(|why| why.clone())
     }
 
-    /// Its disk has no room.
     pub(super) fn fill_disk(&mut self) -> Result<(), String> {
         self.own_disk()?.fill()
     }
 
-    /// Its disk answers nothing.
     pub(super) fn freeze_disk(&mut self) -> Result<(), String> {
         self.own_disk()?.freeze()
     }
 
-    /// Its disk fails every access, and what was not synced is lost.
+    /// Makes every disk access fail, and discards unsynced writes.
     pub(super) fn fail_disk(&mut self) -> Result<(), String> {
         self.own_disk()?.fail()?;
-        self.disk_is_lost = true;
+        self.needs_remount = true;
         Ok(())
     }
 
-    /// It starts on a disk that can only be read.
+    /// Restarts the node on a read-only disk.
     pub(super) fn start_read_only(&mut self) -> Result<(), String> {
         self.own_disk()?;
         self.kill();
-        self.disk_is_lost = true;
-        self.own_disk()?.mount_anew(false)?;
+        self.needs_remount = true;
+        self.own_disk()?.remount(false)?;
         self.start().map_err(|e| e.to_string())
     }
 
-    /// All that it kept is gone. It must not run.
-    pub(super) fn lose_everything(&mut self) -> Result<(), String> {
+    /// Erases the node's data. The node must not be running.
+    pub(super) fn erase_data(&mut self) -> Result<(), String> {
         let data = self.data();
         match &mut self.disk {
             Ok(disk) => disk.wipe(),
@@ -214,39 +210,38 @@ impl Host {
         }
     }
 
-    /// Gives it its disk back if it was taken: it is killed for that.
+    /// Remounts a failed or read-only disk, which requires killing the node.
     pub(super) fn repair_disk(&mut self) -> Result<(), String> {
-        if std::mem::take(&mut self.disk_is_lost) {
+        if std::mem::take(&mut self.needs_remount) {
             self.kill();
-            self.own_disk()?.mount_anew(true)?;
+            self.own_disk()?.remount(true)?;
         }
         Ok(())
     }
 
-    /// From now on every sync of it fails or is late.
+    /// Makes every sync fail or take longer.
     pub(super) fn inject(&mut self, what: Syncs) -> Result<(), String> {
-        self.injected = Some(Injected::into(self.pid()?, what)?);
+        self.injected = Some(Injected::attach(self.pid()?, what)?);
         Ok(())
     }
 
-    /// It gets so many thousandths of a core.
-    pub(super) fn cap_cpu(&mut self, thousandths: u64) -> Result<(), String> {
-        self.cap = Some(Cap::cpu(self.pid()?, thousandths)?);
+    pub(super) fn cap_cpu(&mut self, millicores: u64) -> Result<(), String> {
+        self.cap = Some(Cap::cpu(self.pid()?, millicores)?);
         Ok(())
     }
 
-    /// It gets so many bytes of memory on top of what it has.
+    /// Limits the process to `bytes` of additional memory.
     pub(super) fn cap_memory(&mut self, bytes: u64) -> Result<(), String> {
         self.cap = Some(Cap::memory(self.pid()?, bytes)?);
         Ok(())
     }
 
-    /// Undoes what was done to the process, its clock and its disk.
-    pub(super) fn go_on(&mut self) {
+    /// Ends the faults of the process, its clock and its disk.
+    pub(super) fn clear_faults(&mut self) {
         self.injected = None;
         self.cap = None;
         if let Some(clock) = &self.clock {
-            // It is in this program's own directory.
+            // The file is in the harness's own directory, so this is not expected to fail.
             let _ = clock.set(0);
         }
         if let Ok(disk) = &mut self.disk {
@@ -257,12 +252,12 @@ impl Host {
         }
     }
 
-    /// SIGKILL.
+    /// Kills the process with SIGKILL.
     pub(super) fn kill(&mut self) {
-        // What holds on to the process lets go first.
+        // Detach strace first.
         self.injected = None;
         if let Some(mut child) = self.child.take() {
-            // It may have ended by itself.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -273,7 +268,7 @@ impl Host {
 
 impl Drop for Host {
     fn drop(&mut self) {
-        self.go_on();
+        self.clear_faults();
         self.kill();
     }
 }

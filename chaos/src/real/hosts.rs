@@ -1,4 +1,4 @@
-//! All hosts, and the cluster that they make.
+//! Creates and controls a cluster of hosts.
 
 use super::host::Host;
 use super::network::Network;
@@ -10,38 +10,34 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-/// How long a host may take until it is ready.
-const READY: Duration = Duration::from_secs(90);
-/// How long it may take to end when it is asked to.
-const STOP: Duration = Duration::from_secs(20);
-/// How long one question may take.
-const PATIENCE: Duration = Duration::from_secs(8);
-/// How long a host may take to say who leads.
-const AT_ONCE: Duration = Duration::from_secs(2);
+const READY_TIMEOUT: Duration = Duration::from_secs(90);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The names of the leases that are contended for.
 pub(super) const LEASES: [&str; 3] = ["a", "b", "c"];
 
-/// All of them, and what joins them.
+/// The hosts and their network.
 #[derive(Debug)]
 pub(super) struct Hosts {
     pub(super) all: Vec<Host>,
     pub(super) network: Option<Network>,
-    /// Why there are no namespaces, if there are none.
+    /// The reason for using loopback instead of namespaces.
     pub(super) loopback: Option<String>,
     pub(super) dir: PathBuf,
     /// Dropped after the hosts and their disks.
     shared: Option<disk::Shared>,
     http: reqwest::Client,
     token: String,
-    /// What a host should have managed and did not: what the report says did not hold.
+    /// Failed restarts and replacements, which are reported as violations.
     pub(super) failed: Vec<String>,
-    /// The host that lost everything and was not replaced, if there is one.
+    /// The host that was erased and could not be replaced, if any.
     pub(super) lost: Option<usize>,
-    /// What the hosts do not run yet and shall, if they began with something older.
+    /// The binary of a pending upgrade.
     pub(super) newer: Option<PathBuf>,
 }
 
-/// Asks one host over HTTP.
+/// An HTTP client for one host.
 #[derive(Debug, Clone)]
 pub(super) struct Client {
     http: reqwest::Client,
@@ -54,7 +50,7 @@ impl Client {
         self.send(reqwest::Method::GET, path, None).await
     }
 
-    /// What it answers, if it agrees.
+    /// Returns the JSON body of a successful response.
     pub(super) async fn post(&self, path: &str, body: &Value) -> Option<Value> {
         self.send(reqwest::Method::POST, path, Some(body)).await
     }
@@ -82,40 +78,43 @@ impl Client {
     ) -> Option<Vec<u8>> {
         let token = fs::read_to_string(self.data.join("api.token")).ok()?;
         let url = format!("http://{}{path}", self.addr);
-        let mut ask = self.http.request(method, url).bearer_auth(token.trim());
+        let mut request = self.http.request(method, url).bearer_auth(token.trim());
         if let Some(body) = body {
-            ask = ask.json(body);
+            request = request.json(body);
         }
-        let answer = ask.timeout(PATIENCE).send().await.ok()?;
-        if !answer.status().is_success() {
+        let response = request.timeout(REQUEST_TIMEOUT).send().await.ok()?;
+        if !response.status().is_success() {
             return None;
         }
-        Some(answer.bytes().await.ok()?.into())
+        Some(response.bytes().await.ok()?.into())
     }
 }
 
 impl Hosts {
-    /// Makes the hosts and a cluster of them.
-    pub(super) async fn make(plan: &Plan, tell: &mut impl FnMut(&str)) -> Result<Self, RealError> {
+    /// Creates the hosts and forms a cluster.
+    pub(super) async fn create(
+        plan: &Plan,
+        progress: &mut impl FnMut(&str),
+    ) -> Result<Self, RealError> {
         let dir = plan.dir.clone();
-        // It is removed in the end, so nobody else's files may be in it.
+        // The directory is removed afterwards, so it must not contain other files.
         if std::fs::read_dir(&dir).is_ok_and(|mut files| files.next().is_some()) {
             let why = format!("{} is not empty; choose another directory", dir.display());
             return Err(RealError::NotReady(why));
         }
         disk::sweep();
-        let made = fs::create_dir_all(dir.join("playbooks"));
-        made.map_err(RealError::io(format!("cannot create {}", dir.display())))?;
-        let shared = disk::Shared::make(&dir);
+        let created = fs::create_dir_all(dir.join("playbooks"));
+        created.map_err(RealError::io(format!("cannot create {}", dir.display())))?;
+        let shared = disk::Shared::create(&dir);
         let (network, loopback) = match plan.loopback {
             true => (None, Some("as requested".to_owned())),
-            false => match Network::make(plan.hosts) {
+            false => match Network::create(plan.hosts) {
                 Ok(network) => (Some(network), None),
                 Err(why) => (None, Some(why)),
             },
         };
         if let Some(why) = &loopback {
-            tell(&format!("hosts on loopback, not in namespaces: {why}"));
+            progress(&format!("hosts on loopback, not in namespaces: {why}"));
         }
         playbooks::write(&dir)?;
         let http = reqwest::Client::builder().no_proxy().build();
@@ -138,7 +137,7 @@ impl Hosts {
             this.all.push(host);
         }
         if let Some(Err(why)) = this.all.first().map(|h| h.disk.as_ref()) {
-            tell(&format!("hosts share one file system: {why}"));
+            progress(&format!("hosts share one file system: {why}"));
         }
         let first = &mut this.all[0];
         let mut init = first.hale(&["init"]);
@@ -150,16 +149,16 @@ impl Hosts {
         }
         first.start()?;
         this.ready(0).await?;
-        let asked = json!({ "uses": 500, "by": "hale-chaos" });
-        let made = this.client(0).post("/v1/tokens", &asked).await;
-        let token = made.and_then(|m| Some(m["token"].as_str()?.to_owned()));
+        let request = json!({ "uses": 500, "by": "hale-chaos" });
+        let created = this.client(0).post("/v1/tokens", &request).await;
+        let token = created.and_then(|m| Some(m["token"].as_str()?.to_owned()));
         let no_token = || RealError::NotReady("the first host created no token".into());
         this.token = token.ok_or_else(no_token)?;
         for n in 1..plan.hosts {
-            this.let_join(n)?;
+            this.start_joining(n)?;
         }
         this.all_up().await?;
-        tell(&format!(
+        progress(&format!(
             "{} hosts run in {}",
             plan.hosts,
             this.dir.display()
@@ -184,16 +183,16 @@ impl Hosts {
             .newer
             .is_none()
             .then(|| self.dir.join(super::audit::ARCHIVE));
-        Host::make(&self.dir, name, addr, namespace, hale, archive.as_deref())
+        Host::create(&self.dir, name, addr, namespace, hale, archive.as_deref())
     }
 
-    /// Starts a host that knows the others and has a token.
-    fn let_join(&mut self, host: usize) -> Result<(), RealError> {
+    /// Starts a host with the other hosts' addresses and a join token.
+    fn start_joining(&mut self, host: usize) -> Result<(), RealError> {
         let others = self.all.iter().enumerate().filter(|(n, _)| *n != host);
         let others = others.map(|(_, h)| h.addr.to_string()).collect();
-        let at = &mut self.all[host];
-        at.join = Some((others, self.token.clone()));
-        at.start()
+        let target = &mut self.all[host];
+        target.join = Some((others, self.token.clone()));
+        target.start()
     }
 
     pub(super) fn client(&self, host: usize) -> Client {
@@ -204,30 +203,32 @@ impl Hosts {
         }
     }
 
-    /// Who leads, as most of those that answer at once say.
+    /// Returns the leader that most of the responsive hosts report.
     pub(super) async fn leader(&mut self) -> Option<usize> {
         let running = (0..self.all.len()).filter(|n| self.all[*n].is_running());
         let running: Vec<usize> = running.collect();
-        let asks = running.into_iter().map(|n| {
+        let requests = running.into_iter().map(|n| {
             let client = self.client(n);
             tokio::spawn(async move {
                 let view = client.get("/v1/leader");
-                let view = tokio::time::timeout(AT_ONCE, view).await.ok()??;
+                let view = tokio::time::timeout(LEADER_QUERY_TIMEOUT, view)
+                    .await
+                    .ok()??;
                 Some(view["host"].as_str()?.to_owned())
             })
         });
-        let mut said = vec![0; self.all.len()];
-        for asked in asks.collect::<Vec<_>>() {
-            let name = asked.await.ok().flatten();
+        let mut tally = vec![0; self.all.len()];
+        for request in requests.collect::<Vec<_>>() {
+            let name = request.await.ok().flatten();
             if let Some(n) = self.all.iter().position(|h| Some(&h.name) == name.as_ref()) {
-                said[n] += 1;
+                tally[n] += 1;
             }
         }
-        let (leader, votes) = said.iter().enumerate().max_by_key(|(_, v)| **v)?;
+        let (leader, votes) = tally.iter().enumerate().max_by_key(|(_, v)| **v)?;
         (*votes > 0).then_some(leader)
     }
 
-    /// A host that holds a lease.
+    /// Returns a host that holds a lease.
     pub(super) async fn holder(&self) -> Option<usize> {
         for host in 0..self.all.len() {
             let client = self.client(host);
@@ -248,11 +249,11 @@ impl Hosts {
         self.all[host].kill();
     }
 
-    /// Asks a host to end, starts it again and waits until it is ready.
+    /// Restarts a host gracefully and waits until it is ready.
     pub(super) async fn restart(&mut self, host: usize) {
         self.all[host].signal(rustix::process::Signal::TERM);
-        let began = Instant::now();
-        while self.all[host].is_running() && began.elapsed() < STOP {
+        let start_time = Instant::now();
+        while self.all[host].is_running() && start_time.elapsed() < STOP_TIMEOUT {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         self.all[host].kill();
@@ -265,10 +266,10 @@ impl Hosts {
             .extend(ready.err().map(|e| format!("after a restart: {e}")));
     }
 
-    /// Has the cluster forget a dead host, and lets a new one with its name join.
+    /// Removes a dead host from the cluster, and joins a new node under its name.
     pub(super) async fn replace(&mut self, host: usize) -> Result<(), RealError> {
-        let (began, name) = (Instant::now(), self.all[host].name.clone());
-        let asked = json!({ "by": "hale-chaos" });
+        let (start_time, name) = (Instant::now(), self.all[host].name.clone());
+        let request = json!({ "by": "hale-chaos" });
         let mut other = host;
         loop {
             other = (other + 1) % self.all.len();
@@ -276,28 +277,31 @@ impl Hosts {
                 tokio::time::sleep(Duration::from_millis(300)).await;
             } else if let Some(node) = self.node(other, &name).await {
                 let path = format!("/v1/members/{node}/remove");
-                if self.client(other).post(&path, &asked).await.is_some() {
+                if self.client(other).post(&path, &request).await.is_some() {
                     break;
                 }
             }
-            if began.elapsed() > READY {
-                let why = format!("failed to remove {name} within {READY:?}");
+            if start_time.elapsed() > READY_TIMEOUT {
+                let why = format!("failed to remove {name} within {READY_TIMEOUT:?}");
                 return Err(RealError::NotReady(why));
             }
         }
-        self.let_join(host)?;
+        self.start_joining(host)?;
         self.ready(host).await
     }
 
-    /// The id of a member with this name, as a host knows it.
-    async fn node(&self, of: usize, name: &str) -> Option<String> {
-        let members = self.client(of).get("/v1/members?consistency=stale").await?;
+    /// Queries a host for the node ID of a member.
+    async fn node(&self, via: usize, name: &str) -> Option<String> {
+        let members = self
+            .client(via)
+            .get("/v1/members?consistency=stale")
+            .await?;
         let mut members = members["members"].as_array()?.iter();
         let member = members.find(|m| m["host"] == name && m["removed"] != true)?;
         Some(member["node"].as_str()?.to_owned())
     }
 
-    /// Starts who does not run and waits until all are ready.
+    /// Starts any stopped hosts and waits until all are ready.
     pub(super) async fn all_up(&mut self) -> Result<(), RealError> {
         for host in 0..self.all.len() {
             self.all[host].start()?;
@@ -305,7 +309,7 @@ impl Hosts {
         for host in 0..self.all.len() {
             match self.ready(host).await {
                 Ok(()) if self.lost == Some(host) => self.lost = None,
-                // That it was not replaced is told already.
+                // The failed replacement has already been reported.
                 Err(_) if self.lost == Some(host) => {}
                 other => other?,
             }
@@ -313,56 +317,57 @@ impl Hosts {
         Ok(())
     }
 
-    /// Whether it does its work now.
+    /// Returns whether a host's readiness check passes.
     pub(super) async fn is_ready(&self, host: usize) -> bool {
         let url = format!("http://{}/readyz", self.all[host].addr);
-        let asked = self.http.get(&url).timeout(PATIENCE).send().await;
-        asked.is_ok_and(|a| a.status().is_success())
+        let response = self.http.get(&url).timeout(REQUEST_TIMEOUT).send().await;
+        response.is_ok_and(|a| a.status().is_success())
     }
 
     async fn ready(&self, host: usize) -> Result<(), RealError> {
-        let (began, at) = (Instant::now(), &self.all[host]);
+        let (start_time, target) = (Instant::now(), &self.all[host]);
         loop {
             if self.is_ready(host).await {
                 return Ok(());
             }
-            if began.elapsed() > READY {
-                let (name, log) = (&at.name, at.log().display().to_string());
-                let why = format!("{name} was not ready within {READY:?}; its log is {log}");
+            if start_time.elapsed() > READY_TIMEOUT {
+                let (name, log) = (&target.name, target.log().display().to_string());
+                let why =
+                    format!("{name} was not ready within {READY_TIMEOUT:?}; its log is {log}");
                 return Err(RealError::NotReady(why));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
-    /// Ends all, and removes what they left if nothing is to be looked at.
-    pub(super) fn take_down(mut self, remove: bool) {
+    /// Kills all hosts, and removes their files if `remove` is set.
+    pub(super) fn tear_down(mut self, remove: bool) {
         for host in &mut self.all {
-            host.go_on();
+            host.clear_faults();
             host.kill();
         }
         self.all.clear();
         self.shared = None;
         if remove {
-            // What can't be removed is only in the way.
+            // Leftover files do not affect the result.
             let _ = fs::remove_dir_all(&self.dir);
         }
     }
 
-    /// What a lease's holders did, line by line: by whom, and when in nanoseconds.
+    /// Returns the ticks written under a lease, each with its holder and its time in nanoseconds.
     pub(super) fn ticks(&self, lease: &str) -> Vec<(String, u128)> {
         let text = fs::read_to_string(self.dir.join(format!("ticks-{lease}")));
         let text = text.unwrap_or_default();
         let parsed = text.lines().filter_map(|l| {
-            let (who, at) = l.split_once(' ')?;
-            Some((who.to_owned(), at.parse().ok()?))
+            let (holder, time) = l.split_once(' ')?;
+            Some((holder.to_owned(), time.parse().ok()?))
         });
         parsed.collect()
     }
 }
 
-/// A port that is free on loopback for TCP and UDP, below those that the system gives to clients:
-/// it stays free while a host is down.
+/// Returns a loopback port that is free for TCP and UDP. It is below the ephemeral range, so it
+/// stays free while its host is down.
 fn free_port() -> std::io::Result<u16> {
     use std::sync::atomic::{AtomicU16, Ordering};
     static NEXT: AtomicU16 = AtomicU16::new(0);

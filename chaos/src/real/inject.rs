@@ -1,49 +1,48 @@
-//! How each fault is brought about, and how it ends.
+//! Injects and clears each kind of fault.
 
 use super::RealError;
 use super::faults::{RealFault, Whom};
 use super::hosts::Hosts;
-use super::line::Quality;
+use super::link::Quality;
 use super::syscalls::Syncs;
 use std::time::Duration;
 
-/// A line between continents, on a bad day.
-const BAD_LINE: Quality = Quality {
+/// A poor intercontinental link.
+const DEGRADED_LINK: Quality = Quality {
     delay: Duration::from_millis(40),
     jitter: Duration::from_millis(20),
     lost_per_mille: 100,
 };
-/// How late a sync is on a slow disk.
-const LATE: Duration = Duration::from_millis(150);
-/// Thousandths of a core.
-const LITTLE_CPU: u64 = 50;
-/// Bytes on top of what a host has.
-const LITTLE_MEMORY: u64 = 4 << 20;
-/// Between two hosts of a rolling restart everything has this long.
-const BETWEEN: Duration = Duration::from_millis(500);
+/// The delay of each sync on a slow disk.
+const SYNC_DELAY: Duration = Duration::from_millis(150);
+const CPU_LIMIT_MILLICORES: u64 = 50;
+/// The bytes that a host may use in addition to its current memory.
+const MEMORY_HEADROOM: u64 = 4 << 20;
+/// The pause between hosts in a rolling restart.
+const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Hosts {
-    /// Brings a fault about where `leader` leads, and says in words what was done; or why not.
+    /// Injects a fault. Returns its description, or the reason why it was skipped.
     pub(super) async fn begin(
         &mut self,
         fault: &RealFault,
         leader: Option<usize>,
     ) -> Result<String, String> {
-        let leads = || leader.ok_or_else(|| "there is no leader".to_owned());
+        let require_leader = || leader.ok_or_else(|| "there is no leader".to_owned());
         match fault {
-            RealFault::Kill(whom) => {
-                let (n, who) = self.find(*whom, leader)?;
+            RealFault::Kill(target) => {
+                let (n, label) = self.resolve(*target, leader)?;
                 self.kill(n);
-                Ok(format!("SIGKILL of {who}"))
+                Ok(format!("SIGKILL of {label}"))
             }
             RealFault::KillHolder => {
-                let nobody = || "no lease is held".to_owned();
-                let holder = self.holder().await.ok_or_else(nobody)?;
+                let no_holder = || "no lease is held".to_owned();
+                let holder = self.holder().await.ok_or_else(no_holder)?;
                 self.kill(holder);
                 Ok(format!("SIGKILL of a lease holder, {}", self.name(holder)))
             }
             RealFault::KillTwo(host) => {
-                let (one, two) = (leads()?, self.other_than(*host, leader));
+                let (one, two) = (require_leader()?, self.other_than(*host, leader));
                 self.kill(one);
                 self.kill(two);
                 let (one, two) = (self.name(one), self.name(two));
@@ -53,43 +52,43 @@ impl Hosts {
                 (0..self.all.len()).for_each(|host| self.kill(host));
                 Ok("SIGKILL of all hosts".to_owned())
             }
-            RealFault::Stop(whom) => {
-                let (n, who) = self.find(*whom, leader)?;
+            RealFault::Stop(target) => {
+                let (n, label) = self.resolve(*target, leader)?;
                 self.all[n].stop();
-                Ok(format!("SIGSTOP of {who}"))
+                Ok(format!("SIGSTOP of {label}"))
             }
-            RealFault::CutOff(whom) => {
-                let (n, who) = self.find(*whom, leader)?;
-                self.part(&[n], true)?;
-                Ok(format!("{who} is cut off"))
+            RealFault::CutOff(target) => {
+                let (n, label) = self.resolve(*target, leader)?;
+                self.partition(&[n], true)?;
+                Ok(format!("{label} is cut off"))
             }
             RealFault::MuteLeader => {
-                let (n, who) = self.find(Whom::Leader, leader)?;
-                self.part(&[n], false)?;
-                Ok(format!("all packets from {who} are dropped"))
+                let (n, label) = self.resolve(Whom::Leader, leader)?;
+                self.partition(&[n], false)?;
+                Ok(format!("all packets from {label} are dropped"))
             }
             RealFault::Partition(host) => {
                 let all = self.all.len();
                 let inside: Vec<usize> = (0..all / 2).map(|n| (host + n) % all).collect();
-                self.part(&inside, true)?;
+                self.partition(&inside, true)?;
                 let names: Vec<&str> = inside.iter().map(|n| self.name(*n)).collect();
                 Ok(format!(
                     "partition between {} and the other hosts",
                     names.join(", ")
                 ))
             }
-            RealFault::BadLine(whom) => {
-                let (n, who) = self.find(*whom, leader)?;
+            RealFault::BadLine(target) => {
+                let (n, label) = self.resolve(*target, leader)?;
                 let network = self.network.as_mut().ok_or(NO_NETWORK)?;
-                network.degrade(n, BAD_LINE)?;
+                network.degrade(n, DEGRADED_LINK)?;
                 let Quality {
                     delay,
                     jitter,
                     lost_per_mille,
-                } = BAD_LINE;
+                } = DEGRADED_LINK;
                 let lost = lost_per_mille / 10;
                 Ok(format!(
-                    "degraded link to {who}: delay {delay:?}, jitter {jitter:?} each way, {lost} % loss"
+                    "degraded link to {label}: delay {delay:?}, jitter {jitter:?} each way, {lost} % loss"
                 ))
             }
             RealFault::RollingRestart => {
@@ -99,24 +98,24 @@ impl Hosts {
                         self.all[host].hale.clone_from(hale);
                     }
                     self.restart(host).await;
-                    tokio::time::sleep(BETWEEN).await;
+                    tokio::time::sleep(RESTART_INTERVAL).await;
                 }
-                let how = newer.map_or("a rolling restart", |_| "a rolling upgrade");
-                Ok(how.to_owned())
+                let outcome = newer.map_or("a rolling restart", |_| "a rolling upgrade");
+                Ok(outcome.to_owned())
             }
             RealFault::Replace(host) => {
                 let host = *host;
                 if let Some(gone) = self.lost
                     && !self.is_ready(gone).await
                 {
-                    // Two would be more than a group of this size is made to lose.
+                    // A group of this size is not designed to lose 2 hosts.
                     return Err(format!("{} is still not replaced", self.name(gone)));
                 }
                 self.lost = None;
                 self.kill(host);
-                self.all[host].lose_everything()?;
+                self.all[host].erase_data()?;
                 let name = self.name(host).to_owned();
-                let how = match self.replace(host).await {
+                let outcome = match self.replace(host).await {
                     Ok(()) => "was replaced by a new node",
                     Err(e) => {
                         self.lost = Some(host);
@@ -125,91 +124,93 @@ impl Hosts {
                         "could not be replaced"
                     }
                 };
-                Ok(format!("{name} lost all data and {how}"))
+                Ok(format!("{name} lost all data and {outcome}"))
             }
             _ => self.begin_on_host(fault, leader),
         }
     }
 
-    /// Those that are done to one host's disk, clock and caps.
+    /// Injects a fault into one host's disk, clock or resource limits.
     fn begin_on_host(
         &mut self,
         fault: &RealFault,
         leader: Option<usize>,
     ) -> Result<String, String> {
-        let whom = match fault {
-            RealFault::DiskFull(whom)
-            | RealFault::DiskStuck(whom)
-            | RealFault::DiskFails(whom)
-            | RealFault::PowerLoss(whom)
-            | RealFault::SlowSync(whom)
-            | RealFault::FailingSync(whom)
-            | RealFault::ClockJump(whom, _)
-            | RealFault::LittleCpu(whom)
-            | RealFault::LittleMemory(whom) => *whom,
+        let target = match fault {
+            RealFault::DiskFull(target)
+            | RealFault::DiskStuck(target)
+            | RealFault::DiskFails(target)
+            | RealFault::PowerLoss(target)
+            | RealFault::SlowSync(target)
+            | RealFault::FailingSync(target)
+            | RealFault::ClockJump(target, _)
+            | RealFault::LittleCpu(target)
+            | RealFault::LittleMemory(target) => *target,
             RealFault::DiskReadOnly(host) => Whom::Follower(*host),
             _ => return Err("not a single-host fault".into()),
         };
-        let (n, who) = self.find(whom, leader)?;
-        let at = &mut self.all[n];
+        let (n, label) = self.resolve(target, leader)?;
+        let victim = &mut self.all[n];
         match fault {
             RealFault::DiskFull(_) => {
-                at.fill_disk()?;
-                Ok(format!("the disk of {who} is full"))
+                victim.fill_disk()?;
+                Ok(format!("the disk of {label} is full"))
             }
             RealFault::DiskStuck(_) => {
-                at.freeze_disk()?;
-                Ok(format!("the disk of {who} hangs"))
+                victim.freeze_disk()?;
+                Ok(format!("the disk of {label} hangs"))
             }
             RealFault::DiskFails(_) => {
-                at.fail_disk()?;
-                Ok(format!("the disk of {who} fails every access"))
+                victim.fail_disk()?;
+                Ok(format!("the disk of {label} fails every access"))
             }
             RealFault::PowerLoss(_) => {
-                at.fail_disk()?;
-                at.kill();
-                Ok(format!("{who} loses power and its unsynced writes"))
+                victim.fail_disk()?;
+                victim.kill();
+                Ok(format!("{label} loses power and its unsynced writes"))
             }
             RealFault::DiskReadOnly(_) => {
-                at.start_read_only()?;
-                Ok(format!("{who} starts on a read-only disk"))
+                victim.start_read_only()?;
+                Ok(format!("{label} starts on a read-only disk"))
             }
             RealFault::SlowSync(_) => {
-                at.inject(Syncs::Late(LATE))?;
-                Ok(format!("every sync of {who} takes {LATE:?} longer"))
+                victim.inject(Syncs::Delay(SYNC_DELAY))?;
+                Ok(format!("every sync of {label} takes {SYNC_DELAY:?} longer"))
             }
             RealFault::FailingSync(_) => {
-                at.inject(Syncs::Fail)?;
-                Ok(format!("every sync of {who} fails"))
+                victim.inject(Syncs::Fail)?;
+                Ok(format!("every sync of {label} fails"))
             }
             RealFault::ClockJump(_, seconds) => {
-                let clock = at.clock.as_ref();
+                let clock = victim.clock.as_ref();
                 clock
                     .ok_or("libfaketime is not installed (Debian: libfaketime)")?
                     .set(*seconds)?;
-                Ok(format!("the clock of {who} jumps by {seconds:+} s"))
+                Ok(format!("the clock of {label} jumps by {seconds:+} s"))
             }
             RealFault::LittleCpu(_) => {
-                at.cap_cpu(LITTLE_CPU)?;
-                Ok(format!("{who} is limited to {LITTLE_CPU} millicores"))
+                victim.cap_cpu(CPU_LIMIT_MILLICORES)?;
+                Ok(format!(
+                    "{label} is limited to {CPU_LIMIT_MILLICORES} millicores"
+                ))
             }
             _ => {
-                at.cap_memory(LITTLE_MEMORY)?;
-                let mib = LITTLE_MEMORY >> 20;
+                victim.cap_memory(MEMORY_HEADROOM)?;
+                let mib = MEMORY_HEADROOM >> 20;
                 Ok(format!(
-                    "{who} is limited to {mib} MiB of additional memory"
+                    "{label} is limited to {mib} MiB of additional memory"
                 ))
             }
         }
     }
 
-    /// Ends a fault: whatever it did to processes, disks, clocks and network is undone.
+    /// Clears all faults and restarts any stopped hosts.
     pub(super) fn end(&mut self) -> Result<(), RealError> {
         if let Some(network) = &mut self.network {
             network.heal();
         }
         for host in &mut self.all {
-            host.go_on();
+            host.clear_faults();
             host.repair_disk()?;
         }
         for host in 0..self.all.len() {
@@ -222,9 +223,9 @@ impl Hosts {
         &self.all[host].name
     }
 
-    /// Which host it is, and what it is called.
-    fn find(&self, whom: Whom, leader: Option<usize>) -> Result<(usize, String), String> {
-        match whom {
+    /// Resolves a target to a host's index and description.
+    fn resolve(&self, target: Whom, leader: Option<usize>) -> Result<(usize, String), String> {
+        match target {
             Whom::Leader => {
                 let n = leader.ok_or("there is no leader")?;
                 Ok((n, format!("the leader, {}", self.name(n))))
@@ -236,18 +237,18 @@ impl Hosts {
         }
     }
 
-    fn other_than(&self, host: usize, not: Option<usize>) -> usize {
+    fn other_than(&self, host: usize, excluded: Option<usize>) -> usize {
         let all = self.all.len();
-        match not {
-            Some(not) if not == host => (host + 1) % all,
+        match excluded {
+            Some(excluded) if excluded == host => (host + 1) % all,
             _ => host % all,
         }
     }
 
-    fn part(&mut self, inside: &[usize], both_ways: bool) -> Result<(), String> {
+    fn partition(&mut self, inside: &[usize], both_ways: bool) -> Result<(), String> {
         let all = self.all.len();
         let network = self.network.as_mut().ok_or(NO_NETWORK)?;
-        network.part(inside, all, both_ways);
+        network.partition(inside, all, both_ways);
         Ok(())
     }
 }

@@ -1,30 +1,30 @@
-//! Network namespaces, one a host, joined by a bridge in a namespace of its own, in which `nft`
-//! drops what should not get from one port to another.
+//! One network namespace per host, connected by a bridge in a separate namespace. `nft` rules on
+//! the bridge create partitions.
 
-use super::line::{Line, Quality};
-use super::tool::{found, run};
+use super::link::{Link, Quality};
+use super::tool::{is_installed, run};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The last part of this program's own address.
-const OURS: u8 = 254;
+/// The last octet of the harness's address.
+const HARNESS_OCTET: u8 = 254;
 
-/// The hosts' network. It is taken down when dropped.
+/// The hosts' network, which is torn down on drop.
 #[derive(Debug)]
 pub(super) struct Network {
     name: String,
     prefix: [u8; 3],
     hosts: usize,
-    /// The host behind a bad line, and the line.
-    bad: Option<(usize, Line)>,
+    /// The degraded link and its host.
+    degraded: Option<(usize, Link)>,
 }
 
 impl Network {
-    /// Joins so many namespaces; or why that can't be done here.
-    pub(super) fn make(hosts: usize) -> Result<Self, String> {
+    /// Creates and connects the namespaces.
+    pub(super) fn create(hosts: usize) -> Result<Self, String> {
         for program in ["ip", "nft"] {
-            if !found(program) {
+            if !is_installed(program) {
                 return Err(format!(
                     "`{program}` is not installed (Debian: iproute2, nftables)"
                 ));
@@ -34,10 +34,10 @@ impl Network {
         let pid = std::process::id();
         let this = Self {
             name: format!("chaos{pid}"),
-            // Benchmarking addresses (RFC 2544): nobody's own.
+            // This range is reserved for benchmarks (RFC 2544).
             prefix: [198, 18 + (pid / 250 % 2) as u8, (pid % 250) as u8],
             hosts,
-            bad: None,
+            degraded: None,
         };
         this.build()
             .map_err(|why| format!("cannot create network namespaces (requires root): {why}"))?;
@@ -67,7 +67,7 @@ impl Network {
             "link", "add", &ours, "type", "veth", "peer", "name", "out", "netns", &switch,
         ])?;
         let [a, b, c] = self.prefix;
-        let addr = format!("{}/24", Ipv4Addr::new(a, b, c, OURS));
+        let addr = format!("{}/24", Ipv4Addr::new(a, b, c, HARNESS_OCTET));
         ip(&["addr", "add", &addr, "dev", &ours])?;
         ip(&["link", "set", &ours, "up"])?;
         self.plug("out")
@@ -88,19 +88,19 @@ impl Network {
         format!("c{}o", std::process::id())
     }
 
-    /// The namespace of a host.
+    /// Returns the name of a host's namespace.
     pub(super) fn namespace(&self, host: usize) -> String {
         format!("{}h{host}", self.name)
     }
 
-    /// The address of a host.
+    /// Returns a host's address.
     pub(super) fn addr(&self, host: usize) -> IpAddr {
         let [a, b, c] = self.prefix;
         IpAddr::V4(Ipv4Addr::new(a, b, c, host as u8 + 1))
     }
 
-    /// From now on nothing gets from these hosts to the others, nor back if `both_ways`.
-    pub(super) fn part(&mut self, inside: &[usize], all: usize, both_ways: bool) {
+    /// Drops traffic from these hosts to the others, and also the reverse if `both_ways` is set.
+    pub(super) fn partition(&mut self, inside: &[usize], all: usize, both_ways: bool) {
         let outside = (0..all).filter(|h| !inside.contains(h));
         let mut rules = String::new();
         for (a, b) in outside.flat_map(|b| inside.iter().map(move |a| (*a, b))) {
@@ -112,12 +112,12 @@ impl Network {
         self.apply(&rules);
     }
 
-    /// From now on what a host sends and receives goes over a bad line.
+    /// Routes a host's traffic over a degraded link.
     pub(super) fn degrade(&mut self, host: usize, quality: Quality) -> Result<(), String> {
         let (switch, pid) = (self.switch(), std::process::id());
         let (near, far) = (format!("c{pid}n"), format!("c{pid}f"));
-        let line = Line::lay([&near, &far], &switch, quality)?;
-        self.bad = Some((host, line));
+        let forwarder = Link::create([&near, &far], &switch, quality)?;
+        self.degraded = Some((host, forwarder));
         let link = |args: &[&str]| ip(&[&["-n", &switch, "link"], args].concat());
         link(&["add", "br1", "type", "bridge"])?;
         link(&["set", "br1", "up"])?;
@@ -128,14 +128,14 @@ impl Network {
         Ok(())
     }
 
-    /// Everything gets through again.
+    /// Removes all partitions and degraded links.
     pub(super) fn heal(&mut self) {
         self.apply("");
-        if let Some((host, line)) = self.bad.take() {
-            // Whatever was not done needs not be undone.
+        if let Some((host, forwarder)) = self.degraded.take() {
+            // Ignore errors, because the link may have been set up only in part.
             let _ = self.plug(&port(host));
             let _ = ip(&["-n", &self.switch(), "link", "del", "br1"]);
-            drop(line);
+            drop(forwarder);
         }
     }
 
@@ -162,7 +162,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // What is not there need not be taken down.
+        // Ignore errors, because the network may have been set up only in part.
         let _ = ip(&["link", "del", &self.outside()]);
         for host in 0..self.hosts {
             let _ = ip(&["netns", "del", &self.namespace(host)]);
@@ -171,17 +171,17 @@ impl Drop for Network {
     }
 }
 
-/// Takes down what was left by a process that was killed.
+/// Removes the namespaces that killed runs of the harness left behind.
 fn sweep() {
-    let left = std::fs::read_dir("/run/netns").into_iter().flatten();
-    for entry in left.flatten() {
+    let entries = std::fs::read_dir("/run/netns").into_iter().flatten();
+    for entry in entries.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         let Some(rest) = name.strip_prefix("chaos") else {
             continue;
         };
         let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
         if !digits.is_empty() && !Path::new("/proc").join(&digits).exists() {
-            // Who can't take it down can't make another either, and hears of that.
+            // Without the privileges for this, creating the network fails too and reports it.
             let _ = ip(&["netns", "del", &name]);
         }
     }

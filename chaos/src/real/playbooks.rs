@@ -1,4 +1,4 @@
-//! What the hosts contend for: a playbook for each lease.
+//! The playbooks with which hosts contend for leases.
 
 use super::RealError;
 use super::hosts::LEASES;
@@ -6,20 +6,20 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// One playbook for each lease: under it, a line is written ten times a second for two seconds.
+/// Writes one playbook per lease. Each appends a line to a file 10 times per second for 2 s.
 pub(super) fn write(dir: &Path) -> Result<(), RealError> {
     for name in LEASES {
         let ticks = dir.join(format!("ticks-{name}"));
         let ticks = ticks.display();
-        // Each run names itself by its process, so that two runs are told apart.
+        // The PID and start time distinguish one run from another.
         let script = format!(
             "#!/bin/sh\nstarted=$(cut -d' ' -f22 /proc/$$/stat)\ni=0\nwhile [ $i -lt 20 ]; do\n  \
              echo \"$$-$started $(date +%s%N)\" >> '{ticks}'\n  i=$((i+1))\n  sleep 0.1\ndone\n"
         );
         let program = dir.join(format!("hold-{name}"));
-        let made = fs::write(&program, script)
+        let created = fs::write(&program, script)
             .and_then(|()| fs::set_permissions(&program, fs::Permissions::from_mode(0o755)));
-        made.map_err(RealError::io(format!(
+        created.map_err(RealError::io(format!(
             "{} can't be written",
             program.display()
         )))?;

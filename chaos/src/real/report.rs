@@ -1,99 +1,99 @@
-//! What came of it: figures, as JSON and as Markdown, and a picture of hosts, leaders, leases and
-//! faults over time.
+//! The results of a run as JSON, Markdown and an SVG timeline of leaders, leases and faults.
 
 use super::faults::RealFault;
 use super::hosts::{Hosts, LEASES};
 use super::verdict::Verdict;
-use super::workload::Seen;
+use super::workload::Observations;
 use super::{Plan, Scenario};
 use serde::Serialize;
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
-/// A fault that was brought about.
+/// An injected fault.
 #[derive(Debug, Clone, Serialize)]
 pub struct Done {
-    /// When it began, in milliseconds since the clients began.
+    /// The start, in milliseconds since the clients started.
     pub from_ms: u64,
-    /// When it was over.
+    /// The end.
     pub until_ms: u64,
-    /// Which.
+    /// The fault.
     pub fault: RealFault,
-    /// Whether somebody led then.
+    /// Whether there was a leader at the start.
     pub was_led: bool,
-    /// In words.
-    pub told: String,
+    /// A description for the report.
+    #[serde(rename = "told")]
+    pub description: String,
 }
 
-/// What came of it.
+/// The results of a run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// The version of this shape.
+    /// The schema version.
     pub schema: &'static str,
     /// The schedule's seed.
     pub seed: u64,
-    /// Which faults there were to draw from.
+    /// The scenario from which faults were drawn.
     pub scenario: Scenario,
-    /// How many hosts.
+    /// The number of hosts.
     pub hosts: usize,
-    /// Where they were: namespaces, or loopback and why.
+    /// The kind of network, with the reason if it is loopback.
     pub network: String,
-    /// For how long, in milliseconds, with what it took to end.
+    /// The duration, including the time to settle.
     pub took_ms: u64,
     /// The faults, in order.
     pub faults: Vec<Done>,
-    /// Those that could not be brought about, and why.
+    /// The skipped faults, with the reasons.
     pub left_out: Vec<(RealFault, String)>,
-    /// How many of them killed the leader.
+    /// The number of faults that killed the leader.
     pub leader_kills: usize,
     /// Writes that were acknowledged.
     pub acknowledged: usize,
-    /// Writes that were refused or not answered.
+    /// Writes that were rejected or got no response.
     pub unanswered: u64,
-    /// Reads of keys and leases that were answered; they must fit what was written and granted.
+    /// Completed reads of keys and leases, which must be consistent with the writes and grants.
     pub reads: u64,
-    /// Runs that hosts began.
+    /// Runs that started.
     pub runs: u64,
     /// Leases that were granted.
     pub grants: usize,
-    /// Entries of the chain.
+    /// Entries in the audit log.
     pub entries: usize,
     /// The share of seconds in which a write was acknowledged.
     pub write_availability: f64,
-    /// The longest time without one, in milliseconds.
+    /// The longest time without an acknowledged write.
     pub longest_write_gap_ms: u64,
-    /// From a kill of the leader to the next acknowledged write, in milliseconds: the median.
+    /// The median time from a leader kill to the next acknowledged write.
     pub write_after_kill_ms: Option<u64>,
-    /// From a kill of the leader until another says that it leads: the median.
+    /// The median time from a leader kill until a host reports that it is the leader.
     pub leader_after_kill_ms: Option<u64>,
-    /// From a kill of the leader until something is done under a new lease: the median.
+    /// The median time from a leader kill until a new lease is used.
     pub lease_after_kill_ms: Option<u64>,
-    /// The longest time in which nothing was done under any lease, in milliseconds.
+    /// The longest time without a lease in use.
     pub longest_lease_gap_ms: u64,
-    /// What did not hold. Nothing may be here.
+    /// The violations. The run passes only if there are none.
     pub wrong: Vec<String>,
-    /// Who led: from, until, host, in milliseconds.
+    /// The periods of leadership: start and end in milliseconds, and host.
     pub leaders: Vec<(u64, u64, usize)>,
-    /// What was done under leases: lease, from, until.
+    /// The periods of lease use: lease, start and end.
     pub held: Vec<(String, u64, u64)>,
 }
 
-/// A leader that is not heard of for this long does not lead, for the picture.
-const SILENT_MS: u64 = 1_500;
+/// A longer gap between a leader's reports ends its period in the timeline.
+const MAX_LEADER_GAP_MS: u64 = 1_500;
 
 pub(super) fn of(
     plan: &Plan,
     hosts: &Hosts,
     (done, left_out): (&[Done], Vec<(RealFault, String)>),
-    seen: Seen,
+    seen: Observations,
     verdict: Verdict,
-    took: Duration,
+    elapsed: Duration,
 ) -> Report {
     let network = match &hosts.loopback {
         None => "a network namespace each".to_owned(),
         Some(why) => format!("ports on loopback ({why})"),
     };
-    let acked = acked_ms(&seen, took);
+    let acked = acked_ms(&seen, elapsed);
     let end = done.last().map_or(0, |d| d.until_ms);
     let is_kill = |d: &&Done| d.fault.kills_leader() && d.was_led;
     let kills: Vec<u64> = done.iter().filter(is_kill).map(|d| d.from_ms).collect();
@@ -108,7 +108,7 @@ pub(super) fn of(
         left_out,
         hosts: plan.hosts,
         network,
-        took_ms: took.as_millis() as u64,
+        took_ms: elapsed.as_millis() as u64,
         leader_kills: kills.len(),
         acknowledged: seen.acked.len(),
         unanswered: seen.failed,
@@ -122,17 +122,17 @@ pub(super) fn of(
         leader_after_kill_ms: median_after(&kills, &terms),
         lease_after_kill_ms: median_after(&kills, &starts),
         longest_lease_gap_ms: longest_gap(&busy, end),
-        wrong: verdict.wrong,
+        wrong: verdict.violations,
         leaders,
         held: verdict.held,
         faults: done.to_vec(),
     }
 }
 
-/// When writes were acknowledged, in milliseconds since the clients began.
-fn acked_ms(seen: &Seen, took: Duration) -> Vec<u64> {
+/// Returns the times of the acknowledgements, in milliseconds since the clients started.
+fn acked_ms(seen: &Observations, elapsed: Duration) -> Vec<u64> {
     let now = Instant::now();
-    let ms = |at: &Instant| took.saturating_sub(now.duration_since(*at)).as_millis() as u64;
+    let ms = |at: &Instant| elapsed.saturating_sub(now.duration_since(*at)).as_millis() as u64;
     seen.acked.iter().map(|(_, at)| ms(at)).collect()
 }
 
@@ -149,7 +149,7 @@ fn longest_gap(moments: &[u64], end: u64) -> u64 {
     all.windows(2).map(|w| w[1] - w[0]).max().unwrap_or(0)
 }
 
-/// The median time from each of these moments to the next of the others.
+/// Returns the median time from each element of `from` to the next element of `moments`.
 fn median_after(from: &[u64], moments: &[u64]) -> Option<u64> {
     let next = |at: &u64| moments.iter().filter(|m| *m > at).min().map(|m| m - at);
     let mut all: Vec<u64> = from.iter().filter_map(next).collect();
@@ -157,7 +157,7 @@ fn median_after(from: &[u64], moments: &[u64]) -> Option<u64> {
     all.get(all.len() / 2).copied()
 }
 
-/// Who led from when until when.
+/// Merges leadership samples into periods.
 fn spans(leads: &[(u64, usize, u64)]) -> Vec<(u64, u64, usize)> {
     let mut leads = leads.to_vec();
     leads.sort_unstable();
@@ -166,7 +166,7 @@ fn spans(leads: &[(u64, usize, u64)]) -> Vec<(u64, u64, usize)> {
         let same = out
             .iter_mut()
             .rev()
-            .find(|(_, until, h, t)| *h == host && *t == term && at < *until + SILENT_MS);
+            .find(|(_, until, h, t)| *h == host && *t == term && at < *until + MAX_LEADER_GAP_MS);
         match same {
             Some(span) => span.1 = at,
             None => out.push((at, at, host, term)),
@@ -177,7 +177,7 @@ fn spans(leads: &[(u64, usize, u64)]) -> Vec<(u64, u64, usize)> {
         .collect()
 }
 
-/// The report for people.
+/// Renders the report as Markdown.
 pub fn markdown(report: &Report) -> String {
     let mut out = String::new();
     let ms = |m: Option<u64>| m.map_or_else(|| "-".to_owned(), |m| format!("{m} ms"));
@@ -185,11 +185,11 @@ pub fn markdown(report: &Report) -> String {
         0 => "No violations.".to_owned(),
         n => format!("**{n} violations.**"),
     };
-    let took = Duration::from_millis(report.took_ms).as_secs();
+    let elapsed = Duration::from_millis(report.took_ms).as_secs();
     let lines = [
         ("hosts", format!("{}, {}", report.hosts, report.network)),
         ("seed", report.seed.to_string()),
-        ("took", format!("{took} s")),
+        ("took", format!("{elapsed} s")),
         (
             "faults injected, skipped",
             format!("{}, {}", report.faults.len(), report.left_out.len()),
@@ -231,18 +231,18 @@ pub fn markdown(report: &Report) -> String {
             ms(Some(report.longest_lease_gap_ms)),
         ),
     ];
-    // Writing to a string can't fail.
+    // Writing to a string cannot fail.
     let _ = writeln!(
         out,
         "# Real faults\n\n{verdict}\n\n| measure | value |\n| --- | --- |"
     );
-    for (what, figure) in lines {
-        let _ = writeln!(out, "| {what} | {figure} |");
+    for (measure, figure) in lines {
+        let _ = writeln!(out, "| {measure} | {figure} |");
     }
     if !report.wrong.is_empty() {
         let _ = writeln!(out, "\n## Violations\n");
-        for wrong in &report.wrong {
-            let _ = writeln!(out, "- {wrong}");
+        for violation in &report.wrong {
+            let _ = writeln!(out, "- {violation}");
         }
     }
     let _ = writeln!(
@@ -251,13 +251,13 @@ pub fn markdown(report: &Report) -> String {
     );
     for done in &report.faults {
         let (from, until) = (done.from_ms as f64 / 1e3, done.until_ms as f64 / 1e3);
-        let _ = writeln!(out, "| {from:.1} | {until:.1} | {} |", done.told);
+        let _ = writeln!(out, "| {from:.1} | {until:.1} | {} |", done.description);
     }
     out
 }
 
-/// A picture of it (SVG): a lane for each host, in which its time as the leader is filled, one for
-/// each lease, and the faults as bands across.
+/// Renders an SVG timeline, with a lane for each host's leadership, a lane for each lease, and the
+/// faults as vertical bands.
 pub fn timeline(report: &Report) -> String {
     const LEFT: f64 = 90.0;
     const WIDTH: f64 = 1400.0;
@@ -278,11 +278,11 @@ pub fn timeline(report: &Report) -> String {
     for done in &report.faults {
         let (from, to) = (x(done.from_ms), x(done.until_ms));
         let (w, h) = ((to - from).max(1.0), LANE * lanes as f64);
-        let told = done.told.replace('&', "&amp;").replace('<', "&lt;");
+        let description = done.description.replace('&', "&amp;").replace('<', "&lt;");
         let _ = writeln!(
             out,
             "<rect x=\"{from:.1}\" y=\"16\" width=\"{w:.1}\" height=\"{h}\" fill=\"#e4572e\" \
-             opacity=\"0.18\"><title>{told}</title></rect>"
+             opacity=\"0.18\"><title>{description}</title></rect>"
         );
     }
     let mut lane = |n: usize, name: &str, spans: Vec<(u64, u64)>, colour: &str| {
@@ -323,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_is_led_by_as_long_as_it_says_so() {
+    fn a_leadership_period_ends_at_a_gap_or_a_new_term() {
         let leads = [
             (0, 1, 1),
             (200, 1, 1),
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_and_medians_are_counted_from_the_first_moment_to_the_last() {
+    fn gaps_and_medians_cover_the_whole_run() {
         assert_eq!(longest_gap(&[1_000, 1_500, 4_000], 5_000), 2_500);
         assert_eq!(longest_gap(&[], 5_000), 5_000);
         assert_eq!(median_after(&[100, 200, 900], &[150, 1_000]), Some(100));

@@ -1,4 +1,4 @@
-//! Which faults a game day is made of.
+//! Generates the fault schedule of a scenario.
 
 use super::faults::{RealFault, Step, Whom};
 use crate::rng::Rng;
@@ -10,26 +10,26 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Scenario {
-    /// Everything; the leader is killed in about three of ten steps.
+    /// All kinds. About 3 in 10 faults kill the leader.
     Mixed,
     /// Each kind once, in a fixed order.
     Each,
-    /// Processes that are killed and stopped.
+    /// Killed and suspended processes.
     Processes,
-    /// Cuts, partitions and bad lines.
+    /// Isolated hosts, partitions and degraded links.
     Network,
     /// Disks that are full, stuck, slow, read-only or broken, and power loss.
     Disks,
     /// Wall clocks that jump.
     Clocks,
-    /// Little processor time, little memory.
+    /// CPU and memory limits.
     Resources,
-    /// What operators do: rolling restarts and upgrades, replaced hosts.
+    /// Rolling restarts, upgrades and host replacements.
     Operations,
 }
 
 impl Scenario {
-    /// All of them, with what they are called and what they are for.
+    /// Every scenario with its name and purpose.
     pub const ALL: [(Self, &'static str, &'static str); 8] = [
         (
             Self::Mixed,
@@ -69,12 +69,12 @@ impl Scenario {
         ),
     ];
 
-    /// How many steps it has, if it ends by itself.
+    /// Returns the number of steps, if the schedule is finite.
     pub fn steps(self) -> Option<usize> {
-        (self == Self::Each).then_some(EACH)
+        (self == Self::Each).then_some(EACH_STEPS)
     }
 
-    /// The kinds that it draws from: of the fifty numbers that stand for how often a kind comes.
+    /// Returns the scenario's range in the 50 weighted slots of [`fault`].
     fn kinds(self) -> Range<u8> {
         match self {
             Self::Mixed | Self::Each => 0..50,
@@ -88,14 +88,14 @@ impl Scenario {
     }
 }
 
-/// How many kinds there are.
-const EACH: usize = 23;
-/// One number of each kind, of the fifty that stand for how often a kind comes.
-const FIRST_OF_KIND: [u8; EACH] = [
+/// The number of steps in [`Scenario::Each`].
+const EACH_STEPS: usize = 23;
+/// A slot for each kind of fault.
+const FIRST_OF_KIND: [u8; EACH_STEPS] = [
     0, 12, 14, 16, 17, 19, 22, 24, 25, 27, 30, 32, 33, 34, 35, 38, 40, 41, 44, 46, 47, 49, 1,
 ];
 
-/// The schedule of a seed; without an end, but for [`Scenario::Each`].
+/// Returns the schedule for a seed. It is infinite, except for [`Scenario::Each`].
 pub fn plan(
     seed: u64,
     hosts: usize,
@@ -106,48 +106,48 @@ pub fn plan(
     let (kinds, mut number) = (scenario.kinds(), 0);
     std::iter::from_fn(move || {
         let host = rng.within(0, hosts as u64) as usize;
-        // Whatever can be done to any host is done to the leader every other time.
-        let whom = [Whom::Leader, Whom::Follower(host)][rng.within(0, 2) as usize];
+        // A fault that can target any host targets the leader half of the time.
+        let target = [Whom::Leader, Whom::Follower(host)][rng.within(0, 2) as usize];
         let drawn = rng.within(kinds.start.into(), kinds.end.into()) as u8;
         let kind = match scenario {
             Scenario::Each => *FIRST_OF_KIND.get(number)?,
             _ => drawn,
         };
         number += 1;
-        let far = rng.within(30, 7_200) as i64;
-        let seconds = [far, -far][rng.within(0, 2) as usize];
+        let offset = rng.within(30, 7_200) as i64;
+        let seconds = [offset, -offset][rng.within(0, 2) as usize];
         let pause = pause.as_millis() as u64;
         Some(Step {
             after: Duration::from_millis(rng.within(pause / 2, pause * 3 / 2 + 1)),
             lasts: Duration::from_millis(rng.within(500, 6_000)),
-            fault: fault(kind, host, whom, seconds),
+            fault: fault(kind, host, target, seconds),
         })
     })
 }
 
-/// The fault of a number from 0 to 49.
-fn fault(kind: u8, host: usize, whom: Whom, seconds: i64) -> RealFault {
+/// Maps a slot from 0 to 49 to a fault. More frequent kinds have more slots.
+fn fault(kind: u8, host: usize, target: Whom, seconds: i64) -> RealFault {
     match kind {
         0..=11 => RealFault::Kill(Whom::Leader),
         12..=13 => RealFault::Kill(Whom::Follower(host)),
         14..=15 => RealFault::KillHolder,
         16 => RealFault::KillTwo(host),
         17..=18 => RealFault::KillAll,
-        19..=21 => RealFault::Stop(whom),
-        22..=23 => RealFault::CutOff(whom),
+        19..=21 => RealFault::Stop(target),
+        22..=23 => RealFault::CutOff(target),
         24 => RealFault::MuteLeader,
         25..=26 => RealFault::Partition(host),
-        27..=29 => RealFault::BadLine(whom),
-        30..=31 => RealFault::DiskFull(whom),
-        32 => RealFault::DiskStuck(whom),
-        33 => RealFault::DiskFails(whom),
+        27..=29 => RealFault::BadLine(target),
+        30..=31 => RealFault::DiskFull(target),
+        32 => RealFault::DiskStuck(target),
+        33 => RealFault::DiskFails(target),
         34 => RealFault::DiskReadOnly(host),
-        35..=37 => RealFault::PowerLoss(whom),
-        38..=39 => RealFault::SlowSync(whom),
-        40 => RealFault::FailingSync(whom),
-        41..=43 => RealFault::ClockJump(whom, seconds),
-        44..=45 => RealFault::LittleCpu(whom),
-        46 => RealFault::LittleMemory(whom),
+        35..=37 => RealFault::PowerLoss(target),
+        38..=39 => RealFault::SlowSync(target),
+        40 => RealFault::FailingSync(target),
+        41..=43 => RealFault::ClockJump(target, seconds),
+        44..=45 => RealFault::LittleCpu(target),
+        46 => RealFault::LittleMemory(target),
         47..=48 => RealFault::RollingRestart,
         _ => RealFault::Replace(host),
     }
@@ -160,18 +160,18 @@ mod tests {
     use std::mem::discriminant;
 
     #[test]
-    fn every_kind_is_in_the_scenario_that_has_each_once() {
+    fn the_each_scenario_covers_every_kind() {
         let steps = plan(1, 5, Duration::from_secs(1), Scenario::Each);
         let each: Vec<_> = steps.map(|s| discriminant(&s.fault)).collect();
         let all: Vec<_> = (0..50)
             .map(|k| discriminant(&fault(k, 0, Whom::Leader, 60)))
             .collect();
         assert!(all.iter().all(|k| each.contains(k)), "{each:?}");
-        assert_eq!(each.len(), EACH);
+        assert_eq!(each.len(), EACH_STEPS);
     }
 
     #[test]
-    fn the_narrower_scenarios_have_every_fault_between_them() {
+    fn the_specific_scenarios_partition_the_faults() {
         let narrow = Scenario::ALL.iter().skip(2);
         let kinds: Vec<u8> = narrow.flat_map(|(s, ..)| s.kinds()).collect();
         let different: BTreeSet<u8> = kinds.iter().copied().collect();

@@ -1,11 +1,10 @@
-//! What is found in the end: every host's chain, put before the oracle together with what the
-//! clients were told; and what was done under the leases, by the clock of the machine that all hosts
-//! share.
+//! The final checks of a run. The oracle gets every host's audit log and the clients' history.
+//! Overlapping use of a lease is detected with the clock of the machine that all hosts share.
 
 use super::RealError;
 use super::audit::Sampler;
 use super::hosts::{Hosts, LEASES};
-use super::workload::Seen;
+use super::workload::Observations;
 use crate::event::{Happened, What};
 use crate::oracle::judge;
 use hale_model::ledger::{Disposition, Scope};
@@ -14,32 +13,33 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// How long all may take to end.
-const REST: Duration = Duration::from_secs(180);
-/// How long nothing may be held then.
-const QUIET: Duration = Duration::from_secs(5);
+/// How long the cluster may take to settle.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long no lease may be held for the cluster to count as settled.
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
-/// What did not hold, and figures.
+/// The violations and statistics of a run.
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
-    pub(super) wrong: Vec<String>,
+    pub(super) violations: Vec<String>,
     pub(super) log: Vec<Happened>,
     pub(super) entries: usize,
     pub(super) grants: usize,
-    /// What was done under each lease: from and until, in milliseconds since the clients began.
+    /// The periods of lease use, in milliseconds since the clients started.
     pub(super) held: Vec<(String, u64, u64)>,
 }
 
 pub(super) async fn of(
     hosts: &Hosts,
-    seen: &Seen,
+    seen: &Observations,
     sampler: Sampler,
-    began: Instant,
+    start_time: Instant,
 ) -> Result<Verdict, RealError> {
     let mut verdict = Verdict::default();
-    if !rest(hosts).await {
-        let why = format!("leases were still held or queued {REST:?} after the last fault");
-        verdict.wrong.push(why);
+    if !settle(hosts).await {
+        let why =
+            format!("leases were still held or queued {SETTLE_TIMEOUT:?} after the last fault");
+        verdict.violations.push(why);
     }
     let chains = chains(hosts).await?;
     let first = chains.first().map_or(&[][..], Vec::as_slice);
@@ -48,10 +48,10 @@ pub(super) async fn of(
     match sampler.finish(hosts).await {
         Some(samples) => log.extend(samples),
         None => verdict
-            .wrong
+            .violations
             .push("the audit log could not be exported".into()),
     }
-    let mut tell = |what| log.push(Happened { at_ms: 0, what });
+    let mut emit = |what| log.push(Happened { at_ms: 0, what });
     let mut by_writer: BTreeMap<&str, usize> = BTreeMap::new();
     for entry in first {
         let (Some(index), Some(hash), Some(previous)) = (
@@ -63,7 +63,7 @@ pub(super) async fn of(
                 "invalid audit log entry: {entry}"
             )));
         };
-        tell(What::Appended {
+        emit(What::Appended {
             index,
             hash,
             previous,
@@ -75,11 +75,11 @@ pub(super) async fn of(
                 let execution = entry["body"]["plan"]["execution"].as_str();
                 let execution = execution.and_then(|e| ExecutionId::new(e).ok());
                 if let Some(execution) = execution {
-                    // The chain does not say when a lease ran out: that no two were held at a time
-                    // is seen by what was done under them.
+                    // The audit log does not record expiry, so give each grant its own scope.
+                    // `check_exclusive_use` verifies mutual exclusion instead.
                     let scope = Scope::Custom(execution.to_string());
                     let host = 0;
-                    tell(What::Granted {
+                    emit(What::Granted {
                         fence,
                         scope,
                         host,
@@ -89,7 +89,7 @@ pub(super) async fn of(
             }
             (Some("record"), Some(fence)) => {
                 let disposition = Disposition::Done;
-                tell(What::Closed { fence, disposition });
+                emit(What::Closed { fence, disposition });
             }
             (Some("budget"), _) => {
                 if let Some(by) = entry["body"]["actor"]["claimed_name"].as_str() {
@@ -102,48 +102,48 @@ pub(super) async fn of(
     for (host, chain) in chains.iter().enumerate().skip(1) {
         for entry in chain {
             if let (Some(index), Some(hash)) = (entry["index"].as_u64(), digest(&entry["hash"])) {
-                tell(What::Copied { host, index, hash });
+                emit(What::Copied { host, index, hash });
             }
         }
     }
-    tell(What::Quiet);
+    emit(What::Quiet);
     for (host, chain) in chains.iter().enumerate() {
         let entries = chain.len() as u64;
-        tell(What::Ends { host, entries });
+        emit(What::Ends { host, entries });
     }
     verdict
-        .wrong
+        .violations
         .extend(judge(&log).iter().map(ToString::to_string));
     verdict.log = log;
     for (by, _) in &seen.acked {
         if !by_writer.contains_key(by.as_str()) {
             let lost = format!("the write `{by}` was acknowledged but is not in the audit log");
-            verdict.wrong.push(lost);
+            verdict.violations.push(lost);
         }
     }
     let twice = by_writer.iter().filter(|(_, n)| **n > 1);
     verdict
-        .wrong
+        .violations
         .extend(twice.map(|(by, n)| format!("the write `{by}` is in the audit log {n} times")));
     for lease in LEASES {
-        held_by_one(hosts, lease, began, &mut verdict);
+        check_exclusive_use(hosts, lease, start_time, &mut verdict);
     }
     Ok(verdict)
 }
 
-/// Waits until nobody holds anything and every grant is closed, as every host sees it, and stays so: a run
-/// that waited is granted its lease a moment after another has ended.
-async fn rest(hosts: &Hosts) -> bool {
-    let began = Instant::now();
+/// Waits until no host reports an open or queued lease for [`QUIET_PERIOD`]. One idle sample is not
+/// enough, because a queued run gets its lease shortly after another ends.
+async fn settle(hosts: &Hosts) -> bool {
+    let start_time = Instant::now();
     let mut quiet_since = None;
-    while began.elapsed() < REST {
+    while start_time.elapsed() < SETTLE_TIMEOUT {
         let mut is_quiet = true;
         for host in (0..hosts.all.len()).filter(|h| Some(*h) != hosts.lost) {
             let view = hosts.client(host).get("/v1/leases").await;
             is_quiet &= view.is_some_and(|v| v["leases"] == json!([]) && v["waiting"] == json!([]));
         }
         quiet_since = is_quiet.then(|| quiet_since.unwrap_or_else(Instant::now));
-        if quiet_since.is_some_and(|since| since.elapsed() >= QUIET) {
+        if quiet_since.is_some_and(|since| since.elapsed() >= QUIET_PERIOD) {
             return true;
         }
         tokio::time::sleep(Duration::from_millis(300)).await;
@@ -151,12 +151,13 @@ async fn rest(hosts: &Hosts) -> bool {
     false
 }
 
-/// Every host's own chain, once all are equally long and have no open lease, or after [`REST`].
+/// Returns every host's audit log, once all are equally long and have no open lease, or after
+/// [`SETTLE_TIMEOUT`].
 async fn chains(hosts: &Hosts) -> Result<Vec<Vec<Value>>, RealError> {
-    let began = Instant::now();
+    let start_time = Instant::now();
     loop {
         let mut chains = vec![];
-        // Who was not replaced has no chain.
+        // A host that was not replaced has no audit log.
         for host in (0..hosts.all.len()).filter(|h| Some(*h) != hosts.lost) {
             chains.push(chain(hosts, host).await?);
         }
@@ -169,7 +170,7 @@ async fn chains(hosts: &Hosts) -> Result<Vec<Vec<Value>>, RealError> {
                 .count()
         };
         let is_settled = lengths.len() <= 1 && with_lease("intent") <= with_lease("record");
-        if is_settled || began.elapsed() > REST {
+        if is_settled || start_time.elapsed() > SETTLE_TIMEOUT {
             return Ok(chains);
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -182,8 +183,8 @@ async fn chain(hosts: &Hosts, host: usize) -> Result<Vec<Value>, RealError> {
         let path = format!("/v1/audit/entries?from={start}&limit=500&consistency=stale");
         let page = hosts.client(host).get(&path).await;
         let name = &hosts.all[host].name;
-        let silent = || RealError::NotReady(format!("{name} did not return its audit log"));
-        let page = page.ok_or_else(silent)?;
+        let no_response = || RealError::NotReady(format!("{name} did not return its audit log"));
+        let page = page.ok_or_else(no_response)?;
         entries.extend(page["entries"].as_array().into_iter().flatten().cloned());
         from = page["next"].as_u64();
     }
@@ -194,11 +195,11 @@ fn digest(value: &Value) -> Option<Digest> {
     serde_json::from_value(value.clone()).ok()
 }
 
-/// Whether what was done under a lease was done by one after the other.
-fn held_by_one(hosts: &Hosts, lease: &str, began: Instant, verdict: &mut Verdict) {
+/// Checks that the holders of a lease never acted concurrently.
+fn check_exclusive_use(hosts: &Hosts, lease: &str, start_time: Instant, verdict: &mut Verdict) {
     let mut spans: BTreeMap<String, (u128, u128)> = BTreeMap::new();
-    for (who, at) in hosts.ticks(lease) {
-        let span = spans.entry(who).or_insert((at, at));
+    for (holder, at) in hosts.ticks(lease) {
+        let span = spans.entry(holder).or_insert((at, at));
         *span = (span.0.min(at), span.1.max(at));
     }
     let mut spans: Vec<(String, (u128, u128))> = spans.into_iter().collect();
@@ -207,14 +208,15 @@ fn held_by_one(hosts: &Hosts, lease: &str, began: Instant, verdict: &mut Verdict
         let ((one, (_, last)), (other, (first, _))) = (&pair[0], &pair[1]);
         if last >= first {
             let ms = (last - first) / 1_000_000;
-            let two = format!("lease {lease}: {one} and {other} acted concurrently for {ms} ms");
-            verdict.wrong.push(two);
+            let overlap =
+                format!("lease {lease}: {one} and {other} acted concurrently for {ms} ms");
+            verdict.violations.push(overlap);
         }
     }
     let now_ns = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .map_or(0, |d| d.as_nanos());
-    let start_ns = now_ns.saturating_sub(began.elapsed().as_nanos());
+    let start_ns = now_ns.saturating_sub(start_time.elapsed().as_nanos());
     let ms = |at: u128| (at.saturating_sub(start_ns) / 1_000_000) as u64;
     for (_, (first, last)) in spans {
         verdict.held.push((lease.to_owned(), ms(first), ms(last)));

@@ -1,5 +1,5 @@
-//! What the cluster is kept busy with: clients that write and read and remember what they were
-//! answered, and hosts that contend for leases.
+//! The cluster's workload: clients that record their reads and writes, and hosts that contend for
+//! leases.
 
 use super::hosts::{Client, Hosts, LEASES};
 use crate::event::{Happened, Operation, Outcome, What};
@@ -12,74 +12,72 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// How many clients write.
 const WRITERS: usize = 4;
-/// How many read.
 const READERS: usize = 2;
-/// So many writes share a key; then the next key's turn comes, so that each has a short history.
-const WRITES_OF_A_KEY: u64 = 25;
-/// A key is dropped when its turn has been over for so long: longer than anyone waits for an answer.
-const KEPT: Duration = Duration::from_secs(25);
-/// Between two operations of one client.
+/// Keys are rotated after this many writes, to keep each history short.
+const WRITES_PER_KEY: u64 = 25;
+/// How long a key is kept after its rotation. This exceeds every request timeout.
+const KEY_RETENTION: Duration = Duration::from_secs(25);
+/// The pause between a client's operations.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Between two views of the leases.
+/// The pause between reads of the leases.
 const VIEW_PAUSE: Duration = Duration::from_millis(400);
-/// Between two runs that one host is asked for.
+/// The pause between run requests to one host.
 const HOLD_PAUSE: Duration = Duration::from_millis(1_500);
-/// Between two looks for keys to be dropped.
+/// The pause between scans for expired keys.
 const SWEEP_PAUSE: Duration = Duration::from_secs(5);
 
-/// What was seen.
+/// The clients' observations.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Seen {
-    /// The writes that were acknowledged: the text that names each, and when.
+pub(super) struct Observations {
+    /// The ID and time of each acknowledged write.
     pub(super) acked: Vec<(String, Instant)>,
-    /// Writes that were refused, or not answered.
+    /// Writes that were rejected or got no response.
     pub(super) failed: u64,
-    /// Reads of keys and of leases that were answered.
+    /// Completed reads of keys and leases.
     pub(super) reads: u64,
-    /// What was asked and answered, in milliseconds since the clients began.
+    /// The requests and responses, in milliseconds since the clients started.
     pub(super) history: Vec<Happened>,
-    /// Runs that a host agreed to begin.
+    /// Runs that a host accepted.
     pub(super) runs: u64,
-    /// Who said that it leads, in which term, and when, in milliseconds since the clients began.
+    /// Each claim of leadership: milliseconds since the clients started, host and term.
     pub(super) leads: Vec<(u64, usize, u64)>,
 }
 
-/// The clients, until they are ended.
+/// The running clients.
 pub(super) struct Workload {
     shared: Arc<Shared>,
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// What all clients have in common.
+/// The state that all clients share.
 struct Shared {
-    began: Instant,
+    start_time: Instant,
     clients: Vec<Client>,
     is_over: AtomicBool,
-    /// How many writes were begun.
+    /// The number of writes started.
     writes: AtomicU64,
-    asked: AtomicU64,
-    seen: Mutex<Seen>,
+    next_request: AtomicU64,
+    seen: Mutex<Observations>,
 }
 
 impl Shared {
-    fn goes_on(&self) -> bool {
+    fn is_running(&self) -> bool {
         !self.is_over.load(Ordering::Relaxed)
     }
 
-    fn note(&self, f: impl FnOnce(&mut Seen)) {
+    fn record(&self, f: impl FnOnce(&mut Observations)) {
         f(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     fn ms(&self) -> u64 {
-        self.began.elapsed().as_millis() as u64
+        self.start_time.elapsed().as_millis() as u64
     }
 
-    /// To be called before it is sent.
-    fn ask(&self, host: usize, operation: Operation) -> u64 {
-        let ask = self.asked.fetch_add(1, Ordering::Relaxed);
-        self.note(|seen| {
+    /// Records a request. It must be called before the request is sent.
+    fn record_request(&self, host: usize, operation: Operation) -> u64 {
+        let ask = self.next_request.fetch_add(1, Ordering::Relaxed);
+        self.record(|seen| {
             let at_ms = self.ms();
             let what = What::Asked {
                 ask,
@@ -91,9 +89,9 @@ impl Shared {
         ask
     }
 
-    /// To be called when the answer is there, or none will come.
-    fn answer(&self, ask: u64, outcome: Option<Outcome>) {
-        self.note(|seen| {
+    /// Records a response, or that none will arrive.
+    fn record_response(&self, ask: u64, outcome: Option<Outcome>) {
+        self.record(|seen| {
             let at_ms = self.ms();
             let what = match outcome {
                 Some(outcome) => What::Answered { ask, outcome },
@@ -103,24 +101,24 @@ impl Shared {
         });
     }
 
-    /// Whose turn it is after so many writes.
-    fn turn(writes: u64) -> u64 {
-        writes / WRITES_OF_A_KEY
+    /// Returns the index of the current key after this many writes.
+    fn generation(writes: u64) -> u64 {
+        writes / WRITES_PER_KEY
     }
 }
 
-fn key(turn: u64) -> String {
-    format!("k{turn}")
+fn key(generation: u64) -> String {
+    format!("k{generation}")
 }
 
 impl Workload {
     pub(super) fn start(hosts: &Hosts) -> Self {
         let shared = Arc::new(Shared {
-            began: Instant::now(),
+            start_time: Instant::now(),
             clients: (0..hosts.all.len()).map(|n| hosts.client(n)).collect(),
             is_over: AtomicBool::new(false),
             writes: AtomicU64::new(0),
-            asked: AtomicU64::new(0),
+            next_request: AtomicU64::new(0),
             seen: Mutex::default(),
         });
         let share = || Arc::clone(&shared);
@@ -134,40 +132,40 @@ impl Workload {
         Self { shared, tasks }
     }
 
-    pub(super) async fn end(self) -> Seen {
+    pub(super) async fn end(self) -> Observations {
         self.shared.is_over.store(true, Ordering::Relaxed);
         for task in self.tasks {
-            // A client that panicked has said so.
+            // The panic hook has already reported any panic.
             let _ = task.await;
         }
-        let mut seen = Seen::default();
-        self.shared.note(|s| seen = std::mem::take(s));
+        let mut seen = Observations::default();
+        self.shared.record(|s| seen = std::mem::take(s));
         seen
     }
 }
 
-/// Sets the budget that serves as a key, to a value that it never had: each is an entry of its own.
-/// No run is of that budget's service.
+/// Writes unique values to the budget that serves as the current key, so that each write creates an
+/// audit entry. No run belongs to the budget's service.
 async fn write(k: usize, shared: Arc<Shared>) {
     let hosts = shared.clients.len();
     let mut at = k % hosts;
     let mut n = 0u64;
-    while shared.goes_on() {
+    while shared.is_running() {
         n += 1;
         let write = shared.writes.fetch_add(1, Ordering::Relaxed);
-        let (key, value) = (key(Shared::turn(write)), write % WRITES_OF_A_KEY + 1);
+        let (key, value) = (key(Shared::generation(write)), write % WRITES_PER_KEY + 1);
         let by = format!("client {k} write {n}");
         let budget = json!({"name": key, "service": "nothing", "at_most": value, "by": by});
-        let ask = shared.ask(at, Operation::Write { key, value });
+        let ask = shared.record_request(at, Operation::Write { key, value });
         let is_done = shared.clients[at]
             .post("/v1/budgets", &budget)
             .await
             .is_some();
-        shared.answer(ask, is_done.then_some(Outcome::Written));
+        shared.record_response(ask, is_done.then_some(Outcome::Written));
         match is_done {
-            true => shared.note(|s| s.acked.push((by, Instant::now()))),
+            true => shared.record(|s| s.acked.push((by, Instant::now()))),
             false => {
-                shared.note(|s| s.failed += 1);
+                shared.record(|s| s.failed += 1);
                 at = (at + 1) % hosts;
             }
         }
@@ -175,108 +173,108 @@ async fn write(k: usize, shared: Arc<Shared>) {
     }
 }
 
-/// Reads the key whose turn it is, at one host after the other.
+/// Reads the current key from each host in turn.
 async fn read(k: usize, shared: Arc<Shared>) {
     for at in k.. {
-        if !shared.goes_on() {
+        if !shared.is_running() {
             return;
         }
         let host = at % shared.clients.len();
-        let key = key(Shared::turn(shared.writes.load(Ordering::Relaxed)));
-        let ask = shared.ask(host, Operation::Read { key: key.clone() });
+        let key = key(Shared::generation(shared.writes.load(Ordering::Relaxed)));
+        let ask = shared.record_request(host, Operation::Read { key: key.clone() });
         let budgets = shared.clients[host].get("/v1/budgets").await;
         let value = budgets.and_then(|view| {
             let all = view["budgets"].as_array()?;
             let own = all.iter().find(|b| b["name"] == key.as_str());
             Some(own.and_then(|b| b["limit"]["at_most"].as_u64()))
         });
-        shared.note(|s| s.reads += u64::from(value.is_some()));
-        shared.answer(ask, value.map(Outcome::Value));
+        shared.record(|s| s.reads += u64::from(value.is_some()));
+        shared.record_response(ask, value.map(Outcome::Value));
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-/// Looks at the leases, at one host after the other.
+/// Reads the leases from each host in turn.
 async fn view(shared: Arc<Shared>) {
     for at in 0.. {
-        if !shared.goes_on() {
+        if !shared.is_running() {
             return;
         }
         let host = at % shared.clients.len();
-        let asks = LEASES.map(|name| {
+        let requests = LEASES.map(|name| {
             let scope = Scope::Custom(name.to_owned());
             let watch = Operation::Watch {
                 scope: scope.clone(),
             };
-            (shared.ask(host, watch), scope.to_string())
+            (shared.record_request(host, watch), scope.to_string())
         });
         let view = shared.clients[host].get("/v1/leases").await;
         let leases = view.as_ref().and_then(|v| v["leases"].as_array());
-        shared.note(|s| s.reads += u64::from(leases.is_some()));
-        for (ask, scope) in asks {
+        shared.record(|s| s.reads += u64::from(leases.is_some()));
+        for (ask, scope) in requests {
             let live = |l: &&Value| l["scope"] == scope.as_str() && l["live"] == true;
             let fence = leases.map(|all| all.iter().find(live).and_then(|l| l["fence"].as_u64()));
-            shared.answer(ask, fence.map(|f| Outcome::Live(f.map(Fence))));
+            shared.record_response(ask, fence.map(|f| Outcome::Live(f.map(Fence))));
         }
         tokio::time::sleep(VIEW_PAUSE).await;
     }
 }
 
-/// Drops the keys whose turn has long been over: the ledger has room for so many budgets only. One
-/// that an unanswered write makes anew is dropped again.
+/// Deletes old keys, because the ledger limits the number of budgets. A key that a delayed write
+/// recreates is deleted again.
 async fn sweep(shared: Arc<Shared>) {
-    let mut over: BTreeMap<String, Instant> = BTreeMap::new();
+    let mut retired: BTreeMap<String, Instant> = BTreeMap::new();
     let mut drops = 0u64;
     for at in 0.. {
         tokio::time::sleep(SWEEP_PAUSE).await;
-        if !shared.goes_on() {
+        if !shared.is_running() {
             return;
         }
-        let now = Shared::turn(shared.writes.load(Ordering::Relaxed));
+        let now = Shared::generation(shared.writes.load(Ordering::Relaxed));
         let client = &shared.clients[at % shared.clients.len()];
         let budgets = client.get("/v1/budgets").await.unwrap_or_default();
         for budget in budgets["budgets"].as_array().into_iter().flatten() {
             let name = budget["name"].as_str().unwrap_or_default();
-            let turn: Option<u64> = name.strip_prefix('k').and_then(|t| t.parse().ok());
-            if turn.is_none_or(|turn| turn >= now) {
+            let generation: Option<u64> = name.strip_prefix('k').and_then(|t| t.parse().ok());
+            if generation.is_none_or(|generation| generation >= now) {
                 continue;
             }
-            let since = over.entry(name.to_owned()).or_insert_with(Instant::now);
-            if since.elapsed() > KEPT {
+            let since = retired.entry(name.to_owned()).or_insert_with(Instant::now);
+            if since.elapsed() > KEY_RETENTION {
                 drops += 1;
                 let by = json!({ "by": format!("sweeper drop {drops}") });
-                // If not now, then next time.
+                // The next scan retries on failure.
                 let _ = client.delete(&format!("/v1/budgets/{name}"), &by).await;
             }
         }
     }
 }
 
-/// Asks a host to run under one lease after the other.
+/// Requests runs on a host, cycling through the leases.
 async fn hold(host: usize, shared: Arc<Shared>) {
     for n in host.. {
-        if !shared.goes_on() {
+        if !shared.is_running() {
             return;
         }
         let name = LEASES[n % LEASES.len()];
         let path = format!("/v1/playbooks/hold_{name}/run");
-        let asked = json!({ "service": name, "by": "hale-chaos" });
-        if shared.clients[host].post(&path, &asked).await.is_some() {
-            shared.note(|s| s.runs += 1);
+        let body = json!({ "service": name, "by": "hale-chaos" });
+        if shared.clients[host].post(&path, &body).await.is_some() {
+            shared.record(|s| s.runs += 1);
         }
         tokio::time::sleep(HOLD_PAUSE).await;
     }
 }
 
-/// Asks a host again and again whether it leads.
+/// Polls whether a host is the leader.
 async fn watch(host: usize, shared: Arc<Shared>) {
-    while shared.goes_on() {
+    while shared.is_running() {
         let at_ms = shared.ms();
         let view = shared.clients[host].get("/v1/leader").await;
         let view = view.unwrap_or_default();
         if view["is_self"] == true {
             let term = view["term"].as_u64().unwrap_or(0);
-            shared.note(|s| s.leads.push((at_ms, host, term)));
+            shared.record(|s| s.leads.push((at_ms, host, term)));
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -1,5 +1,4 @@
-//! What the real parts cost on this machine: commands of real signed entries applied to a real
-//! ledger, their bytes, and the ledger's whole state.
+//! Measures the CPU time and size of signed commands and snapshots on a real ledger.
 
 use super::workload::{Run, Workload};
 use super::{ScaleError, cpu};
@@ -11,47 +10,47 @@ use serde::Serialize;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Runs that are measured. More than twice as many as signatures that a node remembers to hold
-/// (1,024): each is verified as if it came from afar.
+/// The number of measured runs. It is more than twice the size of the signature cache (1,024), so
+/// every signature is verified as if it came from another node.
 const RUNS: usize = 2_560;
-/// How many are open at once, few and many: what a grant costs grows with them.
+/// The 2 levels of concurrency that are measured. A grant's cost grows with the open grants.
 const FEW_OPEN: usize = 16;
 const MANY_OPEN: usize = 512;
 
-/// One command.
+/// The cost of one command.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Cost {
-    /// The CPU time of applying it, with the verification of its signature, in microseconds.
+    /// The CPU time to verify and apply it, in microseconds.
     pub apply_us: f64,
     /// Its bytes on the wire.
     pub bytes: f64,
 }
 
-/// What a ledger costs.
+/// The costs of the lease commands.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct LedgerCosts {
-    /// A lease is granted, with its intent; few are open.
+    /// Acquiring a lease with its intent, while few are open.
     pub acquire: Cost,
-    /// It is run for another full ttl.
+    /// Renewing a lease.
     pub renew: Cost,
-    /// It is closed, with its record.
+    /// Closing a grant with its record.
     pub close: Cost,
-    /// What each open grant adds to an acquisition, in microseconds.
+    /// The time that each open grant adds to an acquisition, in microseconds.
     pub acquire_us_per_open: f64,
 }
 
-/// The whole state of a ledger with so many nodes on its roster.
+/// The costs of a snapshot at one cluster size.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct StateCosts {
-    /// How many nodes.
+    /// The number of nodes.
     pub nodes: usize,
-    /// The bytes of a snapshot, with the statistics and the memory of a busy ledger.
+    /// The snapshot's size, including the statistics and history of a busy ledger.
     pub bytes: f64,
-    /// The CPU time of writing it, in milliseconds.
+    /// The CPU time to encode it.
     pub encode_ms: f64,
-    /// The CPU time of reading it, in milliseconds.
+    /// The CPU time to decode it.
     pub decode_ms: f64,
-    /// The bytes of each node on the roster.
+    /// The size of one roster entry.
     pub bytes_per_node: f64,
 }
 
@@ -61,7 +60,7 @@ fn key(n: usize) -> Keypair {
     Keypair::from_seed(&seed)
 }
 
-/// A ledger with so many nodes, and their keys.
+/// A ledger and the keys of its nodes.
 struct Fleet {
     ledger: Ledger,
     index: u64,
@@ -69,16 +68,16 @@ struct Fleet {
 }
 
 impl Fleet {
-    fn new(nodes: usize, tell: impl Fn(f64)) -> Result<Self, ScaleError> {
+    fn new(nodes: usize, progress: impl Fn(f64)) -> Result<Self, ScaleError> {
         let host = |n| HostName::new(format!("host-{n:05}.example.org"));
-        let wrong = |_| ScaleError::Input("a host's name");
+        let invalid = |_| ScaleError::Input("a host's name");
         let mut fleet = Self {
             ledger: Ledger::default(),
             index: 0,
             nodes: vec![],
         };
         for n in 0..nodes {
-            fleet.nodes.push((key(n), host(n).map_err(wrong)?));
+            fleet.nodes.push((key(n), host(n).map_err(invalid)?));
         }
         fleet.apply(Command::Rules { version: RULES })?;
         for n in 0..nodes {
@@ -90,42 +89,42 @@ impl Fleet {
                 entry: hale_audit::enrolment::sign(key.node_id(), host, by),
             };
             fleet.apply(enrolment)?;
-            tell(n as f64 / nodes as f64);
+            progress(n as f64 / nodes as f64);
         }
         Ok(fleet)
     }
 
-    /// Applies it, and says how much CPU time that took.
+    /// Applies a command, and returns the CPU time that it took.
     fn apply(&mut self, command: Command) -> Result<Duration, ScaleError> {
         self.index += 1;
-        let began = cpu::of_this_thread();
+        let start_time = cpu::of_this_thread();
         let applied = self.ledger.apply(self.index, command);
-        let took = cpu::of_this_thread().saturating_sub(began);
+        let elapsed = cpu::of_this_thread().saturating_sub(start_time);
         match applied.answer {
             Answer::Refused(refusal) => Err(ScaleError::Refused(refusal)),
-            _ => Ok(took),
+            _ => Ok(elapsed),
         }
     }
 
-    /// So many runs, of which so many are open at a time: what each kind of command takes.
-    fn live(&mut self, workload: &Workload, open: usize) -> Result<[Cost; 3], ScaleError> {
+    /// Returns the mean cost of acquire, renew and close with `open` concurrent runs.
+    fn measure_runs(&mut self, workload: &Workload, open: usize) -> Result<[Cost; 3], ScaleError> {
         let mut commands = self.sign(workload, open)?;
         let mut costs = [Sum::default(), Sum::default(), Sum::default()];
         let (mut done, all) = (0, commands.len());
         while let Some((kind, command)) = commands.pop_front() {
             let bytes = wire::encode(&command)?.len();
-            let took = self.apply(command)?;
-            // Until so many are open, and while the last of them close, is another case.
+            let elapsed = self.apply(command)?;
+            // Exclude the ramp-up and ramp-down.
             if done > 3 * open && done < all - 3 * open {
-                costs[kind].add(took, bytes);
+                costs[kind].add(elapsed, bytes);
             }
             done += 1;
         }
         Ok(costs.map(Sum::mean))
     }
 
-    /// All commands, signed before the first is applied. A fence is the index at which it is
-    /// granted, and so known.
+    /// Signs all commands in advance. A fencing token is predictable, as the log index of its
+    /// grant.
     fn sign(
         &self,
         workload: &Workload,
@@ -140,7 +139,7 @@ impl Fleet {
             commands.push_back((0, workload.acquire(&run)?));
             commands.push_back((1, workload.renew(&run, fence)));
             waiting.push_back((run, fence));
-            // Hosts come round again once their scope is free.
+            // Close the oldest run before its host is reused.
             if waiting.len() >= open.min(self.nodes.len())
                 && let Some((run, fence)) = waiting.pop_front()
             {
@@ -154,23 +153,23 @@ impl Fleet {
     }
 
     fn state(&self, nodes: usize) -> Result<StateCosts, ScaleError> {
-        let began = cpu::of_this_thread();
+        let start_time = cpu::of_this_thread();
         let bytes = self.ledger.encode()?;
         let wrote = cpu::of_this_thread();
         let read = Ledger::decode(&bytes)?;
         let decoded = cpu::of_this_thread();
-        let one = read
+        let entry = read
             .roster()
             .next()
-            .map(|one| wire::encode(&one))
+            .map(|entry| wire::encode(&entry))
             .transpose()?;
         let ms = |from: Duration, to: Duration| to.saturating_sub(from).as_secs_f64() * 1e3;
         Ok(StateCosts {
             nodes,
             bytes: bytes.len() as f64,
-            encode_ms: ms(began, wrote),
+            encode_ms: ms(start_time, wrote),
             decode_ms: ms(wrote, decoded),
-            bytes_per_node: one.map_or(0, |o| o.len()) as f64,
+            bytes_per_node: entry.map_or(0, |o| o.len()) as f64,
         })
     }
 }
@@ -178,49 +177,49 @@ impl Fleet {
 #[derive(Default)]
 struct Sum {
     count: u32,
-    took: Duration,
+    elapsed: Duration,
     bytes: usize,
 }
 
 impl Sum {
-    fn add(&mut self, took: Duration, bytes: usize) {
+    fn add(&mut self, elapsed: Duration, bytes: usize) {
         self.count += 1;
-        self.took += took;
+        self.elapsed += elapsed;
         self.bytes += bytes;
     }
 
     fn mean(self) -> Cost {
         let count = f64::from(self.count.max(1));
         Cost {
-            apply_us: self.took.as_secs_f64() * 1e6 / count,
+            apply_us: self.elapsed.as_secs_f64() * 1e6 / count,
             bytes: self.bytes as f64 / count,
         }
     }
 }
 
-/// Measures a ledger whose roster grows to each of these sizes, at most the ledger's own limit.
-/// `tell` hears how far it is, from 0 to 1.
+/// Measures a ledger at each roster size, which must be within the ledger's limit. `progress`
+/// receives the completion from 0 to 1.
 ///
 /// # Errors
-/// If a ledger refuses what it should not.
+/// Fails if the ledger rejects a valid command.
 pub fn measure(
     sizes: &[usize],
     ttl_ms: u64,
-    tell: impl Fn(f64),
+    progress: impl Fn(f64),
 ) -> Result<(LedgerCosts, Vec<StateCosts>), ScaleError> {
     let workload = Workload::new(ttl_ms)?;
     let all: usize = sizes.iter().sum();
     let (mut done, mut states, mut last) = (0, vec![], None);
     for size in sizes {
-        let mut fleet = Fleet::new(*size, |part| {
-            tell((done as f64 + part * *size as f64) / all.max(1) as f64);
+        let mut fleet = Fleet::new(*size, |fraction| {
+            progress((done as f64 + fraction * *size as f64) / all.max(1) as f64);
         })?;
-        last = Some(fleet.live(&workload, FEW_OPEN)?);
+        last = Some(fleet.measure_runs(&workload, FEW_OPEN)?);
         states.push(fleet.state(*size)?);
         done += size;
     }
     let fleet = Fleet::new(MANY_OPEN * 2, |_| {});
-    let [many, ..] = fleet?.live(&workload, MANY_OPEN)?;
+    let [many, ..] = fleet?.measure_runs(&workload, MANY_OPEN)?;
     let [acquire, renew, close] = last.ok_or(ScaleError::Input("no size to measure"))?;
     let slope = (many.apply_us - acquire.apply_us) / (MANY_OPEN - FEW_OPEN) as f64;
     let costs = LedgerCosts {

@@ -1,20 +1,20 @@
-//! CPU time, which a busy machine does not lengthen as it does the time of day.
+//! CPU time, which unlike wall time does not depend on the machine's load.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
 fn read(clock: ClockId) -> Duration {
     let at = clock_gettime(clock);
-    // The kernel gives neither below zero.
+    // Neither field is ever negative.
     Duration::new(at.tv_sec.unsigned_abs(), at.tv_nsec as u32)
 }
 
-/// What this thread used since it began.
+/// Returns the CPU time of the current thread.
 pub(super) fn of_this_thread() -> Duration {
     read(ClockId::ThreadCPUTime)
 }
 
-/// What all threads of this process used.
+/// Returns the CPU time of the whole process.
 pub(super) fn of_this_process() -> Duration {
     read(ClockId::ProcessCPUTime)
 }

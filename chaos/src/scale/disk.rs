@@ -1,5 +1,4 @@
-//! What this disk takes to have a pack: an append and fdatasync, one after the other, as the log
-//! does.
+//! Measures sequential appends with `fdatasync`, which is how the Raft log stores a batch.
 
 use serde::Serialize;
 use std::fs::{self, OpenOptions};
@@ -7,41 +6,42 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// So many are measured, for no longer than this.
-const SYNCS: usize = 400;
-const PATIENCE: Duration = Duration::from_secs(20);
-/// About what a pack of a few commands has.
+/// The measurement ends at whichever of these limits it reaches first.
+const MAX_SYNCS: usize = 400;
+const MAX_DURATION: Duration = Duration::from_secs(20);
+/// The approximate size of a batch of a few commands.
 const BYTES: usize = 4_096;
 
-/// How long an append takes until the disk has it.
+/// The latency of a durable append.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Disk {
-    /// In the median, in microseconds.
+    /// The median, in microseconds.
     pub sync_p50_us: f64,
-    /// Of a hundred the slowest, in microseconds.
+    /// The 99th percentile, in microseconds.
     pub sync_p99_us: f64,
-    /// How many a second, one after the other.
+    /// The sequential throughput.
     pub syncs_per_second: f64,
 }
 
-/// Measures the disk of this directory, with a file of its own that is removed.
+/// Measures the disk that holds `dir`, using a temporary file.
 ///
 /// # Errors
-/// If it can't be written.
+/// Fails if the file cannot be written.
 pub fn measure(dir: &Path) -> io::Result<Disk> {
     let path = dir.join(format!("hale-chaos-sync-{}", std::process::id()));
     let measured = appends(&path);
     let removed = fs::remove_file(&path);
-    let mut took = measured?;
+    let mut latencies = measured?;
     removed?;
-    took.sort();
-    let at = |percent: usize| took.get((took.len() * percent / 100).min(took.len() - 1));
+    latencies.sort();
+    let at =
+        |percent: usize| latencies.get((latencies.len() * percent / 100).min(latencies.len() - 1));
     let us = |percent| at(percent).map_or(0.0, |d| d.as_secs_f64() * 1e6);
-    let all: Duration = took.iter().sum();
+    let all: Duration = latencies.iter().sum();
     Ok(Disk {
         sync_p50_us: us(50),
         sync_p99_us: us(99),
-        syncs_per_second: took.len() as f64 / all.as_secs_f64().max(f64::MIN_POSITIVE),
+        syncs_per_second: latencies.len() as f64 / all.as_secs_f64().max(f64::MIN_POSITIVE),
     })
 }
 
@@ -50,13 +50,15 @@ fn appends(path: &Path) -> io::Result<Vec<Duration>> {
         .append(true)
         .create_new(true)
         .open(path)?;
-    let began = Instant::now();
-    let mut took = vec![];
-    while took.len() < SYNCS && (took.is_empty() || began.elapsed() < PATIENCE) {
-        let one = Instant::now();
+    let start_time = Instant::now();
+    let mut latencies = vec![];
+    while latencies.len() < MAX_SYNCS
+        && (latencies.is_empty() || start_time.elapsed() < MAX_DURATION)
+    {
+        let write_start = Instant::now();
         file.write_all(&[7; BYTES])?;
         file.sync_data()?;
-        took.push(one.elapsed());
+        latencies.push(write_start.elapsed());
     }
-    Ok(took)
+    Ok(latencies)
 }

@@ -1,4 +1,4 @@
-//! What the leader of a cluster does in a second: arithmetic over what was measured.
+//! Derives the leader's load per second from the measured costs.
 
 use super::Asked;
 use super::costs::{LedgerCosts, StateCosts};
@@ -10,94 +10,93 @@ use hale_consensus::voters::planner::Policy;
 use serde::Serialize;
 use std::time::Duration;
 
-/// A node outside the group asks again after so long without news: the long question of
-/// `hale-consensus`.
-const QUESTION_S: f64 = 5.0;
-/// A heartbeat's bytes, about.
+/// The long-poll timeout of a node outside the Raft group, as in `hale-consensus`.
+const LONG_POLL_S: f64 = 5.0;
+/// The approximate size of a heartbeat.
 const HEARTBEAT_BYTES: f64 = 150.0;
 
-/// What was not measured but is so in the product, or was asked for.
+/// The inputs that come from Hale's defaults or from the command line.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Assumed {
-    /// Incidents of each host in an hour; each leads to a run.
+    /// Incidents per host and hour. Each causes a run.
     pub incidents_per_hour: f64,
-    /// For how long a run holds its lease, in seconds.
+    /// How long a run holds its lease.
     pub run_seconds: f64,
-    /// A lease is renewed so often, in seconds: a third of its time.
+    /// The renewal interval, which is a third of the TTL.
     pub renew_seconds: f64,
-    /// Voters and stand-bys.
+    /// The number of voters and learners.
     pub group: usize,
-    /// A leader's heartbeats to each of the others, in a second.
+    /// The rate of heartbeats to each other member of the Raft group.
     pub heartbeats_per_second: f64,
 }
 
 impl Assumed {
-    pub(super) fn new(asked: &Asked, lease: Duration) -> Self {
-        let (seats, timeouts) = (Policy::default(), Timeouts::default());
+    pub(super) fn new(params: &Asked, lease: Duration) -> Self {
+        let (policy, timeouts) = (Policy::default(), Timeouts::default());
         Self {
-            incidents_per_hour: asked.incidents_per_hour,
-            run_seconds: asked.run_seconds,
+            incidents_per_hour: params.incidents_per_hour,
+            run_seconds: params.run_seconds,
             renew_seconds: lease.as_secs_f64() / 3.0,
-            group: seats.max_voters + seats.learners,
+            group: policy.max_voters + policy.learners,
             heartbeats_per_second: 1.0 / timeouts.heartbeat.as_secs_f64(),
         }
     }
 }
 
-/// The work of a leader, in a second.
+/// The leader's load. Rates are per second.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Leader {
-    /// In a cluster of so many.
+    /// The cluster size.
     pub nodes: usize,
-    /// Whether gossip and state were measured at this size, or follow from smaller ones.
+    /// Whether gossip and snapshots were measured at this size, as opposed to extrapolated.
     pub measured: bool,
-    /// Runs that begin.
+    /// Runs started.
     pub runs: f64,
-    /// Runs that are open.
+    /// Concurrent runs.
     pub open: f64,
     /// Commands: acquire, renew, close.
     pub commands: f64,
-    /// Of which renewals.
+    /// The renewals among those commands.
     pub renewals: f64,
-    /// Entries of the chain, each with a signature to be verified.
+    /// Audit entries, each with a signature to verify.
     pub entries: f64,
-    /// Heartbeats to the others of the group.
+    /// Heartbeats to the rest of the Raft group.
     pub heartbeats: f64,
-    /// Questions answered: commands that are forwarded, and nodes outside the group that follow.
+    /// Requests served: forwarded commands, and polls from nodes outside the Raft group.
     pub requests: f64,
-    /// How many nodes follow this one.
+    /// The number of nodes outside the Raft group that replicate from the leader.
     pub followers: f64,
-    /// Connections that are in use all the time.
+    /// Connections in constant use.
     pub connections: f64,
-    /// Handshakes, since gossip's peers are more than the connections that are kept.
+    /// Handshakes, which occur because gossip has more peers than the connection pool holds.
     pub handshakes: f64,
-    /// Bytes out: to the group, to those that follow, and gossip with its exchanges.
+    /// Bytes sent for Raft, followers and gossip.
     pub bytes_out: f64,
-    /// Of which to those that follow.
+    /// The part of `bytes_out` for followers.
     pub follow_bytes: f64,
-    /// Of which gossip's datagrams and exchanges.
+    /// The part of `bytes_out` for gossip datagrams and exchanges.
     pub gossip_bytes: f64,
-    /// Its gossip packets, sent and taken.
+    /// Gossip packets sent and received.
     pub gossip_packets: f64,
-    /// The bytes of a snapshot.
+    /// The size of a snapshot.
     pub state_bytes: f64,
-    /// The bytes of the roster.
+    /// The size of the roster.
     pub roster_bytes: f64,
-    /// The bytes of one end of a gossip exchange.
+    /// The size of one direction of a gossip exchange.
     pub exchange_bytes: f64,
-    /// The share of one core.
+    /// CPU usage as a fraction of one core.
     pub core: f64,
-    /// Of which applying commands.
+    /// The part of `core` for applying commands.
     pub core_ledger: f64,
-    /// Of which gossip, with its handshakes.
+    /// The part of `core` for gossip and its handshakes.
     pub core_gossip: f64,
-    /// Of which answering questions and replicating.
+    /// The part of `core` for requests and replication.
     pub core_port: f64,
-    /// The share of the disk's syncs, one for each command at worst.
+    /// The fraction of the disk's sync capacity, in the worst case of one sync per command.
     pub disk: f64,
 }
 
-/// All that a leader's work follows from.
+/// The inputs of the load model.
 pub(super) struct Measured<'a> {
     pub(super) assumed: &'a Assumed,
     pub(super) gossip: &'a [Gossip],
@@ -107,24 +106,24 @@ pub(super) struct Measured<'a> {
     pub(super) quic: &'a Quic,
 }
 
-/// Along the logarithm of the size through the two largest that were measured.
+/// Extrapolates logarithmically from the 2 largest measured sizes.
 fn by_logarithm(points: &[(usize, f64)], nodes: usize) -> f64 {
-    along(points, nodes, |n| (n.max(1) as f64).log10())
+    extrapolate(points, nodes, |n| (n.max(1) as f64).log10())
 }
 
-/// Along the size through the two largest that were measured.
+/// Extrapolates linearly from the 2 largest measured sizes.
 fn by_size(points: &[(usize, f64)], nodes: usize) -> f64 {
-    along(points, nodes, |n| n as f64)
+    extrapolate(points, nodes, |n| n as f64)
 }
 
-fn along(points: &[(usize, f64)], nodes: usize, place: impl Fn(usize) -> f64) -> f64 {
+fn extrapolate(points: &[(usize, f64)], nodes: usize, axis: impl Fn(usize) -> f64) -> f64 {
     if let Some((_, found)) = points.iter().find(|(n, _)| *n == nodes) {
         return *found;
     }
     match points {
         [.., (a, at_a), (b, at_b)] => {
-            let slope = (at_b - at_a) / (place(*b) - place(*a));
-            (at_b + slope * (place(nodes) - place(*b))).max(0.0)
+            let slope = (at_b - at_a) / (axis(*b) - axis(*a));
+            (at_b + slope * (axis(nodes) - axis(*b))).max(0.0)
         }
         [(_, only)] => *only,
         [] => 0.0,
@@ -132,20 +131,20 @@ fn along(points: &[(usize, f64)], nodes: usize, place: impl Fn(usize) -> f64) ->
 }
 
 impl Measured<'_> {
-    fn of_gossip(&self, what: impl Fn(&Gossip) -> f64) -> Vec<(usize, f64)> {
-        self.gossip.iter().map(|g| (g.nodes, what(g))).collect()
+    fn of_gossip(&self, field: impl Fn(&Gossip) -> f64) -> Vec<(usize, f64)> {
+        self.gossip.iter().map(|g| (g.nodes, field(g))).collect()
     }
 
-    fn of_state(&self, what: impl Fn(&StateCosts) -> f64) -> Vec<(usize, f64)> {
-        self.states.iter().map(|s| (s.nodes, what(s))).collect()
+    fn of_state(&self, field: impl Fn(&StateCosts) -> f64) -> Vec<(usize, f64)> {
+        self.states.iter().map(|s| (s.nodes, field(s))).collect()
     }
 
-    /// The bytes of a snapshot.
+    /// Returns the size of a snapshot.
     pub(super) fn state_bytes(&self, nodes: usize) -> f64 {
         by_size(&self.of_state(|s| s.bytes), nodes)
     }
 
-    /// The bytes of one end of an exchange.
+    /// Returns the size of one direction of an exchange.
     pub(super) fn exchange_bytes(&self, nodes: usize) -> f64 {
         let each = self
             .gossip
@@ -154,9 +153,10 @@ impl Measured<'_> {
         each * nodes as f64
     }
 
-    /// Gossip while packets get lost now and then, as in any network.
+    /// Returns the gossip traffic under packet loss, which any real network has.
     fn sent(&self, nodes: usize) -> Sent {
-        let of = |what: fn(&Sent) -> f64| by_logarithm(&self.of_gossip(|g| what(&g.lossy)), nodes);
+        let of =
+            |field: fn(&Sent) -> f64| by_logarithm(&self.of_gossip(|g| field(&g.lossy)), nodes);
         Sent {
             packets: of(|s| s.packets),
             bytes: of(|s| s.bytes),
@@ -164,7 +164,7 @@ impl Measured<'_> {
         }
     }
 
-    /// What the leader of so many does.
+    /// Returns the leader's load at a cluster size.
     pub(super) fn leader(&self, nodes: usize) -> Leader {
         let a = self.assumed;
         let group = a.group.min(nodes) as f64;
@@ -178,17 +178,17 @@ impl Measured<'_> {
             runs * (ledger.acquire.bytes + ledger.close.bytes) + renewals * ledger.renew.bytes;
 
         let followers = (nodes as f64 - group) / group;
-        // Each asks again as soon as it was told something, and at the latest after a while.
-        let questions = followers * commands.max(1.0 / QUESTION_S);
-        let requests = commands + questions;
+        // A follower polls again after each update or timeout.
+        let polls = followers * commands.max(1.0 / LONG_POLL_S);
+        let requests = commands + polls;
         let heartbeats = others * a.heartbeats_per_second;
 
         let sent = self.sent(nodes);
         let gossip_packets = 2.0 * sent.packets;
-        // A packet to one of many members finds a connection as often as some are left for it.
+        // A packet to a random member needs a handshake unless the pool has a connection to it.
         let connections = followers + 2.0 * others;
-        let left = (quic.max_connections as f64 - connections).max(0.0);
-        let missed = (1.0 - left / nodes as f64).clamp(0.0, 1.0);
+        let spare = (quic.max_connections as f64 - connections).max(0.0);
+        let missed = (1.0 - spare / nodes as f64).clamp(0.0, 1.0);
         let handshakes = gossip_packets * missed;
         let exchange_bytes = self.exchange_bytes(nodes);
         let gossip_bytes = sent.bytes + sent.exchanges * exchange_bytes;
@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_measured_is_taken_and_what_was_not_follows_from_the_two_largest() {
+    fn unmeasured_sizes_are_extrapolated_from_the_two_largest() {
         let points = [(10, 1.0), (100, 2.0), (1_000, 3.0)];
         assert_eq!(by_logarithm(&points, 100), 2.0);
         assert!((by_logarithm(&points, 10_000) - 4.0).abs() < 1e-9);

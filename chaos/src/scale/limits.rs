@@ -1,4 +1,4 @@
-//! What gives as a cluster grows: the product's own bounds, and this machine's.
+//! Finds the cluster sizes at which Hale's own limits and the hardware's limits are reached.
 
 use super::leader::{Leader, Measured};
 use hale_consensus::ledger::limits;
@@ -6,35 +6,36 @@ use hale_membership::Tuning;
 use hale_model::wire::MAX_VALUE_BYTES;
 use serde::Serialize;
 
-/// A network card of 1 Gbit/s.
-const CARD_BYTES: f64 = 125e6;
-/// No cluster is looked at beyond.
+/// The throughput of a 1 Gbit/s network interface.
+const NIC_BYTES_PER_SECOND: f64 = 125e6;
+/// The upper bound of the search.
 const MAX_CLUSTER_SIZE: usize = 10_000_000;
 
-/// Something that gives.
+/// A limited resource.
 #[derive(Debug, Clone, Serialize)]
 pub struct Limit {
-    /// What.
+    /// The resource.
     pub what: String,
-    /// How much there is of it.
+    /// Its capacity.
     pub of: f64,
-    /// At how many nodes, at the rate of incidents that was asked for; none if that is beyond all
-    /// clusters.
+    /// The cluster size that exhausts it at the given incident rate, or `None` if none does.
     pub nodes: Option<usize>,
-    /// Nodes times incidents in an hour, where it depends on incidents.
+    /// The cluster-wide incident rate at that size, if the resource depends on incidents.
     pub incidents_per_hour: Option<f64>,
 }
 
-/// All of them, the first first.
+/// Returns all limits, in the order in which they are reached.
 pub(super) fn all(measured: &Measured<'_>) -> Vec<Limit> {
-    let by_nodes = |what: &str, of: f64, used: &dyn Fn(&Leader) -> f64, runs: bool| {
-        let nodes = first(|n| used(&measured.leader(n)) > of);
+    let by_nodes = |what: &str, of: f64, used: &dyn Fn(&Leader) -> f64, depends_on_runs: bool| {
+        let nodes = smallest_size(|n| used(&measured.leader(n)) > of);
         let per_host = measured.assumed.incidents_per_hour;
         Limit {
             what: what.into(),
             of,
             nodes,
-            incidents_per_hour: nodes.filter(|_| runs).map(|n| n as f64 * per_host),
+            incidents_per_hour: nodes
+                .filter(|_| depends_on_runs)
+                .map(|n| n as f64 * per_host),
         }
     };
     let quic = measured.quic.max_connections as f64;
@@ -69,7 +70,7 @@ pub(super) fn all(measured: &Measured<'_>) -> Vec<Limit> {
         by_nodes("disk syncs, one per command", 1.0, &|l| l.disk, true),
         by_nodes(
             "bytes out of the leader, at 1 Gbit/s",
-            CARD_BYTES,
+            NIC_BYTES_PER_SECOND,
             &|l| l.bytes_out,
             true,
         ),
@@ -78,15 +79,15 @@ pub(super) fn all(measured: &Measured<'_>) -> Vec<Limit> {
     all
 }
 
-/// The smallest size at which it is so.
-fn first(gives: impl Fn(usize) -> bool) -> Option<usize> {
-    if !gives(MAX_CLUSTER_SIZE) {
+/// Returns the smallest size at which a monotonic predicate holds.
+fn smallest_size(is_exceeded: impl Fn(usize) -> bool) -> Option<usize> {
+    if !is_exceeded(MAX_CLUSTER_SIZE) {
         return None;
     }
     let (mut below, mut from) = (1, MAX_CLUSTER_SIZE);
     while below + 1 < from {
         let middle = below + (from - below) / 2;
-        match gives(middle) {
+        match is_exceeded(middle) {
             true => from = middle,
             false => below = middle,
         }
@@ -100,7 +101,7 @@ mod tests {
 
     #[test]
     fn the_smallest_size_is_found() {
-        assert_eq!(first(|n| n > 8_192), Some(8_193));
-        assert_eq!(first(|_| false), None);
+        assert_eq!(smallest_size(|n| n > 8_192), Some(8_193));
+        assert_eq!(smallest_size(|_| false), None);
     }
 }

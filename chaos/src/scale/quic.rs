@@ -1,5 +1,5 @@
-//! What the port costs: a handshake, a question with its answer, a datagram, over QUIC on loopback
-//! with the product's own endpoints.
+//! Measures the cost of a handshake, a request and a datagram with Hale's QUIC endpoints on
+//! loopback.
 
 use super::{ScaleError, cpu};
 use hale_model::{Keypair, wire};
@@ -10,25 +10,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const CLUSTER: u64 = 7;
-/// So many of each are measured.
+/// The number of samples of each operation.
 const DIALS: usize = 64;
-const QUESTIONS: usize = 4_000;
+const REQUESTS: usize = 4_000;
 const DATAGRAMS: usize = 4_000;
-/// About what a few commands have.
+/// The approximate size of a few commands.
 const FRAME_BYTES: usize = 2_048;
 const PACKET_BYTES: usize = 300;
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The CPU time of one end, in microseconds.
+/// The CPU time at one endpoint, in microseconds.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Quic {
-    /// A handshake, with the verification of the other's key.
+    /// A handshake, including the verification of the peer's key.
     pub handshake_us: f64,
-    /// A question of some bytes, and its answer.
+    /// A request and its response.
     pub question_us: f64,
-    /// A gossip packet sent, or taken.
+    /// Sending or receiving a gossip packet.
     pub datagram_us: f64,
-    /// The most connections that a node keeps.
+    /// The capacity of a node's connection pool.
     pub max_connections: usize,
 }
 
@@ -46,18 +46,18 @@ fn endpoint(n: u8) -> Result<(Endpoint, Arrivals), TransportError> {
     })
 }
 
-/// Measures them.
+/// Measures the transport's costs.
 ///
 /// # Errors
-/// If the system gives no port or threads, or an endpoint does not answer.
+/// Fails if the runtime or a socket cannot be created, or an endpoint does not respond.
 pub fn measure() -> Result<Quic, ScaleError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    Ok(runtime.block_on(all())?)
+    Ok(runtime.block_on(measure_all())?)
 }
 
-async fn all() -> Result<Quic, TransportError> {
+async fn measure_all() -> Result<Quic, TransportError> {
     let (server, mut arrivals) = endpoint(1)?;
     let peer = Peer {
         node: server.node(),
@@ -81,32 +81,34 @@ async fn all() -> Result<Quic, TransportError> {
     for n in 0..DIALS {
         clients.push(endpoint(2 + n as u8)?);
     }
-    // Both ends are in this process: each did half of it.
-    let each = |began: Duration, count: usize| {
-        let took = cpu::of_this_process().saturating_sub(began);
-        took.as_secs_f64() * 1e6 / 2.0 / count as f64
+    // Both endpoints are in this process, so attribute half of the time to each.
+    let mean_us = |start_time: Duration, count: usize| {
+        let elapsed = cpu::of_this_process().saturating_sub(start_time);
+        elapsed.as_secs_f64() * 1e6 / 2.0 / count as f64
     };
-    let began = cpu::of_this_process();
+    let start_time = cpu::of_this_process();
     for (client, _) in &clients {
         client.link(peer, Lane::Main).await?;
     }
-    let handshake_us = each(began, clients.len());
+    let handshake_us = mean_us(start_time, clients.len());
     let frame = wire::frame(1, CLUSTER, &[7; FRAME_BYTES]);
     let frame = frame.map_err(|e| TransportError::Lost(e.to_string()))?;
-    let began = cpu::of_this_process();
-    for n in 0..QUESTIONS {
+    let start_time = cpu::of_this_process();
+    for n in 0..REQUESTS {
         let (client, _) = &clients[n % clients.len()];
-        client.ask(peer, Lane::Main, &frame, PATIENCE).await?;
+        client
+            .ask(peer, Lane::Main, &frame, REQUEST_TIMEOUT)
+            .await?;
     }
-    let question_us = each(began, QUESTIONS);
-    let began = cpu::of_this_process();
+    let question_us = mean_us(start_time, REQUESTS);
+    let start_time = cpu::of_this_process();
     for n in 0..DATAGRAMS {
         let (client, _) = &clients[n % clients.len()];
         client.datagram(peer, 1, &[7; PACKET_BYTES]).await?;
-        // Lets the other end, on the same thread, take it.
+        // Let the receiver run, since it shares this thread.
         tokio::task::yield_now().await;
     }
-    let datagram_us = each(began, DATAGRAMS);
+    let datagram_us = mean_us(start_time, DATAGRAMS);
     for (client, _) in &clients {
         client.close().await;
     }

@@ -1,20 +1,20 @@
-//! The study, told to people.
+//! Formats the results of a study.
 
 use super::Report;
 use super::gossip::{Gossip, Spread};
 use super::leader::Leader;
 use std::fmt::Write;
 
-/// The report as Markdown.
+/// Renders the report as Markdown.
 pub fn markdown(report: &Report) -> String {
     let mut out = String::new();
-    let told = tell(&mut out, report);
-    // Writing into a text does not fail.
-    debug_assert!(told.is_ok());
+    let result = render(&mut out, report);
+    // Writing to a string cannot fail.
+    debug_assert!(result.is_ok());
     out
 }
 
-fn tell(out: &mut String, report: &Report) -> std::fmt::Result {
+fn render(out: &mut String, report: &Report) -> std::fmt::Result {
     writeln!(out, "# Scalability\n")?;
     writeln!(
         out,
@@ -160,11 +160,11 @@ fn seconds(s: Option<f64>) -> String {
 }
 
 fn spread(s: &Spread) -> [String; 3] {
-    let most = match s.unknown {
+    let max = match s.unknown {
         0 => seconds(s.all_max_s),
         n => format!("{n} incomplete"),
     };
-    [seconds(s.most_median_s), seconds(s.all_median_s), most]
+    [seconds(s.most_median_s), seconds(s.all_median_s), max]
 }
 
 fn gossip_row(g: &Gossip) -> Vec<String> {
@@ -216,7 +216,7 @@ fn bytes(n: f64) -> String {
     }
 }
 
-/// With three digits or so.
+/// Formats a number with about 3 significant digits.
 fn short(n: f64) -> String {
     match n {
         n if n >= 1e9 => format!("{:.1} G", n / 1e9),

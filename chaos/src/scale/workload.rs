@@ -1,5 +1,4 @@
-//! What one incident puts on the chain: the intent and the record of a run of a playbook of the
-//! library, as a node would sign them.
+//! Generates the signed audit entries of an incident: the intent and record of a library playbook.
 
 use super::ScaleError;
 use hale_executor::plan;
@@ -13,7 +12,7 @@ use hale_model::{
 use hale_playbooks::Playbook;
 use std::collections::BTreeMap;
 
-/// When all of it happens, in seconds since the epoch.
+/// The timestamp of all entries, in seconds since the epoch.
 const AT_S: i64 = 1_780_000_000;
 
 /// Runs of one playbook, on any host.
@@ -30,7 +29,7 @@ pub(super) struct Run<'a> {
 }
 
 impl Workload {
-    /// Of the library's first playbook.
+    /// Creates a workload from the library's first playbook.
     pub(super) fn new(ttl_ms: u64) -> Result<Self, ScaleError> {
         let parsed = hale_playbooks::library()
             .into_iter()
@@ -54,7 +53,7 @@ impl Workload {
 
     pub(super) fn acquire(&self, run: &Run<'_>) -> Result<Command, ScaleError> {
         let at = Timestamp::from_secs(AT_S);
-        let wrong = |_| ScaleError::Input("a plan has no canonical form");
+        let invalid = |_| ScaleError::Input("a plan has no canonical form");
         let body = plan::intent(
             &run.plan,
             &self.playbook,
@@ -69,11 +68,11 @@ impl Workload {
             holder: run.key.node_id(),
             ttl_ms: self.ttl_ms,
             execution: run.plan.execution.clone(),
-            plan_digest: plan::digest(&run.plan).map_err(wrong)?,
+            plan_digest: plan::digest(&run.plan).map_err(invalid)?,
             playbook: run.plan.playbook.clone(),
             service: None,
             approval: None,
-            entry: Signed::new(EntryKind::Intent, body.map_err(wrong)?, run.key),
+            entry: Signed::new(EntryKind::Intent, body.map_err(invalid)?, run.key),
         }))
     }
 

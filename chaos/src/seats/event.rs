@@ -1,108 +1,107 @@
-//! What a world of joins and seats tells the oracle.
+//! The events that the membership simulation records for its oracle.
 
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// Nodes by number, in the order in which they first came.
+/// A set of node indices.
 pub type Nodes = BTreeSet<usize>;
 
-/// One thing that happened.
+/// A timestamped event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Happened {
-    /// When, in milliseconds of true time since the world began.
+    /// Milliseconds since the start, unaffected by the nodes' clock skew.
     pub at_ms: u64,
-    /// What.
+    /// The event.
     #[serde(flatten)]
     pub what: What,
 }
 
-/// What happened.
+/// An event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "what")]
 pub enum What {
-    /// How the group's seats are given in this world.
+    /// The policy for Raft roles in this simulation.
     Policy {
-        /// The most that vote.
+        /// The maximum number of voters.
         voters: usize,
-        /// Those that stand by when all vote.
+        /// The number of learners once the voter set is full.
         learners: usize,
     },
-    /// A node is there for the first time.
+    /// A node started for the first time.
     Comes {
-        /// Which.
+        /// The node.
         node: usize,
         /// Its failure domain.
         zone: usize,
-        /// Whether it may come in: it has a token's secret, or founds the cluster, and its clock is
-        /// right.
+        /// Whether it may join: it has a valid token or is the founder, and its clock is correct.
         invited: bool,
     },
-    /// A token was made.
+    /// A join token was created.
     Token {
-        /// Which.
+        /// The token's ID.
         token: String,
-        /// How many it may let in.
+        /// The token's use limit.
         uses: u32,
     },
-    /// A node was put on the roster.
+    /// A node was added to the roster.
     Enrolled {
-        /// Which.
+        /// The node.
         node: usize,
-        /// By which token; who founds the cluster comes without one.
+        /// The token that it used, or `None` for the founder.
         token: Option<String>,
     },
-    /// A node was taken off the roster.
+    /// A node was removed from the roster.
     Removed {
-        /// Which.
+        /// The node.
         node: usize,
     },
-    /// A node runs and is reached.
+    /// A node became reachable.
     Up {
-        /// Which.
+        /// The node.
         node: usize,
     },
-    /// A node does not run, or is reached by nobody.
+    /// A node stopped or became unreachable.
     Down {
-        /// Which.
+        /// The node.
         node: usize,
     },
-    /// A node leads from now on.
+    /// A node became the leader.
     Leads {
-        /// Which.
+        /// The node.
         node: usize,
-        /// In which term.
+        /// The term.
         term: u64,
     },
-    /// A leader begins to change the group.
+    /// A leader started a membership change.
     Begins {
-        /// In which term.
+        /// The term.
         term: u64,
-        /// How, for people.
+        /// A description of the change.
         change: String,
-        /// Who would vote then; nothing if that does not change.
+        /// The resulting voters, or `None` if they stay the same.
         voters: Option<Nodes>,
-        /// Whether it is the second half of a change that a leader before left half done.
+        /// Whether this completes a joint configuration that an earlier leader started.
         finishes: bool,
     },
-    /// What was begun last in this term is done, or was lost.
+    /// The latest change of this term was committed or lost.
     Ends {
-        /// In which term.
+        /// The term.
         term: u64,
     },
-    /// The group is this from now on.
+    /// A new configuration of the Raft group took effect.
     Group {
-        /// Who votes.
+        /// The voters.
         voters: Nodes,
-        /// Who follows without a vote.
+        /// The learners.
         learners: Nodes,
     },
-    /// A fault was put in, for people.
+    /// A fault was injected. The oracle ignores this event.
     Fault {
-        /// Which.
+        /// A description of the fault.
         fault: String,
     },
-    /// The faults are over.
+    /// The faults have ended.
     Quiet,
-    /// The world is over: everything had time to come to rest.
+    /// The simulation has ended, after the cluster had time to settle.
     Over,
 }

@@ -1,40 +1,40 @@
-//! What goes wrong: planned from the seed before the world lives.
+//! The fault schedule, which is generated from the seed before the simulation starts.
 
 use super::Scenario;
 use super::event::What;
 use super::world::{STEP_MS, World};
 
-/// What happens to some node.
+/// A kind of fault. Its `Debug` form appears in the event log.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
-    /// It dies, and comes back after so long, or not by itself.
+    /// The node crashes, and restarts after `back_ms` if that is set.
     Dies { n: usize, back_ms: Option<u64> },
-    /// It dies and comes back again and again.
+    /// The node crashes and restarts repeatedly.
     Flaps { n: usize },
-    /// All of a zone die, and come back.
+    /// All nodes in a zone crash and restart.
     ZoneDies { zone: usize, back_ms: u64 },
-    /// Nobody reaches it.
+    /// The node is unreachable.
     CutOff { n: usize, for_ms: u64 },
-    /// Gossip takes it for dead, and it lives.
+    /// Gossip wrongly reports the node as down.
     Slandered { n: usize, for_ms: u64 },
-    /// Its log does not catch up.
+    /// The node's log does not catch up.
     Lags { n: usize, for_ms: u64 },
-    /// Its disk is full.
+    /// The node's disk is full.
     Unfit { n: usize, for_ms: u64 },
-    /// An operator removes it.
+    /// An operator removes the node.
     Removed { n: usize },
-    /// It comes back.
+    /// The node restarts.
     Back { n: usize },
 }
 
-/// One of them.
+/// A scheduled fault.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Fault {
     pub(super) at_ms: u64,
     pub(super) kind: Kind,
 }
 
-/// How often a node that flaps dies, and for how long it lives and is dead.
+/// The number of crashes of a flapping node, and the length of each up and down period.
 const FLAPS: u64 = 6;
 const FLAP_MS: u64 = 7_000;
 
@@ -61,13 +61,13 @@ impl World {
                 8 => Kind::Unfit { n, for_ms },
                 _ => Kind::Removed { n },
             };
-            self.spread(at_ms, kind, &mut all);
+            self.expand(at_ms, kind, &mut all);
         }
         all
     }
 
-    /// A fault and what follows of it.
-    fn spread(&self, at_ms: u64, kind: Kind, all: &mut Vec<Fault>) {
+    /// Expands a fault into its individual crashes and restarts.
+    fn expand(&self, at_ms: u64, kind: Kind, all: &mut Vec<Fault>) {
         let mut add = |at_ms, kind| all.push(Fault { at_ms, kind });
         match kind {
             Kind::Flaps { n } => {
@@ -94,9 +94,9 @@ impl World {
         }
     }
 
-    pub(super) fn break_something(&mut self, kind: Kind) {
+    pub(super) fn inject(&mut self, kind: Kind) {
         let now_ms = self.now_ms;
-        let (n, was_there) = match kind {
+        let (n, has_arrived) = match kind {
             Kind::Dies { n, .. }
             | Kind::Flaps { n }
             | Kind::CutOff { n, .. }
@@ -104,13 +104,13 @@ impl World {
             | Kind::Lags { n, .. }
             | Kind::Unfit { n, .. }
             | Kind::Removed { n }
-            | Kind::Back { n } => (n, self.nodes[n].comes_ms <= now_ms),
+            | Kind::Back { n } => (n, self.nodes[n].arrives_ms <= now_ms),
             Kind::ZoneDies { .. } => return,
         };
-        if !was_there {
+        if !has_arrived {
             return;
         }
-        self.tell(What::Fault {
+        self.emit(What::Fault {
             fault: format!("{kind:?}"),
         });
         let node = &mut self.nodes[n];
@@ -118,7 +118,7 @@ impl World {
             Kind::Dies { .. } => self.stop(n),
             Kind::Back { .. } => self.start(n),
             Kind::CutOff { for_ms, .. } => node.cut_until_ms = now_ms + for_ms,
-            Kind::Slandered { for_ms, .. } => node.slandered_until_ms = now_ms + for_ms,
+            Kind::Slandered { for_ms, .. } => node.false_down_until_ms = now_ms + for_ms,
             Kind::Lags { for_ms, .. } => node.lags_until_ms = now_ms + for_ms,
             Kind::Unfit { for_ms, .. } => node.unfit_until_ms = now_ms + for_ms,
             Kind::Removed { .. } => self.remove(n),
@@ -126,13 +126,12 @@ impl World {
         }
     }
 
-    /// The faults end. Of the nodes that are down some stay so, but as many voters come back as it
-    /// takes to decide anything at all.
-    pub(super) fn come_to_rest(&mut self) {
+    /// Ends the faults. Some nodes stay down, but enough voters restart to form a quorum.
+    pub(super) fn end_faults(&mut self) {
         for n in 0..self.nodes.len() {
             let node = &mut self.nodes[n];
             node.cut_until_ms = node.cut_until_ms.min(self.now_ms);
-            node.slandered_until_ms = node.slandered_until_ms.min(self.now_ms);
+            node.false_down_until_ms = node.false_down_until_ms.min(self.now_ms);
             node.lags_until_ms = 0;
             node.unfit_until_ms = 0;
             if self.rng.chance(500) {
@@ -140,7 +139,7 @@ impl World {
             }
         }
         for n in 0..self.nodes.len() {
-            if !self.raft.goes_on(self, None) && self.nodes[n].comes_ms <= self.now_ms {
+            if !self.raft.can_commit(self, None) && self.nodes[n].arrives_ms <= self.now_ms {
                 self.start(n);
             }
         }

@@ -1,6 +1,6 @@
-//! Raft as the seats see it: who leads, who is heard, and changes of membership that take their time
-//! and can be lost. The planner is the product's; the rest is a model of `hale-consensus`'s shell
-//! around it, which begins nothing while something is under way.
+//! A model of Raft elections, acknowledgements and membership changes, which take time and can be
+//! lost. It calls the real planner and, like the driver in `hale-consensus`, starts one change at a
+//! time.
 
 use super::event::{Nodes, What};
 use super::world::World;
@@ -9,21 +9,21 @@ use hale_model::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A follower that has not heard from a leader for so long has another elected, in milliseconds.
+/// The range of the election timeout.
 const ELECTION_MS: (u64, u64) = (500, 2_500);
-/// What a half of a change takes at least, in milliseconds.
-const HALF_MS: (u64, u64) = (0, 2_500);
-/// A new learner's log takes so long, in milliseconds.
+/// The range of the minimum duration of each phase of a change.
+const PHASE_MS: (u64, u64) = (0, 2_500);
+/// The range of the time that a new learner needs to catch up.
 const CATCH_UP_MS: (u64, u64) = (500, 6_000);
 
 /// A change that is not committed yet.
-struct UnderWay {
+struct PendingChange {
     change: Change,
-    /// It is committed from then on, as soon as the majorities have it.
+    /// The earliest time at which it commits, given a quorum.
     at_ms: u64,
 }
 
-/// The group.
+/// The state of the Raft group.
 #[derive(Default)]
 pub(super) struct Raft {
     pub(super) leader: Option<usize>,
@@ -31,63 +31,63 @@ pub(super) struct Raft {
     voters: Nodes,
     learners: Nodes,
     joint: Option<Nodes>,
-    under_way: Option<UnderWay>,
+    pending: Option<PendingChange>,
     leads_since_ms: u64,
     elects_at_ms: Option<u64>,
-    /// When each acknowledged last, to this leader.
+    /// The time of each node's latest acknowledgement to the current leader.
     acknowledged: BTreeMap<usize, u64>,
-    /// When each learner's log is close to the leader's.
+    /// The time at which each learner has caught up.
     caught_up_at: BTreeMap<usize, u64>,
 }
 
 impl Raft {
-    pub(super) fn found(&mut self, founder: usize) {
+    pub(super) fn bootstrap(&mut self, founder: usize) {
         self.leader = Some(founder);
         self.term = 1;
         self.voters = Nodes::from([founder]);
     }
 
-    /// Whether a majority of each set that votes can decide something.
+    /// Returns whether a majority of each voter set is responsive.
     fn has_majority(&self, world: &World, without: Option<usize>) -> bool {
-        let counts = |n: &&usize| world.answers(**n) && Some(**n) != without;
+        let counts = |n: &&usize| world.is_responsive(**n) && Some(**n) != without;
         let sets = [Some(&self.voters), self.joint.as_ref()];
         let mut sets = sets.into_iter().flatten();
         sets.all(|set| set.iter().filter(counts).count() > set.len() / 2)
     }
 
-    /// Who votes once what is under way is done, if that changes it: that counts as soon as it is in
-    /// the leader's log, as in Raft.
+    /// Returns the voters of the pending change. As in Raft, they count as soon as the change is in
+    /// the leader's log.
     fn next_voters(&self, world: &World) -> Option<Nodes> {
-        match &self.under_way.as_ref()?.change {
-            Change::SetVoters(ids) | Change::FinishJoint(ids) => Some(world.places(ids)),
+        match &self.pending.as_ref()?.change {
+            Change::SetVoters(ids) | Change::FinishJoint(ids) => Some(world.indices_of(ids)),
             _ => None,
         }
     }
 
-    /// Whether what is under way can be decided, and what comes after it.
-    pub(super) fn goes_on(&self, world: &World, without: Option<usize>) -> bool {
-        let counts = |n: &&usize| world.answers(**n) && Some(**n) != without;
+    /// Returns whether both the current and the pending configuration have a quorum.
+    pub(super) fn can_commit(&self, world: &World, without: Option<usize>) -> bool {
+        let counts = |n: &&usize| world.is_responsive(**n) && Some(**n) != without;
         let next = self.next_voters(world);
         let has_next = next.is_none_or(|next| next.iter().filter(counts).count() > next.len() / 2);
         has_next && self.has_majority(world, without)
     }
 
-    /// Whether somebody leads who can have something written.
+    /// Returns whether there is a leader with a quorum.
     pub(super) fn can_write(&self, world: &World) -> bool {
-        let leads = self.leader.is_some_and(|l| world.is_reached(l));
+        let leads = self.leader.is_some_and(|l| world.is_reachable(l));
         leads && self.has_majority(world, None)
     }
 
-    /// Whether a majority is left without this one.
+    /// Returns whether a quorum remains without node `n`.
     pub(super) fn can_spare(&self, world: &World, n: usize) -> bool {
         let is_next = self
             .next_voters(world)
             .is_some_and(|next| next.contains(&n));
         let votes = is_next || self.all_voters().contains(&n);
-        !votes || self.goes_on(world, Some(n))
+        !votes || self.can_commit(world, Some(n))
     }
 
-    /// Who votes, both halves of them while they change.
+    /// Returns the voters, including both sets of a joint configuration.
     pub(super) fn all_voters(&self) -> Nodes {
         let mut all = self.voters.clone();
         all.extend(self.joint.iter().flatten());
@@ -96,14 +96,14 @@ impl Raft {
 }
 
 impl World {
-    pub(super) fn tell_group(&mut self) {
+    pub(super) fn emit_group(&mut self) {
         let (voters, learners) = (self.raft.voters.clone(), self.raft.learners.clone());
-        self.tell(What::Group { voters, learners });
+        self.emit(What::Group { voters, learners });
     }
 
     pub(super) fn step_raft(&mut self) {
         self.elect();
-        let Some(leader) = self.raft.leader.filter(|l| self.is_reached(*l)) else {
+        let Some(leader) = self.raft.leader.filter(|l| self.is_reachable(*l)) else {
             return;
         };
         let members: Vec<usize> = self
@@ -113,36 +113,36 @@ impl World {
             .copied()
             .collect();
         for n in members {
-            if self.answers(n) {
+            if self.is_responsive(n) {
                 self.raft.acknowledged.insert(n, self.now_ms);
             }
         }
-        if self.raft.under_way.is_some() {
-            return self.carry_on();
+        if self.raft.pending.is_some() {
+            return self.advance_change();
         }
         let Some(change) = self.plan(leader) else {
             return;
         };
-        let half = self.rng.within(HALF_MS.0, HALF_MS.1);
+        let delay = self.rng.within(PHASE_MS.0, PHASE_MS.1);
         let voters = match &change {
-            Change::SetVoters(ids) | Change::FinishJoint(ids) => Some(self.places(ids)),
+            Change::SetVoters(ids) | Change::FinishJoint(ids) => Some(self.indices_of(ids)),
             _ => None,
         };
-        self.tell(What::Begins {
+        self.emit(What::Begins {
             term: self.raft.term,
             change: change.to_string(),
             voters,
             finishes: matches!(change, Change::FinishJoint(_)),
         });
-        self.raft.under_way = Some(UnderWay {
+        self.raft.pending = Some(PendingChange {
             change,
-            at_ms: self.now_ms + half,
+            at_ms: self.now_ms + delay,
         });
     }
 
-    /// A leader that no majority hears is followed by another that one does.
+    /// Elects a new leader if the current one has lost its quorum.
     fn elect(&mut self) {
-        let leads = self.raft.leader.is_some_and(|l| self.is_reached(l));
+        let leads = self.raft.leader.is_some_and(|l| self.is_reachable(l));
         if leads && self.raft.has_majority(self, None) {
             self.raft.elects_at_ms = None;
             return;
@@ -152,11 +152,15 @@ impl World {
         if at_ms > self.now_ms || !self.raft.has_majority(self, None) {
             return;
         }
-        // Whoever has the newer half may lead, and so may a voter that stays.
-        let able = self.raft.joint.as_ref().unwrap_or(&self.raft.voters);
-        let able: Vec<usize> = able.iter().copied().filter(|n| self.answers(*n)).collect();
-        let next = able
-            .get(self.rng.within(0, able.len() as u64) as usize)
+        // In a joint configuration, the candidates are the members of the new voter set.
+        let eligible = self.raft.joint.as_ref().unwrap_or(&self.raft.voters);
+        let eligible: Vec<usize> = eligible
+            .iter()
+            .copied()
+            .filter(|n| self.is_responsive(*n))
+            .collect();
+        let next = eligible
+            .get(self.rng.within(0, eligible.len() as u64) as usize)
             .copied();
         if let Some(next) = next {
             self.take_over(next);
@@ -165,13 +169,13 @@ impl World {
 
     fn take_over(&mut self, next: usize) {
         let term = self.raft.term;
-        // What was not committed under the leader before is committed by the next one, or lost.
-        if let Some(UnderWay { change, .. }) = self.raft.under_way.take() {
+        // The new leader either commits or discards its predecessor's pending change.
+        if let Some(PendingChange { change, .. }) = self.raft.pending.take() {
             if self.rng.chance(500) {
                 self.commit(&change);
             }
-            self.raft.under_way = None;
-            self.tell(What::Ends { term });
+            self.raft.pending = None;
+            self.emit(What::Ends { term });
         }
         let raft = &mut self.raft;
         raft.term += 1;
@@ -180,7 +184,7 @@ impl World {
         raft.elects_at_ms = None;
         raft.acknowledged.clear();
         let term = raft.term;
-        self.tell(What::Leads { node: next, term });
+        self.emit(What::Leads { node: next, term });
     }
 
     fn plan(&self, leader: usize) -> Option<Change> {
@@ -194,12 +198,12 @@ impl World {
             is_joint: raft.joint.is_some(),
             joint_target: raft.joint.as_ref().map(ids).unwrap_or_default(),
         };
-        let roster = self.ledger.roster().filter_map(|(id, _)| self.place(id));
+        let roster = self.ledger.roster().filter_map(|(id, _)| self.index_of(id));
         let roster: Vec<Candidate> = roster.map(|n| self.candidate(n, leader)).collect();
         planner::plan(&group, &roster, &self.policy)
     }
 
-    /// What the leader knows of a node.
+    /// Returns the leader's view of a node.
     fn candidate(&self, n: usize, leader: usize) -> Candidate {
         let (node, raft) = (&self.nodes[n], &self.raft);
         let zone = format!("zone-{}", node.zone);
@@ -231,58 +235,58 @@ impl World {
         }
     }
 
-    fn places(&self, ids: &BTreeSet<NodeId>) -> Nodes {
-        ids.iter().filter_map(|id| self.place(id)).collect()
+    fn indices_of(&self, ids: &BTreeSet<NodeId>) -> Nodes {
+        ids.iter().filter_map(|id| self.index_of(id)).collect()
     }
 
-    /// What is under way is committed once majorities have it.
-    fn carry_on(&mut self) {
-        let can_commit = self.raft.goes_on(self, None);
-        let Some(UnderWay { change, at_ms }) = self.raft.under_way.take() else {
+    /// Commits the pending change once it is due and has a quorum.
+    fn advance_change(&mut self) {
+        let can_commit = self.raft.can_commit(self, None);
+        let Some(PendingChange { change, at_ms }) = self.raft.pending.take() else {
             return;
         };
         if at_ms > self.now_ms || !can_commit {
-            self.raft.under_way = Some(UnderWay { change, at_ms });
+            self.raft.pending = Some(PendingChange { change, at_ms });
             return;
         }
         let term = self.raft.term;
         if let Some(rest) = self.commit(&change) {
-            let at_ms = self.now_ms + self.rng.within(HALF_MS.0, HALF_MS.1);
+            let at_ms = self.now_ms + self.rng.within(PHASE_MS.0, PHASE_MS.1);
             let change = rest;
-            self.raft.under_way = Some(UnderWay { change, at_ms });
+            self.raft.pending = Some(PendingChange { change, at_ms });
             return;
         }
-        self.tell(What::Ends { term });
-        // Who has no seat any more leads no more.
+        self.emit(What::Ends { term });
+        // A leader that is no longer a voter steps down.
         let leader = self.raft.leader.filter(|l| self.raft.voters.contains(l));
         self.raft.leader = leader;
     }
 
-    /// What is committed is so; a change of voters has another half.
+    /// Applies a committed change. Returns the second phase of a voter change.
     fn commit(&mut self, change: &Change) -> Option<Change> {
         match change {
             Change::AddLearner(id) => {
-                let n = self.place(id)?;
+                let n = self.index_of(id)?;
                 let after = self.rng.within(CATCH_UP_MS.0, CATCH_UP_MS.1);
                 self.raft.learners.insert(n);
                 self.raft.caught_up_at.insert(n, self.now_ms + after);
             }
             Change::RemoveLearner(id) => {
-                let n = self.place(id)?;
+                let n = self.index_of(id)?;
                 self.raft.learners.remove(&n);
             }
             Change::SetVoters(ids) if self.raft.joint.is_none() => {
-                self.raft.joint = Some(self.places(ids));
+                self.raft.joint = Some(self.indices_of(ids));
                 return Some(Change::FinishJoint(ids.clone()));
             }
             Change::SetVoters(ids) | Change::FinishJoint(ids) => {
-                let new = self.places(ids);
+                let new = self.indices_of(ids);
                 self.raft.learners.retain(|n| !new.contains(n));
                 self.raft.voters = new;
                 self.raft.joint = None;
             }
         }
-        self.tell_group();
+        self.emit_group();
         None
     }
 }

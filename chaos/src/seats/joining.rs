@@ -1,6 +1,5 @@
-//! How nodes come in: the product's words and proofs over a connection that may break at any moment,
-//! and the real ledger, which spends the tokens. The shell between the two is that of a member which
-//! reads its own copy and has the leader write.
+//! Simulates joins with the real messages, proofs and ledger, over connections that may fail at any
+//! time. A member validates a request against its own replica and forwards the write to the leader.
 
 use super::event::What;
 use super::world::World;
@@ -13,32 +12,32 @@ use hale_model::{Timestamp, TokenId, canonical, wire};
 use serde_json::json;
 use std::ops::Range;
 
-/// The two tokens of a world and how many each may let in; few enough that some stay out.
+/// The join tokens and the ranges of their use limits, which are low enough to exclude some nodes.
 const TOKENS: [(&str, Range<u64>); 2] = [("tok_a", 1..6), ("tok_b", 2..9)];
-/// A stranger without an answer asks again after a while, in milliseconds.
-const AGAIN_MS: Range<u64> = 2_000..15_000;
-/// What a wall clock says at the beginning, in milliseconds since the epoch.
+/// The range of the delay before a join request is retried.
+const RETRY_DELAY_MS: Range<u64> = 2_000..15_000;
+/// The initial wall clock, in milliseconds since the epoch.
 const EPOCH_MS: i64 = 1_780_000_000_000;
 
-/// With what a node comes.
+/// A node's join credentials.
 #[derive(Debug, Clone)]
 pub(super) struct Invitation {
     token: JoinToken,
     genuine: bool,
 }
 
-fn secret(which: usize) -> [u8; 32] {
-    [which as u8 + 1; 32]
+fn secret(index: usize) -> [u8; 32] {
+    [index as u8 + 1; 32]
 }
 
 impl Invitation {
-    /// Most know a token's secret; some have only heard its name.
+    /// Draws a token. A few nodes get a valid name with the wrong secret.
     pub(super) fn draw(n: u64, rng: &mut Rng) -> Self {
-        let which = rng.within(0, TOKENS.len() as u64) as usize;
+        let index = rng.within(0, TOKENS.len() as u64) as usize;
         let genuine = n == 0 || !rng.chance(80);
-        let secret = if genuine { secret(which) } else { [99; 32] };
+        let secret = if genuine { secret(index) } else { [99; 32] };
         Self {
-            token: JoinToken::new(TOKENS[which].0, secret),
+            token: JoinToken::new(TOKENS[index].0, secret),
             genuine,
         }
     }
@@ -48,12 +47,12 @@ impl Invitation {
     }
 }
 
-/// How far a node's joining is.
+/// The progress of a node's join.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Joining {
-    /// When it asks, or asks again.
-    asks_at_ms: u64,
-    /// What a member has the leader write for it, and when that is written.
+    /// The time of the next request.
+    next_request_ms: u64,
+    /// The pending admission command and its commit time.
     admission: Option<(u64, Command)>,
 }
 
@@ -77,21 +76,21 @@ impl World {
             entry,
         });
         self.nodes[0].is_member = true;
-        self.tell(What::Enrolled {
+        self.emit(What::Enrolled {
             node: 0,
             token: None,
         });
     }
 
-    pub(super) fn make_tokens(&mut self) {
-        for (which, (name, uses)) in TOKENS.into_iter().enumerate() {
+    pub(super) fn create_tokens(&mut self) {
+        for (index, (name, uses)) in TOKENS.into_iter().enumerate() {
             let uses = self.rng.within(uses.start, uses.end) as u32;
             let body = canonical::to_bytes(&json!({"token": name})).unwrap_or_default();
             let Ok(id) = TokenId::new(name) else { continue };
             let entry = Signed::new(EntryKind::Token, body, &self.nodes[0].key);
             self.write(Command::CreateToken {
                 id,
-                verifier: JoinToken::new(name, secret(which)).verifier(),
+                verifier: JoinToken::new(name, secret(index)).verifier(),
                 uses,
                 ttl_ms: 86_400_000,
                 by: "simulated".into(),
@@ -99,7 +98,7 @@ impl World {
                 entry,
             });
             let token = name.to_owned();
-            self.tell(What::Token { token, uses });
+            self.emit(What::Token { token, uses });
         }
     }
 
@@ -112,19 +111,19 @@ impl World {
                 }
             }
             let node = &self.nodes[n];
-            let is_due = node.joining.asks_at_ms <= self.now_ms && !node.is_member;
-            if is_due && self.is_reached(n) {
-                let pause = self.rng.within(AGAIN_MS.start, AGAIN_MS.end);
-                self.nodes[n].joining.asks_at_ms = self.now_ms + pause;
-                self.ask(n);
+            let is_due = node.joining.next_request_ms <= self.now_ms && !node.is_member;
+            if is_due && self.is_reachable(n) {
+                let pause = self.rng.within(RETRY_DELAY_MS.start, RETRY_DELAY_MS.end);
+                self.nodes[n].joining.next_request_ms = self.now_ms + pause;
+                self.request_join(n);
             }
         }
     }
 
-    /// A stranger asks a member, which may answer, or not be heard.
-    fn ask(&mut self, n: usize) {
+    /// Sends a join request to a random member. The response may be lost.
+    fn request_join(&mut self, n: usize) {
         let members: Vec<usize> = (0..self.nodes.len())
-            .filter(|m| *m != n && self.nodes[*m].is_member && self.is_reached(*m))
+            .filter(|m| *m != n && self.nodes[*m].is_member && self.is_reachable(*m))
             .collect();
         let Some(member) = members.get(self.rng.within(0, members.len() as u64) as usize) else {
             return;
@@ -134,45 +133,45 @@ impl World {
         let clock_ms = self.wall() + node.skew_ms;
         let (token, host) = (&node.invitation.token, node.host.clone());
         let hello = Hello::new(token, host, "1.0.0", clock_ms);
-        let said = Proven::new(&hello, &token.verifier(), End::Joiner, &exported);
-        let Some(admission) = said
+        let proof = Proven::new(&hello, &token.verifier(), End::Joiner, &exported);
+        let Some(admission) = proof
             .ok()
-            .and_then(|s| self.consider(member, n, &s, &exported))
+            .and_then(|s| self.validate(member, n, &s, &exported))
         else {
             return;
         };
-        // What a member knows already is answered at once.
+        // A node that is already on the roster needs no write.
         let node = &self.nodes[n];
         let is_known = self
             .ledger
             .roster()
             .any(|(id, h)| *id == node.id && *h == node.host);
-        let (writes_at, is_heard) = (
+        let (writes_at, is_delivered) = (
             self.now_ms + self.rng.within(0, 4_000),
             self.rng.chance(700),
         );
         match is_known {
-            true => self.nodes[n].is_member = is_heard,
+            true => self.nodes[n].is_member = is_delivered,
             false => self.nodes[n].joining.admission = Some((writes_at, admission)),
         }
     }
 
-    /// What a member makes of a stranger: what it has written, if it lets it in.
-    fn consider(
+    /// Validates a join request, and returns the command that admits the node.
+    fn validate(
         &self,
         member: usize,
-        stranger: usize,
-        said: &Proven,
+        joiner: usize,
+        proof: &Proven,
         exported: &[u8; 32],
     ) -> Option<Command> {
-        let hello: Hello = wire::decode(&said.said).ok()?;
+        let hello: Hello = wire::decode(&proof.said).ok()?;
         hello.check(self.wall()).ok()?;
         let token = TokenId::new(hello.token.clone()).ok()?;
         let known = self.ledger.token(&token)?;
-        if !said.holds(&known.verifier, End::Joiner, exported) || !known.live {
+        if !proof.holds(&known.verifier, End::Joiner, exported) || !known.live {
             return None;
         }
-        let (node, by) = (self.nodes[stranger].id, &self.nodes[member].key);
+        let (node, by) = (self.nodes[joiner].id, &self.nodes[member].key);
         let entry = enrolment::sign(node, &hello.host, by);
         let host = hello.host;
         Some(Command::Admit {
@@ -188,15 +187,15 @@ impl World {
             return;
         };
         let token = token.to_string();
-        // Written, though the answer may get lost: the stranger asks again then.
+        // If the response is lost, the node retries although it is already enrolled.
         if let Answer::Done { entry: Some(_) } = self.write(command) {
             let token = Some(token);
-            self.tell(What::Enrolled { node: n, token });
-            self.nodes[n].is_member = self.rng.chance(700) && self.is_reached(n);
+            self.emit(What::Enrolled { node: n, token });
+            self.nodes[n].is_member = self.rng.chance(700) && self.is_reachable(n);
         }
     }
 
-    /// An operator removes a node, if a majority of those who vote is left.
+    /// Removes a node as an operator would, unless that would lose the quorum.
     pub(super) fn remove(&mut self, n: usize) {
         let node = &self.nodes[n];
         let is_enrolled = self.ledger.is_enrolled(&node.id);
@@ -216,8 +215,8 @@ impl World {
             entry,
         };
         if let Answer::Done { entry: Some(_) } = self.write(command) {
-            self.tell(What::Removed { node: n });
-            // It does not know that it may not come back, and tries.
+            self.emit(What::Removed { node: n });
+            // The node is unaware of its removal and tries to rejoin.
             self.nodes[n].is_member = false;
         }
     }

@@ -1,136 +1,135 @@
-//! The oracle of joins and seats: reads what happened and says what did not hold. It shares no code
-//! with what it judges.
+//! Checks the membership simulation's events for invariant violations. It shares no code with the
+//! system under test.
 
 use super::event::{Happened, Nodes, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node that has been down for less may still be taken for alive, in milliseconds: the time until
-/// gossip and Raft agree that it has failed.
-const NOTICED_MS: u64 = 20_000;
-/// A node is alive for so long before it is moved for balance, in milliseconds, and what that takes.
+/// The time that gossip and Raft may take to agree that a node has failed.
+const DETECTION_MS: u64 = 20_000;
+/// The uptime before a node is eligible for rebalancing, plus the time that rebalancing takes.
 const SETTLED_MS: u64 = 60_000;
-/// In the end nothing has changed for so long, in milliseconds.
-const REST_MS: u64 = 120_000;
-/// From when it is quiet until it rests, no more changes than these.
+/// The minimum time without changes at the end of a simulation.
+const MIN_STABLE_MS: u64 = 120_000;
+/// The maximum number of changes after the faults have ended.
 const MAX_CHANGES: usize = 24;
 
-/// Something that must always hold and did not.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    /// A change was begun before the one before it had ended.
+    /// A change started before the previous one had ended.
     #[error("at {at_ms} ms `{change}` started during another change")]
     TwoAtOnce {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// The later one.
+        /// The second change.
         change: String,
     },
-    /// A change would leave, or has left, no majority of those who vote.
+    /// A proposed or committed voter set has no live majority.
     #[error("at {at_ms} ms only {up} of the voters {voters:?} were live")]
     NoQuorum {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Who would vote.
+        /// The voters.
         voters: Nodes,
-        /// How many of them live.
+        /// The number of live voters.
         up: usize,
     },
-    /// More have a seat than the policy gives, or an even number votes.
+    /// The group exceeds the policy's size or has an even number of voters.
     #[error("at {at_ms} ms the group has {voters} voters and {learners} learners")]
     Seats {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// How many vote.
+        /// The number of voters.
         voters: usize,
-        /// How many stand by.
+        /// The number of learners.
         learners: usize,
     },
-    /// Somebody has a seat who is not on the roster.
+    /// A member of the Raft group is not on the roster.
     #[error("at {at_ms} ms node {node} joined the Raft group but is not on the roster")]
-    SeatedStranger {
-        /// When.
+    NotEnrolled {
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Who.
+        /// The node.
         node: usize,
     },
-    /// In the end the seats are not those that the nodes that live could fill.
+    /// The final voter set has the wrong size or a dead member, although enough nodes are live.
     #[error("the final voters are {voters:?}; {wanted} are expected, and {dead:?} are down")]
     NotConverged {
-        /// Who votes.
+        /// The voters.
         voters: Nodes,
-        /// How many should.
+        /// The expected number of voters.
         wanted: usize,
-        /// Who of them is down or gone.
+        /// The voters that are down or removed.
         dead: Nodes,
     },
-    /// In the end the voters are in fewer zones than they could be.
+    /// The final voters span fewer zones than they could.
     #[error("the final voters span {zones} zones of {possible} possible")]
     NotSpread {
-        /// In how many.
+        /// The number of zones with a voter.
         zones: usize,
-        /// In how many they could be.
+        /// The achievable number of zones.
         possible: usize,
     },
-    /// The group does not come to rest though nothing happens.
+    /// The group keeps changing after the faults have ended.
     #[error("{changes} changes after the last fault, the last {rest_ms} ms before the end")]
     Restless {
-        /// How many.
+        /// The number of changes.
         changes: usize,
-        /// How long nothing changed in the end.
+        /// The time from the last change to the end.
         rest_ms: u64,
     },
-    /// A node that was removed is back.
+    /// A removed node rejoined.
     #[error("at {at_ms} ms removed node {node} rejoined")]
     CameBack {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The node.
         node: usize,
     },
-    /// A token let in more than it may.
+    /// A token was used more often than its limit allows.
     #[error("at {at_ms} ms token {token} was used {used} times; the limit is {uses}")]
     TokenOverused {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The token's ID.
         token: String,
-        /// How many it has let in.
+        /// The number of uses.
         used: u32,
-        /// How many it may.
+        /// The token's use limit.
         uses: u32,
     },
-    /// A node was let in that had no right to come.
+    /// A node was admitted without valid credentials.
     #[error("at {at_ms} ms node {node} joined without a token")]
     Uninvited {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// Which.
+        /// The node.
         node: usize,
     },
-    /// Two nodes lead in one term.
+    /// A term had two leaders.
     #[error("at {at_ms} ms node {node} leads in term {term}, which had a leader")]
     TwoLeaders {
-        /// When.
+        /// The time in milliseconds.
         at_ms: u64,
-        /// The later one.
+        /// The second leader.
         node: usize,
-        /// In which term.
+        /// The term.
         term: u64,
     },
 }
 
-/// What did not hold, in the order it was found.
+/// Returns the violations in a log, in the order in which they were found.
 pub fn judge(log: &[Happened]) -> Vec<Violation> {
-    let mut judge = Judge::default();
+    let mut judge = Checker::default();
     for happened in log {
-        judge.hear(happened.at_ms, &happened.what);
+        judge.observe(happened.at_ms, &happened.what);
     }
-    judge.wrong
+    judge.violations
 }
 
 #[derive(Default)]
-struct Judge {
-    wrong: Vec<Violation>,
+struct Checker {
+    violations: Vec<Violation>,
     max_voters: usize,
     max_learners: usize,
     zones: BTreeMap<usize, usize>,
@@ -143,15 +142,15 @@ struct Judge {
     voters: Nodes,
     learners: Nodes,
     terms: BTreeSet<u64>,
-    /// Terms in which a change is under way.
+    /// The terms with a change in progress.
     changing: BTreeSet<u64>,
     quiet: bool,
     changes: usize,
     changed_ms: u64,
 }
 
-impl Judge {
-    fn hear(&mut self, at_ms: u64, what: &What) {
+impl Checker {
+    fn observe(&mut self, at_ms: u64, what: &What) {
         match what {
             What::Policy { voters, learners } => {
                 (self.max_voters, self.max_learners) = (*voters, *learners);
@@ -185,7 +184,8 @@ impl Judge {
             What::Leads { node, term } => {
                 if !self.terms.insert(*term) {
                     let (node, term) = (*node, *term);
-                    self.wrong.push(Violation::TwoLeaders { at_ms, node, term });
+                    self.violations
+                        .push(Violation::TwoLeaders { at_ms, node, term });
                 }
             }
             What::Begins {
@@ -194,11 +194,11 @@ impl Judge {
                 voters,
                 finishes,
             } => {
-                self.begins(at_ms, *term, change);
-                // Those who vote now have to take the decision, those who vote then to keep it.
+                self.change_started(at_ms, *term, change);
+                // Both the current and the proposed voters need a quorum.
                 let deciding = (!finishes).then(|| self.voters.clone());
                 for voters in deciding.iter().chain(voters) {
-                    self.counted_on(at_ms, voters);
+                    self.check_apparent_quorum(at_ms, voters);
                 }
             }
             What::Ends { term } => {
@@ -210,16 +210,16 @@ impl Judge {
                 self.quiet = true;
                 self.changed_ms = at_ms;
             }
-            What::Over => self.over(at_ms),
+            What::Over => self.check_final_state(at_ms),
         }
     }
 
     fn enrolled(&mut self, at_ms: u64, node: usize, token: Option<&String>) {
         if self.removed.contains_key(&node) {
-            self.wrong.push(Violation::CameBack { at_ms, node });
+            self.violations.push(Violation::CameBack { at_ms, node });
         }
         if !self.invited.contains(&node) {
-            self.wrong.push(Violation::Uninvited { at_ms, node });
+            self.violations.push(Violation::Uninvited { at_ms, node });
         }
         self.enrolled.insert(node);
         let Some(token) = token else { return };
@@ -227,7 +227,7 @@ impl Judge {
         *used += 1;
         if used > uses {
             let (token, used, uses) = (token.clone(), *used, *uses);
-            self.wrong.push(Violation::TokenOverused {
+            self.violations.push(Violation::TokenOverused {
                 at_ms,
                 token,
                 used,
@@ -236,29 +236,30 @@ impl Judge {
         }
     }
 
-    fn begins(&mut self, at_ms: u64, term: u64, change: &str) {
+    fn change_started(&mut self, at_ms: u64, term: u64, change: &str) {
         if !self.changing.insert(term) {
             let change = change.to_owned();
-            self.wrong.push(Violation::TwoAtOnce { at_ms, change });
+            self.violations.push(Violation::TwoAtOnce { at_ms, change });
         }
     }
 
-    /// Whether a majority of these could be taken for alive: who died a moment ago can't be known to
-    /// be dead.
-    fn counted_on(&mut self, at_ms: u64, voters: &Nodes) {
+    /// Checks that a majority of the voters could appear live. A recent failure is not yet
+    /// detectable.
+    fn check_apparent_quorum(&mut self, at_ms: u64, voters: &Nodes) {
         let counts = |n: &&usize| {
             let down = self.down_since.get(n);
-            down.is_none_or(|since| at_ms - since < NOTICED_MS)
+            down.is_none_or(|since| at_ms - since < DETECTION_MS)
         };
         let up = voters.iter().filter(counts).count();
-        self.quorum(at_ms, voters, up);
+        self.check_quorum(at_ms, voters, up);
     }
 
-    /// Whether so many are a majority of these.
-    fn quorum(&mut self, at_ms: u64, voters: &Nodes, up: usize) {
+    /// Checks that `up` is a majority of the voters.
+    fn check_quorum(&mut self, at_ms: u64, voters: &Nodes, up: usize) {
         if up <= voters.len() / 2 {
             let voters = voters.clone();
-            self.wrong.push(Violation::NoQuorum { at_ms, voters, up });
+            self.violations
+                .push(Violation::NoQuorum { at_ms, voters, up });
         }
     }
 
@@ -268,41 +269,40 @@ impl Judge {
             self.changed_ms = at_ms;
         }
         let is_new = *voters != self.voters;
-        // A group that took a decision had a majority to take it.
+        // A new voter set can only have been committed with a quorum.
         if is_new && !self.voters.is_empty() {
             let is_up = |n: &&usize| self.up_since.contains_key(n);
             let up = voters.iter().filter(is_up).count();
-            self.quorum(at_ms, voters, up);
+            self.check_quorum(at_ms, voters, up);
         }
-        // For each seat that is still to be filled one more may stand by; and one while it takes the
-        // place of another that stands by.
-        let to_come = self.max_voters.saturating_sub(voters.len()) + 1;
+        // Allow an extra learner for each missing voter, and one more during a learner's
+        // replacement.
+        let extra = self.max_voters.saturating_sub(voters.len()) + 1;
         let is_odd = voters.len() % 2 == 1;
-        if !is_odd || voters.len() > self.max_voters || learners.len() > self.max_learners + to_come
-        {
+        if !is_odd || voters.len() > self.max_voters || learners.len() > self.max_learners + extra {
             let (voters, learners) = (voters.len(), learners.len());
-            self.wrong.push(Violation::Seats {
+            self.violations.push(Violation::Seats {
                 at_ms,
                 voters,
                 learners,
             });
         }
         let before = &self.voters | &self.learners;
-        self.seated(at_ms, &(&(voters | learners) - &before), NOTICED_MS);
+        self.check_enrolled(at_ms, &(&(voters | learners) - &before), DETECTION_MS);
         (self.voters, self.learners) = (voters.clone(), learners.clone());
     }
 
-    /// Whether all of these are on the roster, or were not long ago: a change takes its time.
-    fn seated(&mut self, at_ms: u64, nodes: &Nodes, long_ms: u64) {
+    /// Checks that the nodes are on the roster, or were removed within the grace period.
+    fn check_enrolled(&mut self, at_ms: u64, nodes: &Nodes, grace_ms: u64) {
         for node in nodes - &self.enrolled {
             let removed = self.removed.get(&node);
-            if removed.is_none_or(|since| at_ms - since > long_ms) {
-                self.wrong.push(Violation::SeatedStranger { at_ms, node });
+            if removed.is_none_or(|since| at_ms - since > grace_ms) {
+                self.violations.push(Violation::NotEnrolled { at_ms, node });
             }
         }
     }
 
-    /// How many should vote of so many on the roster.
+    /// Returns the expected number of voters for the roster's size.
     fn wanted(&self) -> usize {
         match self.enrolled.len() {
             0..=2 => 1,
@@ -311,16 +311,17 @@ impl Judge {
         }
     }
 
-    fn over(&mut self, at_ms: u64) {
+    fn check_final_state(&mut self, at_ms: u64) {
         let rest_ms = at_ms - self.changed_ms;
         let changes = self.changes;
-        if rest_ms < REST_MS || changes > MAX_CHANGES {
-            self.wrong.push(Violation::Restless { changes, rest_ms });
+        if rest_ms < MIN_STABLE_MS || changes > MAX_CHANGES {
+            self.violations
+                .push(Violation::Restless { changes, rest_ms });
         }
-        let standing_by = self.learners.clone();
-        self.seated(at_ms, &standing_by, 0);
-        let lives = |n: &usize| self.enrolled.contains(n) && self.up_since.contains_key(n);
-        let alive: Nodes = self.zones.keys().copied().filter(lives).collect();
+        let learners = self.learners.clone();
+        self.check_enrolled(at_ms, &learners, 0);
+        let is_live = |n: &usize| self.enrolled.contains(n) && self.up_since.contains_key(n);
+        let alive: Nodes = self.zones.keys().copied().filter(is_live).collect();
         let wanted = self.wanted();
         if alive.len() < wanted {
             return;
@@ -328,7 +329,7 @@ impl Judge {
         let voters = self.voters.clone();
         let dead: Nodes = &voters - &alive;
         if voters.len() != wanted || !dead.is_empty() {
-            self.wrong.push(Violation::NotConverged {
+            self.violations.push(Violation::NotConverged {
                 voters,
                 wanted,
                 dead,
@@ -336,7 +337,7 @@ impl Judge {
             return;
         }
         if self.learners.len() > self.max_learners {
-            self.wrong.push(Violation::Seats {
+            self.violations.push(Violation::Seats {
                 at_ms,
                 voters: voters.len(),
                 learners: self.learners.len(),
@@ -344,7 +345,7 @@ impl Judge {
         }
         let settled = |n: &&usize| {
             let since = self.up_since.get(n);
-            since.is_some_and(|since| at_ms - since > SETTLED_MS + REST_MS)
+            since.is_some_and(|since| at_ms - since > SETTLED_MS + MIN_STABLE_MS)
         };
         let zones = |nodes: &mut dyn Iterator<Item = &usize>| {
             let zones = nodes.filter_map(|n| self.zones.get(n));
@@ -353,7 +354,8 @@ impl Judge {
         let possible = zones(&mut alive.iter().filter(settled)).min(wanted);
         let zones = zones(&mut voters.iter());
         if zones < possible {
-            self.wrong.push(Violation::NotSpread { zones, possible });
+            self.violations
+                .push(Violation::NotSpread { zones, possible });
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The world: its nodes, what each sees of the others, and its time.
+//! The nodes, failure detection and clock of the membership simulation.
 
 use super::Scenario;
 use super::event::{Happened, What};
@@ -10,11 +10,10 @@ use hale_consensus::voters::planner::Policy;
 use hale_model::{HostName, Keypair, NodeId};
 use std::time::Duration;
 
-/// One step, in milliseconds: how often a leader looks at the seats.
+/// The simulation's time step, which is also the interval of the leader's planner.
 pub(super) const STEP_MS: u64 = 500;
-/// After the faults, all has this long to come to rest.
-const QUIET_MS: u64 = 400_000;
-/// The most nodes that ever come.
+/// The time that the cluster has to settle after the faults.
+const SETTLE_MS: u64 = 400_000;
 const MAX_NODES: u64 = 12;
 
 /// A node.
@@ -23,32 +22,32 @@ pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) host: HostName,
     pub(super) zone: usize,
-    /// When it comes for the first time.
-    pub(super) comes_ms: u64,
-    /// How its clock is off, in milliseconds.
+    /// The time of its first start.
+    pub(super) arrives_ms: u64,
+    /// The offset of its wall clock.
     pub(super) skew_ms: i64,
     pub(super) invitation: Invitation,
     pub(super) joining: Joining,
-    /// It is on the roster; it has a copy of the ledger.
+    /// Whether it has joined and has a replica of the ledger.
     pub(super) is_member: bool,
     pub(super) is_up: bool,
-    /// It runs and nobody reaches it until then.
+    /// The end of its network partition.
     pub(super) cut_until_ms: u64,
-    /// Its log does not catch up until then.
+    /// The end of its replication lag.
     pub(super) lags_until_ms: u64,
-    /// Its disk has no room until then.
+    /// The time until which its disk is full.
     pub(super) unfit_until_ms: u64,
-    /// Gossip has it wrong until then: it is taken for dead.
-    pub(super) slandered_until_ms: u64,
-    /// From when gossip sees it alive.
+    /// The time until which gossip wrongly reports it as down.
+    pub(super) false_down_until_ms: u64,
+    /// The time from which gossip reports it as alive.
     pub(super) seen_from_ms: Option<u64>,
-    /// Until when gossip sees it alive, if it is gone.
+    /// The time at which gossip detects its failure.
     pub(super) seen_until_ms: u64,
-    /// Whether the oracle was told that it is there.
-    is_told_up: bool,
+    /// Whether the event log last recorded it as up.
+    is_logged_up: bool,
 }
 
-/// The world.
+/// The state of a membership simulation.
 pub struct World {
     pub(super) now_ms: u64,
     pub(super) rng: Rng,
@@ -61,29 +60,29 @@ pub struct World {
 }
 
 impl World {
-    /// Lives through the seed's world and tells what happened.
+    /// Runs the simulation of a seed and returns its events.
     pub fn run(seed: u64, scenario: &Scenario) -> Vec<Happened> {
         let mut world = Self::new(seed, scenario);
         let faults = world.plan_faults(scenario);
-        world.found();
-        let end = scenario.duration_ms + QUIET_MS;
+        world.bootstrap();
+        let end = scenario.duration_ms + SETTLE_MS;
         let mut is_quiet = false;
         while world.now_ms < end {
             world.now_ms += STEP_MS;
             if !is_quiet && world.now_ms > scenario.duration_ms {
                 is_quiet = true;
-                world.come_to_rest();
-                world.tell(What::Quiet);
+                world.end_faults();
+                world.emit(What::Quiet);
             }
             let now_ms = world.now_ms;
             for fault in faults.iter().filter(|f| f.at_ms == now_ms) {
-                world.break_something(fault.kind);
+                world.inject(fault.kind);
             }
             world.step_nodes();
             world.step_joins();
             world.step_raft();
         }
-        world.tell(What::Over);
+        world.emit(What::Over);
         world.log
     }
 
@@ -103,7 +102,7 @@ impl World {
             let Ok(host) = HostName::new(format!("host-{n}")) else {
                 continue;
             };
-            // Most come early; some while the others are in trouble.
+            // Most nodes start early, and the rest at any time during the faults.
             let latest = if rng.chance(600) {
                 30_000
             } else {
@@ -114,7 +113,7 @@ impl World {
                 key,
                 host,
                 zone: rng.within(0, zones) as usize,
-                comes_ms: if n == 0 {
+                arrives_ms: if n == 0 {
                     0
                 } else {
                     STEP_MS * rng.within(1, latest / STEP_MS)
@@ -127,10 +126,10 @@ impl World {
                 cut_until_ms: 0,
                 lags_until_ms: 0,
                 unfit_until_ms: 0,
-                slandered_until_ms: 0,
+                false_down_until_ms: 0,
                 seen_from_ms: None,
                 seen_until_ms: 0,
-                is_told_up: false,
+                is_logged_up: false,
             });
         }
         Self {
@@ -145,31 +144,31 @@ impl World {
         }
     }
 
-    pub(super) fn tell(&mut self, what: What) {
+    pub(super) fn emit(&mut self, what: What) {
         let at_ms = self.now_ms;
         self.log.push(Happened { at_ms, what });
     }
 
-    pub(super) fn place(&self, id: &NodeId) -> Option<usize> {
+    pub(super) fn index_of(&self, id: &NodeId) -> Option<usize> {
         self.nodes.iter().position(|n| n.id == *id)
     }
 
-    /// It runs and the others reach it.
-    pub(super) fn is_reached(&self, n: usize) -> bool {
+    /// Returns whether a node is running and not partitioned.
+    pub(super) fn is_reachable(&self, n: usize) -> bool {
         self.nodes[n].is_up && self.nodes[n].cut_until_ms <= self.now_ms
     }
 
-    /// It acknowledges what a leader sends: who was removed is shut out.
-    pub(super) fn answers(&self, n: usize) -> bool {
+    /// Returns whether a node acknowledges the leader's messages. Removed nodes are rejected.
+    pub(super) fn is_responsive(&self, n: usize) -> bool {
         let leads = self.raft.leader == Some(n);
-        self.is_reached(n) && (leads || self.ledger.is_enrolled(&self.nodes[n].id))
+        self.is_reachable(n) && (leads || self.ledger.is_enrolled(&self.nodes[n].id))
     }
 
-    /// For how long gossip sees a node alive.
+    /// Returns how long gossip has reported a node as alive.
     pub(super) fn alive_for(&self, n: usize) -> Option<Duration> {
         let node = &self.nodes[n];
         let since = node.seen_from_ms.filter(|from| *from <= self.now_ms)?;
-        let is_seen = self.now_ms < node.seen_until_ms && node.slandered_until_ms <= self.now_ms;
+        let is_seen = self.now_ms < node.seen_until_ms && node.false_down_until_ms <= self.now_ms;
         is_seen.then(|| Duration::from_millis(self.now_ms - since))
     }
 
@@ -181,43 +180,44 @@ impl World {
         self.nodes[n].is_up = false;
     }
 
-    /// Who comes now, and what gossip makes of who is there.
+    /// Starts the nodes that are due, and updates gossip's view.
     fn step_nodes(&mut self) {
         for n in 0..self.nodes.len() {
-            if self.nodes[n].comes_ms == self.now_ms {
-                self.comes(n);
+            if self.nodes[n].arrives_ms == self.now_ms {
+                self.arrive(n);
             }
-            let is_there = self.is_reached(n);
-            if is_there != self.nodes[n].is_told_up {
-                self.nodes[n].is_told_up = is_there;
-                self.tell(match is_there {
+            let is_reachable = self.is_reachable(n);
+            if is_reachable != self.nodes[n].is_logged_up {
+                self.nodes[n].is_logged_up = is_reachable;
+                self.emit(match is_reachable {
                     true => What::Up { node: n },
                     false => What::Down { node: n },
                 });
-                // A death is noticed late, a return sooner.
-                let (soon, late) = (self.rng.within(500, 2_500), self.rng.within(4_000, 9_000));
+                // Gossip detects a recovery faster than a failure.
+                let (up_delay, down_delay) =
+                    (self.rng.within(500, 2_500), self.rng.within(4_000, 9_000));
                 let node = &mut self.nodes[n];
-                match is_there {
+                match is_reachable {
                     true => {
-                        node.seen_from_ms = Some(self.now_ms + soon);
+                        node.seen_from_ms = Some(self.now_ms + up_delay);
                         node.seen_until_ms = u64::MAX;
                     }
-                    false => node.seen_until_ms = self.now_ms + late,
+                    false => node.seen_until_ms = self.now_ms + down_delay,
                 }
             }
-            let was_slandered = self.nodes[n].slandered_until_ms;
-            if was_slandered > 0 && was_slandered <= self.now_ms {
-                self.nodes[n].slandered_until_ms = 0;
+            let false_down_until = self.nodes[n].false_down_until_ms;
+            if false_down_until > 0 && false_down_until <= self.now_ms {
+                self.nodes[n].false_down_until_ms = 0;
                 self.nodes[n].seen_from_ms = Some(self.now_ms);
             }
         }
     }
 
-    fn comes(&mut self, n: usize) {
+    fn arrive(&mut self, n: usize) {
         let node = &self.nodes[n];
         let invited = node.invitation.is_genuine() && node.skew_ms == 0;
         let zone = node.zone;
-        self.tell(What::Comes {
+        self.emit(What::Comes {
             node: n,
             zone,
             invited,
@@ -225,14 +225,14 @@ impl World {
         self.start(n);
     }
 
-    fn found(&mut self) {
-        self.comes(0);
+    fn bootstrap(&mut self) {
+        self.arrive(0);
         self.enrol_founder();
-        self.raft.found(0);
+        self.raft.bootstrap(0);
         let (voters, learners) = (self.policy.max_voters, self.policy.learners);
-        self.tell(What::Policy { voters, learners });
-        self.make_tokens();
-        self.tell(What::Leads { node: 0, term: 1 });
-        self.tell_group();
+        self.emit(What::Policy { voters, learners });
+        self.create_tokens();
+        self.emit(What::Leads { node: 0, term: 1 });
+        self.emit_group();
     }
 }

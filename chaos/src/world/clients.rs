@@ -1,9 +1,8 @@
-//! What the hosts of the simulated world ask of the leader, and what the oracle is told of the
-//! answers.
+//! The simulated hosts' requests to the leader, and the events that record their responses.
 
 use super::network::Message;
 use super::registers;
-use super::{Due, LOOK_TTL_MS, PATIENCE_MS, TTL_MS, World};
+use super::{Due, REQUEST_TIMEOUT_MS, SHARED_TTL_MS, TTL_MS, World};
 use crate::event::{Operation, Outcome, What};
 use hale_consensus::LedgerEvent;
 use hale_executor::journal::{self, Intent, JournalRecord};
@@ -15,19 +14,19 @@ use hale_model::ledger::{
 use hale_model::{ExecutionId, Fence};
 use serde_json::json;
 
-/// What a host waits for.
+/// A request that awaits a response.
 #[derive(Debug, Clone)]
-pub(super) enum Ask {
+pub(super) enum Request {
     Acquire(ExecutionId, u64),
     Renew(ExecutionId, u64),
     /// The report of a run, and the grant that it closes.
     Close(ExecutionId, Fence),
-    /// One that closes nothing.
+    /// A report without a grant.
     Record(ExecutionId),
-    /// A share of a scope, to look at it.
-    Look,
-    /// A share is given back.
-    EndLook,
+    /// Acquires a shared lease.
+    AcquireShared,
+    /// Releases a shared lease.
+    ReleaseShared,
     /// An operator freezes or thaws.
     Operator,
     /// A client writes a key.
@@ -37,21 +36,21 @@ pub(super) enum Ask {
 }
 
 impl World {
-    /// Asks whoever this host takes for the leader.
-    pub(super) fn ask(&mut self, host: usize, command: Command, ask: Ask) {
+    /// Sends a command to the node that this host considers the leader.
+    pub(super) fn submit(&mut self, host: usize, command: Command, ask: Request) {
         let Some(leader) = self.hosts[host].replica.leader else {
             return;
         };
-        self.asked += 1;
-        let number = self.asked;
+        self.last_request += 1;
+        let number = self.last_request;
         if let Some(operation) = operation(&command, &ask) {
-            self.tell(What::Asked {
+            self.emit(What::Asked {
                 ask: number,
                 host,
                 operation,
             });
         }
-        self.hosts[host].asks.insert(number, ask);
+        self.hosts[host].requests.insert(number, ask);
         let command = Box::new(command);
         let message = Message::Propose {
             ask: number,
@@ -60,19 +59,19 @@ impl World {
         self.send(host, leader, message);
     }
 
-    pub(super) fn ask_for_lease(&mut self, host: usize, execution: ExecutionId, ask: u64) {
+    pub(super) fn request_lease(&mut self, host: usize, execution: ExecutionId, ask: u64) {
         if let Some(acquire) = self.acquire(host, &execution) {
-            let what = Ask::Acquire(execution.clone(), ask);
-            self.ask(host, Command::Acquire(acquire), what);
+            let request = Request::Acquire(execution.clone(), ask);
+            self.submit(host, Command::Acquire(acquire), request);
         }
-        // The asker's own patience; the real answer may come before or after it.
-        let answer = Err(LedgerError::NoLeader(PATIENCE_MS));
+        // Schedule the client's timeout. The real response may arrive before or after it.
+        let answer = Err(LedgerError::NoLeader(REQUEST_TIMEOUT_MS));
         let boot = self.hosts[host].boot;
         let event = Event::Leased { ask, answer };
-        self.reply(PATIENCE_MS, host, boot, execution, event);
+        self.reply(REQUEST_TIMEOUT_MS, host, boot, execution, event);
     }
 
-    pub(super) fn ask_to_renew(
+    pub(super) fn request_renewal(
         &mut self,
         host: usize,
         execution: ExecutionId,
@@ -84,72 +83,81 @@ impl World {
             holder: self.hosts[host].key.node_id(),
             ttl_ms: TTL_MS,
         };
-        self.ask(host, command, Ask::Renew(execution.clone(), ask));
-        let answer = Err(LedgerError::NoLeader(PATIENCE_MS));
+        self.submit(host, command, Request::Renew(execution.clone(), ask));
+        let answer = Err(LedgerError::NoLeader(REQUEST_TIMEOUT_MS));
         let boot = self.hosts[host].boot;
         let event = Event::Renewed { ask, answer };
-        self.reply(PATIENCE_MS, host, boot, execution, event);
+        self.reply(REQUEST_TIMEOUT_MS, host, boot, execution, event);
     }
 
-    pub(super) fn answered(&mut self, host: usize, ask: u64, answer: Option<Answer>) {
-        let Some(asked) = self.hosts[host].asks.remove(&ask) else {
+    pub(super) fn on_response(&mut self, host: usize, ask: u64, answer: Option<Answer>) {
+        let Some(request) = self.hosts[host].requests.remove(&ask) else {
             return;
         };
-        let is_told = !matches!(
-            asked,
-            Ask::Operator | Ask::Record(_) | Ask::Look | Ask::EndLook
+        let is_logged = !matches!(
+            request,
+            Request::Operator
+                | Request::Record(_)
+                | Request::AcquireShared
+                | Request::ReleaseShared
         );
         let Some(answer) = answer else {
-            if is_told {
-                self.tell(What::Unanswered { ask });
+            if is_logged {
+                self.emit(What::Unanswered { ask });
             }
             return;
         };
-        if is_told {
-            let outcome = outcome(&asked, &answer);
-            self.tell(What::Answered { ask, outcome });
+        if is_logged {
+            let outcome = outcome(&request, &answer);
+            self.emit(What::Answered { ask, outcome });
         }
-        match asked {
-            Ask::Acquire(execution, ask) => {
+        match request {
+            Request::Acquire(execution, ask) => {
                 let answer = Ok(answer);
                 self.step(host, &execution, Event::Leased { ask, answer });
             }
-            Ask::Renew(execution, ask) => {
+            Request::Renew(execution, ask) => {
                 let answer = Ok(answer);
                 self.step(host, &execution, Event::Renewed { ask, answer });
             }
-            Ask::Close(execution, fence) => self.recorded(host, &execution, Some(fence), answer),
-            Ask::Record(execution) => self.recorded(host, &execution, None, answer),
-            Ask::Operator | Ask::Look | Ask::EndLook | Ask::Write | Ask::Read(_) => {}
+            Request::Close(execution, fence) => {
+                self.recorded(host, &execution, Some(fence), answer)
+            }
+            Request::Record(execution) => self.recorded(host, &execution, None, answer),
+            Request::Operator
+            | Request::AcquireShared
+            | Request::ReleaseShared
+            | Request::Write
+            | Request::Read(_) => {}
         }
     }
 
-    /// A host looks before it acts, and says when it is done, whether or not it was answered; now and
-    /// then it forgets to.
-    pub(super) fn look(&mut self, host: usize, id: &ExecutionId) {
-        let forgets = self.rng.chance(100);
-        let for_ms = match forgets {
-            true => 10 * LOOK_TTL_MS,
-            false => self.rng.within(1, LOOK_TTL_MS),
+    /// Requests a shared lease and schedules its release, whether or not it is granted.
+    /// Occasionally the release comes long after the TTL.
+    pub(super) fn acquire_shared(&mut self, host: usize, id: &ExecutionId) {
+        let is_late = self.rng.chance(100);
+        let for_ms = match is_late {
+            true => 10 * SHARED_TTL_MS,
+            false => self.rng.within(1, SHARED_TTL_MS),
         };
         let look = Look {
             scope: Scope::Host(self.hosts[host].name.clone()),
             node: self.hosts[host].key.node_id(),
-            ttl_ms: LOOK_TTL_MS,
+            ttl_ms: SHARED_TTL_MS,
             id: id.clone(),
         };
-        self.ask(host, Command::Look(look), Ask::Look);
+        self.submit(host, Command::Look(look), Request::AcquireShared);
         let (boot, id) = (self.hosts[host].boot, id.clone());
-        self.after(for_ms, Due::Looked { host, boot, id });
+        self.after(for_ms, Due::ProbesDone { host, boot, id });
     }
 
-    pub(super) fn looked(&mut self, host: usize, boot: u32, id: ExecutionId) {
+    pub(super) fn release_shared(&mut self, host: usize, boot: u32, id: ExecutionId) {
         if !self.is_alive(host, boot) {
             return;
         }
-        self.tell(What::GivesBack { id: id.clone() });
+        self.emit(What::GivesBack { id: id.clone() });
         let node = self.hosts[host].key.node_id();
-        self.ask(host, Command::EndLook { node, id }, Ask::EndLook);
+        self.submit(host, Command::EndLook { node, id }, Request::ReleaseShared);
     }
 
     fn recorded(
@@ -160,7 +168,7 @@ impl World {
         answer: Answer,
     ) {
         match answer {
-            Answer::Done { entry: Some(e) } => self.tell(What::Acknowledged {
+            Answer::Done { entry: Some(e) } => self.emit(What::Acknowledged {
                 index: e.index,
                 hash: e.hash,
             }),
@@ -168,9 +176,9 @@ impl World {
             _ => return,
         }
         let at = &mut self.hosts[host];
-        // A late answer may be to a report that was asked for before, or to none that waits.
-        let waits = at.outbox.get(execution).map(|f| f.close.map(|c| c.fence));
-        if waits != Some(closes) {
+        // A late response may belong to an earlier report, or to one that is no longer pending.
+        let pending = at.outbox.get(execution).map(|f| f.close.map(|c| c.fence));
+        if pending != Some(closes) {
             return self.lose_power();
         }
         let successor = at.outbox.remove(execution).and_then(|f| f.successor);
@@ -183,22 +191,22 @@ impl World {
             let (name, boot) = (successor.intent.plan.execution.to_string(), at.boot);
             at.journal
                 .insert(name, vec![(0, JournalRecord::Successor(successor))]);
-            self.after(1, Due::TakeUp { host, boot });
+            self.after(1, Due::Recover { host, boot });
         }
         self.lose_power();
     }
 
-    /// A grant that no run of the host knows of is closed as abandoned.
+    /// Closes a grant that belongs to no run as abandoned.
     pub(super) fn close_orphan(&mut self, host: usize, lease: Lease) {
         let wall = self.wall(host);
         let at = &mut self.hosts[host];
         let finished = journal::orphan(&lease, "simulated", &at.name, wall);
         at.outbox.insert(lease.execution, finished);
         let boot = at.boot;
-        self.after(1, Due::HandOver { host, boot });
+        self.after(1, Due::SubmitReports { host, boot });
     }
 
-    pub(super) fn hand_over(&mut self, host: usize, boot: u32) {
+    pub(super) fn submit_reports(&mut self, host: usize, boot: u32) {
         if !self.is_alive(host, boot) || self.hosts[host].outbox.is_empty() {
             return;
         }
@@ -217,13 +225,13 @@ impl World {
                         outcome: finished.report.outcome.status,
                         entry,
                     };
-                    (close, Ask::Close(execution, c.fence))
+                    (close, Request::Close(execution, c.fence))
                 }
-                None => (Command::Append { entry }, Ask::Record(execution)),
+                None => (Command::Append { entry }, Request::Record(execution)),
             };
-            self.ask(host, command, ask);
+            self.submit(host, command, ask);
         }
-        self.after(2_000, Due::HandOver { host, boot });
+        self.after(2_000, Due::SubmitReports { host, boot });
     }
 
     fn acquire(&self, host: usize, execution: &ExecutionId) -> Option<Acquire> {
@@ -259,8 +267,8 @@ impl World {
         })
     }
 
-    /// An operator freezes or thaws the cluster, at some host.
-    pub(super) fn operate(&mut self, frozen: bool) {
+    /// Freezes or thaws the cluster through a random host.
+    pub(super) fn set_frozen(&mut self, frozen: bool) {
         let host = self.any_host();
         let at = json!({"at": self.now_ms, "frozen": frozen});
         let Ok(body) = hale_model::canonical::to_bytes(&at) else {
@@ -277,41 +285,41 @@ impl World {
             reason,
             entry,
         };
-        self.ask(host, command, Ask::Operator);
+        self.submit(host, command, Request::Operator);
     }
 
-    pub(super) fn tell_oracle(&mut self, news: &LedgerEvent) {
-        match news {
+    pub(super) fn emit_ledger_event(&mut self, event: &LedgerEvent) {
+        match event {
             LedgerEvent::Granted(lease) => {
                 let holder = |h: &super::Host| h.key.node_id() == lease.holder;
                 let host = self.hosts.iter().position(holder).unwrap_or(0);
-                self.tell(What::Granted {
+                self.emit(What::Granted {
                     fence: lease.fence,
                     scope: lease.scope.clone(),
                     host,
                     execution: lease.execution.clone(),
                 });
             }
-            LedgerEvent::Looks(share) => self.tell(What::Looks {
+            LedgerEvent::Looks(share) => self.emit(What::Looks {
                 fence: share.fence,
                 scope: share.look.scope.clone(),
                 ttl_ms: share.look.ttl_ms,
                 id: share.look.id.clone(),
             }),
-            LedgerEvent::LookEnded(fence) => self.tell(What::LookEnded { fence: *fence }),
-            LedgerEvent::Renewed(lease) => self.tell(What::Renewed { fence: lease.fence }),
-            LedgerEvent::Expired(lease) => self.tell(What::Expired { fence: lease.fence }),
+            LedgerEvent::LookEnded(fence) => self.emit(What::LookEnded { fence: *fence }),
+            LedgerEvent::Renewed(lease) => self.emit(What::Renewed { fence: lease.fence }),
+            LedgerEvent::Expired(lease) => self.emit(What::Expired { fence: lease.fence }),
             LedgerEvent::Closed {
                 lease, disposition, ..
-            } => self.tell(What::Closed {
+            } => self.emit(What::Closed {
                 fence: lease.fence,
                 disposition: *disposition,
             }),
             LedgerEvent::Frozen { frozen, .. } => {
                 self.is_frozen = *frozen;
-                self.tell(What::Frozen { frozen: *frozen });
+                self.emit(What::Frozen { frozen: *frozen });
             }
-            LedgerEvent::Waits(waiting) => self.tell(What::Waits {
+            LedgerEvent::Waits(waiting) => self.emit(What::Waits {
                 execution: waiting.execution.clone(),
                 place: waiting.place,
                 scope: match waiting.waits_for {
@@ -321,25 +329,25 @@ impl World {
             }),
             LedgerEvent::WaitEnded(execution) => {
                 let execution = execution.clone();
-                self.tell(What::WaitEnded { execution });
+                self.emit(What::WaitEnded { execution });
             }
             _ => {}
         }
     }
 }
 
-/// What the oracle is told of a question.
-fn operation(command: &Command, ask: &Ask) -> Option<Operation> {
+/// Returns the operation that represents a request in the history.
+fn operation(command: &Command, ask: &Request) -> Option<Operation> {
     Some(match (command, ask) {
         (Command::Acquire(acquire), _) => Operation::Acquire {
             scope: acquire.scope.clone(),
             execution: acquire.execution.clone(),
         },
-        (Command::Renew { fence, .. }, Ask::Renew(execution, _)) => Operation::Renew {
+        (Command::Renew { fence, .. }, Request::Renew(execution, _)) => Operation::Renew {
             execution: execution.clone(),
             fence: *fence,
         },
-        (Command::Close { fence, .. }, Ask::Close(execution, _)) => Operation::Close {
+        (Command::Close { fence, .. }, Request::Close(execution, _)) => Operation::Close {
             execution: execution.clone(),
             fence: *fence,
         },
@@ -348,15 +356,17 @@ fn operation(command: &Command, ask: &Ask) -> Option<Operation> {
     })
 }
 
-fn outcome(asked: &Ask, answer: &Answer) -> Outcome {
-    match (asked, answer) {
-        (Ask::Acquire(..), Answer::Granted { fence, .. }) => Outcome::Granted(*fence),
-        (Ask::Acquire(..), Answer::Refused(Refusal::Held { fence, .. })) => Outcome::Held(*fence),
-        (Ask::Renew(..), Answer::Renewed { .. }) => Outcome::Renewed,
-        (Ask::Close(..), Answer::Done { .. } | Answer::Refused(Refusal::AlreadyClosed(_))) => {
+fn outcome(request: &Request, answer: &Answer) -> Outcome {
+    match (request, answer) {
+        (Request::Acquire(..), Answer::Granted { fence, .. }) => Outcome::Granted(*fence),
+        (Request::Acquire(..), Answer::Refused(Refusal::Held { fence, .. })) => {
+            Outcome::Held(*fence)
+        }
+        (Request::Renew(..), Answer::Renewed { .. }) => Outcome::Renewed,
+        (Request::Close(..), Answer::Done { .. } | Answer::Refused(Refusal::AlreadyClosed(_))) => {
             Outcome::Closed
         }
-        (Ask::Write, Answer::Done { .. }) => Outcome::Written,
+        (Request::Write, Answer::Done { .. }) => Outcome::Written,
         _ => Outcome::Other,
     }
 }

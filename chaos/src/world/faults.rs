@@ -1,8 +1,8 @@
-//! What goes wrong in the simulated world. All of it is planned from the seed before the world
-//! begins to live, so that a schedule can be made shorter without changing the rest of it.
+//! The simulation's faults. The whole schedule is generated from the seed in advance, so that
+//! omitting one fault does not change the others.
 
 use super::playbooks::setup;
-use super::{Due, PATIENCE_MS, Scenario, World};
+use super::{Due, REQUEST_TIMEOUT_MS, Scenario, World};
 use crate::event::What;
 use hale_executor::grants::Grants;
 use hale_executor::journal::{self, Recovery};
@@ -12,62 +12,62 @@ use hale_model::ledger::Lease;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// What goes wrong.
+/// A kind of fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
-    /// A host dies and loses what was on its way to the disk.
+    /// A host crashes and may lose unsynced writes.
     Crash(usize),
-    /// A host is stopped, as by SIGSTOP, and goes on later.
+    /// A host is suspended, as by SIGSTOP, and resumes later.
     Stop(usize),
-    /// Nothing gets to a host or from it.
+    /// A host is isolated.
     CutOff(usize),
-    /// Nothing gets from the one to the other.
+    /// Traffic from the first host to the second is dropped.
     OneWay(usize, usize),
-    /// Nothing gets between these hosts and the others.
+    /// These hosts are partitioned from the others.
     Partition(Vec<usize>),
-    /// Many packets are lost: so many of a thousand.
+    /// Packets are lost at this rate, per mille.
     Loss(u64),
-    /// A host's disk takes nothing.
+    /// A host's disk rejects writes.
     DiskFull(usize),
-    /// A host's disk takes seconds.
+    /// A host's writes take seconds.
     DiskSlow(usize),
-    /// A host's wall clock jumps by so many milliseconds, and back.
+    /// A host's wall clock jumps by this many milliseconds, and later back.
     ClockJump(usize, i64),
-    /// Another one is elected though nothing is wrong.
+    /// A healthy leader is replaced.
     Election,
     /// An operator freezes the cluster.
     Freeze,
-    /// All hosts lose their power at the moment a host is told that its record is written.
+    /// All hosts lose power just as one receives the acknowledgement of its record.
     PowerLoss,
 }
 
-/// A fault, and when.
+/// A scheduled fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Fault {
-    /// It begins, in milliseconds since the world began.
+    /// The start, in milliseconds since the start of the simulation.
     pub from_ms: u64,
-    /// It is over.
+    /// The end.
     pub until_ms: u64,
-    /// What it is.
+    /// The kind of fault.
     pub kind: FaultKind,
 }
 
 impl World {
     pub(super) fn plan_faults(&mut self, scenario: &Scenario) {
         for number in 0..scenario.faults as usize {
-            let fault = self.plan_a_fault(scenario.duration_ms);
+            let fault = self.plan_fault(scenario.duration_ms);
             if !self.without.contains(&number) {
-                self.at(fault.from_ms, Due::Begins(number));
-                self.at(fault.until_ms, Due::Ends(number));
+                self.at(fault.from_ms, Due::FaultStart(number));
+                self.at(fault.until_ms, Due::FaultEnd(number));
             }
             self.faults.push(fault);
         }
     }
 
-    fn plan_a_fault(&mut self, duration_ms: u64) -> Fault {
+    fn plan_fault(&mut self, duration_ms: u64) -> Fault {
         let from_ms = self.rng.within(0, duration_ms);
-        let long = self.rng.within(100, 90_000);
+        let length_ms = self.rng.within(100, 90_000);
         let (host, other) = (self.any_host(), self.any_host());
         let kind = match self.rng.within(0, 17) {
             0..=4 => FaultKind::Crash(host),
@@ -86,7 +86,7 @@ impl World {
             15 => FaultKind::Freeze,
             _ => FaultKind::PowerLoss,
         };
-        let until_ms = (from_ms + long).min(duration_ms);
+        let until_ms = (from_ms + length_ms).min(duration_ms);
         Fault {
             from_ms,
             until_ms,
@@ -94,9 +94,9 @@ impl World {
         }
     }
 
-    pub(super) fn begins(&mut self, number: usize) {
+    pub(super) fn start_fault(&mut self, number: usize) {
         let kind = self.faults[number].kind.clone();
-        self.tell(What::Fault {
+        self.emit(What::Fault {
             fault: format!("{number} begins: {kind:?}"),
         });
         self.active.insert(number);
@@ -104,57 +104,57 @@ impl World {
             FaultKind::Crash(host) => self.crash(host),
             FaultKind::ClockJump(host, ms) => self.hosts[host].wall_ms += ms,
             FaultKind::Election => self.elect_another(),
-            FaultKind::Freeze => self.operate(true),
+            FaultKind::Freeze => self.set_frozen(true),
             // See `lose_power`.
             FaultKind::PowerLoss => {}
-            _ => self.settle(),
+            _ => self.apply_active_faults(),
         }
     }
 
-    pub(super) fn ends(&mut self, number: usize) {
+    pub(super) fn end_fault(&mut self, number: usize) {
         let kind = self.faults[number].kind.clone();
         if self.active.remove(&number) {
-            self.tell(What::Fault {
+            self.emit(What::Fault {
                 fault: format!("{number} ends: {kind:?}"),
             });
         }
         match kind {
             FaultKind::Crash(host) => {
-                if !self.is_any(|k| *k == FaultKind::Crash(host)) {
+                if !self.is_active(|k| *k == FaultKind::Crash(host)) {
                     self.restart(host);
                 }
             }
             FaultKind::ClockJump(host, ms) => self.hosts[host].wall_ms -= ms,
             FaultKind::PowerLoss => {
                 for host in 0..self.hosts.len() {
-                    if !self.is_any(|k| *k == FaultKind::Crash(host)) {
+                    if !self.is_active(|k| *k == FaultKind::Crash(host)) {
                         self.restart(host);
                     }
                 }
             }
             FaultKind::Election => {}
             FaultKind::Freeze => {
-                if self.is_any(|k| *k == FaultKind::Freeze) {
+                if self.is_active(|k| *k == FaultKind::Freeze) {
                     return;
                 }
-                // Until it is heard.
-                if self.is_frozen || self.now_ms < self.end_ms + PATIENCE_MS {
-                    self.operate(false);
-                    self.after(PATIENCE_MS, Due::Ends(number));
+                // Retry until the thaw takes effect.
+                if self.is_frozen || self.now_ms < self.end_ms + REQUEST_TIMEOUT_MS {
+                    self.set_frozen(false);
+                    self.after(REQUEST_TIMEOUT_MS, Due::FaultEnd(number));
                 }
             }
-            _ => self.settle(),
+            _ => self.apply_active_faults(),
         }
     }
 
-    /// The power fails if it is about to.
+    /// Crashes all hosts if a power loss is armed.
     pub(super) fn lose_power(&mut self) {
         let armed = |n: &&usize| self.faults[**n].kind == FaultKind::PowerLoss;
         let Some(number) = self.active.iter().find(armed).copied() else {
             return;
         };
         self.active.remove(&number);
-        self.tell(What::Fault {
+        self.emit(What::Fault {
             fault: format!("{number}: all hosts lose their power"),
         });
         for host in 0..self.hosts.len() {
@@ -162,12 +162,12 @@ impl World {
         }
     }
 
-    fn is_any(&self, is: impl Fn(&FaultKind) -> bool) -> bool {
-        self.active.iter().any(|n| is(&self.faults[*n].kind))
+    fn is_active(&self, predicate: impl Fn(&FaultKind) -> bool) -> bool {
+        self.active.iter().any(|n| predicate(&self.faults[*n].kind))
     }
 
-    /// Makes the network, the disks and who is stopped what the faults at this moment say.
-    fn settle(&mut self) {
+    /// Recomputes the state of the network, disks and suspended hosts from the active faults.
+    fn apply_active_faults(&mut self) {
         let all: Vec<usize> = (0..self.hosts.len()).collect();
         let mut cuts = BTreeSet::new();
         let mut loss = 30;
@@ -179,8 +179,8 @@ impl World {
                     cuts.insert((*from, *to));
                     continue;
                 }
-                FaultKind::Loss(of_thousand) => {
-                    loss = loss.max(*of_thousand);
+                FaultKind::Loss(per_mille) => {
+                    loss = loss.max(*per_mille);
                     continue;
                 }
                 _ => continue,
@@ -193,12 +193,12 @@ impl World {
         }
         (self.cuts, self.loss) = (cuts, loss);
         for host in all {
-            self.hosts[host].disk_full = self.is_any(|k| *k == FaultKind::DiskFull(host));
-            self.hosts[host].disk_slow = self.is_any(|k| *k == FaultKind::DiskSlow(host));
+            self.hosts[host].disk_full = self.is_active(|k| *k == FaultKind::DiskFull(host));
+            self.hosts[host].disk_slow = self.is_active(|k| *k == FaultKind::DiskSlow(host));
             let was_stopped = self.hosts[host].stopped;
-            self.hosts[host].stopped = self.is_any(|k| *k == FaultKind::Stop(host));
+            self.hosts[host].stopped = self.is_active(|k| *k == FaultKind::Stop(host));
             if was_stopped && !self.hosts[host].stopped {
-                for due in std::mem::take(&mut self.hosts[host].held) {
+                for due in std::mem::take(&mut self.hosts[host].deferred) {
                     self.after(0, due);
                 }
             }
@@ -209,15 +209,14 @@ impl World {
         if !self.hosts[host].up {
             return;
         }
-        // What was on its way to the disk may be lost: the end of the log, the last record of each
-        // run.
-        let (least, most) = self.hosts[host].replica.unsynced();
-        let survives = self.rng.within(least as u64, most as u64 + 1) as usize;
+        // Unsynced writes may be lost: the tail of the log, and each run's last journal record.
+        let (synced, written) = self.hosts[host].replica.unsynced();
+        let survives = self.rng.within(synced as u64, written as u64 + 1) as usize;
         let lose = self.rng.chance(500);
         let at = &mut self.hosts[host];
         at.up = false;
-        at.held.clear();
-        at.asks.clear();
+        at.deferred.clear();
+        at.requests.clear();
         at.reads.clear();
         at.wakes.clear();
         at.grants = Grants::default();
@@ -243,22 +242,21 @@ impl World {
         at.boot += 1;
         at.booted_ms = now_ms;
         let boot = at.boot;
-        self.after(100, Due::TakeUp { host, boot });
-        self.after(1, Due::HandOver { host, boot });
+        self.after(100, Due::Recover { host, boot });
+        self.after(1, Due::SubmitReports { host, boot });
     }
 
-    /// Runs that the host's journals tell of are taken up, once a leader says what the ledger knows
-    /// of their leases.
-    pub(super) fn take_up(&mut self, host: usize, boot: u32) {
+    /// Recovers the runs in a host's journal, once a leader can report the state of their leases.
+    pub(super) fn recover(&mut self, host: usize, boot: u32) {
         if !self.is_alive(host, boot) {
             return;
         }
         let leader = self.reading_leader();
         let Some(leader) = leader.filter(|l| {
-            let (to, back) = (self.gets_through(host, *l), self.gets_through(*l, host));
+            let (to, back) = (self.can_send(host, *l), self.can_send(*l, host));
             to && back && self.hosts[host].replica.leader.is_some()
         }) else {
-            return self.after(1_000, Due::TakeUp { host, boot });
+            return self.after(1_000, Due::Recover { host, boot });
         };
         let node = self.hosts[host].key.node_id();
         let own = |l: &&Lease| l.holder == node;
@@ -293,8 +291,8 @@ impl World {
                     self.hosts[host].runs.insert(execution.clone(), run);
                     let ledger = &self.hosts[leader].replica.ledger;
                     let frozen = ledger.frozen().is_some();
-                    let of_it = |l: &&Lease| l.execution == execution;
-                    let lease = ledger.leases().find(of_it).cloned();
+                    let is_of_run = |l: &&Lease| l.execution == execution;
+                    let lease = ledger.leases().find(is_of_run).cloned();
                     let is_open = self.rng.chance(700);
                     self.step(host, &execution, Event::Frozen(frozen));
                     self.step(host, &execution, Event::Resume { lease, is_open });
@@ -304,6 +302,6 @@ impl World {
                 }
             }
         }
-        self.after(1, Due::HandOver { host, boot });
+        self.after(1, Due::SubmitReports { host, boot });
     }
 }

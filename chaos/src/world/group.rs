@@ -1,12 +1,13 @@
-//! The group of the simulated world: a model of Raft (Ongaro, "Consensus: Bridging Theory and
-//! Practice", 2014, chapter 3) with the real state machine and the real clock of what runs out.
+//! A model of Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014, chapter 3) with the
+//! real ledger and expiry state machines.
 //!
-//! Replication goes over the simulated network and onto the simulated disks: a leader appends,
-//! followers acknowledge what their disks have, what a majority has of the leader's term is
-//! committed, applied and answered. What is not modelled is the exchange of votes: who misses a
-//! leader is elected at once by those that it reaches and whose logs are no newer than its own, if
-//! they are a majority, and these know the new term from then on. openraft itself runs on an async
-//! runtime whose order of tasks no seed decides; its crashes are tested in `node/consensus/`.
+//! Replication uses the simulated network and disks. Followers acknowledge durable entries, and an
+//! entry of the leader's term commits once a majority has it. Vote messages are not modelled: a
+//! candidate wins immediately if it reaches a majority whose logs are no newer than its own, and
+//! those voters adopt the new term.
+//!
+//! openraft itself cannot run here, because a seed does not control its async task order. Its crash
+//! tests are in `node/consensus/`.
 
 use super::network::Message;
 use super::registers::Confirming;
@@ -23,14 +24,13 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// So often followers hear of their leader.
 const HEARTBEAT_MS: u64 = 1_000;
-/// After so many applied entries a snapshot is put on the disk.
-const SNAPSHOT_EVERY: usize = 32;
-/// A follower that lacks more is sent the whole state.
-const FAR_BEHIND: usize = 48;
+/// The number of applied entries between snapshots.
+const SNAPSHOT_INTERVAL: usize = 32;
+/// A follower that lags by more entries gets a snapshot.
+const MAX_LAG: usize = 48;
 
-/// An entry of the log; a new leader's first is empty.
+/// A log entry. A new leader's first entry has no command.
 #[derive(Debug, Clone)]
 pub(super) struct Slot {
     term: u64,
@@ -43,35 +43,35 @@ struct Snapshot {
     state: Vec<u8>,
 }
 
-/// One host's part in the group.
+/// One host's Raft state.
 #[derive(Default)]
 pub(super) struct Replica {
     log: Vec<Slot>,
-    /// How much of it is on the disk.
+    /// The number of durable entries.
     synced: usize,
-    /// How often it was cut shorter.
+    /// The number of times that the log was truncated.
     cuts: u32,
     pub(super) term: u64,
     pub(super) commit: usize,
     pub(super) applied: usize,
     pub(super) ledger: Ledger,
-    /// The hashes of the chain's entries.
+    /// The hashes of the audit log's entries.
     pub(super) chain: Vec<Digest>,
     snapshot: Option<Snapshot>,
-    /// How much of it is the leader's, as far as is known.
+    /// The length of the prefix that is known to match the leader's log.
     matched: usize,
-    /// Who leads, as far as is known.
+    /// The last known leader.
     pub(super) leader: Option<usize>,
     pub(super) leads: bool,
-    /// Of a leader: how far each follower's disk is, and what it is sent next.
+    /// On a leader, each follower's durable length. `next` has the index to send from.
     acked: Vec<usize>,
     next: Vec<usize>,
     expiry: Expiry,
-    /// When the clock of what runs out is looked at next.
+    /// The time of the next expiry timer.
     expiry_at_ms: Option<u64>,
-    /// Who waits for the answer to which entry.
+    /// The host and request ID that wait for each entry.
     proposals: BTreeMap<usize, (usize, u64)>,
-    /// Of a leader: who waits for others to confirm that it leads.
+    /// On a leader, the reads that wait for confirmation of its leadership.
     pub(super) confirming: Confirming,
 }
 
@@ -80,7 +80,7 @@ impl Replica {
         (self.log.last().map_or(0, |s| s.term), self.log.len())
     }
 
-    /// How much of the log this host may vouch for.
+    /// Returns the number of entries that this host may acknowledge.
     fn durable(&self) -> usize {
         match planted::is(Mistake::AckBeforeSync) {
             true => self.log.len(),
@@ -101,7 +101,8 @@ impl Replica {
         self.expiry_at_ms = None;
     }
 
-    /// What a crash leaves: what is on the disk, and any part of what was on its way there.
+    /// Simulates a crash that leaves `survives` entries: the durable ones and any prefix of the
+    /// rest.
     pub(super) fn crash(&mut self, survives: usize) {
         self.log.truncate(survives);
         self.cuts += 1;
@@ -111,7 +112,7 @@ impl Replica {
         self.restore();
     }
 
-    /// The state as the disk has it.
+    /// Restores the ledger from the latest snapshot.
     fn restore(&mut self) {
         let usable = self.snapshot.take().filter(|s| s.applied <= self.log.len());
         let state = usable.as_ref().map(|s| Ledger::decode(&s.state));
@@ -129,9 +130,9 @@ impl Replica {
 }
 
 impl World {
-    /// The first entries, which every host has: who belongs to the cluster, the rules, and in two of
-    /// three worlds a budget that all runs share.
-    pub(super) fn found(&mut self) {
+    /// Gives every host the initial entries: the roster, the rules version and, in 2 of 3
+    /// simulations, a global budget.
+    pub(super) fn bootstrap(&mut self) {
         let first = &self.hosts[0].key;
         let mut commands: Vec<Command> = self
             .hosts
@@ -156,7 +157,7 @@ impl World {
             let entry = Signed::new(EntryKind::Budget, body, first);
             let by = "operator".to_owned();
             commands.push(Command::SetBudget { budget, by, entry });
-            self.tell(What::Budget { at_most });
+            self.emit(What::Budget { at_most });
         }
         let slots = commands.into_iter().map(|c| Slot {
             term: 0,
@@ -175,37 +176,35 @@ impl World {
         self.hosts.len() / 2 + 1
     }
 
-    fn is_well(&self, host: usize) -> bool {
+    fn is_running(&self, host: usize) -> bool {
         self.hosts[host].up && !self.hosts[host].stopped
     }
 
-    /// Those that a host hears and that hear it, itself among them.
-    fn reached(&self, host: usize) -> Vec<usize> {
-        let hears = |other: &usize| {
-            self.is_well(*other)
-                && self.gets_through(host, *other)
-                && self.gets_through(*other, host)
+    /// Returns the hosts that have a two-way connection to `host`, including itself.
+    fn reachable_from(&self, host: usize) -> Vec<usize> {
+        let is_connected = |other: &usize| {
+            self.is_running(*other) && self.can_send(host, *other) && self.can_send(*other, host)
         };
-        (0..self.hosts.len()).filter(hears).collect()
+        (0..self.hosts.len()).filter(is_connected).collect()
     }
 
-    /// The leader that can get something done, if there is one.
+    /// Returns the leader, if it can commit entries.
     pub(super) fn working_leader(&self) -> Option<usize> {
         let newest = (0..self.hosts.len())
             .filter(|h| self.hosts[*h].replica.leads)
             .max_by_key(|h| self.hosts[*h].replica.term)?;
-        // Whoever knows a later term follows it no more, though nobody may lead in that one.
+        // A host with a later term no longer follows it, even if that term has no leader.
         let term = self.hosts[newest].replica.term;
-        let mut followers = self.reached(newest);
+        let mut followers = self.reachable_from(newest);
         followers.retain(|h| self.hosts[*h].replica.term <= term);
-        let works = self.is_well(newest)
+        let works = self.is_running(newest)
             && !self.hosts[newest].disk_full
             && followers.len() >= self.majority();
         works.then_some(newest)
     }
 
-    /// The leader whose copy of the ledger has all that was ever acknowledged: it has applied an
-    /// entry of its own term.
+    /// Returns the leader if it has applied an entry of its own term, so that its ledger contains
+    /// every acknowledged write.
     pub(super) fn reading_leader(&self) -> Option<usize> {
         let leader = self.working_leader()?;
         let replica = &self.hosts[leader].replica;
@@ -221,17 +220,17 @@ impl World {
         }
     }
 
-    /// Elects one who can be, other than the one who leads.
+    /// Elects an eligible host other than the current leader.
     pub(super) fn elect_another(&mut self) {
         let leads = self.working_leader();
         let all = self.hosts.len();
         let first = self.any_host();
         let electable = (0..all).map(|n| (first + n) % all).find_map(|host| {
-            if Some(host) == leads || !self.is_well(host) || self.hosts[host].disk_full {
+            if Some(host) == leads || !self.is_running(host) || self.hosts[host].disk_full {
                 return None;
             }
             let last = self.hosts[host].replica.last();
-            let mut votes = self.reached(host);
+            let mut votes = self.reachable_from(host);
             votes.retain(|v| self.hosts[*v].replica.last() <= last);
             (votes.len() >= self.majority()).then_some((host, votes))
         });
@@ -243,7 +242,7 @@ impl World {
         for voter in votes {
             self.hosts[voter].replica.follow(term);
         }
-        self.tell(What::Leads { host, term });
+        self.emit(What::Leads { host, term });
         let (now, all) = (self.clock(host), self.hosts.len());
         let replica = &mut self.hosts[host].replica;
         replica.leads = true;
@@ -258,7 +257,7 @@ impl World {
         self.after(HEARTBEAT_MS, Due::Heartbeat { host, term });
     }
 
-    /// A leader puts an entry at the end of its log, and gives its place.
+    /// Appends an entry to the leader's log, and returns its index.
     fn write(&mut self, host: usize, command: Option<Command>) -> usize {
         let replica = &mut self.hosts[host].replica;
         let command = command.map(Arc::new);
@@ -266,10 +265,10 @@ impl World {
             term: replica.term,
             command,
         });
-        let place = replica.log.len();
+        let position = replica.log.len();
         self.sync(host);
         self.replicate(host);
-        place
+        position
     }
 
     fn sync(&mut self, host: usize) {
@@ -289,7 +288,7 @@ impl World {
             },
         );
         if planted::is(Mistake::AckBeforeSync) {
-            self.vouch(host);
+            self.on_durable(host);
         }
     }
 
@@ -299,14 +298,14 @@ impl World {
         }
         let replica = &mut self.hosts[host].replica;
         replica.synced = replica.synced.max(upto);
-        // A stopped process does not see it before it goes on; its leader asks again.
+        // A suspended process cannot react yet. The leader's next heartbeat prompts it.
         if !self.hosts[host].stopped {
-            self.vouch(host);
+            self.on_durable(host);
         }
     }
 
-    /// Goes by what is on this host's disk now.
-    fn vouch(&mut self, host: usize) {
+    /// Commits or acknowledges the durable entries, and applies them.
+    fn on_durable(&mut self, host: usize) {
         if self.hosts[host].replica.leads {
             self.commit(host);
         } else {
@@ -320,7 +319,7 @@ impl World {
         let (term, len) = (replica.term, replica.matched.min(replica.durable()));
         let appended = Message::Appended {
             term,
-            fits: true,
+            is_match: true,
             len,
         };
         if let Some(leader) = replica.leader {
@@ -337,20 +336,20 @@ impl World {
     fn send_log(&mut self, host: usize, to: usize) {
         let replica = &self.hosts[host].replica;
         let (term, next) = (replica.term, replica.next[to].min(replica.log.len()));
-        if replica.applied > next + FAR_BEHIND
+        if replica.applied > next + MAX_LAG
             && let Ok(state) = replica.ledger.encode()
         {
             let (log, chain) = (
                 replica.log[..replica.applied].to_vec(),
                 replica.chain.clone(),
             );
-            let whole = Message::Install {
+            let snapshot = Message::Install {
                 term,
                 log,
                 state,
                 chain,
             };
-            return self.send(host, to, whole);
+            return self.send(host, to, snapshot);
         }
         let before = (next, next.checked_sub(1).map_or(0, |i| replica.log[i].term));
         let message = Message::Append {
@@ -370,14 +369,14 @@ impl World {
         }
     }
 
-    /// Whether what a leader of this term says counts here.
-    pub(super) fn heard(&mut self, from: usize, to: usize, term: u64) -> bool {
+    /// Handles the term of a leader's message, and returns whether to process the message.
+    pub(super) fn accept_leader(&mut self, from: usize, to: usize, term: u64) -> bool {
         let replica = &mut self.hosts[to].replica;
         if term < replica.term {
             let term = replica.term;
             let older = Message::Appended {
                 term,
-                fits: false,
+                is_match: false,
                 len: 0,
             };
             self.send(to, from, older);
@@ -387,7 +386,7 @@ impl World {
             replica.follow(term);
         }
         replica.leader = Some(from);
-        // A disk that takes nothing acknowledges nothing.
+        // A host with a full disk acknowledges nothing.
         !self.hosts[to].disk_full
     }
 
@@ -400,48 +399,56 @@ impl World {
         slots: Vec<Slot>,
         commit: usize,
     ) {
-        if !self.heard(from, to, term) {
+        if !self.accept_leader(from, to, term) {
             return;
         }
         let replica = &mut self.hosts[to].replica;
-        let (at, of_term) = before;
-        let fits = at == 0 || replica.log.get(at - 1).is_some_and(|s| s.term == of_term);
-        if !fits {
-            // Back to before the first entry of the term that does not fit.
+        let (at, previous_term) = before;
+        let is_match = at == 0
+            || replica
+                .log
+                .get(at - 1)
+                .is_some_and(|s| s.term == previous_term);
+        if !is_match {
+            // Back up to the first entry of the conflicting term.
             let last = replica.log.len().min(at).saturating_sub(1);
-            let odd = replica.log.get(last).map_or(0, |s| s.term);
-            let len = replica.log.iter().position(|s| s.term == odd).unwrap_or(0);
+            let conflict_term = replica.log.get(last).map_or(0, |s| s.term);
+            let len = replica
+                .log
+                .iter()
+                .position(|s| s.term == conflict_term)
+                .unwrap_or(0);
             let short = replica.log.len() < at;
             let len = if short { replica.log.len() } else { len };
-            let misfit = Message::Appended {
+            let rejection = Message::Appended {
                 term,
-                fits: false,
+                is_match: false,
                 len,
             };
-            return self.send(to, from, misfit);
+            return self.send(to, from, rejection);
         }
-        let mut place = at;
-        let mut is_news = false;
+        let mut position = at;
+        let mut has_appended = false;
         for slot in slots {
-            let known = replica.log.get(place).map(|s| s.term);
+            let known = replica.log.get(position).map(|s| s.term);
             if known.is_some_and(|t| t != slot.term) {
-                replica.log.truncate(place);
+                replica.log.truncate(position);
                 replica.cuts += 1;
-                replica.synced = replica.synced.min(place);
-                if replica.applied > place {
-                    // What was committed is replaced: the oracle will see another chain.
+                replica.synced = replica.synced.min(position);
+                if replica.applied > position {
+                    // A committed entry is being replaced. The oracle will detect the fork.
                     replica.restore();
                 }
             }
             if known != Some(slot.term) {
                 replica.log.push(slot);
-                is_news = true;
+                has_appended = true;
             }
-            place += 1;
+            position += 1;
         }
-        replica.matched = replica.matched.max(place);
+        replica.matched = replica.matched.max(position);
         replica.commit = replica.commit.max(commit.min(replica.matched));
-        match is_news {
+        match has_appended {
             true => self.sync(to),
             false => self.acknowledge(to),
         }
@@ -457,7 +464,7 @@ impl World {
         state: &[u8],
         chain: Vec<Digest>,
     ) {
-        if !self.heard(from, to, term) {
+        if !self.accept_leader(from, to, term) {
             return;
         }
         let replica = &mut self.hosts[to].replica;
@@ -465,8 +472,8 @@ impl World {
         if len > replica.applied
             && let Ok(ledger) = Ledger::decode(state)
         {
-            // A snapshot that comes late takes nothing of what follows it in the same log (Ongaro,
-            // "Consensus: bridging theory and practice", 2014, figure 5.3, step 6).
+            // A late snapshot must not discard the entries that follow it in the same log (Ongaro,
+            // 2014, figure 5.3, step 6).
             let last = log.last().map(|s| s.term);
             let is_same = replica.log.get(len - 1).map(|s| s.term) == last;
             if is_same && replica.log.len() > len {
@@ -489,26 +496,33 @@ impl World {
             let (frozen, last) = (replica.ledger.frozen().is_some(), replica.chain.last());
             if let (Some(hash), Some(index)) = (last.copied(), replica.chain.len().checked_sub(1)) {
                 let index = index as u64;
-                self.tell(What::Copied {
+                self.emit(What::Copied {
                     host: to,
                     index,
                     hash,
                 });
             }
-            self.tell_runs(to, frozen);
-            // What changed in between is not told: what it holds may be news to it.
+            self.notify_runs(to, frozen);
+            // A snapshot carries no events, so it may contain grants that the host has not seen.
             let held: Vec<Lease> = self.hosts[to].replica.ledger.leases().cloned().collect();
             for lease in held {
                 self.granted(to, &lease);
             }
-            self.answer_reads(to);
+            self.complete_reads(to);
         }
         let replica = &mut self.hosts[to].replica;
         replica.matched = replica.matched.max(len);
         self.acknowledge(to);
     }
 
-    pub(super) fn appended(&mut self, from: usize, to: usize, term: u64, fits: bool, len: usize) {
+    pub(super) fn appended(
+        &mut self,
+        from: usize,
+        to: usize,
+        term: u64,
+        is_match: bool,
+        len: usize,
+    ) {
         let replica = &mut self.hosts[to].replica;
         if term > replica.term {
             return replica.follow(term);
@@ -516,7 +530,7 @@ impl World {
         if !replica.leads || term < replica.term {
             return;
         }
-        if !fits {
+        if !is_match {
             replica.next[from] = replica.next[from].min(len);
             return self.send_log(to, from);
         }
@@ -542,24 +556,26 @@ impl World {
     fn apply(&mut self, host: usize) {
         loop {
             let replica = &mut self.hosts[host].replica;
-            let place = replica.applied;
-            if place >= replica.commit.min(replica.durable()) {
-                return self.answer_reads(host);
+            let position = replica.applied;
+            if position >= replica.commit.min(replica.durable()) {
+                return self.complete_reads(host);
             }
             replica.applied += 1;
-            let command = replica.log[place].command.clone();
+            let command = replica.log[position].command.clone();
             let Some(command) = command else {
-                self.told = self.told.max(place + 1);
+                self.emitted = self.emitted.max(position + 1);
                 continue;
             };
-            let applied = replica.ledger.apply(place as u64 + 1, (*command).clone());
+            let applied = replica
+                .ledger
+                .apply(position as u64 + 1, (*command).clone());
             replica
                 .chain
                 .extend(applied.entries.iter().map(|e| e.hash()));
-            let is_first = place >= self.told;
+            let is_first = position >= self.emitted;
             for entry in &applied.entries {
                 let (index, hash, previous) = (entry.index, entry.hash(), entry.previous);
-                self.tell(match is_first {
+                self.emit(match is_first {
                     true => What::Appended {
                         index,
                         hash,
@@ -568,15 +584,15 @@ impl World {
                     false => What::Copied { host, index, hash },
                 });
             }
-            self.told = self.told.max(place + 1);
-            for news in &applied.news {
+            self.emitted = self.emitted.max(position + 1);
+            for ledger_event in &applied.news {
                 if is_first {
-                    self.tell_oracle(news);
+                    self.emit_ledger_event(ledger_event);
                 }
-                self.hear(host, news);
+                self.on_ledger_event(host, ledger_event);
             }
             let replica = &mut self.hosts[host].replica;
-            if replica.applied.is_multiple_of(SNAPSHOT_EVERY)
+            if replica.applied.is_multiple_of(SNAPSHOT_INTERVAL)
                 && let Ok(state) = replica.ledger.encode()
             {
                 replica.snapshot = Some(Snapshot {
@@ -585,31 +601,31 @@ impl World {
                     state,
                 });
             }
-            if let Some((to, ask)) = replica.proposals.remove(&(place + 1)) {
+            if let Some((to, ask)) = replica.proposals.remove(&(position + 1)) {
                 let answer = Some(applied.answer);
                 self.send(host, to, Message::Answered { ask, answer });
             }
         }
     }
 
-    /// What a host makes of what its own copy of the ledger did.
-    fn hear(&mut self, host: usize, news: &LedgerEvent) {
-        match news {
-            LedgerEvent::Frozen { frozen, .. } => self.tell_runs(host, *frozen),
+    /// Handles an event from a host's own replica of the ledger.
+    fn on_ledger_event(&mut self, host: usize, ledger_event: &LedgerEvent) {
+        match ledger_event {
+            LedgerEvent::Frozen { frozen, .. } => self.notify_runs(host, *frozen),
             LedgerEvent::Granted(lease) => self.granted(host, lease),
             _ => {}
         }
         let now = self.clock(host);
         let replica = &mut self.hosts[host].replica;
         if replica.leads {
-            for event in expiry::events_of(news) {
+            for event in expiry::events_of(ledger_event) {
                 replica.expiry.on(now, event);
             }
             self.watch_expiry(host);
         }
     }
 
-    /// The ledger granted a lease, or a snapshot says that it did.
+    /// Handles a grant from a ledger event or a snapshot.
     fn granted(&mut self, host: usize, lease: &Lease) {
         let at = &mut self.hosts[host];
         if lease.holder != at.key.node_id() {
@@ -622,7 +638,7 @@ impl World {
         }
     }
 
-    fn tell_runs(&mut self, host: usize, frozen: bool) {
+    fn notify_runs(&mut self, host: usize, frozen: bool) {
         let boot = self.hosts[host].boot;
         let runs: Vec<_> = self.hosts[host].runs.keys().cloned().collect();
         for execution in runs {
@@ -643,7 +659,7 @@ impl World {
         }
     }
 
-    pub(super) fn run_out(&mut self, host: usize) {
+    pub(super) fn expire(&mut self, host: usize) {
         let now = self.clock(host);
         let at = &mut self.hosts[host];
         at.replica.expiry_at_ms = None;
@@ -651,10 +667,10 @@ impl World {
             return;
         }
         let effects = at.replica.expiry.on(now, expiry::Event::Tick);
-        let takes = !at.disk_full;
+        let is_writable = !at.disk_full;
         for effect in effects {
             if let Effect::Propose(command) = effect
-                && takes
+                && is_writable
             {
                 self.write(host, Some(*command));
             }
@@ -662,14 +678,17 @@ impl World {
         self.watch_expiry(host);
     }
 
-    /// A host asks this one to write a command.
+    /// Handles a command that host `from` has sent to host `to`.
     pub(super) fn propose(&mut self, from: usize, to: usize, ask: u64, command: Command) {
         if !self.hosts[to].replica.leads || self.hosts[to].disk_full {
             return self.send(to, from, Message::Answered { ask, answer: None });
         }
-        // The place is known before the entry can be applied: a group of one applies it at once.
-        let place = self.hosts[to].replica.log.len() + 1;
-        self.hosts[to].replica.proposals.insert(place, (from, ask));
+        // Register the proposal first, because a single-node group may apply it immediately.
+        let position = self.hosts[to].replica.log.len() + 1;
+        self.hosts[to]
+            .replica
+            .proposals
+            .insert(position, (from, ask));
         self.write(to, Some(command));
     }
 }

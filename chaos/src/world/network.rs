@@ -1,29 +1,31 @@
-//! The network of the simulated world: packets are late, lost, doubled, overtaken, or kept from
-//! one host to another.
+//! The simulated network, which delays, drops, duplicates and reorders packets, and can be
+//! partitioned.
 
 use super::group::Slot;
 use super::{Due, World};
 use hale_model::ledger::{Answer, Command};
 
-/// A packet takes up to this long.
 const MAX_DELAY_MS: u64 = 400;
-/// How many of a thousand come twice.
-const DOUBLED: u64 = 20;
+const DUPLICATES_PER_MILLE: u64 = 20;
 
-/// What hosts say to each other.
+/// A message between hosts.
 #[derive(Debug, Clone)]
 pub(super) enum Message {
-    /// A leader's log, from a place on.
+    /// Replicates a suffix of the leader's log.
     Append {
         term: u64,
-        /// How much is before, and the term of the last of it.
+        /// The index and term of the preceding entry.
         before: (usize, u64),
         slots: Vec<Slot>,
         commit: usize,
     },
-    /// How far a follower's disk has the leader's log; or that it does not fit there.
-    Appended { term: u64, fits: bool, len: usize },
-    /// The whole state, for a follower that is far behind.
+    /// Reports a follower's durable length, or a log mismatch.
+    Appended {
+        term: u64,
+        is_match: bool,
+        len: usize,
+    },
+    /// A snapshot for a follower that is far behind.
     Install {
         term: u64,
         log: Vec<Slot>,
@@ -32,22 +34,22 @@ pub(super) enum Message {
     },
     /// A command for the leader.
     Propose { ask: u64, command: Box<Command> },
-    /// Up to where must be applied for this to be read?
+    /// Requests the index that must be applied before a read.
     ReadIndex { ask: u64 },
-    /// Does its leader still lead, in this term?
+    /// Asks a follower to confirm the sender's leadership in this term.
     Confirm { term: u64, round: u64 },
-    /// It does, as far as this one knows.
+    /// Confirms the leadership.
     Confirmed { term: u64, round: u64 },
-    /// Up to here.
-    ReadAt { ask: u64, place: usize },
-    /// What it led to; nothing if the one who was asked does not lead.
+    /// The response to `ReadIndex`.
+    ReadAt { ask: u64, index: usize },
+    /// The result of a command, or `None` if the recipient could not accept it.
     Answered { ask: u64, answer: Option<Answer> },
 }
 
 impl Message {
-    /// That a command comes twice stands for an asker that repeats it after no answer: of those that
-    /// are not repeated each comes once, over a stream.
-    fn may_be_doubled(&self) -> bool {
+    /// Returns whether the message may arrive twice. A duplicate command models a client's retry.
+    /// Other commands use a stream and arrive at most once.
+    fn may_be_duplicated(&self) -> bool {
         match self {
             Self::Propose { command, .. } => command.is_retryable(),
             _ => true,
@@ -56,7 +58,7 @@ impl Message {
 }
 
 impl World {
-    pub(super) fn gets_through(&self, from: usize, to: usize) -> bool {
+    pub(super) fn can_send(&self, from: usize, to: usize) -> bool {
         from == to || !self.cuts.contains(&(from, to))
     }
 
@@ -65,22 +67,22 @@ impl World {
             self.after(0, Due::Message { from, to, message });
             return;
         }
-        if !self.gets_through(from, to) || self.rng.chance(self.loss) {
+        if !self.can_send(from, to) || self.rng.chance(self.loss) {
             return;
         }
-        if message.may_be_doubled() && self.rng.chance(DOUBLED) {
+        if message.may_be_duplicated() && self.rng.chance(DUPLICATES_PER_MILLE) {
             let ms = self.rng.within(1, MAX_DELAY_MS);
             let message = message.clone();
             self.after(ms, Due::Message { from, to, message });
         }
-        // Most are quick; a few are late and overtaken.
+        // Most packets are fast. A few are slow and get reordered.
         let slow = self.rng.chance(200);
         let ms = self.rng.within(1, if slow { MAX_DELAY_MS } else { 20 });
         self.after(ms, Due::Message { from, to, message });
     }
 
     pub(super) fn receive(&mut self, from: usize, to: usize, message: Message) {
-        if !self.hosts[to].up || !self.gets_through(from, to) {
+        if !self.hosts[to].up || !self.can_send(from, to) {
             return;
         }
         match message {
@@ -90,7 +92,11 @@ impl World {
                 slots,
                 commit,
             } => self.append(from, to, term, before, slots, commit),
-            Message::Appended { term, fits, len } => self.appended(from, to, term, fits, len),
+            Message::Appended {
+                term,
+                is_match,
+                len,
+            } => self.appended(from, to, term, is_match, len),
             Message::Install {
                 term,
                 log,
@@ -101,8 +107,8 @@ impl World {
             Message::ReadIndex { ask } => self.read_index(from, to, ask),
             Message::Confirm { term, round } => self.confirm(from, to, term, round),
             Message::Confirmed { term, round } => self.confirmed(from, to, term, round),
-            Message::ReadAt { ask, place } => self.read_at(to, ask, place),
-            Message::Answered { ask, answer } => self.answered(to, ask, answer),
+            Message::ReadAt { ask, index } => self.read_at(to, ask, index),
+            Message::Answered { ask, answer } => self.on_response(to, ask, answer),
         }
     }
 }

@@ -1,5 +1,4 @@
-//! What is run in the simulated world: two playbooks that only pretend, one that may run again and
-//! one that may not.
+//! The simulation's 2 dummy playbooks, of which one is idempotent.
 
 use super::TTL_MS;
 use hale_executor::env;
@@ -63,7 +62,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         )
     };
     Playbook {
-        // A literal that is a valid name.
+        // Both literals are valid names.
         name: PlaybookName::new(name).unwrap_or_else(|_| unreachable!("a literal")),
         version: "1.0.0".into(),
         description: "simulated".into(),
@@ -94,7 +93,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
             fail_action: FailAction::Abort,
             ..check("ready")
         }],
-        // Longer than a lease lasts without being renewed.
+        // Together, the steps can outlast the lease's TTL.
         steps: ["first", "second", "third"]
             .map(|name| command(name, None))
             .to_vec(),

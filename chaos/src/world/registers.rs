@@ -1,9 +1,11 @@
-//! Clients that write and read a few keys of the ledger at any host. A key is a budget of a service
-//! that nobody runs. A read goes as in the product: the leader says up to where the log must be
-//! applied, once a majority has confirmed that it still leads, and the host that was asked answers
-//! from its own copy when it is so far (Ongaro, 2014, section 6.4).
+//! Clients that read and write ledger keys through any host. A key is the budget of an unused
+//! service.
+//!
+//! Reads use the read index protocol, as Hale does (Ongaro, 2014, section 6.4). The leader confirms
+//! its leadership with a majority and returns an index, and the host responds from its own replica
+//! once it has applied that index.
 
-use super::clients::Ask;
+use super::clients::Request;
 use super::network::Message;
 use super::{Due, Scenario, World};
 use crate::event::{Operation, Outcome, What};
@@ -14,44 +16,44 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 const KEYS: u64 = 2;
-/// So many follow on each other closely.
-const AT_ONCE: u64 = 4;
-/// Within so long.
-const CLOSELY_MS: u64 = 3_000;
+/// The number of operations in a burst.
+const BURST_SIZE: u64 = 4;
+/// The duration of a burst.
+const BURST_MS: u64 = 3_000;
 
-/// What a client will do.
+/// A scheduled client operation.
 #[derive(Debug)]
 pub(super) struct Planned {
     pub(super) host: usize,
     key: usize,
-    /// What it writes; nothing if it reads.
+    /// The value to write, or `None` for a read.
     writes: Option<u32>,
 }
 
-/// What a host answers once it has applied enough.
+/// A read that waits for the log to be applied.
 #[derive(Debug)]
 pub(super) struct Read {
     ask: u64,
     key: usize,
-    /// So much.
-    place: usize,
+    /// The read index.
+    index: usize,
 }
 
-/// What a leader is asked to read before it is known that it still leads.
+/// The reads for which a leader is confirming its leadership.
 #[derive(Debug, Default)]
 pub(super) struct Confirming {
-    /// The place of the first entry of its own: what is before may be more than it knows to be
-    /// committed.
+    /// The index of the leader's first entry. Earlier entries may be committed without its
+    /// knowledge.
     pub(super) first: usize,
     rounds: BTreeMap<u64, Round>,
 }
 
 #[derive(Debug)]
 struct Round {
-    /// Who asked, with which number.
-    asked: (usize, u64),
-    place: usize,
-    /// Who confirmed it.
+    /// The requesting host and its request ID.
+    request: (usize, u64),
+    index: usize,
+    /// The hosts that have confirmed.
     by: BTreeSet<usize>,
 }
 
@@ -59,7 +61,7 @@ fn name_of(key: usize) -> String {
     format!("r{key}")
 }
 
-/// What it means that a client sets this.
+/// Returns the write that setting this budget represents.
 pub(super) fn write_of(budget: &Budget) -> Option<Operation> {
     match budget.limit {
         BudgetLimit::AtMost(value) => Some(Operation::Write {
@@ -74,10 +76,10 @@ impl World {
     pub(super) fn plan_operations(&mut self, scenario: &Scenario) {
         let mut from = 0;
         for n in 0..scenario.operations {
-            if n % AT_ONCE == 0 {
+            if n % BURST_SIZE == 0 {
                 from = self.rng.within(1_000, scenario.duration_ms);
             }
-            let at = from + self.rng.within(0, CLOSELY_MS);
+            let at = from + self.rng.within(0, BURST_MS);
             let host = self.any_host();
             let key = self.rng.within(0, KEYS) as usize;
             let writes = self.rng.chance(400).then_some(n as u32 + 1);
@@ -97,12 +99,12 @@ impl World {
     }
 
     fn write_key(&mut self, host: usize, key: usize, value: u32) {
-        let Ok(nobody) = ServiceName::new("nothing") else {
+        let Ok(unused) = ServiceName::new("nothing") else {
             return;
         };
         let budget = Budget {
             name: name_of(key),
-            service: Some(nobody),
+            service: Some(unused),
             limit: BudgetLimit::AtMost(value),
         };
         let Ok(body) = hale_model::canonical::to_bytes(&json!({ "budget": budget })) else {
@@ -110,19 +112,23 @@ impl World {
         };
         let entry = Signed::new(EntryKind::Budget, body, &self.hosts[host].key);
         let by = "client".to_owned();
-        self.ask(host, Command::SetBudget { budget, by, entry }, Ask::Write);
+        self.submit(
+            host,
+            Command::SetBudget { budget, by, entry },
+            Request::Write,
+        );
     }
 
     fn read_key(&mut self, host: usize, key: usize) {
         let Some(leader) = self.hosts[host].replica.leader else {
             return;
         };
-        self.asked += 1;
-        let ask = self.asked;
-        self.hosts[host].asks.insert(ask, Ask::Read(key));
+        self.last_request += 1;
+        let ask = self.last_request;
+        self.hosts[host].requests.insert(ask, Request::Read(key));
         let key = name_of(key);
         let operation = Operation::Read { key };
-        self.tell(What::Asked {
+        self.emit(What::Asked {
             ask,
             host,
             operation,
@@ -130,29 +136,29 @@ impl World {
         self.send(host, leader, Message::ReadIndex { ask });
     }
 
-    /// A host asks this one up to where must be applied.
+    /// Handles a request for a read index.
     pub(super) fn read_index(&mut self, from: usize, to: usize, ask: u64) {
         let alone = self.majority() == 1;
         let replica = &mut self.hosts[to].replica;
         if !replica.leads {
             return;
         }
-        let (term, place) = (replica.term, replica.commit.max(replica.confirming.first));
+        let (term, index) = (replica.term, replica.commit.max(replica.confirming.first));
         if alone || planted::is(Mistake::ReadUnconfirmed) {
-            return self.send(to, from, Message::ReadAt { ask, place });
+            return self.send(to, from, Message::ReadAt { ask, index });
         }
-        self.asked += 1;
-        let round = self.asked;
-        let (asked, by) = ((from, ask), [to].into());
-        let waits = Round { asked, place, by };
-        replica.confirming.rounds.insert(round, waits);
+        self.last_request += 1;
+        let round = self.last_request;
+        let (request, by) = ((from, ask), [to].into());
+        let pending = Round { request, index, by };
+        replica.confirming.rounds.insert(round, pending);
         for other in (0..self.hosts.len()).filter(|other| *other != to) {
             self.send(to, other, Message::Confirm { term, round });
         }
     }
 
     pub(super) fn confirm(&mut self, from: usize, to: usize, term: u64, round: u64) {
-        if self.heard(from, to, term) {
+        if self.accept_leader(from, to, term) {
             self.send(to, from, Message::Confirmed { term, round });
         }
     }
@@ -164,34 +170,34 @@ impl World {
             return;
         }
         let rounds = &mut replica.confirming.rounds;
-        let Some(waits) = rounds.get_mut(&round) else {
+        let Some(pending) = rounds.get_mut(&round) else {
             return;
         };
-        waits.by.insert(from);
-        if waits.by.len() >= majority
-            && let Some(Round { asked, place, .. }) = rounds.remove(&round)
+        pending.by.insert(from);
+        if pending.by.len() >= majority
+            && let Some(Round { request, index, .. }) = rounds.remove(&round)
         {
-            let (asker, ask) = asked;
-            self.send(to, asker, Message::ReadAt { ask, place });
+            let (requester, ask) = request;
+            self.send(to, requester, Message::ReadAt { ask, index });
         }
     }
 
-    /// A host hears up to where it must have applied the log.
-    pub(super) fn read_at(&mut self, host: usize, ask: u64, place: usize) {
-        if let Some(Ask::Read(key)) = self.hosts[host].asks.remove(&ask) {
-            self.hosts[host].reads.push(Read { ask, key, place });
-            self.answer_reads(host);
+    /// Handles the leader's response with a read index.
+    pub(super) fn read_at(&mut self, host: usize, ask: u64, index: usize) {
+        if let Some(Request::Read(key)) = self.hosts[host].requests.remove(&ask) {
+            self.hosts[host].reads.push(Read { ask, key, index });
+            self.complete_reads(host);
         }
     }
 
-    /// Answers what may be read by now.
-    pub(super) fn answer_reads(&mut self, host: usize) {
+    /// Completes the reads whose index has been applied.
+    pub(super) fn complete_reads(&mut self, host: usize) {
         if self.hosts[host].reads.is_empty() {
             return;
         }
         let at = &mut self.hosts[host];
         let applied = at.replica.applied;
-        let ready: Vec<Read> = at.reads.extract_if(.., |r| r.place <= applied).collect();
+        let ready: Vec<Read> = at.reads.extract_if(.., |r| r.index <= applied).collect();
         for Read { ask, key, .. } in ready {
             let ledger = &self.hosts[host].replica.ledger;
             let budget = ledger.budget(&name_of(key));
@@ -200,7 +206,7 @@ impl World {
                 _ => None,
             });
             let outcome = Outcome::Value(value);
-            self.tell(What::Answered { ask, outcome });
+            self.emit(What::Answered { ask, outcome });
         }
     }
 }

@@ -1,5 +1,4 @@
-//! What the hosts of the simulated world do: an incident begins, a run is fed and does what the
-//! product's machine says.
+//! Opens incidents on the simulated hosts, and drives their runs with the real state machine.
 
 use super::playbooks::setup;
 use super::{Due, World};
@@ -23,7 +22,7 @@ impl World {
         let incident = self.open_incident(host, entropy);
         let wall = self.wall(host);
         let execution = ExecutionId::at(wall, entropy);
-        self.look(host, &ExecutionId::at(wall, !entropy));
+        self.acquire_shared(host, &ExecutionId::at(wall, !entropy));
         let plan = plan::of(&incident, &playbook, BTreeMap::new(), execution.clone());
         let intent = Intent {
             actor: None,
@@ -96,7 +95,8 @@ impl World {
                     let at = &mut self.hosts[host];
                     let mut result = Err("no space left on device".to_owned());
                     if !at.disk_full {
-                        // The crash may come before the write, or after it and before the answer.
+                        // A crash may occur before the write, or between the write and its
+                        // acknowledgement.
                         let records = at.journal.entry(execution.to_string()).or_default();
                         records.push((seq, record));
                         result = Ok(());
@@ -108,8 +108,8 @@ impl World {
                     let event = Event::Journaled { seq, result };
                     self.reply(ms, host, boot, execution, event);
                 }
-                Effect::Acquire { ask } => self.ask_for_lease(host, execution, ask),
-                Effect::Renew { ask, fence } => self.ask_to_renew(host, execution, ask, fence),
+                Effect::Acquire { ask } => self.request_lease(host, execution, ask),
+                Effect::Renew { ask, fence } => self.request_renewal(host, execution, ask, fence),
                 Effect::Guard(guard) => {
                     let (ticket, verdict) = (guard.ticket, Verdict::Clear);
                     self.reply(1, host, boot, execution, Event::Guarded { ticket, verdict });
@@ -120,7 +120,7 @@ impl World {
                 Effect::Finish(finished) => {
                     self.hosts[host].outbox.insert(execution.clone(), *finished);
                     self.hosts[host].runs.remove(&execution);
-                    self.after(1, Due::HandOver { host, boot });
+                    self.after(1, Due::SubmitReports { host, boot });
                 }
             }
         }
@@ -151,7 +151,7 @@ impl World {
         if let Action::Command { .. } = step.action {
             let run = self.hosts[host].runs.get(&execution);
             let idempotent = run.is_none_or(|r| r.playbook().idempotent);
-            self.tell(What::Acted {
+            self.emit(What::Acted {
                 host,
                 execution: execution.clone(),
                 step: step.name.clone(),

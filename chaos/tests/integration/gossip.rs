@@ -1,4 +1,4 @@
-//! A cluster in memory: twenty nodes on a network that delays and loses packets, from one seed.
+//! Tests gossip on a simulated network with delays and packet loss. All times are virtual.
 
 use hale_chaos::gossip::Cluster;
 use hale_membership::{Event, Member, Membership, Profile, Settings, State, Tip, Tuning};
@@ -25,13 +25,13 @@ fn seen(w: &Cluster, by: usize, of: usize) -> Member {
     view.find(|m| m.contact == w.contact(of)).unwrap()
 }
 
-/// Who was taken for dead.
+/// Returns the nodes that were reported as down.
 fn downs(w: &Cluster) -> Vec<usize> {
     let downs = w.heard.iter().filter(|h| !h.up);
     downs.map(|h| h.of).collect()
 }
 
-/// All nodes started one after the other through the first.
+/// Starts all nodes in turn, with the first as their seed.
 fn formed(seed: u64, loss_percent: u64) -> Cluster {
     let mut w = Cluster::new(NODES, seed, loss_percent);
     for n in 0..NODES {
@@ -46,30 +46,30 @@ fn formed(seed: u64, loss_percent: u64) -> Cluster {
 fn twenty_nodes_find_each_other_through_one_seed() {
     let mut w = formed(1, 0);
     assert!(w.now() < ms(5_000), "it took {:?}", w.now());
-    let know = |w: &Cluster| (0..NODES).all(|n| profiles(w, n) == NODES);
+    let have_profiles = |w: &Cluster| (0..NODES).all(|n| profiles(w, n) == NODES);
     assert!(
-        w.run_until(ms(60_000), know),
+        w.run_until(ms(60_000), have_profiles),
         "profiles are not known everywhere"
     );
     assert_eq!(seen(&w, 7, 3).profile, Some(profile(3)));
 }
 
 #[test]
-fn a_death_is_known_everywhere_within_ten_seconds() {
+fn a_failure_is_detected_everywhere_within_ten_seconds() {
     let mut w = formed(2, 0);
     w.run(ms(5_000));
     let died = w.now();
     w.kill(11);
     assert!(
         w.run_until(ms(30_000), |w| w.all_see(NODES - 1)),
-        "it was not noticed"
+        "the failure was not detected"
     );
     assert!(w.now() - died < ms(10_000), "it took {:?}", w.now() - died);
     assert!(downs(&w).iter().all(|n| *n == 11));
 }
 
 #[test]
-fn an_idle_cluster_probes_less_often_and_still_notices_a_death() {
+fn an_idle_cluster_probes_less_often_and_still_detects_a_failure() {
     for seed in 20..25 {
         let mut w = formed(seed, 0);
         w.run(ms(90_000));
@@ -88,7 +88,7 @@ fn an_idle_cluster_probes_less_often_and_still_notices_a_death() {
 }
 
 #[test]
-fn nobody_is_taken_for_dead_while_one_packet_in_twenty_is_lost() {
+fn five_percent_packet_loss_causes_no_false_failures() {
     for seed in 3..5 {
         let mut w = formed(seed, 5);
         w.run(ms(120_000));
@@ -103,30 +103,37 @@ fn a_node_that_was_restarted_is_alive_again_at_once() {
     w.kill(4);
     assert!(w.run_until(ms(20_000), |w| w.all_see(NODES - 1)));
     w.start(4, &[9, 0]).unwrap();
-    // An epidemic may miss one: that one hears of it by a probe, or an exchange.
+    // Gossip may miss a node, which then learns of the restart from a probe or an exchange.
     let nearly_all = |w: &Cluster| (0..NODES).filter(|n| w.alive(*n) == NODES).count() >= NODES - 1;
-    assert!(w.run_until(ms(3_000), nearly_all), "nobody hears of it");
+    assert!(
+        w.run_until(ms(3_000), nearly_all),
+        "the restart did not propagate"
+    );
     assert!(w.run_until(ms(20_000), |w| w.all_see(NODES)));
 }
 
 #[test]
-fn a_node_whose_clock_was_put_back_is_alive_again_for_all() {
+fn a_node_rejoins_after_its_clock_was_set_back() {
     let mut w = formed(14, 2);
     w.kill(4);
     w.run(ms(1_000));
     w.clock_ms -= 30 * 24 * 3_600_000;
     w.start(4, &[9, 0]).unwrap();
-    let back = w.now();
+    let restarted_at = w.now();
     w.run(ms(8_000));
-    let lives = |w: &Cluster, n| seen(w, n, 4).state == State::Alive;
-    let all = |w: &Cluster| (0..NODES).all(|n| lives(w, n)) && w.all_see(NODES);
-    assert!(w.run_until(ms(20_000), all), "it is not alive for all");
-    assert!(w.now() - back < ms(20_000), "it took {:?}", w.now() - back);
+    let is_alive = |w: &Cluster, n| seen(w, n, 4).state == State::Alive;
+    let all = |w: &Cluster| (0..NODES).all(|n| is_alive(w, n)) && w.all_see(NODES);
+    assert!(w.run_until(ms(20_000), all), "the rejoin did not propagate");
+    assert!(
+        w.now() - restarted_at < ms(20_000),
+        "it took {:?}",
+        w.now() - restarted_at
+    );
     assert_eq!(w.view(0).len(), NODES);
 }
 
 #[test]
-fn seeds_are_asked_until_one_answers() {
+fn seeds_are_retried_until_one_responds() {
     let mut w = Cluster::new(NODES, 7, 0);
     for n in 0..3 {
         w.start(n, &[]).unwrap();
@@ -142,7 +149,7 @@ fn seeds_are_asked_until_one_answers() {
 }
 
 #[test]
-fn two_halves_find_each_other_again() {
+fn a_partitioned_cluster_merges_again() {
     let mut w = formed(8, 0);
     let half = NODES / 2;
     w.cut = (0..NODES)
@@ -161,7 +168,7 @@ fn two_halves_find_each_other_again() {
 }
 
 #[test]
-fn who_leaves_is_down_everywhere_soon() {
+fn a_graceful_leave_propagates_quickly() {
     let mut w = formed(9, 0);
     w.give(5, Event::Leave);
     w.run(ms(200));
@@ -172,7 +179,7 @@ fn who_leaves_is_down_everywhere_soon() {
 }
 
 #[test]
-fn a_changed_profile_is_heard_everywhere_and_not_told_all_the_time() {
+fn the_latest_of_many_profile_updates_reaches_every_node() {
     let mut w = formed(10, 0);
     w.run(ms(10_000));
     for size in 1..=500 {
@@ -189,17 +196,17 @@ fn a_changed_profile_is_heard_everywhere_and_not_told_all_the_time() {
         );
         w.run(ms(10));
     }
-    let heard = |w: &Cluster| {
+    let has_propagated = |w: &Cluster| {
         (0..NODES).all(|n| {
             let chain = seen(w, n, 2).profile.and_then(|p| p.chain);
             chain.is_some_and(|t| t.size == 500)
         })
     };
-    assert!(w.run_until(ms(60_000), heard));
+    assert!(w.run_until(ms(60_000), has_propagated));
 }
 
 #[test]
-fn one_seed_gives_one_history() {
+fn the_simulation_is_deterministic() {
     let history = |seed| {
         let mut w = formed(seed, 5);
         w.kill(3);
@@ -211,10 +218,10 @@ fn one_seed_gives_one_history() {
 }
 
 #[test]
-fn a_liar_is_not_believed() {
+fn spoofed_and_malformed_packets_are_rejected() {
     let mut w = formed(12, 0);
     let stolen = w.node(1).unwrap().everything().unwrap();
-    // A packet that says to be from another than its connection's owner.
+    // Deliver a packet whose claimed sender is not the connection's peer.
     let (to, bytes) = loop {
         w.run(ms(50));
         if let Some(packet) = w.packet_from(1) {
@@ -226,7 +233,7 @@ fn a_liar_is_not_believed() {
     let from = w.contact(2).node;
     w.give(to, Event::Packet { from, bytes });
     assert_eq!(refused(&w, to), before + 1);
-    // Garbage, and an exchange cut short.
+    // Deliver garbage and a truncated exchange.
     for bytes in [vec![7; 300], vec![0; 5_000]] {
         w.give(0, Event::Packet { from, bytes });
     }
@@ -236,7 +243,7 @@ fn a_liar_is_not_believed() {
 }
 
 #[test]
-fn a_node_off_the_roster_is_down_whatever_it_says() {
+fn an_evicted_node_is_down_and_has_no_profile() {
     let mut w = formed(13, 0);
     let gone = w.contact(6).node;
     w.give(0, Event::Evict(gone));
@@ -244,8 +251,8 @@ fn a_node_off_the_roster_is_down_whatever_it_says() {
     assert_eq!((seen.state, seen.profile), (State::Down, None));
 }
 
-/// What a member tells in an exchange that takes all others for down.
-fn slander(world: &Cluster, of: &[usize], told: usize) -> Vec<u8> {
+/// Returns a forged exchange for `target` that reports the nodes `of` as down.
+fn forged_exchange(world: &Cluster, of: &[usize], target: usize) -> Vec<u8> {
     let settings = Settings {
         key: world.key(4).clone(),
         addr: world.contact(4).addr,
@@ -254,39 +261,39 @@ fn slander(world: &Cluster, of: &[usize], told: usize) -> Vec<u8> {
         admit: Arc::new(|_| true),
         tuning: Tuning::default(),
     };
-    let mut liar = Membership::new(settings, &profile(4)).unwrap();
-    let known = world.node(told).unwrap().everything().unwrap();
-    liar.on(ms(1), Event::Everything(known));
+    let mut forger = Membership::new(settings, &profile(4)).unwrap();
+    let known = world.node(target).unwrap().everything().unwrap();
+    forger.on(ms(1), Event::Everything(known));
     for n in of {
-        liar.on(ms(1), Event::Evict(world.contact(*n).node));
+        forger.on(ms(1), Event::Evict(world.contact(*n).node));
     }
-    liar.everything().unwrap()
+    forger.everything().unwrap()
 }
 
 #[test]
-fn members_that_are_slandered_again_and_again_are_soon_alive_for_all_again() {
+fn members_refute_repeated_false_failure_reports() {
     for seed in 1..20 {
         let mut world = Cluster::new(5, seed, 2);
         for n in 0..4 {
             world.start(n, &[0]).unwrap();
         }
-        // The liar says what it says and answers nobody.
-        let lives = |w: &Cluster, by, of| {
+        // The forging node only sends, and never responds.
+        let is_alive = |w: &Cluster, by, of| {
             let view = w.view(by);
             let found = view.iter().find(|m| m.contact == w.contact(of));
             found.is_some_and(|m| m.state == State::Alive)
         };
-        let all_alive = |w: &Cluster| (0..4).all(|by| (0..4).all(|of| lives(w, by, of)));
+        let all_alive = |w: &Cluster| (0..4).all(|by| (0..4).all(|of| is_alive(w, by, of)));
         assert!(
             world.run_until(ms(20_000), all_alive),
-            "seed {seed}: they never met"
+            "seed {seed}: the cluster did not form"
         );
         for round in 0..25usize {
-            // One, or each in turn, is told that all others are down, at times that fall anywhere.
-            let told = if seed % 2 == 0 { 1 } else { round % 4 };
-            let others: Vec<usize> = (0..4).filter(|n| *n != told).collect();
-            let bytes = slander(&world, &others, told);
-            world.give(told, Event::Everything(bytes));
+            // At random times, one node or each in turn receives a claim that all others are down.
+            let target = if seed % 2 == 0 { 1 } else { round % 4 };
+            let others: Vec<usize> = (0..4).filter(|n| *n != target).collect();
+            let bytes = forged_exchange(&world, &others, target);
+            world.give(target, Event::Everything(bytes));
             let pause = ms(world.random(400));
             world.run(pause);
         }

@@ -1,16 +1,19 @@
-//! Classic mistakes, each of which the simulation must find. Built with `--features planted` alone.
+//! Checks that the simulation finds known bugs. Requires `--features planted`.
 #![cfg(feature = "planted")]
-#![allow(clippy::print_stdout, reason = "how many worlds it took is printed")]
+#![allow(
+    clippy::print_stdout,
+    reason = "the tests print the first failing seed"
+)]
 
 use hale_chaos::{Scenario, World, cosigning, shrink, sim};
 use hale_model::planted::Mistake;
 use std::convert::Infallible;
 
-/// So many worlds may be lived until a mistake shows.
+/// The maximum number of simulations per bug.
 const SEEDS: u64 = 2_000;
 
 #[test]
-fn every_planted_mistake_is_found() {
+fn every_planted_bug_is_found() {
     let scenario = Scenario::default();
     let mut missed = vec![];
     for mistake in Mistake::ALL {
@@ -19,15 +22,15 @@ fn every_planted_mistake_is_found() {
             Mistake::OriginKept | Mistake::PrunedOnReceipt => cosigning::run(seed),
             _ => World::run(seed, &scenario),
         };
-        let told = sim::simulate(1..SEEDS + 1, &model, Some(mistake), |lived| {
-            if let Some(wrong) = lived.wrong.first() {
-                found = Some((lived.seed, wrong.to_string()));
+        let result = sim::simulate(1..SEEDS + 1, &model, Some(mistake), |simulation| {
+            if let Some(violation) = simulation.wrong.first() {
+                found = Some((simulation.seed, violation.to_string()));
             }
             Ok::<_, Infallible>(found.is_none())
         });
-        let Ok(()) = told;
+        let Ok(()) = result;
         match found {
-            Some((seed, wrong)) => println!("{mistake:?}: after {seed} worlds: {wrong}"),
+            Some((seed, violation)) => println!("{mistake:?}: after {seed} worlds: {violation}"),
             None => missed.push(mistake),
         }
     }
@@ -35,16 +38,16 @@ fn every_planted_mistake_is_found() {
 }
 
 #[test]
-fn a_failing_schedule_is_made_shorter() {
+fn a_failing_schedule_is_minimized() {
     let mistake = Some(Mistake::WallClockExpiry);
     let scenario = Scenario::default();
     let mut failing = None;
-    let told = sim::live(1..SEEDS + 1, &scenario, mistake, |lived| {
-        failing = (!lived.wrong.is_empty()).then_some(lived.seed);
+    let result = sim::live(1..SEEDS + 1, &scenario, mistake, |simulation| {
+        failing = (!simulation.wrong.is_empty()).then_some(simulation.seed);
         Ok::<_, Infallible>(failing.is_none())
     });
-    let Ok(()) = told;
-    let seed = failing.expect("the mistake shows");
+    let Ok(()) = result;
+    let seed = failing.expect("the bug is found");
     sim::plant(mistake);
     let shortest = shrink(seed, &scenario);
     sim::plant(None);

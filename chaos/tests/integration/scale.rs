@@ -1,4 +1,4 @@
-//! The study of growth, with small clusters.
+//! Tests the scalability study with small clusters.
 
 use hale_chaos::scale::gossip;
 use serde_json::Value;
@@ -11,7 +11,7 @@ fn scale(args: &[&str]) -> Output {
 }
 
 #[test]
-fn twenty_nodes_hear_of_joins_and_deaths_and_one_seed_is_one_run() {
+fn the_gossip_study_converges_and_is_deterministic() {
     let study = |seed| gossip::study(20, seed, |_| {}).unwrap();
     let one = study(4);
     assert_eq!((one.joins.unknown, one.deaths.unknown), (0, 0));
@@ -23,7 +23,7 @@ fn twenty_nodes_hear_of_joins_and_deaths_and_one_seed_is_one_run() {
 }
 
 #[test]
-fn a_report_says_what_gives_first_and_marks_what_follows_from_smaller_clusters() {
+fn a_report_orders_the_limits_and_marks_extrapolated_sizes() {
     let args = ["--nodes", "40,9000", "--simulate-up-to", "40"];
     let output = scale(&[&args[..], &["--json"]].concat());
     assert!(output.status.success(), "{output:?}");
@@ -44,15 +44,15 @@ fn a_report_says_what_gives_first_and_marks_what_follows_from_smaller_clusters()
 }
 
 #[test]
-fn what_cannot_be_measured_is_told() {
-    for wrong in [
+fn invalid_arguments_are_reported() {
+    for args in [
         ["--incidents-per-hour", "0"],
         ["--run-seconds", "nan"],
         ["--dir", "/nowhere"],
         ["--nodes", "3"],
     ] {
-        let output = scale(&wrong);
-        assert_eq!(output.status.code(), Some(2), "{wrong:?}");
+        let output = scale(&args);
+        assert_eq!(output.status.code(), Some(2), "{args:?}");
         assert!(!output.stderr.is_empty());
     }
 }

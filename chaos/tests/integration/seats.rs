@@ -1,15 +1,15 @@
-//! Joins and seats: a fixed set of seeds in every test run; more by `hale-chaos sim --world seats`.
+//! Runs the membership simulation with fixed seeds. `hale-chaos sim --world seats` runs more.
 
 use hale_chaos::seats::{Scenario, What, World, judge};
 use std::collections::BTreeSet;
 use std::thread;
 
 #[test]
-fn nothing_that_must_hold_is_broken_in_two_hundred_worlds() {
+fn invariants_hold_for_200_seeds() {
     let failed = |seeds: std::ops::Range<u64>| {
         let judged = seeds.map(|seed| (seed, judge(&World::run(seed, &Scenario::default()))));
         judged
-            .filter(|(_, wrong)| !wrong.is_empty())
+            .filter(|(_, violations)| !violations.is_empty())
             .collect::<Vec<_>>()
     };
     let failed = thread::scope(|scope| {
@@ -22,15 +22,15 @@ fn nothing_that_must_hold_is_broken_in_two_hundred_worlds() {
 }
 
 #[test]
-fn one_seed_is_one_run() {
+fn the_simulation_is_deterministic() {
     let run = |seed| World::run(seed, &Scenario::default());
     assert_eq!(run(7), run(7));
     assert_ne!(run(7), run(8));
 }
 
 #[test]
-fn worlds_are_not_empty() {
-    let mut words: BTreeSet<&str> = [
+fn the_seeds_cover_every_kind_of_event() {
+    let mut missing: BTreeSet<&str> = [
         "add learner",
         "remove learner",
         "interrupted change",
@@ -53,13 +53,13 @@ fn worlds_are_not_empty() {
         let (mut used, mut uninvited) = (0, BTreeSet::new());
         for happened in &log {
             match &happened.what {
-                What::Begins { change, .. } => words.retain(|w| !change.contains(w)),
+                What::Begins { change, .. } => missing.retain(|w| !change.contains(w)),
                 What::Group { voters, learners } => {
-                    let told = format!("{} voters {} learners", voters.len(), learners.len());
-                    words.retain(|w| !told.contains(w));
+                    let summary = format!("{} voters {} learners", voters.len(), learners.len());
+                    missing.retain(|w| !summary.contains(w));
                 }
-                What::Removed { .. } => drop(words.remove("removed")),
-                What::Fault { fault } => words.retain(|w| !fault.contains(w)),
+                What::Removed { .. } => drop(missing.remove("removed")),
+                What::Fault { fault } => missing.retain(|w| !fault.contains(w)),
                 What::Enrolled { token, .. } if token.as_deref() == Some("tok_a") => used += 1,
                 What::Token { token, uses } if token == "tok_a" && *uses == used => {}
                 What::Comes { node, invited, .. } if !invited => drop(uninvited.insert(*node)),
@@ -71,13 +71,13 @@ fn worlds_are_not_empty() {
             _ => None,
         });
         if uses == Some(used) {
-            words.remove("used up");
+            missing.remove("used up");
         }
         if !uninvited.is_empty() {
-            words.remove("kept out");
+            missing.remove("kept out");
         }
     }
-    // What flaps is told as the deaths that it is made of.
-    words.remove("Flaps");
-    assert_eq!(words, BTreeSet::new(), "never happened");
+    // Flapping is logged as its individual crashes.
+    missing.remove("Flaps");
+    assert_eq!(missing, BTreeSet::new(), "never happened");
 }

@@ -1,56 +1,58 @@
-//! A fixed set of seeds in every test run; more by `hale-chaos sim --runs N`.
+//! Runs the simulation with fixed seeds. `hale-chaos sim --runs N` runs more.
 
 use hale_chaos::{FaultKind, Scenario, What, World, judge, sim};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 #[test]
-fn nothing_that_must_hold_is_broken_in_two_hundred_worlds() {
-    let told = sim::live(1..201, &Scenario::default(), None, |lived| {
-        let (seed, wrong) = (lived.seed, lived.wrong);
-        assert!(wrong.is_empty(), "seed {seed}: {wrong:#?}");
+fn invariants_hold_for_200_seeds() {
+    let result = sim::live(1..201, &Scenario::default(), None, |simulation| {
+        let (seed, violations) = (simulation.seed, simulation.wrong);
+        assert!(violations.is_empty(), "seed {seed}: {violations:#?}");
         Ok::<_, Infallible>(true)
     });
-    let Ok(()) = told;
+    let Ok(()) = result;
 }
 
 #[test]
-fn nothing_is_broken_in_groups_of_one_three_and_seven() {
+fn invariants_hold_for_1_3_and_7_hosts() {
     for hosts in [1, 3, 7] {
         let scenario = Scenario {
             hosts,
             ..Scenario::default()
         };
         for seed in 1_000..1_020 {
-            let wrong = judge(&World::run(seed, &scenario));
-            assert!(wrong.is_empty(), "{hosts} hosts, seed {seed}: {wrong:#?}");
+            let violations = judge(&World::run(seed, &scenario));
+            assert!(
+                violations.is_empty(),
+                "{hosts} hosts, seed {seed}: {violations:#?}"
+            );
         }
     }
 }
 
-/// Worlds in which something once did not hold.
 #[test]
-fn what_was_broken_once_holds() {
-    // The power fails in a step, and again while it is undone; a host that was away hears of its
-    // grant from a snapshot; a late answer is to an earlier report of a run. Nobody wrote or read keys then.
+fn invariants_hold_for_regression_seeds() {
+    // These seeds were found without key operations. They cover a power loss in a step and again in
+    // its rollback, a grant that arrives in a snapshot, and a late response to an earlier report.
     let scenario = Scenario {
         operations: 0,
         ..Scenario::default()
     };
     for seed in [12_151, 15_380, 16_233, 16_491, 1_006_545, 1_028_301] {
-        let wrong = judge(&World::run(seed, &scenario));
-        assert!(wrong.is_empty(), "seed {seed}: {wrong:#?}");
+        let violations = judge(&World::run(seed, &scenario));
+        assert!(violations.is_empty(), "seed {seed}: {violations:#?}");
     }
-    // Who led before, and is followed no more, says what the ledger held.
-    let wrong = judge(&World::run(21_504, &Scenario::default()));
-    assert!(wrong.is_empty(), "seed 21504: {wrong:#?}");
-    // A snapshot comes after what follows it was vouched for.
-    let wrong = judge(&World::run(8_030_214, &Scenario::default()));
-    assert!(wrong.is_empty(), "seed 8030214: {wrong:#?}");
+    // A deposed leader serves a read of the ledger.
+    let violations = judge(&World::run(21_504, &Scenario::default()));
+    assert!(violations.is_empty(), "seed 21504: {violations:#?}");
+    // A snapshot arrives after later entries were acknowledged.
+    let violations = judge(&World::run(8_030_214, &Scenario::default()));
+    assert!(violations.is_empty(), "seed 8030214: {violations:#?}");
 }
 
 #[test]
-fn the_worlds_include_rollbacks_under_a_new_lease() {
+fn the_seeds_cover_rollbacks_under_a_new_lease() {
     let has_successor = |seed| {
         let mut seen = BTreeSet::new();
         World::run(seed, &Scenario::default())
@@ -66,36 +68,36 @@ fn the_worlds_include_rollbacks_under_a_new_lease() {
 }
 
 #[test]
-fn one_seed_is_one_run() {
+fn the_simulation_is_deterministic() {
     let run = |seed| World::run(seed, &Scenario::default());
     assert_eq!(run(7), run(7));
     assert_ne!(run(7), run(8));
 }
 
 #[test]
-fn a_fault_that_is_left_out_leaves_the_others_as_they_were() {
+fn omitting_a_fault_does_not_change_the_others() {
     let scenario = Scenario::default();
     let without = Scenario {
         without: [3, 5].into(),
         ..scenario.clone()
     };
     assert_eq!(World::faults(9, &scenario), World::faults(9, &without));
-    let begun = |s: &Scenario| {
+    let started = |s: &Scenario| {
         let log = World::run(9, s);
-        let told = log.iter().filter_map(|h| match &h.what {
+        let events = log.iter().filter_map(|h| match &h.what {
             What::Fault { fault } if fault.contains("begins") => Some(fault.clone()),
             _ => None,
         });
-        told.collect::<Vec<_>>()
+        events.collect::<Vec<_>>()
     };
-    let (all, some) = (begun(&scenario), begun(&without));
+    let (all, some) = (started(&scenario), started(&without));
     assert_eq!(all.len(), some.len() + 2);
     assert!(some.iter().all(|f| all.contains(f)));
 }
 
 #[test]
-fn worlds_are_not_empty() {
-    let mut words = vec![
+fn the_seeds_cover_every_kind_of_event() {
+    let mut missing = vec![
         "granted",
         "renewed",
         "expired",
@@ -114,12 +116,12 @@ fn worlds_are_not_empty() {
     let mut kinds = std::collections::BTreeSet::new();
     for seed in 1..30 {
         let happened = World::run(seed, &Scenario::default());
-        let told: Vec<_> = happened
+        let events: Vec<_> = happened
             .iter()
             .map(|h| serde_json::to_string(&h.what).unwrap())
             .collect();
-        words.retain(|w| {
-            !told
+        missing.retain(|w| {
+            !events
                 .iter()
                 .any(|t| t.contains(&format!("\"what\":\"{w}\"")))
         });
@@ -132,13 +134,13 @@ fn worlds_are_not_empty() {
                     .to_owned(),
             );
         }
-        let ends = told
+        let ends = events
             .iter()
             .filter(|t| t.contains("\"what\":\"ends\""))
             .count();
         assert_eq!(ends, 5);
     }
-    assert_eq!(words, Vec::<&str>::new(), "never happened");
+    assert_eq!(missing, Vec::<&str>::new(), "never happened");
     assert_eq!(kinds.len(), 12, "{kinds:?}");
     assert!(kinds.contains(&format!("{:?}", FaultKind::Freeze)));
 }

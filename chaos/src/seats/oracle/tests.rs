@@ -1,4 +1,4 @@
-//! One mistake at least for each thing that must hold.
+//! Tests the oracle with at least one violation of each invariant.
 
 use super::*;
 
@@ -23,11 +23,11 @@ fn begins(term: u64, voters: &[usize]) -> What {
 }
 
 fn enrolled(node: usize, token: &str) -> What {
-    let token = (!token.is_empty()).then(|| token.to_owned());
+    let token = (!token.is_empty()).events(|| token.to_owned());
     What::Enrolled { node, token }
 }
 
-/// Nine nodes in three zones, all of them on the roster and alive; the first votes.
+/// Returns the events that enrol 9 live nodes in 3 zones, with the first as the only voter.
 fn founded() -> Vec<(u64, What)> {
     let mut log = vec![
         What::Policy {
@@ -53,10 +53,10 @@ fn founded() -> Vec<(u64, What)> {
     log.into_iter().map(|what| (0, what)).collect()
 }
 
-/// What is found when this happens after the cluster was founded, at these seconds.
-fn found(then: Vec<(u64, What)>) -> Vec<String> {
+/// Returns the violations for events that follow the founding. Their times are in seconds.
+fn check(events: Vec<(u64, What)>) -> Vec<String> {
     let mut log = founded();
-    log.extend(then);
+    log.extend(events);
     let log: Vec<_> = log
         .into_iter()
         .map(|(at_s, what)| Happened {
@@ -81,14 +81,14 @@ fn grown() -> Vec<(u64, What)> {
     ]
 }
 
-fn after(then: Vec<(u64, What)>) -> Vec<String> {
+fn after(events: Vec<(u64, What)>) -> Vec<String> {
     let mut log = grown();
-    log.extend(then);
-    found(log)
+    log.extend(events);
+    check(log)
 }
 
 #[test]
-fn a_group_that_grows_and_rests_is_clean() {
+fn a_group_that_grows_and_settles_has_no_violations() {
     let clean = after(vec![(600, What::Quiet), (900, What::Over)]);
     assert_eq!(clean, Vec::<String>::new());
 }
@@ -107,8 +107,8 @@ fn every_kind_of_violation_is_found() {
         zone: 0,
         invited,
     };
-    let all = |wrong: Vec<(u64, What)>, word: &str| (after(wrong), word.to_owned());
-    let begun = vec![(20, begins(1, &[0, 1, 2])), (21, begins(1, &[0, 1, 3]))];
+    let case = |events: Vec<(u64, What)>, expected: &str| (after(events), expected.to_owned());
+    let overlapping = vec![(20, begins(1, &[0, 1, 2])), (21, begins(1, &[0, 1, 3]))];
     let many: Vec<_> = (0..30)
         .flat_map(|n| {
             [
@@ -118,16 +118,16 @@ fn every_kind_of_violation_is_found() {
         })
         .collect();
     let cases = vec![
-        all(begun, "during another change"),
-        all(
+        case(overlapping, "during another change"),
+        case(
             vec![(20, down(1)), (20, down(2)), (60, begins(1, &[0, 1, 2]))],
             "1 of the voters {0, 1, 2}",
         ),
-        all(
+        case(
             vec![(20, down(1)), (20, down(2)), (21, group(&[0, 1, 2], &[]))],
             "1 of the voters {0, 1, 2}",
         ),
-        all(
+        case(
             vec![
                 (20, down(1)),
                 (20, down(2)),
@@ -136,19 +136,19 @@ fn every_kind_of_violation_is_found() {
             ],
             "2 of the voters {0, 1, 2, 3, 4}",
         ),
-        all(vec![(20, group(&[0, 1], &[]))], "2 voters"),
-        all(vec![(20, group(&[0, 1, 2, 3, 4, 5, 6], &[]))], "7 voters"),
-        all(
+        case(vec![(20, group(&[0, 1], &[]))], "2 voters"),
+        case(vec![(20, group(&[0, 1, 2, 3, 4, 5, 6], &[]))], "7 voters"),
+        case(
             vec![(20, group(&[0, 1, 2, 3, 4], &[5, 6, 7, 8]))],
             "4 learners",
         ),
-        all(
+        case(
             vec![(20, group(&[0, 1, 2, 3, 4], &[5, 10]))],
             "node 10 joined the Raft group",
         ),
-        all(with(vec![(20, removed(6))]), "node 6 joined the Raft group"),
-        all(with(vec![(20, down(4))]), "{4} are down"),
-        all(
+        case(with(vec![(20, removed(6))]), "node 6 joined the Raft group"),
+        case(with(vec![(20, down(4))]), "{4} are down"),
+        case(
             with(vec![
                 (20, removed(8)),
                 (21, removed(7)),
@@ -156,7 +156,7 @@ fn every_kind_of_violation_is_found() {
             ]),
             "5 are expected",
         ),
-        all(
+        case(
             with(vec![
                 (20, down(2)),
                 (20, down(5)),
@@ -167,7 +167,7 @@ fn every_kind_of_violation_is_found() {
             ]),
             "2 zones of 3 possible",
         ),
-        all(
+        case(
             vec![
                 (600, What::Quiet),
                 (890, group(&[0, 1, 2, 3, 4], &[6])),
@@ -175,29 +175,33 @@ fn every_kind_of_violation_is_found() {
             ],
             "10000 ms before the end",
         ),
-        all(
+        case(
             [vec![(600, What::Quiet)], many, vec![(900, What::Over)]].concat(),
             "60 changes",
         ),
-        all(
+        case(
             vec![(20, removed(6)), (30, enrolled(6, ""))],
             "removed node 6 rejoined",
         ),
-        all(
+        case(
             vec![(20, comes(9, true)), (21, enrolled(9, "tok_1"))],
             "used 9 times; the limit is 8",
         ),
-        all(
+        case(
             vec![(20, comes(9, false)), (21, enrolled(9, ""))],
             "joined without a token",
         ),
-        all(
+        case(
             vec![(20, What::Leads { node: 1, term: 1 })],
             "which had a leader",
         ),
     ];
-    for (wrong, word) in cases {
-        assert_eq!(wrong.len(), 1, "{word}: {wrong:?}");
-        assert!(wrong[0].contains(&word), "{word}: {}", wrong[0]);
+    for (violations, expected) in cases {
+        assert_eq!(violations.len(), 1, "{expected}: {violations:?}");
+        assert!(
+            violations[0].contains(&expected),
+            "{expected}: {}",
+            violations[0]
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! A bad line between a host and the others: two TAP devices in the switch's namespace, between
-//! which every frame is handed on late, at odds, or not at all.
+//! A degraded network link: 2 TAP devices in the switch's namespace, between which frames are
+//! delayed, reordered and dropped.
 
 use super::tool::run;
 use crate::rng::Rng;
@@ -11,100 +11,99 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tappers::{Interface, Tap};
 
-/// The longest Ethernet frame here, with room to spare.
-const FRAME: usize = 2048;
-/// What waits at once; what comes then is lost, as on a real line.
-const WAITING: usize = 4096;
+/// A buffer size that exceeds any Ethernet frame on this network.
+const MAX_FRAME_BYTES: usize = 2048;
+/// The queue's capacity. Further frames are dropped, as on a real link.
+const MAX_QUEUED_FRAMES: usize = 4096;
 
-/// How bad it is.
+/// The impairments of a link.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Quality {
-    /// Each frame is this late, each way.
+    /// The fixed delay in each direction.
     pub(super) delay: Duration,
-    /// And up to so much later, so that frames overtake each other.
+    /// The maximum additional delay, which reorders frames.
     pub(super) jitter: Duration,
-    /// So many of a thousand are lost.
     pub(super) lost_per_mille: u64,
 }
 
-/// A line, until it is dropped.
-pub(super) struct Line {
+/// A link that forwards frames until it is dropped.
+pub(super) struct Link {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl std::fmt::Debug for Line {
+impl std::fmt::Debug for Link {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Line").finish_non_exhaustive()
+        f.debug_struct("Link").finish_non_exhaustive()
     }
 }
 
-struct Waiting {
+struct FrameQueue {
     frames: BinaryHeap<Reverse<(Instant, u64, Vec<u8>)>>,
-    came: u64,
+    received: u64,
 }
 
-impl Line {
-    /// Makes the two devices, named so, puts them into a namespace and begins to hand frames on.
-    pub(super) fn lay(names: [&str; 2], into: &str, quality: Quality) -> Result<Self, String> {
+impl Link {
+    /// Creates both devices in the namespace `into`, and starts forwarding.
+    pub(super) fn create(names: [&str; 2], into: &str, quality: Quality) -> Result<Self, String> {
         let stop = Arc::<AtomicBool>::default();
         let one = Arc::new(tap(names[0], into)?);
         let other = Arc::new(tap(names[1], into)?);
         let mut threads = vec![];
         for (seed, from, to) in [(1, &one, &other), (2, &other, &one)] {
             let queue = Arc::new((
-                Mutex::new(Waiting {
+                Mutex::new(FrameQueue {
                     frames: BinaryHeap::new(),
-                    came: 0,
+                    received: 0,
                 }),
                 Condvar::new(),
             ));
             let (from, halt, wait) = (Arc::clone(from), Arc::clone(&stop), Arc::clone(&queue));
             let rng = Rng::new(seed);
             threads.push(std::thread::spawn(move || {
-                take_in(&from, quality, rng, &wait, &halt);
+                receive(&from, quality, rng, &wait, &halt);
             }));
             let (to, halt) = (Arc::clone(to), Arc::clone(&stop));
-            threads.push(std::thread::spawn(move || hand_on(&to, &queue, &halt)));
+            threads.push(std::thread::spawn(move || forward(&to, &queue, &halt)));
         }
         Ok(Self { stop, threads })
     }
 }
 
 fn tap(name: &str, into: &str) -> Result<Tap, String> {
-    let told = |e: std::io::Error| format!("no TAP device {name}: {e}");
-    let interface = Interface::new(name).map_err(told)?;
-    let mut tap = Tap::new_named(interface).map_err(told)?;
-    tap.set_nonblocking(true).map_err(told)?;
+    let with_name = |e: std::io::Error| format!("no TAP device {name}: {e}");
+    let interface = Interface::new(name).map_err(with_name)?;
+    let mut tap = Tap::new_named(interface).map_err(with_name)?;
+    tap.set_nonblocking(true).map_err(with_name)?;
     run("ip", &["link", "set", name, "netns", into])?;
     Ok(tap)
 }
 
 #[allow(clippy::disallowed_methods, reason = "it runs on a thread of its own")]
-fn take_in(
+fn receive(
     from: &Tap,
     quality: Quality,
     mut rng: Rng,
-    queue: &(Mutex<Waiting>, Condvar),
+    queue: &(Mutex<FrameQueue>, Condvar),
     stop: &AtomicBool,
 ) {
-    let mut frame = [0; FRAME];
+    let mut frame = [0; MAX_FRAME_BYTES];
     let jitter = quality.jitter.as_micros() as u64;
     while !stop.load(Ordering::Relaxed) {
         let Ok(length) = from.recv(&mut frame) else {
-            // Nothing has come.
+            // No frame is available.
             std::thread::sleep(Duration::from_millis(1));
             continue;
         };
         if rng.within(0, 1000) < quality.lost_per_mille {
             continue;
         }
-        let late = Duration::from_micros(rng.within(0, jitter.max(1)));
-        let at = Instant::now() + quality.delay + late;
+        let extra = Duration::from_micros(rng.within(0, jitter.max(1)));
+        let at = Instant::now() + quality.delay + extra;
         let mut waiting = queue.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if waiting.frames.len() < WAITING {
-            waiting.came += 1;
-            let number = waiting.came;
+        if waiting.frames.len() < MAX_QUEUED_FRAMES {
+            waiting.received += 1;
+            let number = waiting.received;
             waiting
                 .frames
                 .push(Reverse((at, number, frame[..length].to_vec())));
@@ -113,36 +112,36 @@ fn take_in(
     }
 }
 
-fn hand_on(to: &Tap, queue: &(Mutex<Waiting>, Condvar), stop: &AtomicBool) {
+fn forward(to: &Tap, queue: &(Mutex<FrameQueue>, Condvar), stop: &AtomicBool) {
     while !stop.load(Ordering::Relaxed) {
         let mut waiting = queue.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let left = waiting
+        let remaining = waiting
             .frames
             .peek()
             .map(|Reverse((at, ..))| at.saturating_duration_since(Instant::now()));
-        match left {
+        match remaining {
             Some(Duration::ZERO) => {
                 let due = waiting.frames.pop();
                 drop(waiting);
                 if let Some(Reverse((.., frame))) = due {
-                    // A device that is going takes nothing.
+                    // Sending fails while the device is being removed.
                     let _ = to.send(&frame);
                 }
             }
-            left => {
-                let left = left.unwrap_or(Duration::from_millis(50));
-                // Woken early or late, it looks again.
+            remaining => {
+                let remaining = remaining.unwrap_or(Duration::from_millis(50));
+                // The loop handles early and spurious wake-ups.
                 drop(
                     queue
                         .1
-                        .wait_timeout(waiting, left.min(Duration::from_millis(50))),
+                        .wait_timeout(waiting, remaining.min(Duration::from_millis(50))),
                 );
             }
         }
     }
 }
 
-impl Drop for Line {
+impl Drop for Link {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
