@@ -73,18 +73,6 @@ pub struct Cluster {
     trace: u64,
 }
 
-/// Returns the profile that node `n` advertises.
-fn profile_of(n: usize) -> Option<Profile> {
-    Some(Profile {
-        host: HostName::new(format!("host-{n}")).ok()?,
-        zone: format!("zone-{}", n % 3),
-        version: "1.0.0".into(),
-        http: Some(format!("10.0.0.{n}:7700")),
-        tags: [("service".to_owned(), "postgresql".to_owned())].into(),
-        chain: None,
-    })
-}
-
 impl Cluster {
     /// Creates a roster of `size` nodes, none of which is running.
     pub fn new(size: usize, seed: u64, loss_percent: u64) -> Self {
@@ -157,7 +145,14 @@ impl Cluster {
 
     /// Returns the profile that a node advertises.
     pub fn profile(n: usize) -> Option<Profile> {
-        profile_of(n)
+        Some(Profile {
+            host: HostName::new(format!("host-{n}")).ok()?,
+            zone: format!("zone-{}", n % 3),
+            version: "1.0.0".into(),
+            http: Some(format!("10.0.0.{n}:7700")),
+            tags: [("service".to_owned(), "postgresql".to_owned())].into(),
+            chain: None,
+        })
     }
 
     /// Returns the virtual time.
@@ -201,7 +196,7 @@ impl Cluster {
             admit: Arc::new(move |node| roster.contains(node)),
             tuning: Tuning::default(),
         };
-        let profile = profile_of(n).ok_or(MembershipError::ProfileTooLarge { bytes: 0 })?;
+        let profile = Self::profile(n).ok_or(MembershipError::ProfileTooLarge { bytes: 0 })?;
         Membership::new(settings, &profile)
     }
 

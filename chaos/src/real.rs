@@ -87,18 +87,18 @@ pub async fn run(
     mut progress: impl FnMut(&str),
 ) -> Result<(Report, Vec<Happened>), RealError> {
     let mut hosts = Hosts::create(plan, &mut progress).await?;
-    let start_time = Instant::now();
+    let start = Instant::now();
     progress("clients start writing and contending for leases");
     let workload = Workload::start(&hosts);
-    let sampler = audit::Sampler::start(&hosts, start_time);
+    let sampler = audit::Sampler::start(&hosts, start);
     let (mut done, mut left_out) = (vec![], vec![]);
     for step in scenario::plan(plan.seed, plan.hosts, plan.pause, plan.scenario) {
-        if start_time.elapsed() >= plan.time {
+        if start.elapsed() >= plan.time {
             break;
         }
         tokio::time::sleep(step.after).await;
         let leader = hosts.leader().await;
-        let from_ms = start_time.elapsed().as_millis() as u64;
+        let from_ms = start.elapsed().as_millis() as u64;
         let description = match hosts.begin(&step.fault, leader).await {
             Ok(description) => description,
             Err(why) => {
@@ -116,7 +116,7 @@ pub async fn run(
         ));
         tokio::time::sleep(step.lasts).await;
         hosts.end()?;
-        let until_ms = start_time.elapsed().as_millis() as u64;
+        let until_ms = start.elapsed().as_millis() as u64;
         done.push(report::Done {
             from_ms,
             until_ms,
@@ -128,7 +128,7 @@ pub async fn run(
     progress("fault injection finished; waiting for the cluster to settle");
     hosts.all_up().await?;
     let seen = workload.end().await;
-    let mut verdict = verdict::of(&hosts, &seen, sampler, start_time).await?;
+    let mut verdict = verdict::of(&hosts, &seen, sampler, start).await?;
     verdict.violations.append(&mut hosts.failed);
     let log = std::mem::take(&mut verdict.log);
     let report = report::of(
@@ -137,7 +137,7 @@ pub async fn run(
         (&done, left_out),
         seen,
         verdict,
-        start_time.elapsed(),
+        start.elapsed(),
     );
     hosts.tear_down(report.wrong.is_empty());
     Ok((report, log))

@@ -43,52 +43,52 @@ pub fn simulate<E>(
     seeds: Range<u64>,
     model: &(dyn Fn(u64) -> Vec<Happened> + Sync),
     mistake: Option<Mistake>,
-    mut report: impl FnMut(Lived) -> Result<bool, E>,
+    report: impl FnMut(Lived) -> Result<bool, E>,
 ) -> Result<(), E> {
-    let jobs = thread::available_parallelism().map_or(1, NonZero::get) as u64;
+    let check = |seed| {
+        plant(mistake);
+        let log = model(seed);
+        let wrong = judge(&log);
+        Lived { seed, log, wrong }
+    };
+    for_each_seed(seeds, &check, report)
+}
+
+/// Evaluates `model` for each seed on all cores, and passes the results to `report` in seed order
+/// until that returns false.
+///
+/// # Errors
+/// Returns the error of `report`.
+pub fn for_each_seed<T: Send, E>(
+    seeds: Range<u64>,
+    model: &(dyn Fn(u64) -> T + Sync),
+    mut report: impl FnMut(T) -> Result<bool, E>,
+) -> Result<(), E> {
+    let jobs = thread::available_parallelism().map_or(1, NonZero::get);
     let mut next = seeds.start;
     while next < seeds.end {
-        let block = next..seeds.end.min(next.saturating_add(jobs * BATCH_SIZE));
-        next = block.end;
-        let joined = thread::scope(|scope| {
-            let threads: Vec<_> = (0..jobs)
-                .map(|job| {
-                    let own_seeds = block.clone().skip(job as usize).step_by(jobs as usize);
-                    scope.spawn(move || {
-                        plant(mistake);
-                        own_seeds
-                            .map(|seed| judged(seed, model(seed)))
-                            .collect::<Vec<_>>()
-                    })
-                })
-                .collect();
-            threads
-                .into_iter()
-                .map(thread::ScopedJoinHandle::join)
-                .collect::<Vec<_>>()
+        let batch = next..seeds.end.min(next.saturating_add(jobs as u64 * BATCH_SIZE));
+        next = batch.end;
+        let mut results = vec![];
+        thread::scope(|scope| {
+            let spawn = |job| {
+                let own_seeds = batch.clone().skip(job).step_by(jobs);
+                scope.spawn(move || Vec::from_iter(own_seeds.map(|seed| (seed, model(seed)))))
+            };
+            let threads: Vec<_> = (0..jobs).map(spawn).collect();
+            for joined in threads.into_iter().map(thread::ScopedJoinHandle::join) {
+                // A panic in a simulation is a bug, so propagate it.
+                results.extend(joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+            }
         });
-        let mut all = vec![];
-        for result in joined {
-            // A panic in a simulation is a bug, so propagate it.
-            all.extend(result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        }
-        all.sort_by_key(|simulation| simulation.seed);
-        for simulation in all {
-            if !report(simulation)? {
+        results.sort_by_key(|(seed, _)| *seed);
+        for (_, result) in results {
+            if !report(result)? {
                 return Ok(());
             }
         }
     }
     Ok(())
-}
-
-fn judged(seed: u64, log: Vec<Happened>) -> Lived {
-    let violations = judge(&log);
-    Lived {
-        seed,
-        log,
-        wrong: violations,
-    }
 }
 
 /// Enables a known bug on this thread, if the feature `planted` is on.

@@ -131,7 +131,7 @@ pub(crate) fn run(args: &Sim) -> std::io::Result<usize> {
     let mut log = event_log(args)?;
     let mut out = std::io::stdout().lock();
     let bar = progress(args.runs);
-    let start_time = Instant::now();
+    let start = Instant::now();
     let (mut events, mut failed) = (0, vec![]);
     let seeds = args.seed..args.seed.saturating_add(args.runs);
     let model = |seed| match args.world {
@@ -164,7 +164,7 @@ pub(crate) fn run(args: &Sim) -> std::io::Result<usize> {
     } else {
         "runs"
     };
-    summarise(&mut out, args, world, events, &failed, start_time.elapsed())?;
+    summarise(&mut out, args, world, events, &failed, start.elapsed())?;
     Ok(failed.len())
 }
 

@@ -18,13 +18,13 @@ pub(super) struct Sampler {
 }
 
 impl Sampler {
-    pub(super) fn start(hosts: &Hosts, start_time: Instant) -> Self {
+    pub(super) fn start(hosts: &Hosts, start: Instant) -> Self {
         let clients: Vec<Client> = (0..hosts.all.len()).map(|n| hosts.client(n)).collect();
         let (archive, (stop, stopped)) = (hosts.dir.join(ARCHIVE), oneshot::channel());
         let task = tokio::spawn(async move {
             let mut samples = vec![];
             tokio::select! {
-                () = sample(&clients, archive, start_time, &mut samples) => {}
+                () = sample(&clients, archive, start, &mut samples) => {}
                 _ = stopped => {}
             }
             samples
@@ -53,12 +53,7 @@ impl Sampler {
     }
 }
 
-async fn sample(
-    clients: &[Client],
-    archive: PathBuf,
-    start_time: Instant,
-    samples: &mut Vec<Happened>,
-) {
+async fn sample(clients: &[Client], archive: PathBuf, start: Instant, samples: &mut Vec<Happened>) {
     let mut watch = ArchiveWatch::default();
     for (host, client) in clients.iter().enumerate().cycle() {
         tokio::time::sleep(SAMPLE_INTERVAL / clients.len() as u32).await;
@@ -79,7 +74,7 @@ async fn sample(
         let events = [cosigned, watch.scan(&archive), pruned]
             .into_iter()
             .flatten();
-        let at_ms = start_time.elapsed().as_millis() as u64;
+        let at_ms = start.elapsed().as_millis() as u64;
         samples.extend(events.map(|what| Happened { at_ms, what }));
     }
 }

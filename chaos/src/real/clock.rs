@@ -1,7 +1,7 @@
 //! Shifts a running host's wall clock with `libfaketime`. The monotonic clock is unaffected.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 /// The wall clock of one host.
@@ -34,13 +34,10 @@ impl Clock {
 
     /// Makes a command use this clock.
     pub(super) fn apply_to(&self, command: &mut Command) {
-        let env = |command: &mut Command, name: &str, value: &Path| {
-            command.env(name, value);
-        };
-        env(command, "LD_PRELOAD", &self.library);
-        env(command, "FAKETIME_TIMESTAMP_FILE", &self.file);
-        env(command, "FAKETIME_DONT_FAKE_MONOTONIC", Path::new("1"));
+        command.env("LD_PRELOAD", &self.library);
+        command.env("FAKETIME_TIMESTAMP_FILE", &self.file);
+        command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         // The interval between reads of the file, in seconds.
-        env(command, "FAKETIME_CACHE_DURATION", Path::new("1"));
+        command.env("FAKETIME_CACHE_DURATION", "1");
     }
 }

@@ -252,8 +252,8 @@ impl Hosts {
     /// Restarts a host gracefully and waits until it is ready.
     pub(super) async fn restart(&mut self, host: usize) {
         self.all[host].signal(rustix::process::Signal::TERM);
-        let start_time = Instant::now();
-        while self.all[host].is_running() && start_time.elapsed() < STOP_TIMEOUT {
+        let start = Instant::now();
+        while self.all[host].is_running() && start.elapsed() < STOP_TIMEOUT {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         self.all[host].kill();
@@ -268,7 +268,7 @@ impl Hosts {
 
     /// Removes a dead host from the cluster, and joins a new node under its name.
     pub(super) async fn replace(&mut self, host: usize) -> Result<(), RealError> {
-        let (start_time, name) = (Instant::now(), self.all[host].name.clone());
+        let (start, name) = (Instant::now(), self.all[host].name.clone());
         let request = json!({ "by": "hale-chaos" });
         let mut other = host;
         loop {
@@ -281,7 +281,7 @@ impl Hosts {
                     break;
                 }
             }
-            if start_time.elapsed() > READY_TIMEOUT {
+            if start.elapsed() > READY_TIMEOUT {
                 let why = format!("failed to remove {name} within {READY_TIMEOUT:?}");
                 return Err(RealError::NotReady(why));
             }
@@ -325,12 +325,12 @@ impl Hosts {
     }
 
     async fn ready(&self, host: usize) -> Result<(), RealError> {
-        let (start_time, target) = (Instant::now(), &self.all[host]);
+        let (start, target) = (Instant::now(), &self.all[host]);
         loop {
             if self.is_ready(host).await {
                 return Ok(());
             }
-            if start_time.elapsed() > READY_TIMEOUT {
+            if start.elapsed() > READY_TIMEOUT {
                 let (name, log) = (&target.name, target.log().display().to_string());
                 let why =
                     format!("{name} was not ready within {READY_TIMEOUT:?}; its log is {log}");

@@ -54,8 +54,8 @@ impl Drop for Injected {
         // On SIGTERM, strace detaches from each thread. If it fails to, the kernel does so when
         // strace exits.
         let _ = kill_process(Pid::from_child(&self.strace), Signal::TERM);
-        let start_time = Instant::now();
-        while start_time.elapsed() < DETACH_TIMEOUT && matches!(self.strace.try_wait(), Ok(None)) {
+        let start = Instant::now();
+        while start.elapsed() < DETACH_TIMEOUT && matches!(self.strace.try_wait(), Ok(None)) {
             std::thread::sleep(Duration::from_millis(20));
         }
         let _ = self.strace.kill();

@@ -33,7 +33,7 @@ pub(super) async fn of(
     hosts: &Hosts,
     seen: &Observations,
     sampler: Sampler,
-    start_time: Instant,
+    start: Instant,
 ) -> Result<Verdict, RealError> {
     let mut verdict = Verdict::default();
     if !settle(hosts).await {
@@ -126,7 +126,7 @@ pub(super) async fn of(
         .violations
         .extend(twice.map(|(by, n)| format!("the write `{by}` is in the audit log {n} times")));
     for lease in LEASES {
-        check_exclusive_use(hosts, lease, start_time, &mut verdict);
+        check_exclusive_use(hosts, lease, start, &mut verdict);
     }
     Ok(verdict)
 }
@@ -134,9 +134,9 @@ pub(super) async fn of(
 /// Waits until no host reports an open or queued lease for [`QUIET_PERIOD`]. One idle sample is not
 /// enough, because a queued run gets its lease shortly after another ends.
 async fn settle(hosts: &Hosts) -> bool {
-    let start_time = Instant::now();
+    let start = Instant::now();
     let mut quiet_since = None;
-    while start_time.elapsed() < SETTLE_TIMEOUT {
+    while start.elapsed() < SETTLE_TIMEOUT {
         let mut is_quiet = true;
         for host in (0..hosts.all.len()).filter(|h| Some(*h) != hosts.lost) {
             let view = hosts.client(host).get("/v1/leases").await;
@@ -154,7 +154,7 @@ async fn settle(hosts: &Hosts) -> bool {
 /// Returns every host's audit log, once all are equally long and have no open lease, or after
 /// [`SETTLE_TIMEOUT`].
 async fn chains(hosts: &Hosts) -> Result<Vec<Vec<Value>>, RealError> {
-    let start_time = Instant::now();
+    let start = Instant::now();
     loop {
         let mut chains = vec![];
         // A host that was not replaced has no audit log.
@@ -170,7 +170,7 @@ async fn chains(hosts: &Hosts) -> Result<Vec<Vec<Value>>, RealError> {
                 .count()
         };
         let is_settled = lengths.len() <= 1 && with_lease("intent") <= with_lease("record");
-        if is_settled || start_time.elapsed() > SETTLE_TIMEOUT {
+        if is_settled || start.elapsed() > SETTLE_TIMEOUT {
             return Ok(chains);
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -196,7 +196,7 @@ fn digest(value: &Value) -> Option<Digest> {
 }
 
 /// Checks that the holders of a lease never acted concurrently.
-fn check_exclusive_use(hosts: &Hosts, lease: &str, start_time: Instant, verdict: &mut Verdict) {
+fn check_exclusive_use(hosts: &Hosts, lease: &str, start: Instant, verdict: &mut Verdict) {
     let mut spans: BTreeMap<String, (u128, u128)> = BTreeMap::new();
     for (holder, at) in hosts.ticks(lease) {
         let span = spans.entry(holder).or_insert((at, at));
@@ -216,7 +216,7 @@ fn check_exclusive_use(hosts: &Hosts, lease: &str, start_time: Instant, verdict:
     let now_ns = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .map_or(0, |d| d.as_nanos());
-    let start_ns = now_ns.saturating_sub(start_time.elapsed().as_nanos());
+    let start_ns = now_ns.saturating_sub(start.elapsed().as_nanos());
     let ms = |at: u128| (at.saturating_sub(start_ns) / 1_000_000) as u64;
     for (_, (first, last)) in spans {
         verdict.held.push((lease.to_owned(), ms(first), ms(last)));

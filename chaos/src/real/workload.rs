@@ -52,7 +52,7 @@ pub(super) struct Workload {
 
 /// The state that all clients share.
 struct Shared {
-    start_time: Instant,
+    start: Instant,
     clients: Vec<Client>,
     is_over: AtomicBool,
     /// The number of writes started.
@@ -71,7 +71,7 @@ impl Shared {
     }
 
     fn ms(&self) -> u64 {
-        self.start_time.elapsed().as_millis() as u64
+        self.start.elapsed().as_millis() as u64
     }
 
     /// Records a request. It must be called before the request is sent.
@@ -114,7 +114,7 @@ fn key(generation: u64) -> String {
 impl Workload {
     pub(super) fn start(hosts: &Hosts) -> Self {
         let shared = Arc::new(Shared {
-            start_time: Instant::now(),
+            start: Instant::now(),
             clients: (0..hosts.all.len()).map(|n| hosts.client(n)).collect(),
             is_over: AtomicBool::new(false),
             writes: AtomicU64::new(0),

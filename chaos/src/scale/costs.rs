@@ -97,9 +97,9 @@ impl Fleet {
     /// Applies a command, and returns the CPU time that it took.
     fn apply(&mut self, command: Command) -> Result<Duration, ScaleError> {
         self.index += 1;
-        let start_time = cpu::of_this_thread();
+        let start = cpu::of_this_thread();
         let applied = self.ledger.apply(self.index, command);
-        let elapsed = cpu::of_this_thread().saturating_sub(start_time);
+        let elapsed = cpu::of_this_thread().saturating_sub(start);
         match applied.answer {
             Answer::Refused(refusal) => Err(ScaleError::Refused(refusal)),
             _ => Ok(elapsed),
@@ -153,7 +153,7 @@ impl Fleet {
     }
 
     fn state(&self, nodes: usize) -> Result<StateCosts, ScaleError> {
-        let start_time = cpu::of_this_thread();
+        let start = cpu::of_this_thread();
         let bytes = self.ledger.encode()?;
         let wrote = cpu::of_this_thread();
         let read = Ledger::decode(&bytes)?;
@@ -167,7 +167,7 @@ impl Fleet {
         Ok(StateCosts {
             nodes,
             bytes: bytes.len() as f64,
-            encode_ms: ms(start_time, wrote),
+            encode_ms: ms(start, wrote),
             decode_ms: ms(wrote, decoded),
             bytes_per_node: entry.map_or(0, |o| o.len()) as f64,
         })

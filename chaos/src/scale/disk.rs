@@ -50,11 +50,9 @@ fn appends(path: &Path) -> io::Result<Vec<Duration>> {
         .append(true)
         .create_new(true)
         .open(path)?;
-    let start_time = Instant::now();
+    let start = Instant::now();
     let mut latencies = vec![];
-    while latencies.len() < MAX_SYNCS
-        && (latencies.is_empty() || start_time.elapsed() < MAX_DURATION)
-    {
+    while latencies.len() < MAX_SYNCS && (latencies.is_empty() || start.elapsed() < MAX_DURATION) {
         let write_start = Instant::now();
         file.write_all(&[7; BYTES])?;
         file.sync_data()?;

@@ -84,7 +84,7 @@ pub struct Gossip {
 /// # Errors
 /// Fails if a node cannot be created.
 pub fn study(nodes: usize, seed: u64, progress: impl Fn(f64)) -> Result<Gossip, MembershipError> {
-    let (start_time, cpu_before) = (Instant::now(), cpu::of_this_thread());
+    let (start, cpu_before) = (Instant::now(), cpu::of_this_thread());
     let mut cluster = Cluster::formed(nodes + JOINS, nodes, seed)?;
     let formed = cpu::of_this_thread();
     let from = cluster.now();
@@ -147,7 +147,7 @@ pub fn study(nodes: usize, seed: u64, progress: impl Fn(f64)) -> Result<Gossip, 
         cpu_s: cpu::of_this_thread()
             .saturating_sub(cpu_before)
             .as_secs_f64(),
-        took_s: start_time.elapsed().as_secs_f64(),
+        took_s: start.elapsed().as_secs_f64(),
         core_s: cpu::of_this_thread().saturating_sub(formed).as_secs_f64(),
         trace: format!("{:016x}", cluster.trace()),
     })

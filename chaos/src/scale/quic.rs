@@ -82,33 +82,33 @@ async fn measure_all() -> Result<Quic, TransportError> {
         clients.push(endpoint(2 + n as u8)?);
     }
     // Both endpoints are in this process, so attribute half of the time to each.
-    let mean_us = |start_time: Duration, count: usize| {
-        let elapsed = cpu::of_this_process().saturating_sub(start_time);
+    let mean_us = |start: Duration, count: usize| {
+        let elapsed = cpu::of_this_process().saturating_sub(start);
         elapsed.as_secs_f64() * 1e6 / 2.0 / count as f64
     };
-    let start_time = cpu::of_this_process();
+    let start = cpu::of_this_process();
     for (client, _) in &clients {
         client.link(peer, Lane::Main).await?;
     }
-    let handshake_us = mean_us(start_time, clients.len());
+    let handshake_us = mean_us(start, clients.len());
     let frame = wire::frame(1, CLUSTER, &[7; FRAME_BYTES]);
     let frame = frame.map_err(|e| TransportError::Lost(e.to_string()))?;
-    let start_time = cpu::of_this_process();
+    let start = cpu::of_this_process();
     for n in 0..REQUESTS {
         let (client, _) = &clients[n % clients.len()];
         client
             .ask(peer, Lane::Main, &frame, REQUEST_TIMEOUT)
             .await?;
     }
-    let question_us = mean_us(start_time, REQUESTS);
-    let start_time = cpu::of_this_process();
+    let question_us = mean_us(start, REQUESTS);
+    let start = cpu::of_this_process();
     for n in 0..DATAGRAMS {
         let (client, _) = &clients[n % clients.len()];
         client.datagram(peer, 1, &[7; PACKET_BYTES]).await?;
         // Let the receiver run, since it shares this thread.
         tokio::task::yield_now().await;
     }
-    let datagram_us = mean_us(start_time, DATAGRAMS);
+    let datagram_us = mean_us(start, DATAGRAMS);
     for (client, _) in &clients {
         client.close().await;
     }

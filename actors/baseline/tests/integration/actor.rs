@@ -92,6 +92,19 @@ async fn observe(actor: &ActorRef<Message>, second: i64, samples: Vec<Sample>) {
     call_t!(actor, Message::Observe, TIMEOUT_MS, batch(second, samples)).unwrap();
 }
 
+/// Observes a health check that passes for 10 s and then fails for 10 s.
+async fn observe_outage(actor: &ActorRef<Message>) {
+    for second in 0..20 {
+        let value = if second < 10 { 1.0 } else { 0.0 };
+        observe(actor, second, vec![health(value)]).await;
+    }
+}
+
+async fn all_series(actor: &ActorRef<Message>) -> Vec<hale_baseline::SeriesView> {
+    let all = SeriesFilter::default();
+    call_t!(actor, Message::Baselines, TIMEOUT_MS, all).unwrap()
+}
+
 fn cpu_of(name: &str, value: f64) -> Sample {
     let series = SeriesKey::new("process.cpu_percent").with("name", name);
     let cpu = Sample::gauge(series, value).up_to(200.0).harm(Harm::High);
@@ -179,13 +192,7 @@ async fn baselines_survive_a_restart() {
     observe(&actor, 90, vec![health(0.0)]).await;
     observe(&actor, 91, vec![health(0.0)]).await;
     assert_eq!(mocks.last().anomalies.len(), 1, "no warm-up is needed");
-    let views = call_t!(
-        actor,
-        Message::Baselines,
-        TIMEOUT_MS,
-        SeriesFilter::default()
-    )
-    .unwrap();
+    let views = all_series(&actor).await;
     assert_eq!((views.len(), views[0].phase), (1, Phase::Learning));
     assert!(views[0].latest.is_some_and(|m| m.baseline.samples >= 40));
     actor.stop_and_wait(None, None).await.unwrap();
@@ -244,14 +251,7 @@ async fn series_beyond_the_limit_are_evicted_and_counted() {
 async fn the_anomaly_of_a_stale_series_is_cleared() {
     let mocks = Mocks::default();
     let actor = mocks.start(BaselineConfig::default()).await;
-    for second in 0..20 {
-        observe(
-            &actor,
-            second,
-            vec![health(if second < 10 { 1.0 } else { 0.0 })],
-        )
-        .await;
-    }
+    observe_outage(&actor).await;
     assert_eq!(mocks.last().anomalies.len(), 1);
     observe(&actor, 60, vec![]).await;
     assert_eq!(mocks.last().anomalies.len(), 1, "not stale yet");
@@ -282,22 +282,10 @@ async fn an_excluded_period_is_not_learned() {
         })
         .unwrap();
     observe(&actor, 31, vec![health(1.0)]).await;
-    let views = call_t!(
-        actor,
-        Message::Baselines,
-        TIMEOUT_MS,
-        SeriesFilter::default()
-    )
-    .unwrap();
+    let views = all_series(&actor).await;
     assert!(views[0].latest.is_some_and(|m| m.held_back));
     observe(&actor, 61, vec![health(1.0)]).await;
-    let views = call_t!(
-        actor,
-        Message::Baselines,
-        TIMEOUT_MS,
-        SeriesFilter::default()
-    )
-    .unwrap();
+    let views = all_series(&actor).await;
     assert!(views[0].latest.is_some_and(|m| !m.held_back));
     actor.stop_and_wait(None, None).await.unwrap();
 }
@@ -309,22 +297,9 @@ async fn an_ignored_series_is_listed_but_never_reported() {
         "overrides": [{"series": "health.*", "service": "web", "ignore": true}]
     }));
     let actor = mocks.start(config.unwrap()).await;
-    for second in 0..20 {
-        observe(
-            &actor,
-            second,
-            vec![health(if second < 10 { 1.0 } else { 0.0 })],
-        )
-        .await;
-    }
+    observe_outage(&actor).await;
     assert!(mocks.last().anomalies.is_empty());
-    let views = call_t!(
-        actor,
-        Message::Baselines,
-        TIMEOUT_MS,
-        SeriesFilter::default()
-    )
-    .unwrap();
+    let views = all_series(&actor).await;
     assert_eq!(views[0].sensitivity, None);
     assert!(views[0].latest.is_some_and(|m| m.sigma < -5.0));
     actor.stop_and_wait(None, None).await.unwrap();

@@ -204,13 +204,7 @@ impl State {
             !is_match
         });
         for intent in resolved {
-            self_resolved(
-                &self.shared,
-                intent.incident,
-                intent.decision,
-                intent.mode,
-                vec![],
-            );
+            self_resolved(&self.shared, intent.incident, intent.decision, intent.mode);
         }
         let requests: Vec<_> = self
             .pending_approvals
@@ -221,13 +215,7 @@ impl State {
         for request in requests {
             self.withdraw(&request, "the signals returned to normal");
             let decision = request.decision;
-            self_resolved(
-                &self.shared,
-                request.incident,
-                decision,
-                Mode::Autonomous,
-                vec![],
-            );
+            self_resolved(&self.shared, request.incident, decision, Mode::Autonomous);
         }
     }
 }
@@ -307,15 +295,9 @@ async fn foresee_gates(
     }
 }
 
-fn self_resolved(
-    shared: &Arc<Shared>,
-    incident: Incident,
-    decision: Option<Decision>,
-    mode: Mode,
-    remove: Vec<String>,
-) {
+fn self_resolved(shared: &Arc<Shared>, incident: Incident, decision: Option<Decision>, mode: Mode) {
     let why = "the signals returned to normal before any change was made".to_owned();
     let status = OutcomeStatus::SelfResolved;
     let finished = without_run(incident, decision, None, mode, status, why, wall());
-    shared.report(finished, remove);
+    shared.report(finished, vec![]);
 }

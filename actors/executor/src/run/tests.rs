@@ -163,10 +163,7 @@ fn verification_backs_off_within_the_same_total_delay() {
         let mut w = run(playbook);
         w.fail("healthy");
         w.settle();
-        performed_names(&w)
-            .iter()
-            .filter(|n| **n == "healthy")
-            .count()
+        attempts(&w, "healthy")
     };
     // Attempts within 2 s: immediately, then after 0.1 s, 0.2 s, 0.4 s, 0.8 s and the remainder.
     assert_eq!(attempts_with_delay(1000), 6);
@@ -198,10 +195,7 @@ fn a_step_respects_its_retry_limit() {
     let mut w = run(playbook);
     w.fail(&name);
     w.settle();
-    assert_eq!(
-        performed_names(&w).iter().filter(|n| **n == name).count(),
-        3
-    );
+    assert_eq!(attempts(&w, &name), 3);
 }
 
 #[test]
@@ -237,10 +231,7 @@ fn a_failure_restarts_the_hold_period() {
     w.settle();
     assert_eq!(outcome(&w).0, OutcomeStatus::Success);
     // There are 3 passes and 1 failure, and then 6 passes for the restarted period.
-    assert_eq!(
-        w.performed.iter().filter(|(_, n)| n == "healthy").count(),
-        10
-    );
+    assert_eq!(attempts(&w, "healthy"), 10);
 }
 
 /// Runs 2 verifications with these `hold` periods. The second fails `fails` times before it passes.
@@ -498,48 +489,29 @@ fn temporary_refusals_are_retried() {
 fn a_permanent_refusal_escalates_with_the_ledgers_reason() {
     let mut run = Run::new(setup(samples::playbook()));
     let t = Duration::from_secs(1);
-    run.on(t, samples::OPENED, Event::Begin);
-    let effects = run.on(
-        t,
-        samples::OPENED,
-        Event::Journaled {
-            seq: 0,
-            result: Ok(()),
-        },
-    );
+    let mut send = |event| run.on(t, samples::OPENED, event);
+    let journaled = |seq| Event::Journaled {
+        seq,
+        result: Ok(()),
+    };
+    send(Event::Begin);
+    let effects = send(journaled(0));
     assert!(matches!(effects[..], [Effect::Acquire { ask: 1 }]));
-    let refusal = Refusal::BadSignature;
-    let answer = Ok(Answer::Refused(refusal));
-    let effects = run.on(t, samples::OPENED, Event::Leased { ask: 1, answer });
+    let answer = Ok(Answer::Refused(Refusal::BadSignature));
+    let effects = send(Event::Leased { ask: 1, answer });
     assert!(effects.iter().any(|e| matches!(e, Effect::Journal { .. })));
-    let effects = run.on(
-        t,
-        samples::OPENED,
-        Event::Journaled {
-            seq: 1,
-            result: Ok(()),
-        },
-    );
+    let effects = send(journaled(1));
     let [Effect::Finish(finished)] = &effects[..] else {
         panic!("{effects:?}")
     };
     assert_eq!(finished.close, None);
     assert!(finished.report.outcome.reason.contains("signature"));
     assert!(run.is_over() && run.next_wake().is_none());
-    let late = Ok(Answer::Granted {
+    let answer = Ok(Answer::Granted {
         fence: Fence(1),
         ttl_ms: 1,
     });
-    assert!(
-        run.on(
-            t,
-            samples::OPENED,
-            Event::Leased {
-                ask: 1,
-                answer: late
-            }
-        )
-        .is_empty()
-    );
+    let late = Event::Leased { ask: 1, answer };
+    assert!(run.on(t, samples::OPENED, late).is_empty());
     assert_eq!(run.running().phase, None::<Phase>);
 }

@@ -400,16 +400,8 @@ async fn probes_run_without_a_shared_lease_if_the_scope_stays_held() {
         .insert(0, step("slow", command(&["sleep", "1000"])));
     let world = World::start(vec![revive]).await;
     world.decide(&incident(1), Route::Execute, "revive").await;
-    until("the run holds its lease", || {
-        world
-            .backend
-            .lock()
-            .unwrap()
-            .grants
-            .values()
-            .any(|l| l.live)
-    })
-    .await;
+    let is_leased = || world.backend.lock().unwrap().intents > 0;
+    until("the run holds its lease", is_leased).await;
     let diagnosis = diagnose(&world, &["revive"], waits_for_all()).await;
     let requests = world.backend.lock().unwrap().shared_lease_requests;
     assert!(requests > 1, "the request must be retried");

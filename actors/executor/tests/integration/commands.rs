@@ -71,37 +71,17 @@ async fn a_command_receives_only_the_configured_stdin() {
     assert_eq!(stdout(&read(json!(["one", "two"])).await), "8");
     assert_eq!(stdout(&read(json!("x".repeat(1 << 16))).await), "65536");
     let too_much = read(json!("x".repeat((1 << 16) + 1))).await;
-    assert!(
-        too_much.message.contains("the limit is 65536"),
-        "{}",
-        too_much.message
-    );
+    assert_failed(&too_much, "the limit is 65536");
 }
 
 #[tokio::test]
 async fn a_command_inherits_nothing_but_path_home_and_language() {
     let tools = tools(ExecutorConfig::default());
-    let Action::Command {
-        argv,
-        expect_exit,
-        cwd,
-        ..
-    } = command(&["env"])
-    else {
-        unreachable!()
-    };
-    let env = vec![("MINE".to_owned(), text("yes"))];
-    let done = act(
-        &tools,
-        Action::Command {
-            argv,
-            expect_exit,
-            cwd,
-            env,
-            stdin: None,
-        },
-    )
-    .await;
+    let mut action = command(&["env"]);
+    if let Action::Command { env, .. } = &mut action {
+        env.push(("MINE".to_owned(), text("yes")));
+    }
+    let done = act(&tools, action).await;
     let names: Vec<&str> = stdout(&done)
         .lines()
         .filter_map(|l| l.split('=').next())
@@ -139,11 +119,7 @@ async fn a_failed_or_missing_command_reports_the_cause() {
         done.message
     );
     let done = act(&tools, command(&["/no/such/program"])).await;
-    assert!(
-        done.message.contains("/no/such/program"),
-        "{}",
-        done.message
-    );
+    assert_failed(&done, "/no/such/program");
 }
 
 #[tokio::test]
@@ -242,11 +218,7 @@ async fn a_secret_is_passed_to_the_command_and_masked_in_its_output() {
     let done = act_in(&tools, &context, command(&["echo", "s3cr3t-value"]), env()).await;
     assert_eq!(stdout(&done), "***");
     let done = act(&tools, command(&["echo", "${secret.nowhere}"])).await;
-    assert!(
-        done.message.contains("secret `nowhere`"),
-        "{}",
-        done.message
-    );
+    assert_failed(&done, "secret `nowhere`");
 }
 
 #[tokio::test]
@@ -267,11 +239,7 @@ async fn a_unit_that_cannot_be_restarted_is_a_clear_error() {
         done.message
     );
     let done = act(&tools, action("--now")).await;
-    assert!(
-        done.message.contains("invalid unit name"),
-        "{}",
-        done.message
-    );
+    assert_failed(&done, "invalid unit name");
 }
 
 fn signal(matching: ProcessMatch, kill_after: bool) -> Action {

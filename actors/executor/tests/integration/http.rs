@@ -66,15 +66,9 @@ async fn status_and_body_determine_the_result() {
         StepStatus::Success
     );
     let r = get(&format!("{url}/fine"), Some("perfect")).await;
-    assert!(
-        r.status == StepStatus::Failed && r.message.contains("without `perfect`"),
-        "{r:?}"
-    );
+    assert_failed(&r, "without `perfect`");
     let r = get(&format!("{url}/down"), None).await;
-    assert!(
-        r.status == StepStatus::Failed && r.message.contains("503"),
-        "{r:?}"
-    );
+    assert_failed(&r, "503");
     assert_eq!(r.result["status"], 503);
 }
 

@@ -8,19 +8,23 @@ use hale_host::clients::postgres::Databases;
 use hale_model::StepStatus;
 use hale_playbooks::language::Action;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio_postgres::NoTls;
 
-fn tools_for(cluster: &Cluster) -> Tools {
+fn databases_for(cluster: &Cluster, user: &str) -> BTreeMap<String, DatabaseConfig> {
     let database = DatabaseConfig {
         peer_socket: None,
-        url: cluster.url("postgres"),
+        url: cluster.url(user),
         password_secret: None,
         service: None,
     };
-    let databases = [("main".to_owned(), database)].into();
+    [("main".to_owned(), database)].into()
+}
+
+fn tools_for(cluster: &Cluster) -> Tools {
     tools(ExecutorConfig {
-        databases,
+        databases: databases_for(cluster, "postgres"),
         ..ExecutorConfig::default()
     })
 }
@@ -37,25 +41,11 @@ fn sql(query: &str, bind: &[&str]) -> Action {
 }
 
 fn writing(query: &str) -> Action {
-    let Action::SqlQuery {
-        database,
-        query,
-        bind,
-        expect_rows,
-        new_connection,
-        ..
-    } = sql(query, &[])
-    else {
-        unreachable!()
-    };
-    Action::SqlQuery {
-        database,
-        query,
-        bind,
-        expect_rows,
-        writes: true,
-        new_connection,
+    let mut action = sql(query, &[]);
+    if let Action::SqlQuery { writes, .. } = &mut action {
+        *writes = true;
     }
+    action
 }
 
 async fn with(tools: &Tools, params: Value, query: &str, bind: &[&str]) -> ActionResult {
@@ -106,11 +96,7 @@ async fn values_are_bound_typed_and_rows_come_back_as_json() {
     });
     assert_eq!(first(&r), &expected);
     let r = with(&tools, json!({}), "SELECT $1::int", &[]).await;
-    assert!(
-        r.message.contains("1 parameters, but 0 values"),
-        "{}",
-        r.message
-    );
+    assert_failed(&r, "1 parameters, but 0 values");
     let r = with(
         &tools,
         json!({"n": "many"}),
@@ -118,11 +104,7 @@ async fn values_are_bound_typed_and_rows_come_back_as_json() {
         &["${params.n}"],
     )
     .await;
-    assert!(
-        r.status == StepStatus::Failed && r.message.contains("integer"),
-        "{}",
-        r.message
-    );
+    assert_failed(&r, "integer");
 }
 
 #[tokio::test]
@@ -132,11 +114,7 @@ async fn a_query_is_read_only_by_default() {
     };
     let tools = tools_for(&cluster);
     let r = act(&tools, sql("CREATE TABLE t (a int)", &[])).await;
-    assert!(
-        r.status == StepStatus::Failed && r.message.contains("read-only"),
-        "{}",
-        r.message
-    );
+    assert_failed(&r, "read-only");
     let r = act(
         &tools,
         writing("CREATE TABLE t AS SELECT generate_series(1, 5000) AS a"),
@@ -222,10 +200,7 @@ async fn the_standby_connection_works_when_new_ones_are_refused() {
         return;
     };
     let tools = tools_for(&cluster);
-    assert_eq!(
-        act(&tools, sql("SELECT 1", &[])).await.status,
-        StepStatus::Success
-    );
+    first(&act(&tools, sql("SELECT 1", &[])).await);
     let mut leaked = vec![];
     while let Ok((client, connection)) =
         tokio_postgres::connect(&cluster.url("postgres"), NoTls).await
@@ -235,32 +210,14 @@ async fn the_standby_connection_works_when_new_ones_are_refused() {
         assert!(leaked.len() < 20);
     }
     let new = |query: &str| {
-        let Action::SqlQuery {
-            database,
-            query,
-            bind,
-            expect_rows,
-            writes,
-            ..
-        } = sql(query, &[])
-        else {
-            unreachable!()
-        };
-        Action::SqlQuery {
-            database,
-            query,
-            bind,
-            expect_rows,
-            writes,
-            new_connection: true,
+        let mut action = sql(query, &[]);
+        if let Action::SqlQuery { new_connection, .. } = &mut action {
+            *new_connection = true;
         }
+        action
     };
     let r = act(&tools, new("SELECT 1")).await;
-    assert!(
-        r.status == StepStatus::Failed && r.message.contains("too many clients"),
-        "{}",
-        r.message
-    );
+    assert_failed(&r, "too many clients");
     let query = "SELECT count(pg_terminate_backend(pid)) AS ended FROM pg_stat_activity \
                  WHERE state = 'idle' AND application_name NOT LIKE 'hale%'";
     let r = act(&tools, writing(query)).await;
@@ -280,36 +237,13 @@ async fn a_server_that_is_gone_or_not_configured_is_a_clear_error() {
         return;
     };
     let tools = tools_for(&cluster);
-    assert_eq!(
-        act(&tools, sql("SELECT 1", &[])).await.status,
-        StepStatus::Success
-    );
-    let Action::SqlQuery {
-        query,
-        bind,
-        expect_rows,
-        writes,
-        new_connection,
-        ..
-    } = sql("SELECT 1", &[])
-    else {
-        unreachable!()
-    };
-    let database = Some(text("other"));
-    let other = Action::SqlQuery {
-        database,
-        query,
-        bind,
-        expect_rows,
-        writes,
-        new_connection,
-    };
+    first(&act(&tools, sql("SELECT 1", &[])).await);
+    let mut other = sql("SELECT 1", &[]);
+    if let Action::SqlQuery { database, .. } = &mut other {
+        *database = Some(text("other"));
+    }
     let r = act(&tools, other).await;
-    assert!(
-        r.message.contains("executor.databases.other"),
-        "{}",
-        r.message
-    );
+    assert_failed(&r, "executor.databases.other");
     cluster.stop();
     let r = act(&tools, sql("SELECT 1", &[])).await;
     assert!(r.message.contains("failed to connect"), "{}", r.message);
@@ -320,14 +254,7 @@ async fn the_standby_connection_does_not_block_a_shutdown() {
     let Some(cluster) = Cluster::start("a_server_that_shuts_down", "") else {
         return;
     };
-    let config = DatabaseConfig {
-        peer_socket: None,
-        url: cluster.url("postgres"),
-        password_secret: None,
-        service: None,
-    };
-    let no_secrets = hale_model::port::port(|_: String| async { Err("there are none".to_owned()) });
-    let databases = Databases::new([("main".to_owned(), config)].into(), no_secrets);
+    let databases = Databases::new(databases_for(&cluster, "postgres"), lookups().secrets);
     assert_eq!(databases.stay_connected().await, []);
     cluster.begin_to_end();
     assert!(!cluster.has_ended(), "the server waits for its client");
@@ -346,14 +273,7 @@ async fn the_standby_connection_does_not_repeat_a_denied_login() {
     let Some(cluster) = Cluster::start("the_standby_connection_does_not_repeat", "") else {
         return;
     };
-    let config = DatabaseConfig {
-        peer_socket: None,
-        url: cluster.url("late"),
-        password_secret: None,
-        service: None,
-    };
-    let no_secrets = hale_model::port::port(|_: String| async { Err("there are none".to_owned()) });
-    let databases = Databases::new([("main".to_owned(), config)].into(), no_secrets);
+    let databases = Databases::new(databases_for(&cluster, "late"), lookups().secrets);
     let denied = databases.stay_connected().await;
     assert!(denied[0].1.contains("does not exist"), "{denied:?}");
     let admin = tokio_postgres::connect(&cluster.url("postgres"), NoTls).await;

@@ -139,6 +139,13 @@ pub(crate) fn pid_in(path: &std::path::Path) -> Option<i32> {
     std::fs::read_to_string(path).ok()?.trim().parse().ok()
 }
 
+/// Asserts that an action failed with a message that contains `cause`.
+#[track_caller]
+pub(crate) fn assert_failed(result: &ActionResult, cause: &str) {
+    assert_eq!(result.status, hale_model::StepStatus::Failed, "{result:?}");
+    assert!(result.message.contains(cause), "{result:?}");
+}
+
 pub(crate) fn number(result: &ActionResult, name: &str) -> u64 {
     result
         .result

@@ -55,16 +55,22 @@ pub(crate) fn key() -> Keypair {
     Keypair::from_seed(&[5; 32])
 }
 
+fn held_by(lease: &Lease) -> Answer {
+    Answer::Refused(Refusal::Held {
+        scope: lease.scope.clone(),
+        fence: lease.fence,
+        holder: lease.holder,
+        playbook: lease.playbook.clone(),
+    })
+}
+
 impl Backend {
     fn apply(&mut self, command: Command) -> Answer {
         let done = Answer::Done { entry: None };
         match command {
             Command::Acquire(request) => self.acquire(request),
-            Command::Renew { fence, ttl_ms, .. } => match self.grants.get(&fence.0) {
-                Some(lease) if lease.live => {
-                    let _ = ttl_ms;
-                    Answer::Renewed { generation: 1 }
-                }
+            Command::Renew { fence, .. } => match self.grants.get(&fence.0) {
+                Some(lease) if lease.live => Answer::Renewed { generation: 1 },
                 _ => Answer::Refused(Refusal::StaleFence(fence)),
             },
             Command::AskApproval(approval) => {
@@ -96,12 +102,7 @@ impl Backend {
     fn acquire_shared(&mut self, look: Look) -> Answer {
         self.shared_lease_requests += 1;
         if let Some(lease) = self.grants.values().find(|l| l.live) {
-            return Answer::Refused(Refusal::Held {
-                scope: lease.scope.clone(),
-                fence: lease.fence,
-                holder: lease.holder,
-                playbook: lease.playbook.clone(),
-            });
+            return held_by(lease);
         }
         self.shared_grants += 1;
         let (fence, ttl_ms) = (Fence(1000 + self.shared_grants), look.ttl_ms);
@@ -139,14 +140,7 @@ impl Backend {
             .values()
             .find(|l| l.live && l.scope.conflicts(&request.scope))
         {
-            let (scope, fence, holder, playbook) =
-                (l.scope.clone(), l.fence, l.holder, l.playbook.clone());
-            return Answer::Refused(Refusal::Held {
-                scope,
-                fence,
-                holder,
-                playbook,
-            });
+            return held_by(l);
         }
         if let Some(id) = &request.approval {
             let approval = self.approvals.get_mut(id).expect("the request exists");
@@ -214,18 +208,9 @@ impl Backend {
 
 fn ports(backend: &Arc<Mutex<Backend>>) -> Ports {
     let with = || Arc::clone(backend);
-    let (ledger, journal, load, sink, progress, leases, approvals, incidents) = (
-        with(),
-        with(),
-        with(),
-        with(),
-        with(),
-        with(),
-        with(),
-        with(),
-    );
+    let [ledger, journal, load, sink, progress] = std::array::from_fn(|_| with());
+    let [leases, approvals, incidents, freeze] = std::array::from_fn(|_| with());
     let lookups = lookups();
-    let freeze = with();
     Ports {
         changing: port(|_| async {}),
         intervention: port(|_| async { Ok(None) }),
@@ -322,10 +307,7 @@ impl World {
     pub(crate) async fn restart(self) -> Self {
         self.actor.kill();
         let _ = self.handle.await;
-        {
-            let mut backend = self.backend.lock().unwrap();
-            backend.crash_after = None;
-        }
+        self.backend.lock().unwrap().crash_after = None;
         Self::with(self.backend, self.playbooks, self.config).await
     }
 

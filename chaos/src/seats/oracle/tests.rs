@@ -23,7 +23,7 @@ fn begins(term: u64, voters: &[usize]) -> What {
 }
 
 fn enrolled(node: usize, token: &str) -> What {
-    let token = (!token.is_empty()).events(|| token.to_owned());
+    let token = (!token.is_empty()).then(|| token.to_owned());
     What::Enrolled { node, token }
 }
 
