@@ -1,6 +1,7 @@
 //! The read-only steps that find what the reversible ones change: `inspect` and `value`.
 
-use super::{EDIT, Site, support};
+use super::{EDIT, Site};
+use crate::support;
 use hale_executor::ActionResult;
 use hale_model::StepStatus;
 use serde_json::{Value, json};
