@@ -41,7 +41,7 @@ pub use undo::{Previous, UndoLog};
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
-use crate::guards::{self, operator_activity, packages, settling};
+use crate::guards::{self, operator_activity};
 use crate::run::{ActionResult, Perform};
 use attempt::Attempt;
 use command::transient;
@@ -225,12 +225,6 @@ impl Tools {
 
     async fn act(&self, context: &Context, perform: &Perform, env: &Env, stop: Stop) -> Tried {
         let step = &perform.step;
-        if matches!(step.action, Action::ConcurrencyCheck { .. }) {
-            settling::wait(env, stop.clone()).await;
-            if let Some(activity) = operator_activity::on_run_units(env, stop.clone()).await {
-                return Ok(activity);
-            }
-        }
         let mut stopped = stop.clone();
         tokio::select! {
             biased;
@@ -307,7 +301,7 @@ impl Tools {
             } => {
                 let unit = text(unit, env)?;
                 let expect_state = expect_state.as_deref();
-                systemd_unit::run(&unit, *operation, expect_state, incident_age(env), stop).await
+                systemd_unit::run(&attempt, &unit, *operation, expect_state).await
             }
             // The others are safe to cancel at any point.
             _ => {
@@ -339,11 +333,25 @@ impl Tools {
                 expect_value,
             )),
             Action::ConcurrencyCheck { scope, max } => {
+                let (_running, stop) = Stop::channel();
+                let work = operator_activity::on_run_units(env, &stop).await;
+                if let Ok(Some(found)) = work {
+                    return Ok(found);
+                }
                 let leases = (self.lookups.leases)(()).await;
-                let installed = packages::being_installed();
-                Ok(concurrency_check::run(
-                    leases, installed, context, scope, *max,
-                ))
+                let installed = hale_host::work::packages::being_installed();
+                let unreadable = work.err().or(installed.clone().err());
+                let mut done = concurrency_check::run(
+                    leases,
+                    installed.unwrap_or_default(),
+                    context,
+                    scope,
+                    *max,
+                );
+                if let Some(error) = unreadable {
+                    done.result[guards::UNREADABLE] = error.to_string().into();
+                }
+                Ok(done)
             }
             Action::HttpCheck {
                 url,

@@ -1,30 +1,29 @@
-//! Safety rules, one per file. They read the host and change nothing.
+//! Safety rules, one per file. They read the host only through `hale-host`, and change nothing.
 //!
 //! [`Guards`] applies to every run, whatever its playbook: maintenance, impact, withdrawals, work
 //! in progress, failing dependencies and the hourly circuit breaker. The other rules back the
 //! `systemd_unit` and `concurrency_check` steps.
 
+mod answer;
 mod closed_listener;
 mod disruption;
 mod downstream;
 pub(crate) mod operator_activity;
-pub(crate) mod packages;
-mod progress;
-pub(crate) mod restart_safety;
-pub(crate) mod settling;
 mod startup;
 mod subject;
-mod units;
 mod withdrawals;
 
+pub use closed_listener::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
+pub(crate) use disruption::UNREADABLE;
 pub(crate) use downstream::{DOWNSTREAM, EXPORT_TIMEOUT};
 pub(crate) use startup::Stalled;
-pub(crate) use units::stem;
+pub(crate) use subject::stem;
 
-use crate::actions::{Stop, Tools, command, process};
+use crate::actions::{Stop, Tools, command};
 use crate::journal::{Intent, Phase};
 use crate::run::{Guard, Point, Verdict};
-use hale_host::Runner;
+use answer::{Answer, Reading, unknown_gate};
+use hale_host::{ReadError, Runner};
 use hale_model::execution::Mode;
 use hale_model::ledger::Window;
 use hale_model::port::{Port, port};
@@ -38,9 +37,11 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use subject::Subject;
+use tokio::time::Instant;
 
-/// The timeout of one command or file system scan.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// After a longer wait, the guards that depend on an operator are examined again.
+const MAX_READING_AGE: Duration = Duration::from_millis(500);
+const WITHDRAWN: &str = "was stopped or paused on purpose";
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
 /// The name of the gate that a withdrawal closes.
@@ -135,7 +136,7 @@ struct Steps<'a> {
 impl<'a> Guards<'a> {
     /// Returns the verdict on a run at a point. This may wait for work in progress.
     pub async fn examine(&self, guard: &Guard) -> Verdict {
-        match self.verdict(guard).await {
+        match Box::pin(self.verdict(guard)).await {
             Ok(()) => Verdict::Clear,
             Err(verdict) => verdict,
         }
@@ -143,8 +144,10 @@ impl<'a> Guards<'a> {
 
     /// Returns the withdrawal that the playbook would reverse, as far as it shows before the checks run.
     pub async fn foreseen_withdrawal(&self) -> Option<Gate> {
-        let why = self.withdrawal(&self.steps_from(0), true).await?;
-        Some(withdrawal_gate(why))
+        match self.withdrawal(&self.steps_from(0), true).await {
+            Ok(why) => why.map(withdrawal_gate),
+            Err(error) => Some(unknown_gate("the target", WITHDRAWN, &error)),
+        }
     }
 
     async fn verdict(&self, guard: &Guard) -> Result<(), Verdict> {
@@ -160,21 +163,32 @@ impl<'a> Guards<'a> {
         steps.done = ran.flat_map(|step| step.effects(self.env)).collect();
         let is_first = matches!(guard.point, Point::FirstChange(_));
         let affected = self.affected(&steps.certain, &steps.done).await;
+        let affected = affected.or_else(|error| {
+            let allowed = self.apply("the run", "affects other work", Answer::Unknown(error));
+            allowed.map(|()| vec![])
+        })?;
+        let interrupted = self.interrupted(&steps, &affected);
         self.maintenance(&affected).await?;
-        let mut has_waited = false;
         if self.is_unattended() {
             self.permission(&steps, is_first).await?;
-            has_waited = self.downstream(&steps, &affected).await?;
+        }
+        let began = Instant::now();
+        if self.is_unattended() {
+            self.downstream(&interrupted).await?;
         }
         for (effect, subject) in &affected {
-            has_waited |= self.disruption(effect, subject, is_first).await?;
+            Box::pin(self.disruption(effect, subject, is_first)).await?;
         }
+        for subject in &interrupted {
+            self.await_listener(subject).await?;
+        }
+        self.apply("the run", "would disrupt work", self.unreadable_in_checks())?;
         // An operator may have stepped in meanwhile.
-        if has_waited {
+        if began.elapsed() >= MAX_READING_AGE {
             self.maintenance(&affected).await?;
             if self.is_unattended() {
                 self.permission(&steps, is_first).await?;
-                self.downstream(&steps, &affected).await?;
+                self.downstream(&interrupted).await?;
             }
         }
         if is_first && self.is_unattended() {
@@ -185,10 +199,10 @@ impl<'a> Guards<'a> {
         Ok(())
     }
 
-    /// Waits for a service that is starting before the checks run, so that they see the outcome.
+    /// Waits for a start or a closed port before the checks run, so that they see the outcome.
     async fn admission(&self) -> Result<(), Verdict> {
         self.maintenance(&[]).await?;
-        let own = self.subject(&Target::Service).await;
+        let own = self.own();
         let is_own = |target: &Target| match target {
             Target::Unit(unit) => own.unit.as_ref() == Some(unit),
             target => *target == Target::Service,
@@ -199,7 +213,17 @@ impl<'a> Guards<'a> {
             || self.is_unattended() && steps.any(|step| step.runs_a_script(self.env))
         {
             self.await_startup(&own).await?;
-            self.await_listener(&own).await?;
+        }
+        // The examination before the first change reports a target that cannot be resolved.
+        let mut steps = self.steps_from(0);
+        let is_by_name =
+            |e: &Effect| !matches!(target_of(e), Some(Target::Matching(_) | Target::Unknown));
+        steps
+            .certain
+            .retain(|s| s.effects(self.env).iter().all(is_by_name));
+        let affected = self.affected(&steps.certain, &[]).await.unwrap_or_default();
+        for subject in self.interrupted(&steps, &affected) {
+            self.await_listener(&subject).await?;
         }
         Ok(())
     }
@@ -239,7 +263,11 @@ impl<'a> Guards<'a> {
     }
 
     /// Resolves what the steps start, stop or resume, except what the run has already acted on.
-    async fn affected(&self, steps: &[&Step], done: &[Effect]) -> Vec<(Effect, Subject)> {
+    async fn affected(
+        &self,
+        steps: &[&Step],
+        done: &[Effect],
+    ) -> Result<Vec<(Effect, Subject)>, ReadError> {
         let mut affected: Vec<(Effect, Subject)> = vec![];
         for effect in steps.iter().flat_map(|step| step.effects(self.env)) {
             let Some(target) = target_of(&effect) else {
@@ -247,11 +275,11 @@ impl<'a> Guards<'a> {
             };
             let is_done = |earlier: &Effect| matches!(earlier, Effect::Stop(t) | Effect::Restart(t) if t == target);
             if !done.iter().any(is_done) && affected.iter().all(|(known, _)| *known != effect) {
-                let subject = self.subject(target).await;
+                let subject = self.subject(target).await?;
                 affected.push((effect, subject));
             }
         }
-        affected
+        Ok(affected)
     }
 
     async fn maintenance(&self, affected: &[(Effect, Subject)]) -> Result<(), Verdict> {
@@ -291,10 +319,10 @@ impl<'a> Guards<'a> {
                 "`[decision] mode`",
             ));
         }
-        if !permit.may_reverse
-            && let Some(why) = self.withdrawal(steps, is_first).await
-        {
-            return Err(Verdict::NeedsApproval(withdrawal_gate(why)));
+        if !permit.may_reverse {
+            let found = Box::pin(self.withdrawal(steps, is_first)).await;
+            let reading = found.map(|why| why.map(withdrawal_gate).map(Verdict::NeedsApproval));
+            self.apply("the target", WITHDRAWN, reading)?;
         }
         let change = steps.certain.iter().find(|step| step.is_change(self.env));
         match change.filter(|_| !permit.may_change) {
@@ -336,18 +364,6 @@ fn withdrawal_gate(why: String) -> Gate {
 
 /// Returns the runner for the read-only commands of [`Guards`].
 fn runner(stop: &Stop) -> Runner {
-    let runner = command::runner(stop).timeout(READ_TIMEOUT);
+    let runner = command::runner(stop).timeout(hale_host::facts::TIMEOUT);
     runner.max_output_bytes(MAX_OUTPUT_BYTES)
-}
-
-/// Runs a read-only command and returns its output, whatever its exit status; none if it hangs.
-async fn output(argv: &[&str], stop: &Stop) -> Option<String> {
-    let output = runner(stop).run(argv).await.ok()?;
-    Some(output.stdout.trim_end().to_owned())
-}
-
-/// Reads the file system off the async threads, with a timeout: a mount may hang.
-async fn blocking<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let read = tokio::task::spawn_blocking(read);
-    tokio::time::timeout(READ_TIMEOUT, read).await.ok()?.ok()
 }

@@ -27,6 +27,7 @@ pub mod haproxy;
 pub mod health;
 pub mod host;
 pub mod job;
+pub mod listener;
 pub mod log;
 pub mod log_files;
 pub mod mysql;

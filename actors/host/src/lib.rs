@@ -20,10 +20,12 @@ pub mod path;
 pub mod proc;
 pub mod programs;
 pub mod proxy_config;
+pub mod startup;
 pub mod stop;
 pub mod systemd;
 pub mod tls;
 pub mod unit;
+pub mod work;
 
 pub use clients::Clients;
 pub use command::{Error, Output, Runner};

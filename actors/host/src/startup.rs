@@ -1,34 +1,54 @@
-//! Delays a run's checks while its unit has just been started. Such a unit is active whether or not
-//! it will stay up, so one with a configuration error briefly looks like one that hangs.
+//! Whether a service is starting. `facts.cause` and the guards share this one rule.
 
-use super::{Stop, command, operator_activity};
-use hale_host::{Properties, Systemd, systemd};
-use hale_playbooks::Env;
+pub mod progress;
+mod usage;
+
+use crate::Properties;
+use crate::unit::last_run::STARTUP_PERIOD;
 use std::time::Duration;
 
+/// An older process is not starting, even if it has never been healthy.
+const MAX_STARTUP_AGE: Duration = Duration::from_secs(3600);
 /// Most units that cannot start exit within this time.
 const SETTLE_DELAY: Duration = Duration::from_secs(2);
-const PROPERTIES: &str = "ActiveState,InactiveExitTimestampMonotonic";
 
-/// Waits once, for at most [`SETTLE_DELAY`], until none of the run's units has just been started.
-pub(crate) async fn wait(env: &Env, mut stop: Stop) {
-    let units = Vec::from_iter(operator_activity::units(env));
-    if units.is_empty() || !systemd::is_booted() {
-        return;
+/// The evidence that a service is starting.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Startup {
+    /// Whether systemd is starting or stopping its unit.
+    pub is_in_transition: bool,
+    /// The age of its oldest process, if it has one.
+    pub age: Option<Duration>,
+    /// How long it has not been seen healthy, if the caller has that history.
+    pub unhealthy_for: Option<Duration>,
+}
+
+impl Startup {
+    /// Returns the evidence of a caller that knows only the age.
+    pub fn of_age(age: Option<Duration>) -> Self {
+        Self {
+            age,
+            ..Self::default()
+        }
     }
-    let systemd = Systemd::new(command::runner(&stop));
-    let shown = systemd.show(&units, PROPERTIES).await;
-    let shown = shown.unwrap_or_else(|error| Properties::parse_all(error.stdout()));
-    let _ = tokio::time::timeout(remaining(&shown, now()), stop.requested()).await;
+
+    /// Returns whether the unit is in transition, or the current process has not been healthy yet.
+    pub fn is_starting(self) -> bool {
+        let period = self
+            .unhealthy_for
+            .unwrap_or(STARTUP_PERIOD)
+            .min(MAX_STARTUP_AGE);
+        self.is_in_transition || self.age.is_some_and(|age| age < period)
+    }
 }
 
-/// Returns the time on the clock of systemd's monotonic timestamps.
-fn now() -> Duration {
-    let t = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
-    Duration::try_from(t).unwrap_or_default()
+/// Returns how long to wait until none of the units has just been started. Such a unit is active
+/// whether or not it will stay up, so one with a configuration error looks like one that hangs.
+pub fn time_to_settle(units: &[Properties]) -> Duration {
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
+    remaining(units, Duration::try_from(now).unwrap_or_default())
 }
 
-/// Returns the remaining delay of the most recently started unit.
 fn remaining(units: &[Properties], now: Duration) -> Duration {
     let is_up = |unit: &&Properties| matches!(unit.get("ActiveState"), "active" | "activating");
     let of_unit = |unit: &Properties| {
@@ -42,6 +62,18 @@ fn remaining(units: &[Properties], now: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_process_is_starting_until_it_has_been_healthy() {
+        let is_starting = |age, unhealthy_for: Option<u64>| {
+            let mut startup = Startup::of_age(Some(Duration::from_secs(age)));
+            startup.unhealthy_for = unhealthy_for.map(Duration::from_secs);
+            startup.is_starting()
+        };
+        assert!(is_starting(9, None) && !is_starting(11, None));
+        assert!(is_starting(200, Some(201)) && !is_starting(3, Some(2)));
+        assert!(!is_starting(4000, Some(u64::MAX)));
+    }
 
     #[test]
     fn only_a_just_started_unit_that_is_still_up_delays_the_run() {

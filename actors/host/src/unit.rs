@@ -3,7 +3,9 @@
 pub mod attribution;
 pub mod intentionally_stopped;
 pub mod last_run;
+pub mod managers;
 pub mod start_blocker;
+pub mod state;
 
 use crate::Properties;
 use std::time::Duration;

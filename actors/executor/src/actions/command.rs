@@ -9,7 +9,7 @@ use crate::journal::Phase;
 use crate::plan::cut;
 use crate::run::ActionResult;
 use hale_host::command::inherited_env;
-use hale_host::{Error, Output, Runner};
+use hale_host::{Error, Output, Runner, proc};
 use hale_model::{ExecutionId, StepStatus};
 use hale_playbooks::{Env, Template};
 use rustix::process::{Pid, Signal};
@@ -249,16 +249,9 @@ pub fn end_leftovers(execution: &ExecutionId, phase: Phase, step: &str) -> Vec<L
 }
 
 fn tagged(markers: &[String]) -> Vec<i32> {
-    let Ok(entries) = std::fs::read_dir("/proc") else {
-        return vec![];
+    let is_tagged = |pid| {
+        let variables = proc::of(pid).environment().unwrap_or_default();
+        Ok(pid != std::process::id() as i32 && markers.iter().all(|m| variables.contains(m)))
     };
-    let pids = entries
-        .flatten()
-        .filter_map(|e| e.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter(|pid| {
-        let environ = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        let has = |w: &String| environ.split(|b| *b == 0).any(|var| var == w.as_bytes());
-        *pid != std::process::id() as i32 && markers.iter().all(has)
-    })
-    .collect()
+    proc::select(is_tagged).unwrap_or_default()
 }

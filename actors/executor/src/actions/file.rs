@@ -9,7 +9,7 @@ mod walk;
 
 use super::attempt::blocking;
 use super::targets::{Allowance, Files, file_time, note_unapproved};
-use super::{Stop, Tried, process};
+use super::{Stop, Tried};
 use crate::run::ActionResult;
 use hale_host::files::protection;
 use hale_host::path::Access;
@@ -378,7 +378,7 @@ fn truncate(file: &Found, keep_bytes: u64, record_bytes: Option<u64>) -> io::Res
 async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     let mut done = Done::default();
     // What is written after it was compressed would be lost.
-    let written = tokio::task::spawn_blocking(process::written_files);
+    let written = tokio::task::spawn_blocking(hale_host::proc::written_files);
     let Ok(Ok(written)) = tokio::time::timeout(OPEN_FILES_TIMEOUT, written).await else {
         let why = "timed out listing the open files; a file system may be hung";
         done.failed.push(why.to_owned());

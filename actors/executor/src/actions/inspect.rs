@@ -23,13 +23,13 @@ const MAX_COLLECTED_BYTES: usize = 32 << 20;
 /// Why a listing ends early.
 enum End {
     /// The step has all the items that it wants.
-    Enough,
+    Complete,
     Failed(String),
 }
 
-impl From<String> for End {
-    fn from(why: String) -> Self {
-        Self::Failed(why)
+impl<E: Into<String>> From<E> for End {
+    fn from(why: E) -> Self {
+        Self::Failed(why.into())
     }
 }
 
@@ -72,7 +72,7 @@ fn list(
         },
     };
     match listed {
-        Ok(()) | Err(End::Enough) => items.finish(),
+        Ok(()) | Err(End::Complete) => items.finish(),
         Err(End::Failed(why)) => Err(why),
     }
 }
@@ -140,7 +140,7 @@ impl<'a> Collector<'a> {
         match self.step.first {
             _ if self.kept_bytes > MAX_COLLECTED_BYTES => Err(too_large().into()),
             Some(first) if self.sort.is_none() && self.kept.len() >= first as usize => {
-                Err(End::Enough)
+                Err(End::Complete)
             }
             None if self.kept.len() > limit => Err(format!(
                 "more than {limit} items match; narrow the step or raise `limit`"

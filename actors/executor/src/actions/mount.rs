@@ -103,33 +103,13 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Str
 
 /// Returns the access of the mount at a path; `None` if nothing is mounted there.
 async fn read(path: &str) -> Result<Option<Access>, String> {
-    let path = path.to_owned();
-    blocking(move || {
-        let table = std::fs::read("/proc/self/mountinfo");
-        let table = table.map_err(|e| format!("failed to read the mount table: {e}"))?;
-        Ok(parse(&String::from_utf8_lossy(&table), &path))
-    })
-    .await
-}
-
-/// Finds the topmost mount in the format of `proc_pid_mountinfo(5)`. An automount's placeholder does
-/// not count.
-fn parse(table: &str, path: &str) -> Option<Access> {
-    let escape = |c: char| match c {
-        ' ' | '\t' | '\n' | '\\' => format!("\\{:03o}", u32::from(c)),
-        other => other.to_string(),
-    };
-    let escaped: String = path.chars().map(escape).collect();
-    let is_read_only = |options: &str| options.split(',').any(|option| option == "ro");
-    table.lines().rev().find_map(|line| {
-        let (mount, file_system) = line.split_once(" - ")?;
-        let mut fields = mount.split(' ').skip(4);
-        if fields.next()? != escaped || file_system.starts_with("autofs ") {
-            return None;
-        }
-        Some(Access {
-            mount_is_read_only: is_read_only(fields.next()?),
-            file_system_is_read_only: is_read_only(file_system.split(' ').nth(2)?),
-        })
-    })
+    let all = blocking(|| Ok(hale_host::proc::mounts::all()?)).await?;
+    // An automount's placeholder does not count.
+    let topmost = all
+        .iter()
+        .rfind(|m| m.point.as_os_str() == path && m.kind != "autofs");
+    Ok(topmost.map(|mount| Access {
+        mount_is_read_only: mount.mount_is_read_only,
+        file_system_is_read_only: mount.file_system_is_read_only,
+    }))
 }

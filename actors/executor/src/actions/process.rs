@@ -4,8 +4,9 @@
 use super::targets::{identity, note_unapproved};
 use super::{Tried, text};
 use crate::run::ActionResult;
+use hale_host::ReadError;
 use hale_host::belonging::{PidFile, PidFileError};
-pub(crate) use hale_host::proc::*;
+use hale_host::proc::{self, Process, TICKS_PER_SECOND};
 use hale_model::targets::StepTargets;
 use hale_playbooks::Env;
 use hale_playbooks::language::{ProcessMatch, ProcessOperation};
@@ -15,7 +16,6 @@ use rustix::process::{
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::fs;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -105,7 +105,7 @@ async fn apply(
 /// file leads to a process that does not belong to the service.
 pub(crate) async fn targets(matching: &ProcessMatch, env: &Env) -> Result<Vec<Process>, String> {
     let criteria = Criteria::render(matching, env)?;
-    let mut found = find(&criteria).await;
+    let mut found = find(&criteria).await?;
     if matching.parent {
         found = parents(&found);
     }
@@ -125,6 +125,18 @@ pub(crate) async fn targets(matching: &ProcessMatch, env: &Env) -> Result<Vec<Pr
 pub(crate) async fn matching(matching: &ProcessMatch, env: &Env) -> Vec<i32> {
     let found = targets(matching, env).await.unwrap_or_default();
     found.iter().map(|p| p.pid).collect()
+}
+
+/// Returns the processes with this name, of which the kernel keeps 15 bytes.
+pub(crate) fn named(name: &str) -> Result<Vec<i32>, ReadError> {
+    let name: String = name.chars().take(15).collect();
+    let all = proc::processes()?.into_iter();
+    Ok(all.filter(|p| p.name == name).map(|p| p.pid).collect())
+}
+
+/// Reads a process. One that cannot be read is never signalled.
+pub(super) fn read(pid: i32) -> Option<Process> {
+    proc::of(pid).stat().ok()
 }
 
 impl Criteria {
@@ -187,25 +199,26 @@ impl Criteria {
             && self
                 .min_age
                 .is_none_or(|age| p.age(uptime) >= age.as_secs_f64())
-            && self
-                .cmdline
-                .as_ref()
-                .is_none_or(|r| r.is_match(&cmdline(p.pid)))
+            && self.cmdline.as_ref().is_none_or(|r| {
+                proc::of(p.pid)
+                    .cmdline()
+                    .is_ok_and(|line| r.is_match(&line))
+            })
     }
 }
 
-async fn find(criteria: &Criteria) -> Vec<Process> {
-    let uptime = uptime();
-    let found: Vec<Process> = all()
+async fn find(criteria: &Criteria) -> Result<Vec<Process>, ReadError> {
+    let uptime = proc::uptime();
+    let found: Vec<Process> = proc::processes()?
         .into_iter()
         .filter(|p| criteria.fits(p, uptime))
         .collect();
     let Some(min) = criteria.min_cpu_percent else {
-        return found;
+        return Ok(found);
     };
-    let begun = Instant::now();
+    let began = Instant::now();
     sleep(CPU_SAMPLE_INTERVAL).await;
-    let seconds = begun.elapsed().as_secs_f64();
+    let seconds = began.elapsed().as_secs_f64();
     let is_busy = |p: &Process| {
         let Some(later) = read(p.pid).filter(|l| l.started_ticks == p.started_ticks) else {
             return false;
@@ -213,7 +226,7 @@ async fn find(criteria: &Criteria) -> Vec<Process> {
         let ticks = later.cpu_ticks.saturating_sub(p.cpu_ticks) as f64;
         ticks / TICKS_PER_SECOND / seconds * 100.0 >= min
     };
-    found.into_iter().filter(is_busy).collect()
+    Ok(found.into_iter().filter(is_busy).collect())
 }
 
 fn parents(of: &[Process]) -> Vec<Process> {
@@ -256,12 +269,12 @@ async fn send(
             }
         }
     }
-    let is_deadly = matches!(
+    let terminates = matches!(
         number,
         Signal::TERM | Signal::KILL | Signal::INT | Signal::QUIT | Signal::ABORT
     );
     let mut killed = 0;
-    if is_deadly || kill_after {
+    if terminates || kill_after {
         wait_for(&held, grace).await;
         for (_, fd) in held.iter().filter(|(p, _)| kill_after && is_alive(p)) {
             killed += usize::from(pidfd_send_signal(fd, Signal::KILL).is_ok());
@@ -282,7 +295,7 @@ async fn send(
             "no process matches; nothing to do",
         ));
     }
-    if is_deadly && left > 0 {
+    if terminates && left > 0 {
         let message = format!("{left} of {} processes did not exit in time", held.len());
         return Ok(ActionResult::failed(result, message));
     }
@@ -317,7 +330,7 @@ async fn wait_for(held: &[(Process, OwnedFd)], time: Duration) {
 
 /// A zombie counts as exited, even if its parent has not reaped it.
 fn is_alive(p: &Process) -> bool {
-    read(p.pid).is_some_and(|n| n.started_ticks == p.started_ticks && !matches!(n.state, 'Z' | 'X'))
+    read(p.pid).is_some_and(|n| n.started_ticks == p.started_ticks && n.is_running())
 }
 
 fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
@@ -330,9 +343,8 @@ fn renice(found: &[Process], result: Value, nice: i32) -> ActionResult {
         }
         // On Linux the nice value is per thread (setpriority(2), BUGS). A thread may exit
         // meanwhile.
-        let threads = fs::read_dir(format!("/proc/{}/task", p.pid));
-        let id = |thread: fs::DirEntry| Pid::from_raw(thread.file_name().to_str()?.parse().ok()?);
-        for thread in threads.into_iter().flatten().flatten().filter_map(id) {
+        let threads = proc::of(p.pid).thread_ids().unwrap_or_default();
+        for thread in threads.into_iter().filter_map(Pid::from_raw) {
             let _ = setpriority_process(Some(thread), nice);
         }
     }

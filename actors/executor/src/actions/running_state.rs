@@ -8,18 +8,17 @@
 //! | active, and the step restarts it | | restart, unless its configuration test fails |
 
 use super::{Attempt, command, service, systemd_unit, undo};
-use crate::guards::restart_safety;
 use crate::journal::Phase;
 use crate::run::rollback::running_state::{Verb, controls, final_key, name_of};
 use hale_host::systemd::{self, Operation};
-use hale_host::{Properties, Systemd};
+use hale_host::work::hazard;
+use hale_host::{Properties, Systemd, proc};
 use hale_model::StepStatus;
 use hale_playbooks::Template;
 use hale_playbooks::effects::Target;
 use hale_playbooks::language::UnitOperation;
 use hale_playbooks::language::host::{ServiceOperation, ServiceStep};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
 /// The state to which a rollback returns a service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -104,7 +103,7 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Str
             if shown.get("Type") == "oneshot" {
                 return Err(format!("stopping {name} would not undo its work"));
             }
-            may_interrupt(&name, &shown).await?;
+            may_interrupt(attempt, &name, &shown).await?;
             if was_failing {
                 let key = final_key(attempt.perform.step.undoes.as_deref().unwrap_or_default());
                 let (name, goal) = (name.clone(), Goal::Failing);
@@ -125,7 +124,7 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Str
             if shown.get("ActiveState") == "active" {
                 accepts_its_files(attempt, &name).await?;
             }
-            may_interrupt(&name, &shown).await?;
+            may_interrupt(attempt, &name, &shown).await?;
             apply(attempt, &name, UnitOperation::Restart).await?;
         }
         _ => return Ok(false),
@@ -142,11 +141,19 @@ fn is_looping(shown: &Properties) -> bool {
 }
 
 /// Fails if stopping the unit would lose data or interrupt its start, which may be a crash recovery.
-async fn may_interrupt(unit: &str, shown: &Properties) -> Result<(), String> {
+async fn may_interrupt(
+    attempt: &Attempt<'_>,
+    unit: &str,
+    shown: &Properties,
+) -> Result<(), String> {
     let is_starting = shown.get("ActiveState") == "activating" && !is_looping(shown);
     let objection = match is_starting && shown.get("NRestarts") == "0" {
         true => Some("it is still starting".to_owned()),
-        false => restart_safety::objection(unit).await,
+        false => match hazard::of(&proc::in_unit(unit)?).await {
+            Ok(found) => found.map(|hazard| hazard.to_string()),
+            Err(_) if attempt.context.approved.is_some() => None,
+            Err(error) => Some(error.to_string()),
+        },
     };
     objection.map_or(Ok(()), |why| Err(format!("{unit} was left running: {why}")))
 }
@@ -181,8 +188,7 @@ async fn show(attempt: &Attempt<'_>, unit: &str) -> Result<Properties, String> {
 
 async fn apply(attempt: &Attempt<'_>, unit: &str, operation: UnitOperation) -> Result<(), String> {
     let expected = (operation != UnitOperation::Stop).then_some("active");
-    let stop = attempt.stop.clone();
-    let done = systemd_unit::run(unit, operation, expected, Duration::ZERO, stop).await?;
+    let done = systemd_unit::run(attempt, unit, operation, expected).await?;
     match done.status {
         StepStatus::Success => Ok(()),
         _ => Err(done.message),

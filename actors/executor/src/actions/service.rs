@@ -4,7 +4,7 @@ pub(super) mod config_test;
 mod exec_start;
 mod product_test;
 
-use super::{Attempt, Tried, command, incident_age, systemd_unit};
+use super::{Attempt, Tried, command, systemd_unit};
 use hale_host::Systemd;
 use hale_host::systemd::Operation;
 use hale_playbooks::language::UnitOperation;
@@ -45,9 +45,8 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
         _ => {}
     }
     let stays_up = operation != UnitOperation::Stop && shown.get("Type") != "oneshot";
-    let (age, stop) = (incident_age(attempt.env), attempt.stop.clone());
     let mut done =
-        systemd_unit::run(&unit, operation, stays_up.then_some("active"), age, stop).await?;
+        systemd_unit::run(attempt, &unit, operation, stays_up.then_some("active")).await?;
     done.result["method"] = "unit".into();
     Ok(done)
 }

@@ -1,13 +1,15 @@
 //! `systemd_unit`: checks, starts, stops or reloads a systemd unit.
 
-use super::{Stop, Tried, command, process};
-use crate::guards::restart_safety;
+use super::{Attempt, Stop, Tried, command, process};
+use crate::guards::UNREADABLE;
 use crate::run::ActionResult;
 use hale_host::systemd::{self, Operation};
 use hale_host::unit::{intentionally_stopped, last_run, settle_delay, start_blocker};
-use hale_host::{Error, Properties, Systemd};
+use hale_host::work::hazard;
+use hale_host::{Clients, Error, Properties, ReadError, Systemd, proc};
 use hale_playbooks::language::UnitOperation;
 use serde_json::{Map, Value};
+use std::future::ready;
 use std::time::Duration;
 
 /// How often a unit in a transitional state is polled.
@@ -15,11 +17,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const PROPERTIES: &str = "ActiveState,SubState,Result,NRestarts,MainPID,LoadState";
 
 pub(super) async fn run(
+    attempt: &Attempt<'_>,
     unit: &str,
     operation: UnitOperation,
     expect_state: Option<&str>,
-    incident_age: Duration,
-    stop: Stop,
 ) -> Tried {
     checked_name(unit)?;
     if !systemd::is_booted() {
@@ -29,21 +30,27 @@ pub(super) async fn run(
         ));
     }
     let ends = matches!(operation, UnitOperation::Stop | UnitOperation::Restart);
-    if let Some(pid) = ends.then(|| process::debugged(unit)).flatten() {
+    // The guards have already dealt with processes that cannot be read.
+    let is_debugged = |pid: &i32| process::read(*pid).is_some_and(|p| p.is_debugged());
+    if ends && let Some(pid) = proc::in_unit(unit).into_iter().flatten().find(is_debugged) {
         return Err(format!(
             "a debugger is attached to process {pid} of {unit}, and the session would be lost; \
              nothing was changed"
         ));
     }
     let step = UnitStep {
-        systemd: Systemd::new(command::runner(&stop)),
+        systemd: Systemd::new(command::runner(&attempt.stop)),
+        clients: &attempt.tools.clients,
         unit,
         expect_state,
-        stop,
+        stop: attempt.stop.clone(),
     };
     let result = match operation {
         UnitOperation::MayStart => step.may_start().await,
-        UnitOperation::MayRestart => step.may_restart(incident_age).await,
+        UnitOperation::MayRestart => {
+            let check = Box::pin(step.may_restart(super::incident_age(attempt.env)));
+            check.await
+        }
         UnitOperation::Check => step.await_state(true).await,
         UnitOperation::Start => step.change(Operation::Start).await,
         UnitOperation::Stop => step.change(Operation::Stop).await,
@@ -67,6 +74,7 @@ pub(super) fn checked_name(unit: &str) -> Result<&str, String> {
 
 struct UnitStep<'a> {
     systemd: Systemd,
+    clients: &'a Clients,
     unit: &'a str,
     expect_state: Option<&'a str>,
     stop: Stop,
@@ -117,7 +125,7 @@ impl UnitStep<'_> {
             let shown = self.systemd.show_one(unit, &properties).await?;
             let mut state = state_of(&shown);
             if !std::mem::replace(&mut is_settled, true)
-                && let Some(delay) = settle_delay(&shown, process::age)
+                && let Some(delay) = settle_delay(&shown, |pid| Some(process::read(pid)?.elapsed()))
             {
                 match self.sleep(delay).await {
                     true => continue,
@@ -189,26 +197,34 @@ impl UnitStep<'_> {
     async fn may_restart(&self, incident_age: Duration) -> Result<ActionResult, Error> {
         let unit = self.unit;
         let mut state = state_of(&self.systemd.show_one(unit, PROPERTIES).await?);
-        if let Some(why) = restart_safety::objection(unit).await {
+        let pids = known(proc::in_unit(unit), &mut state);
+        if let Some(why) = known(hazard::of(&pids).await, &mut state) {
             let message = format!("{unit} must not be restarted: {why}");
             return Ok(ActionResult::failed(Value::Object(state), message));
         }
-        let migrating = restart_safety::migrating_file(unit, incident_age).await;
-        state.insert("converts".into(), migrating.unwrap_or_default().into());
-        let (blocked_on, traffic) = tokio::join!(
-            restart_safety::blocked_on(unit, self.stop.clone()),
-            restart_safety::client_bytes_per_second(unit, self.stop.clone())
+        let (runner, list) = (command::runner(&self.stop), || ready(proc::in_unit(unit)));
+        let (migrating, traffic, lock) = tokio::join!(
+            hazard::migrating_file(&pids, incident_age),
+            hazard::traffic(&pids, runner.clone()),
+            Box::pin(self.clients.postgres.blocking_lock(list, runner)),
         );
-        // An unknown value is omitted, so that a check on it fails.
-        if let Some(blocked_on) = blocked_on {
-            state.insert("waits_for".into(), blocked_on.into_iter().collect());
-        }
-        if let Some(traffic) = traffic {
-            state.insert("serves".into(), traffic.into());
-        }
+        let migrating = known(migrating, &mut state).unwrap_or_default();
+        let (mut blocked_on, traffic) = known(traffic, &mut state);
+        blocked_on.extend(known(lock, &mut state));
+        state.insert("converts".into(), migrating.into());
+        state.insert("waits_for".into(), blocked_on.into_iter().collect());
+        state.insert("serves".into(), traffic.into());
         let message = format!("{unit} may be restarted");
         Ok(ActionResult::success(Value::Object(state), message))
     }
+}
+
+/// Returns what was read, or an empty value and a note for which the guards require approval.
+fn known<T: Default>(read: Result<T, ReadError>, state: &mut Map<String, Value>) -> T {
+    read.unwrap_or_else(|error| {
+        state.insert(UNREADABLE.into(), error.to_string().into());
+        T::default()
+    })
 }
 
 /// Converts properties to result fields: `ActiveState=active` becomes `active_state: "active"`.

@@ -305,7 +305,7 @@ pub(crate) fn item_count(template: &Template, env: &Env) -> u32 {
     template.render(env).map_or(0, count)
 }
 
-pub(super) fn identity(process: &process::Process) -> TargetProcess {
+pub(super) fn identity(process: &hale_host::proc::Process) -> TargetProcess {
     TargetProcess {
         pid: process.pid,
         name: redact::text(&process.name).replace(char::is_control, "?"),
@@ -327,7 +327,7 @@ fn signaled(step: &Step, env: &Env) -> Vec<i32> {
     let effects = step.effects(env);
     let pids = |target: &Target| match target {
         Target::Pids(pids) => pids.clone(),
-        Target::Named(name) => process::named(name),
+        Target::Named(name) => process::named(name).unwrap_or_default(),
         _ => vec![],
     };
     effects

@@ -1,7 +1,10 @@
 //! The guards on every start, restart, stop and kill: they protect work that is in progress.
 
 use super::subject::Subject;
-use super::{Guards, Verdict, blocking, operator_activity, packages, restart_safety};
+use super::{Answer, Guards, Reading, Verdict, operator_activity, runner};
+use hale_host::ReadError;
+use hale_host::work::hazard::{self, Hazard};
+use hale_host::work::{self, packages};
 use hale_playbooks::effects::Effect;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -9,54 +12,87 @@ use tokio::time::{Instant, sleep};
 /// How long a package manager or an operator's short command is waited for.
 const MAX_WAIT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The field in which a check reports what it could not read.
+pub(crate) const UNREADABLE: &str = "guard_unknown";
 
 impl Guards<'_> {
-    /// Waits until the effect disrupts nothing, or refuses it. Returns whether it waited.
+    /// Waits until the effect disrupts nothing, or refuses it.
     pub(super) async fn disruption(
         &self,
         effect: &Effect,
         subject: &Subject,
         is_first: bool,
-    ) -> Result<bool, Verdict> {
+    ) -> Result<(), Verdict> {
         let is_needless = subject.chosen.as_ref().is_some_and(Vec::is_empty);
         if is_needless || matches!(effect, Effect::Resume(_)) {
-            return Ok(false);
+            return Ok(());
         }
-        let began = Instant::now();
-        while let Some((why, is_final)) = self.other_work(subject, is_first).await {
-            if is_final || began.elapsed() >= MAX_WAIT {
-                return Err(Verdict::Refused(why));
+        let (name, restarts) = (&subject.name, matches!(effect, Effect::Restart(_)));
+        let other_work = self.other_work(subject, is_first).await;
+        self.apply(name, "is being worked on", other_work)?;
+        if !matches!(effect, Effect::Start(_)) {
+            self.await_startup(subject).await?;
+            self.apply(name, "would lose data", hazard(subject, restarts).await)?;
+        }
+        if restarts && self.is_unattended() {
+            let lock = self.database_lock(subject).await;
+            self.apply(name, "is waiting for a database lock", lock)?;
+        }
+        Ok(())
+    }
+
+    /// Waits for a package manager and for an operator's work on the subject.
+    async fn other_work(&self, subject: &Subject, is_first: bool) -> Reading {
+        let deadline = Instant::now() + MAX_WAIT;
+        // After the first change, this run may have modified the package database itself.
+        let installation = match is_first {
+            true => packages::being_installed,
+            false => packages::installer,
+        };
+        let unit = subject.unit.as_deref().unwrap_or_default();
+        loop {
+            let (why, is_final) = match work::scan("the host's processes", installation).await? {
+                Some(line) => {
+                    let line = crate::plan::cut(&line, 200);
+                    (format!("a package manager is running: {line}"), false)
+                }
+                None => match operator_activity::on_unit(unit, &self.stop).await? {
+                    Some(found) => (found.message, found.must_escalate),
+                    None => return Ok(None),
+                },
+            };
+            if is_final || Instant::now() >= deadline {
+                return Ok(Some(Verdict::Refused(why)));
             }
             sleep(POLL_INTERVAL).await;
         }
-        if !matches!(effect, Effect::Start(_)) {
-            self.await_startup(subject).await?;
-            let pids = match &subject.chosen {
-                Some(chosen) => chosen.clone(),
-                None => self.pids(subject).await,
-            };
-            let restarts = matches!(effect, Effect::Restart(_));
-            if let Some(why) = restart_safety::termination_objection(pids, restarts).await {
-                let name = &subject.name;
-                return Err(Verdict::Refused(format!("{name} must keep running: {why}")));
-            }
-        }
-        Ok(began.elapsed() >= POLL_INTERVAL)
     }
 
-    /// Describes other work on the subject, and returns whether waiting for it is pointless.
-    async fn other_work(&self, subject: &Subject, is_first: bool) -> Option<(String, bool)> {
-        // After the first change, this run may have modified the package database itself.
-        let installing = match is_first {
-            true => blocking(packages::being_installed).await,
-            false => blocking(packages::installer).await,
-        };
-        if let Some(line) = installing.flatten() {
-            let line = crate::plan::cut(&line, 200);
-            return Some((format!("a package manager is running: {line}"), false));
-        }
-        let unit = subject.unit.as_deref()?;
-        let found = operator_activity::on_unit(unit, self.stop.clone()).await?;
-        Some((found.message, found.must_escalate))
+    async fn database_lock(&self, subject: &Subject) -> Reading {
+        let (name, databases) = (&subject.name, &self.tools.clients.postgres);
+        let lock = databases.blocking_lock(|| subject.affected_pids(), runner(&self.stop));
+        let why = |lock| format!("{name} is waiting for {lock}, which a restart does not release");
+        Ok(lock.await?.map(why).map(Verdict::Refused))
     }
+
+    /// A check cannot request approval, so it leaves its unknown answer to the guards.
+    pub(super) fn unreadable_in_checks(&self) -> Answer {
+        let results = self.env.get("steps").and_then(|all| all.as_object());
+        let mut results = results.into_iter().flatten();
+        match results.find_map(|(_, result)| result[UNREADABLE].as_str()) {
+            Some(why) => Answer::Unknown(ReadError::Unreadable(why.into())),
+            None => Answer::Clear,
+        }
+    }
+}
+
+async fn hazard(subject: &Subject, restarts: bool) -> Reading {
+    let pids = subject.affected_pids().await?;
+    if let (Some(port), None, []) = (subject.port(), &subject.unit, &pids[..]) {
+        hazard::require_visible_listener(port)?;
+    }
+    // Waiting for a lock rules out only a restart.
+    let found = hazard::of(&pids).await?;
+    let found = found.filter(|hazard| restarts || !matches!(hazard, Hazard::Locked(_)));
+    Ok(found.map(|why| Verdict::Refused(format!("{} must keep running: {why}", subject.name))))
 }

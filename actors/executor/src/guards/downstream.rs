@@ -1,10 +1,10 @@
 //! Spares a service whose requests fail or wait because of one of its dependencies.
 
 use super::subject::Subject;
-use super::{Guards, Steps, Verdict, blocking, gate, process, units};
+use super::{Guards, Steps, Verdict, gate, stem};
 use crate::actions::now;
 use hale_model::{Gate, ServiceName, Timestamp, TraceEvidence};
-use hale_playbooks::effects::{Effect, Target};
+use hale_playbooks::effects::Effect;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -15,33 +15,24 @@ pub(crate) const DOWNSTREAM: &str = "downstream";
 /// run at least every 5 s, and SDKs export every 5 s by default.
 pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(12);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The state of a listening socket in `/proc/net/tcp`.
-const LISTEN: &str = "0A";
 
 impl Guards<'_> {
-    /// Requires approval if the steps interrupt a service whose dependency is at fault. Returns
-    /// whether it waited for spans.
-    pub(super) async fn downstream(
-        &self,
-        steps: &Steps<'_>,
-        affected: &[(Effect, Subject)],
-    ) -> Result<bool, Verdict> {
-        let began = Instant::now();
-        for subject in self.interrupted(steps, affected).await {
-            if let Some(gate) = self.spare(&subject, EXPORT_TIMEOUT).await {
+    /// Requires approval if a dependency of one of the subjects is at fault.
+    pub(super) async fn downstream(&self, interrupted: &[Subject]) -> Result<(), Verdict> {
+        for subject in interrupted {
+            if let Some(gate) = self.spare(subject, EXPORT_TIMEOUT).await {
                 return Err(Verdict::NeedsApproval(gate));
             }
         }
-        Ok(began.elapsed() >= POLL_INTERVAL)
+        Ok(())
     }
 
     /// Returns the gate that the playbook's steps would fail, for a plan that does not run yet.
     pub async fn foreseen_downstream(&self) -> Option<Gate> {
         let mut steps = self.steps_from(0);
         steps.certain.append(&mut steps.possible);
-        let affected = self.affected(&steps.certain, &[]).await;
-        let subjects = self.interrupted(&steps, &affected).await;
-        for subject in subjects {
+        let affected = self.affected(&steps.certain, &[]).await.ok()?;
+        for subject in self.interrupted(&steps, &affected) {
             if let Some(gate) = self.spare(&subject, Duration::ZERO).await {
                 return Some(gate);
             }
@@ -52,11 +43,11 @@ impl Guards<'_> {
     /// Returns whether the incident's service is failing now, and has crashed or has traces that
     /// blame no dependency.
     pub(crate) async fn fails_by_itself(&self) -> bool {
-        let own = self.subject(&Target::Service).await;
+        let own = self.own();
         let Some(service) = own.service.clone() else {
             return false;
         };
-        if self.has_crashed(&own).await {
+        if own.has_crashed().await == Ok(true) {
             return true;
         }
         let Some(evidence) = (self.ports.traces)(service.clone()).await else {
@@ -69,7 +60,11 @@ impl Guards<'_> {
     }
 
     /// Returns what the steps restart or stop. A script may restart the incident's service.
-    async fn interrupted(&self, steps: &Steps<'_>, affected: &[(Effect, Subject)]) -> Vec<Subject> {
+    pub(super) fn interrupted(
+        &self,
+        steps: &Steps<'_>,
+        affected: &[(Effect, Subject)],
+    ) -> Vec<Subject> {
         let interrupts = |(effect, subject): &&(Effect, Subject)| {
             matches!(effect, Effect::Restart(_) | Effect::Stop(_))
                 && !subject.chosen.as_ref().is_some_and(Vec::is_empty)
@@ -80,21 +75,21 @@ impl Guards<'_> {
         let is_underway = |e: &Effect| matches!(e, Effect::Restart(_) | Effect::Stop(_));
         let has_script = steps.certain.iter().any(|s| s.runs_a_script(self.env));
         if has_script && !steps.done.iter().any(is_underway) {
-            subjects.push(self.subject(&Target::Service).await);
+            subjects.push(self.own());
         }
         subjects
     }
 
     /// Returns the failed gate if the subject is running and its traces blame a dependency. Waits
-    /// until the fault is `patience` old for spans that are still on their way.
-    async fn spare(&self, subject: &Subject, patience: Duration) -> Option<Gate> {
-        let of_unit = || ServiceName::new(units::stem(&subject.name)).ok();
+    /// until the fault is `max_age` old for spans that are still on their way.
+    async fn spare(&self, subject: &Subject, max_age: Duration) -> Option<Gate> {
+        let of_unit = || ServiceName::new(stem(&subject.name)).ok();
         let service = subject.service.clone().or_else(of_unit)?;
         let mut evidence = (self.ports.traces)(service.clone()).await?;
         let began = self.fault_began(&service).await;
-        let deadline = Instant::now() + patience.saturating_sub(now().since(began));
+        let deadline = Instant::now() + max_age.saturating_sub(now().since(began));
         loop {
-            if self.has_crashed(subject).await {
+            if subject.has_crashed().await == Ok(true) {
                 return None;
             }
             let blame = evidence.about_fault(began);
@@ -111,41 +106,13 @@ impl Guards<'_> {
 
     /// Returns when the incident opened, or when the service's checks last passed if they have
     /// failed only since then.
-    async fn fault_began(&self, service: &ServiceName) -> Timestamp {
+    pub(super) async fn fault_began(&self, service: &ServiceName) -> Timestamp {
         let opened_at = self.intent.incident.opened_at;
         let checks = (self.ports.checks)(service.clone()).await;
         let failing = checks.filter(|checks| checks.failing_at.is_some());
         let passed_at = failing.and_then(|checks| checks.passed_at);
         passed_at.map_or(opened_at, |at| at.max(opened_at))
     }
-
-    /// Returns whether the subject is known to have no process.
-    async fn has_crashed(&self, subject: &Subject) -> bool {
-        let pids = match &subject.chosen {
-            Some(chosen) => chosen.clone(),
-            None => self.pids(subject).await,
-        };
-        if pids.into_iter().any(process::is_running) {
-            return false;
-        }
-        // Without root, the process behind another user's port cannot be found.
-        match subject.port().filter(|_| subject.unit.is_none()) {
-            Some(port) => blocking(move || is_listening(port)).await == Some(false),
-            None => subject.unit.is_some() || subject.fact("pid_file").is_some(),
-        }
-    }
-}
-
-fn is_listening(port: u64) -> bool {
-    let suffix = format!(":{port:04X}");
-    let listens = |line: &str| {
-        let mut fields = line.split_whitespace();
-        fields.nth(1).is_some_and(|local| local.ends_with(&suffix)) && fields.nth(1) == Some(LISTEN)
-    };
-    ["/proc/net/tcp", "/proc/net/tcp6"]
-        .into_iter()
-        .filter_map(|path| hale_host::path::read_to_string(path).ok())
-        .any(|table| table.lines().any(listens))
 }
 
 fn failed_gate(service: &ServiceName, evidence: &TraceEvidence) -> Gate {

@@ -1,9 +1,12 @@
 //! Leaves a service alone while it is starting or recovering and shows progress.
 
-use super::progress::{Observation, Tracker};
 use super::subject::Subject;
-use super::{Checks, Guards, Verdict, process, units};
+use super::{Checks, Guards, Reading, Verdict, runner};
 use crate::actions::{lock, now};
+use hale_host::proc::{self, Process};
+use hale_host::startup::Startup;
+use hale_host::startup::progress::{Observation, Tracker};
+use hale_host::{Properties, ReadError};
 use hale_model::execution::Mode;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -17,8 +20,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const MIN_OBSERVATION: Duration = Duration::from_secs(12);
 /// After this long the run ends and an operator is notified.
 const MAX_WAIT: Duration = Duration::from_secs(120);
-/// An older process is not starting, unless it reports that it is.
-const MAX_STARTUP_AGE: Duration = Duration::from_secs(3600);
 /// How long a stall that was observed remains valid.
 const STALL_TTL: Duration = Duration::from_secs(60);
 /// Without health checks, a process that began this long before the incident may still be starting.
@@ -39,113 +40,147 @@ impl Stalled {
     }
 }
 
-/// Returns the oldest of the processes.
-fn leader_of(pids: &[i32]) -> Option<Leader> {
-    let living = pids.iter().filter(|pid| process::is_running(**pid));
-    living
-        .filter_map(|pid| Some((process::start_time(*pid)?, *pid)))
-        .min()
+/// A running service at one moment.
+pub(super) struct Status {
+    pub(super) pids: Vec<i32>,
+    /// Its oldest process.
+    leader: Leader,
+    pub(super) unit: Properties,
+    checks: Option<Checks>,
+    pub(super) startup: Startup,
+}
+
+impl Status {
+    pub(super) fn is_failing(&self) -> bool {
+        self.checks.is_some_and(|c| c.failing_at.is_some())
+    }
 }
 
 impl Guards<'_> {
     /// Returns when the subject is not starting, or its start has stalled or ended.
     pub(super) async fn await_startup(&self, subject: &Subject) -> Result<(), Verdict> {
-        let pids = self.pids(subject).await;
-        let is_paused = pids
-            .iter()
-            .any(|pid| process::is_suspended(*pid) || process::is_frozen(*pid));
-        let Some(mut leader) = leader_of(&pids).filter(|_| !is_paused) else {
-            return Ok(());
-        };
-        let checks = self.checks(subject).await;
-        let unit = self.unit(subject).await;
-        // A job is activating for as long as it runs; a kill of one of its processes is no restart.
-        let is_in_transition =
-            unit.is_in_transition() && !(unit.is_job() && subject.chosen.is_some());
-        let is_failing = checks.is_some_and(|c| c.failing_at.is_some());
-        let age = process::age(leader.1).unwrap_or(MAX_STARTUP_AGE);
-        let is_new = age < MAX_STARTUP_AGE && self.is_new(subject, checks, age);
-        if !(is_in_transition || is_new || is_failing) || self.tools.stalled.contains(leader) {
-            return Ok(());
-        }
-        let first = Observation::of(self, subject, &unit, pids).await;
-        if !is_in_transition && !is_new && !first.reports_recovery() {
-            return Ok(());
-        }
-        let began = Instant::now();
-        let mut stalls_at = began + STALL_TIMEOUT.saturating_sub(age).max(MIN_OBSERVATION);
-        let (mut tracker, mut sign, mut has_restarted) = (Tracker::new(first), None, false);
-        tracing::info!(subject = %subject.name, "waiting for a start or recovery that is in progress");
-        while began.elapsed() < MAX_WAIT {
-            sleep(POLL_INTERVAL).await;
-            let (pids, unit) = (self.pids(subject).await, self.unit(subject).await);
-            let checks = self.checks(subject).await;
-            let is_ready = checks.map_or(is_in_transition, |c| c.failing_at.is_none());
-            match leader_of(&pids) {
-                None => return Ok(()),
-                Some(_) if is_ready && !unit.is_in_transition() => {
-                    return self.recovered(subject, is_failing);
-                }
-                // A second new leader is a crash loop. The first may be a step of the start.
-                Some(new) if new != leader && has_restarted && !unit.is_in_transition() => {
-                    return Ok(());
-                }
-                Some(new) if new != leader => (leader, has_restarted) = (new, true),
-                Some(_) => {}
-            }
-            if let Some(seen) = tracker.progress(Observation::of(self, subject, &unit, pids).await)
-            {
-                (sign, stalls_at) = (Some(seen), Instant::now() + STALL_TIMEOUT);
-            }
-            if Instant::now() >= stalls_at {
-                lock(&self.tools.stalled.0).insert(leader, Instant::now());
-                return Ok(());
-            }
-        }
-        let (name, sign) = (&subject.name, sign.unwrap_or("it is active"));
-        Err(Verdict::Refused(format!(
-            "{name} is still starting or recovering after {} s ({sign}) and must not be interrupted",
-            MAX_WAIT.as_secs()
-        )))
+        let reading = Box::pin(self.startup(subject)).await;
+        self.apply(&subject.name, "is starting or recovering", reading)
     }
 
-    /// Returns whether a process of this age has not been seen healthy yet.
-    fn is_new(&self, subject: &Subject, checks: Option<Checks>, age: Duration) -> bool {
-        match checks {
-            Some(Checks {
-                failing_at: None, ..
-            }) => false,
-            // A collection cycle is stamped when it starts, so its checks may have reached a
-            // slightly newer process.
-            Some(Checks { passed_at, .. }) => {
-                passed_at.is_none_or(|at| age < now().since(at) + POLL_INTERVAL)
+    async fn startup(&self, subject: &Subject) -> Reading {
+        let Some(status) = self.status(subject).await? else {
+            return Ok(None);
+        };
+        let is_starting = status.startup.is_starting();
+        if !(is_starting || status.is_failing())
+            || self.tools.stalled.contains(status.leader)
+            || is_paused(&status.pids)?
+        {
+            return Ok(None);
+        }
+        let first = self.observe(subject, &status).await;
+        if !is_starting && !first.reports_recovery() {
+            return first.unread_work.map_or(Ok(None), Err);
+        }
+        tracing::info!(subject = %subject.name, "waiting for a start or recovery that is in progress");
+        self.follow(subject, status, Tracker::new(first)).await
+    }
+
+    /// Observes a start until it ends, stalls or exceeds [`MAX_WAIT`].
+    async fn follow(&self, subject: &Subject, first: Status, mut tracker: Tracker) -> Reading {
+        let (began, age) = (Instant::now(), first.startup.age.unwrap_or_default());
+        let mut stalls_at = began + STALL_TIMEOUT.saturating_sub(age).max(MIN_OBSERVATION);
+        let (mut leader, mut sign, mut has_restarted) = (first.leader, "it is active", false);
+        while began.elapsed() < MAX_WAIT {
+            sleep(POLL_INTERVAL).await;
+            let Some(now) = self.status(subject).await? else {
+                return Ok(None);
+            };
+            let is_stable = !now.unit.is_in_transition();
+            let shows_readiness = now.checks.is_some() || first.startup.is_in_transition;
+            if is_stable && shows_readiness && !now.is_failing() {
+                return Ok(self.recovered(subject).filter(|_| first.is_failing()));
             }
-            None => {
-                let open_for = now().since(self.intent.incident.opened_at);
-                self.is_unattended() && subject.chosen.is_none() && age < open_for + STARTUP_MARGIN
+            if now.leader != leader {
+                // A second new leader is a crash loop. The first may be a step of the start.
+                if has_restarted && is_stable {
+                    return Ok(None);
+                }
+                (leader, has_restarted) = (now.leader, true);
+            }
+            let seen = self.observe(subject, &now).await;
+            if let Some(progress) = tracker.progress(seen.clone()) {
+                (sign, stalls_at) = (progress, Instant::now() + STALL_TIMEOUT);
+            }
+            if Instant::now() >= stalls_at {
+                // The progress may be in what could not be read.
+                if let Some(error) = seen.unread_work.or(seen.unread_connections) {
+                    return Err(error);
+                }
+                lock(&self.tools.stalled.0).insert(leader, Instant::now());
+                return Ok(None);
             }
         }
+        let (name, seconds) = (&subject.name, MAX_WAIT.as_secs());
+        Ok(Some(Verdict::Refused(format!(
+            "{name} is still starting or recovering after {seconds} s ({sign}) and must not be interrupted"
+        ))))
+    }
+
+    /// Returns the status of the subject's unit or service, if that has a process.
+    pub(super) async fn status(&self, subject: &Subject) -> Reading<Status> {
+        let pids = subject.pids().await?;
+        let running = proc::existing(&pids)?
+            .into_iter()
+            .filter(Process::is_running);
+        let Some(oldest) = running.min_by_key(|p| (p.started_ticks, p.pid)) else {
+            return Ok(None);
+        };
+        let unit = self.unit(subject).await?;
+        let checks = match subject.service.clone() {
+            Some(service) => (self.ports.checks)(service).await,
+            None => None,
+        };
+        // A job is activating for as long as it runs; a kill of one of its processes is no restart.
+        let is_part_of_job = unit.is_job() && subject.chosen.is_some();
+        let startup = Startup {
+            is_in_transition: unit.is_in_transition() && !is_part_of_job,
+            age: Some(oldest.elapsed()),
+            unhealthy_for: Some(self.unhealthy_for(subject, checks)),
+        };
+        let leader = (oldest.start_time(), oldest.pid);
+        Ok(Some(Status {
+            pids,
+            leader,
+            unit,
+            checks,
+            startup,
+        }))
+    }
+
+    fn unhealthy_for(&self, subject: &Subject, checks: Option<Checks>) -> Duration {
+        match checks.map(|c| (c.failing_at, c.passed_at)) {
+            // A collection cycle is stamped when it starts, so its checks may have reached a
+            // slightly newer process.
+            Some((Some(_), Some(passed_at))) => now().since(passed_at) + POLL_INTERVAL,
+            Some((Some(_), None)) => Duration::MAX,
+            None if self.is_unattended() && subject.chosen.is_none() => {
+                now().since(self.intent.incident.opened_at) + STARTUP_MARGIN
+            }
+            _ => Duration::ZERO,
+        }
+    }
+
+    async fn observe(&self, subject: &Subject, status: &Status) -> Observation {
+        let (pids, runner) = (status.pids.clone(), runner(&self.stop));
+        Box::pin(Observation::of(&subject.config, &status.unit, pids, runner)).await
     }
 
     /// A run for a service that has become healthy is no longer needed, unless an operator started it.
-    pub(super) fn recovered(&self, subject: &Subject, was_failing: bool) -> Result<(), Verdict> {
+    fn recovered(&self, subject: &Subject) -> Option<Verdict> {
         let is_own = subject.service.is_some() && subject.service == self.intent.plan.service;
-        match self.intent.mode {
-            Mode::Autonomous | Mode::Approved { .. } if is_own && was_failing => {
-                Err(Verdict::Recovered)
-            }
-            _ => Ok(()),
-        }
+        let is_proposed = matches!(self.intent.mode, Mode::Autonomous | Mode::Approved { .. });
+        (is_own && is_proposed).then_some(Verdict::Recovered)
     }
+}
 
-    async fn checks(&self, subject: &Subject) -> Option<Checks> {
-        (self.ports.checks)(subject.service.clone()?).await
-    }
-
-    async fn unit(&self, subject: &Subject) -> units::Unit {
-        match &subject.unit {
-            Some(name) => units::show_one(name, &self.stop).await.unwrap_or_default(),
-            None => units::Unit::default(),
-        }
-    }
+fn is_paused(pids: &[i32]) -> Result<bool, ReadError> {
+    let test = |pid| Ok(proc::of(pid).stat()?.is_suspended() || proc::of(pid).is_frozen()?);
+    Ok(proc::each(pids, test)?.contains(&true))
 }

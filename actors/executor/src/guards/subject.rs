@@ -1,12 +1,14 @@
 //! Resolves a step's target to a unit, a configured service and processes.
 
-use super::{Guards, blocking, output, process, units};
+use super::{Guards, runner};
+use crate::actions::process;
 use hale_host::belonging::{self, PidFile};
-use hale_host::systemd;
+use hale_host::proc::{self, Process, net};
+use hale_host::unit::state;
+use hale_host::{Properties, ReadError, facts, systemd, work};
 use hale_model::ServiceName;
 use hale_playbooks::effects::Target;
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// What a step acts on.
 #[derive(Debug, Clone, Default)]
@@ -16,59 +18,101 @@ pub(super) struct Subject {
     pub(super) unit: Option<String>,
     pub(super) service: Option<ServiceName>,
     /// The service's configuration.
-    pub(super) facts: BTreeMap<String, Value>,
+    pub(super) config: facts::Target,
     /// The processes, if the step addresses them directly.
     pub(super) chosen: Option<Vec<i32>>,
 }
 
 impl Subject {
-    pub(super) fn fact(&self, name: &str) -> Option<&str> {
-        self.facts.get(name)?.as_str()
-    }
-
     /// Returns whether the operator wants it running even after a deliberate stop.
     pub(super) fn keeps_running(&self) -> bool {
-        self.facts.get("keep_running") == Some(&Value::Bool(true))
+        self.config.settings.get("keep_running") == Some(&Value::Bool(true))
     }
 
     /// Returns the TCP port on which it listens on this host.
-    pub(super) fn port(&self) -> Option<u64> {
+    pub(super) fn port(&self) -> Option<u16> {
         let url = self
-            .fact("health_url")
+            .config
+            .text("health_url")
             .and_then(|u| reqwest::Url::parse(u).ok());
         let is_local = |url: &reqwest::Url| {
             let host = url.host_str().unwrap_or_default();
             host == "localhost" || host == "[::1]" || host.starts_with("127.")
         };
-        let of_url = || Some(url.filter(is_local)?.port_or_known_default()?.into());
-        self.facts
-            .get("port")
-            .and_then(Value::as_u64)
-            .or_else(of_url)
+        match self.config.number("port") {
+            Some(port) => port.try_into().ok(),
+            None => url.filter(is_local)?.port_or_known_default(),
+        }
+    }
+
+    /// Returns the processes of its unit or service. This blocks.
+    fn service_pids(&self) -> Result<Vec<i32>, ReadError> {
+        if let Some(unit) = &self.unit {
+            return proc::in_unit(unit);
+        }
+        let file = self
+            .config
+            .text("pid_file")
+            .and_then(|f| PidFile::read(f).ok());
+        let listeners = self.port().map_or(Ok(vec![]), net::listeners_on)?;
+        belonging::without_unit(file.as_ref(), net::holders(&listeners)?)
+    }
+
+    /// Returns the processes of its unit or service.
+    pub(super) async fn pids(&self) -> Result<Vec<i32>, ReadError> {
+        let subject = self.clone();
+        work::scan("its processes", move || subject.service_pids()).await
+    }
+
+    /// Returns the processes that the step acts on.
+    pub(super) async fn affected_pids(&self) -> Result<Vec<i32>, ReadError> {
+        match &self.chosen {
+            Some(chosen) => Ok(chosen.clone()),
+            None => self.pids().await,
+        }
+    }
+
+    /// Returns whether it is known to have no process.
+    pub(super) async fn has_crashed(&self) -> Result<bool, ReadError> {
+        let processes = proc::existing(&self.affected_pids().await?)?;
+        Ok(match self.port().filter(|_| self.unit.is_none()) {
+            _ if processes.iter().any(Process::is_running) => false,
+            // Without root, the process behind another user's port cannot be found.
+            Some(port) => net::listeners_on(port)?.is_empty(),
+            None => self.unit.is_some() || self.config.text("pid_file").is_some(),
+        })
     }
 }
 
+/// Returns a unit's name without its type.
+pub(crate) fn stem(unit: &str) -> &str {
+    let kinds = [".service", ".timer", ".socket", ".path"];
+    let mut stems = kinds.iter().filter_map(|kind| unit.strip_suffix(kind));
+    stems.next().unwrap_or(unit)
+}
+
 impl Guards<'_> {
-    pub(super) async fn subject(&self, target: &Target) -> Subject {
+    pub(super) async fn subject(&self, target: &Target) -> Result<Subject, ReadError> {
         let chosen = match target {
-            Target::Unit(unit) => return self.of_unit(unit),
-            Target::Service => return self.own(),
+            Target::Unit(unit) => return Ok(self.of_unit(unit)),
+            Target::Service => return Ok(self.own()),
             Target::Supervised(_, name) | Target::Container(_, name) => {
-                return Subject {
+                return Ok(Subject {
                     name: name.clone(),
                     unit: None,
                     ..self.own()
-                };
+                });
             }
             // The incident's service is the most likely target, so its guards apply.
-            Target::Unknown => return self.own(),
+            Target::Unknown => return Ok(self.own()),
             Target::Pids(pids) => pids.clone(),
-            Target::Named(name) => process::named(name),
+            Target::Named(name) => process::named(name)?,
             Target::Matching(matching) => process::matching(matching, self.env).await,
         };
         let own = self.own();
-        let own_pids = self.pids(&own).await;
-        let owner = match chosen.iter().find_map(|pid| process::unit_of(*pid)) {
+        let own_pids = own.pids().await?;
+        let units = proc::each(&chosen, |pid| proc::of(pid).unit())?;
+        let owner = match units.into_iter().flatten().next() {
             _ if chosen.iter().any(|pid| own_pids.contains(pid)) => own,
             Some(unit) => self.of_unit(&unit),
             None => Subject::default(),
@@ -77,14 +121,14 @@ impl Guards<'_> {
             Some(pid) if owner.service.is_none() => format!("process {pid}"),
             _ => owner.name.clone(),
         };
-        Subject {
+        Ok(Subject {
             name,
             chosen: Some(chosen),
             ..owner
-        }
+        })
     }
 
-    fn own(&self) -> Subject {
+    pub(super) fn own(&self) -> Subject {
         let service = self.intent.plan.service.as_ref();
         service
             .map(|name| self.of_service(name))
@@ -92,28 +136,34 @@ impl Guards<'_> {
     }
 
     fn of_service(&self, service: &ServiceName) -> Subject {
-        let facts = self.services.get(service).cloned().unwrap_or_default();
-        let unit = facts.get("unit").and_then(Value::as_str).map(str::to_owned);
+        let mut config = facts::Target::default();
+        config
+            .settings
+            .extend(self.services.get(service).cloned().unwrap_or_default());
+        config
+            .settings
+            .insert("name".into(), service.as_str().into());
+        let unit = config.text("unit").map(str::to_owned);
         Subject {
             name: unit.clone().unwrap_or_else(|| service.to_string()),
             unit: unit.filter(|_| systemd::is_booted()),
             service: Some(service.clone()),
-            facts,
+            config,
             chosen: None,
         }
     }
 
     /// A timer or socket belongs to the service whose unit has the same stem.
     pub(super) fn of_unit(&self, unit: &str) -> Subject {
-        let is_its = |name: &&ServiceName| {
+        let has_unit = |name: &&ServiceName| {
             let configured = self
                 .services
                 .get(*name)
                 .and_then(|f| f.get("unit")?.as_str());
-            configured.is_some_and(|other| units::stem(other) == units::stem(unit))
+            configured.is_some_and(|other| stem(other) == stem(unit))
         };
         let own = self.intent.plan.service.iter();
-        let service = own.chain(self.services.keys()).find(is_its);
+        let service = own.chain(self.services.keys()).find(has_unit);
         Subject {
             name: unit.to_owned(),
             unit: Some(unit.to_owned()).filter(|_| systemd::is_booted()),
@@ -123,28 +173,9 @@ impl Guards<'_> {
         }
     }
 
-    /// Returns the processes of the subject's unit or service.
-    pub(super) async fn pids(&self, subject: &Subject) -> Vec<i32> {
-        if let Some(unit) = subject.unit.clone() {
-            let of_unit = move || {
-                process::pids()
-                    .filter(|p| process::is_in_unit(*p, &unit))
-                    .collect()
-            };
-            return blocking(of_unit).await.unwrap_or_default();
-        }
-        let file = subject.fact("pid_file").map(str::to_owned);
-        let mut listeners = vec![];
-        if let Some(port) = subject.port() {
-            let filter = format!("sport = :{port}");
-            let listed = output(&["ss", "-Hltnp", &filter], &self.stop).await;
-            let listed = listed.unwrap_or_default();
-            let pid = |rest: &str| rest.split(',').next()?.parse::<i32>().ok();
-            listeners.extend(listed.split("pid=").skip(1).filter_map(pid));
-        }
-        let read = move || PidFile::read(file?).ok();
-        blocking(move || belonging::without_unit(read().as_ref(), listeners).unwrap_or_default())
-            .await
-            .unwrap_or_default()
+    /// Returns the properties of the subject's unit. They are empty if it has none.
+    pub(super) async fn unit(&self, subject: &Subject) -> Result<Properties, ReadError> {
+        let mut shown = state::show(subject.unit.as_slice(), runner(&self.stop)).await?;
+        Ok(shown.pop().unwrap_or_default())
     }
 }

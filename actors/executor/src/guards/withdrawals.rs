@@ -1,15 +1,14 @@
 //! Withdrawals: states that arise only because an operator or a tool requested them.
 
 use super::subject::Subject;
-use super::units::{self, Job, Unit};
-use super::{Guards, Steps, blocking, output, process, runner, target_of};
-use hale_host::unit::attribution;
+use super::{Guards, Reading, Steps, runner, stem, target_of};
+use hale_host::proc::{self, net};
+use hale_host::unit::state::{self, Job};
+use hale_host::unit::{attribution, managers};
+use hale_host::{Optional, Properties, work};
 use hale_model::Timestamp;
 use hale_playbooks::effects::{Effect, Target};
-use std::os::unix::fs::MetadataExt;
 
-/// The interface flag that `ip link set up` sets (netdevice(7)).
-const IFF_UP: u32 = 0x1;
 /// `ExecMainCode` for a process that exited and one that was killed (`CLD_*` in sigaction(2)).
 const EXITED: u64 = 1;
 const KILLED: u64 = 2;
@@ -36,15 +35,15 @@ struct Past {
 }
 
 /// Classifies a unit that is down. `is_server` means that it exits only on request.
-fn requested(unit: &Unit, job: Option<Job>, is_server: bool) -> Option<Requested> {
+fn requested(unit: &Properties, job: Option<Job>, is_server: bool) -> Option<Requested> {
+    let number = |property| unit.number(property).unwrap_or(0);
     let is_inactive = unit.get("ActiveState") == "inactive";
-    let has_started = unit.number("ActiveEnterTimestampMonotonic") > 0
-        && unit.number("ActiveEnterTimestampMonotonic")
-            >= unit.number("InactiveExitTimestampMonotonic");
-    let ended = (unit.number("ExecMainCode"), unit.number("ExecMainStatus"));
+    let has_started = number("ActiveEnterTimestampMonotonic") > 0
+        && number("ActiveEnterTimestampMonotonic") >= number("InactiveExitTimestampMonotonic");
+    let ended = (number("ExecMainCode"), number("ExecMainStatus"));
     let is_on_demand = unit.is_job() || unit.list("TriggeredBy").next().is_some();
     let was_skipped =
-        unit.get("ConditionResult") == "no" && unit.number("ConditionTimestampMonotonic") > 0;
+        unit.get("ConditionResult") == "no" && number("ConditionTimestampMonotonic") > 0;
     match job {
         _ if !unit.is_down() || unit.get("LoadState") == "not-found" => None,
         _ if unit.get("LoadState") == "masked" => Some(Requested::Masked),
@@ -73,7 +72,7 @@ impl Guards<'_> {
     }
 
     /// Describes a withdrawal that the steps would reverse or act against.
-    pub(super) async fn withdrawal(&self, steps: &Steps<'_>, is_first: bool) -> Option<String> {
+    pub(super) async fn withdrawal(&self, steps: &Steps<'_>, is_first: bool) -> Reading<String> {
         let certain = steps.certain.iter().flat_map(|s| s.effects(self.env));
         let possible = steps.possible.iter().flat_map(|s| s.effects(self.env));
         // Whether these reverse anything depends on the host's state, not on the step alone.
@@ -82,22 +81,21 @@ impl Guards<'_> {
             _ => false,
         });
         // Any unattended repair of a service that an operator took down needs approval.
-        let own = self.subject(&Target::Service).await;
         let own = match is_first {
-            true if self.pids(&own).await.is_empty() => Some(Effect::Start(Target::Service)),
+            true if self.own().pids().await?.is_empty() => Some(Effect::Start(Target::Service)),
             true => Some(Effect::Stop(Target::Service)),
             false => None,
         };
         let mut seen = vec![];
         for effect in own.into_iter().chain(certain).chain(possible) {
             if !seen.contains(&effect) {
-                if let Some(why) = self.reversed_by(&effect, &steps.done, is_first).await {
-                    return Some(why);
+                if let Some(why) = self.reversed_by(&effect, &steps.done, is_first).await? {
+                    return Ok(Some(why));
                 }
                 seen.push(effect);
             }
         }
-        None
+        Ok(None)
     }
 
     async fn reversed_by(
@@ -105,33 +103,29 @@ impl Guards<'_> {
         effect: &Effect,
         done: &[Effect],
         is_first: bool,
-    ) -> Option<String> {
+    ) -> Reading<String> {
         let (state, verbs, object): (String, &[&str], String) = match effect {
-            Effect::Reconfigure => return None,
+            Effect::Reconfigure => return Ok(None),
             Effect::Reverse(w) if w.object.is_empty() => (w.state.clone(), w.verbs, String::new()),
             Effect::Reverse(w) => (
                 format!("{} ({})", w.state, w.object),
                 w.verbs,
                 w.object.clone(),
             ),
-            Effect::MakeExecutable(paths) => {
-                let paths = paths.clone();
-                let found = blocking(move || paths.iter().find_map(|p| not_executable(p))).await;
-                let (path, state) = found.flatten()?;
-                (state, &["chmod"], path)
-            }
+            Effect::MakeExecutable(paths) => match not_executable(paths).await? {
+                Some((path, state)) => (state, &["chmod"], path),
+                None => return Ok(None),
+            },
             Effect::ConfigureLink(name) => {
-                let flags = std::fs::read_to_string(format!("/sys/class/net/{name}/flags")).ok()?;
-                let flags = u32::from_str_radix(flags.trim().trim_start_matches("0x"), 16).ok()?;
-                if flags & IFF_UP != 0 {
-                    return None;
+                if net::is_interface_up(name).optional()? != Some(false) {
+                    return Ok(None);
                 }
                 let state = format!("the network interface {name} was set down");
                 (state, &["down", "ifdown"], name.clone())
             }
             _ => return self.withdrawn_target(effect, done, is_first).await,
         };
-        Some(state + &self.requested_by(verbs, &object, None).await)
+        Ok(Some(state + &self.requested_by(verbs, &object, None).await))
     }
 
     async fn withdrawn_target(
@@ -139,45 +133,44 @@ impl Guards<'_> {
         effect: &Effect,
         done: &[Effect],
         is_first: bool,
-    ) -> Option<String> {
-        let target = target_of(effect)?;
+    ) -> Reading<String> {
+        let Some(target) = target_of(effect) else {
+            return Ok(None);
+        };
         let stopped = done.iter().filter_map(|earlier| match earlier {
             Effect::Stop(target) | Effect::Restart(target) => Some(target),
             _ => None,
         });
         let stopped: Vec<&Target> = stopped.collect();
-        let subject = self.subject(target).await;
+        let subject = self.subject(target).await?;
         if stopped.contains(&target) || subject.keeps_running() {
-            return None;
+            return Ok(None);
         }
-        if let Some(why) = self.paused(&subject).await {
-            return Some(why);
+        if let Some(why) = self.paused(&subject).await? {
+            return Ok(Some(why));
         }
         let past = Past {
             is_touched: !is_first,
             stops_since: (!stopped.is_empty()).then_some(self.intent.started_at),
         };
         match (effect, target) {
-            (Effect::Resume(_), Target::Unknown) => Some("a process is paused".into()),
+            (Effect::Resume(_), Target::Unknown) => Ok(Some("a process is paused".into())),
             (Effect::Resume(_), Target::Container(_, name)) => {
-                Some(format!("the container {name} is paused"))
+                Ok(Some(format!("the container {name} is paused")))
             }
-            (Effect::Stop(_) | Effect::Resume(_), _) => None,
+            (Effect::Stop(_) | Effect::Resume(_), _) => Ok(None),
             (_, Target::Container(engine, name)) => self.stopped_container(engine, name).await,
             (_, Target::Supervised(command, name)) => self.stopped_program(command, name).await,
             _ if subject.unit.is_some() => self.stopped_unit(&subject, past).await,
-            _ if is_first => self.shut_down(&subject).await,
-            _ => None,
+            _ if is_first => shut_down(&subject).await,
+            _ => Ok(None),
         }
     }
 
-    async fn paused(&self, subject: &Subject) -> Option<String> {
-        let pids = match &subject.chosen {
-            Some(chosen) => chosen.clone(),
-            None => self.pids(subject).await,
-        };
-        let name = &subject.name;
-        if let Some(pid) = pids.iter().find(|pid| process::is_suspended(**pid)) {
+    async fn paused(&self, subject: &Subject) -> Reading<String> {
+        let (name, pids) = (&subject.name, subject.affected_pids().await?);
+        let processes = proc::existing(&pids)?;
+        if let Some(pid) = processes.iter().find(|p| p.is_suspended()).map(|p| p.pid) {
             let verbs = [
                 "-STOP",
                 "-SIGSTOP",
@@ -187,30 +180,31 @@ impl Guards<'_> {
                 "--signal=STOP",
             ];
             let who = self.requested_by(&verbs, "", None).await;
-            return Some(format!(
+            return Ok(Some(format!(
                 "{name} is paused (process {pid} received a stop signal){who}"
-            ));
+            )));
         }
-        pids.iter().find(|pid| process::is_frozen(**pid))?;
+        if !proc::each(&pids, |pid| proc::of(pid).is_frozen())?.contains(&true) {
+            return Ok(None);
+        }
         let who = self.requested_by(&["freeze", "pause"], "", None).await;
-        Some(format!(
+        Ok(Some(format!(
             "{name} is paused (its control group is frozen){who}"
-        ))
+        )))
     }
 
     /// Examines a unit, the triggers that start it, and the units that starting it would start.
-    async fn stopped_unit(&self, subject: &Subject, past: Past) -> Option<String> {
-        let name = subject.unit.as_deref()?;
-        let Some(unit) = units::show_one(name, &self.stop).await else {
-            // A unit with processes is not down. Otherwise the state is unknown.
-            let is_unknown = self.pids(subject).await.is_empty();
-            return is_unknown.then(|| format!("systemd does not report why {name} is down"));
-        };
-        let is_server = subject.fact("software").is_some();
-        if let Some(why) = self.describe(&unit, is_server, past, true).await {
-            return Some(why);
+    async fn stopped_unit(&self, subject: &Subject, past: Past) -> Reading<String> {
+        let name = subject.unit.as_deref().unwrap_or_default();
+        let unit = self.unit(subject).await?;
+        if unit.id().is_empty() && subject.pids().await?.is_empty() {
+            return Ok(Some(format!("systemd does not report why {name} is down")));
         }
-        let timer = format!("{}.timer", units::stem(name));
+        let is_server = subject.config.text("software").is_some();
+        if let Some(why) = self.describe(&unit, is_server, past, true).await? {
+            return Ok(Some(why));
+        }
+        let timer = format!("{}.timer", stem(name));
         let mut triggers: Vec<&str> = unit.list("TriggeredBy").collect();
         if unit.is_job() && !triggers.contains(&timer.as_str()) {
             triggers.push(&timer);
@@ -221,7 +215,7 @@ impl Guards<'_> {
             .filter(|n| !n.ends_with(".slice") && !n.ends_with(".target"))
             .collect();
         let related = [&triggers[..], &needs[..]].concat();
-        for other in units::show(&related, &self.stop).await {
+        for other in state::show(&related, runner(&self.stop)).await? {
             let is_trigger = triggers.contains(&other.id());
             // These stop as a consequence of this unit's state.
             let follows = other.get("StopWhenUnneeded") == "yes"
@@ -237,31 +231,31 @@ impl Guards<'_> {
                 continue;
             }
             let is_its_schedule = is_trigger && unit.is_job();
-            if let Some(why) = self.describe(&other, false, past, is_its_schedule).await {
+            if let Some(why) = self.describe(&other, false, past, is_its_schedule).await? {
                 let relation = if is_trigger {
                     "is started by"
                 } else {
                     "depends on"
                 };
-                return Some(format!("{name} {relation} {}, and {why}", other.id()));
+                return Ok(Some(format!("{name} {relation} {}, and {why}", other.id())));
             }
         }
-        None
+        Ok(None)
     }
 
     /// Without `or_never_started`, only an explicit stop or mask counts.
     async fn describe(
         &self,
-        unit: &Unit,
+        unit: &Properties,
         is_server: bool,
         past: Past,
         or_never_started: bool,
-    ) -> Option<String> {
+    ) -> Reading<String> {
         if !unit.is_down() || unit.get("LoadState") == "not-found" {
-            return None;
+            return Ok(None);
         }
         let id = unit.id();
-        let job = units::last_job(id, &self.stop).await;
+        let job = state::last_job(id, runner(&self.stop)).await?;
         let is_mount = std::path::Path::new(id)
             .extension()
             .is_some_and(|kind| kind == "mount");
@@ -272,8 +266,10 @@ impl Guards<'_> {
                 &["stop", "disable", "mask"],
                 Some(at),
             ),
-            _ if past.stops_since.is_some() => return None,
-            Some(Requested::ShutDown | Requested::Unexplained) if past.is_touched => return None,
+            _ if past.stops_since.is_some() => return Ok(None),
+            Some(Requested::ShutDown | Requested::Unexplained) if past.is_touched => {
+                return Ok(None);
+            }
             _ if is_mount
                 && unit.get("ActiveState") == "inactive"
                 && !job.is_some_and(|j| j.has_failed) =>
@@ -293,66 +289,69 @@ impl Guards<'_> {
                 &["stop"],
                 None,
             ),
-            _ => return None,
+            _ => return Ok(None),
         };
-        let object = units::stem(id).split('@').next().unwrap_or(id);
+        let object = stem(id).split('@').next().unwrap_or(id);
         let who = self.requested_by(verbs, object, at).await;
-        Some(format!("{id} {state}{who}"))
+        Ok(Some(format!("{id} {state}{who}")))
     }
 
     /// Supervisor reports `STOPPED` only after a request; a crash is `EXITED`, `BACKOFF` or `FATAL`.
-    async fn stopped_program(&self, command: &[String], name: &str) -> Option<String> {
-        let argv = command.iter().map(String::as_str).chain(["status", name]);
-        let status = output(&argv.collect::<Vec<_>>(), &self.stop).await?;
-        let is_stopped = |line: &&str| {
-            matches!(
-                line.split_ascii_whitespace().nth(1),
-                Some("STOPPED" | "STOPPING")
-            )
-        };
-        let program = status.lines().find(is_stopped)?.split(' ').next()?;
-        let who = self.requested_by(&["stop"], program, None).await;
-        Some(format!(
-            "the Supervisor program {program} was stopped on request{who}"
-        ))
+    async fn stopped_program(&self, command: &[String], name: &str) -> Reading<String> {
+        for (program, state) in managers::programs(command, name, runner(&self.stop)).await? {
+            if matches!(state.as_str(), "STOPPED" | "STOPPING") {
+                let who = self.requested_by(&["stop"], &program, None).await;
+                let why = format!("the Supervisor program {program} was stopped on request{who}");
+                return Ok(Some(why));
+            }
+        }
+        Ok(None)
     }
 
     /// A stop request ends a container with 0, or by SIGTERM or SIGKILL without an OOM kill.
-    async fn stopped_container(&self, engine: &str, name: &str) -> Option<String> {
-        let format = "--format={{.State.Status}} {{.State.ExitCode}} {{.State.OOMKilled}}";
-        let state = output(&[engine, "container", "inspect", format, name], &self.stop).await?;
+    async fn stopped_container(&self, engine: &str, name: &str) -> Reading<String> {
+        let state = managers::container(engine, name, runner(&self.stop)).await;
+        let state = state.optional()?.unwrap_or_default();
         let state = match state.split(' ').collect::<Vec<_>>()[..] {
             ["paused", ..] => "is paused",
             ["exited", "0" | "137" | "143", "false"] => "was stopped on request",
-            _ => return None,
+            _ => return Ok(None),
         };
-        let who = self
-            .requested_by(&["stop", "kill", "pause"], name, None)
-            .await;
-        Some(format!("the container {name} {state}{who}"))
-    }
-
-    /// Without a service manager, a crash leaves the PID file behind and an orderly shutdown removes it.
-    async fn shut_down(&self, subject: &Subject) -> Option<String> {
-        let file = subject.fact("pid_file")?.to_owned();
-        let why = format!(
-            "{} was shut down cleanly ({file} was removed)",
-            subject.name
-        );
-        let is_gone = blocking(move || std::fs::exists(file).is_ok_and(|exists| !exists)).await?;
-        (is_gone && self.pids(subject).await.is_empty()).then_some(why)
+        let who = self.requested_by(&["stop", "kill", "pause"], name, None);
+        Ok(Some(format!("the container {name} {state}{}", who.await)))
     }
 }
 
-/// Returns the path and a description if it is a regular file that lacks an execute bit.
-fn not_executable(path: &str) -> Option<(String, String)> {
-    if path == "{}" {
-        return Some((String::new(), "an execute bit was removed".into()));
+/// Without a service manager, a crash leaves the PID file behind and an orderly shutdown removes it.
+async fn shut_down(subject: &Subject) -> Reading<String> {
+    let Some(file) = subject.config.text("pid_file") else {
+        return Ok(None);
+    };
+    let name = &subject.name;
+    let why = format!("{name} was shut down cleanly ({file} was removed)");
+    match work::file_state(file).await.optional() {
+        Ok(None) if subject.pids().await?.is_empty() => Ok(Some(why)),
+        Err(error) if subject.has_crashed().await? => Err(error),
+        _ => Ok(None),
     }
-    let found = std::fs::metadata(path).ok()?;
-    let at = Timestamp::from_secs(found.ctime());
-    let state = format!("an execute bit of {path} was removed (the file last changed at {at})");
-    (found.is_file() && found.mode() & 0o111 != 0o111).then(|| (path.to_owned(), state))
+}
+
+/// Returns the first regular file that lacks an execute bit, with a description.
+async fn not_executable(paths: &[String]) -> Reading<(String, String)> {
+    for path in paths {
+        if path == "{}" {
+            return Ok(Some((String::new(), "an execute bit was removed".into())));
+        }
+        if let Some(file) = work::file_state(path).await.optional()?
+            && file.lacks_execute_bit
+        {
+            let at = file.changed_at;
+            let state =
+                format!("an execute bit of {path} was removed (the file last changed at {at})");
+            return Ok(Some((path.clone(), state)));
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]
@@ -363,7 +362,7 @@ mod tests {
 
     fn of(properties: &str, is_stop: Option<bool>, is_server: bool) -> Option<Requested> {
         let at = Timestamp::from_secs(1);
-        let unit = Unit(hale_host::Properties::parse(&properties.replace(' ', "\n")));
+        let unit = Properties::parse(&properties.replace(' ', "\n"));
         requested(
             &unit,
             is_stop.map(|is_stop| Job {
@@ -416,10 +415,11 @@ mod tests {
         assert_eq!(of("UnitFileState=static Type=oneshot"), None);
     }
 
-    #[test]
-    fn only_a_regular_file_can_lack_its_execute_bit() {
+    #[tokio::test]
+    async fn only_a_regular_file_can_lack_its_execute_bit() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        assert!(not_executable(file.path().to_str().unwrap()).is_some());
-        assert!(not_executable("/bin/sh").is_none() && not_executable("/tmp").is_none());
+        let paths = ["/bin/sh", "/tmp", "/no/such", file.path().to_str().unwrap()];
+        let found = not_executable(&paths.map(str::to_owned)).await.unwrap();
+        assert_eq!(found.unwrap().0, paths[3]);
     }
 }

@@ -61,7 +61,11 @@ impl Run {
         // Waiting for a guard does not count towards the playbook's `max_duration`.
         self.began += self.now.saturating_sub(since);
         if point == Point::Admission && self.predecessor.is_some() {
-            return self.take_over(verdict);
+            // A rollback needs no approval. The interrupted change may be what closed a port.
+            return self.take_over(match verdict {
+                Verdict::NeedsApproval(_) => Verdict::Clear,
+                other => other,
+            });
         }
         let left = match self.has_touched() {
             true => "the earlier steps were not rolled back",

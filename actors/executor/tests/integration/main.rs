@@ -8,6 +8,7 @@ mod commands;
 mod databases;
 mod facts;
 mod files;
+mod guards;
 mod http;
 mod postgres;
 mod reversible;

@@ -280,7 +280,7 @@ impl World {
         Self::with(Arc::default(), playbooks, ExecutorConfig::default()).await
     }
 
-    async fn with(
+    pub(crate) async fn with(
         backend: Arc<Mutex<Backend>>,
         playbooks: Vec<Playbook>,
         config: ExecutorConfig,

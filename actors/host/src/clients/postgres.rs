@@ -3,6 +3,7 @@
 
 mod address;
 mod instance;
+mod locks;
 mod query;
 mod values;
 

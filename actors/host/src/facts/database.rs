@@ -122,13 +122,13 @@ pub(super) fn is_reported(incident: &Value, phrases: &[&str]) -> bool {
 }
 
 /// Converts the rows of a fixed query.
-pub(super) fn typed<T: DeserializeOwned>(rows: Vec<Value>) -> Result<Vec<T>, Error> {
+pub(crate) fn typed<T: DeserializeOwned>(rows: Vec<Value>) -> Result<Vec<T>, Error> {
     let rows = serde_json::from_value(rows.into());
     rows.map_err(|e| Error::Failed(format!("unexpected result: {e}")))
 }
 
 /// Limits the time of a connection attempt or of queries.
-pub(super) async fn within<T>(
+pub(crate) async fn within<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {

@@ -59,7 +59,7 @@ pub(super) struct Line {
     pub(super) text: String,
 }
 
-pub(super) fn timestamp(time: SystemTime) -> Timestamp {
+pub(crate) fn timestamp(time: SystemTime) -> Timestamp {
     let elapsed = time.duration_since(SystemTime::UNIX_EPOCH);
     Timestamp::from_millis(0).plus(elapsed.unwrap_or_default())
 }

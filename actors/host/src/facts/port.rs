@@ -50,7 +50,7 @@ pub(super) fn oldest_holder(sockets: &[net::TcpSocket]) -> Read<proc::Process> {
 }
 
 /// Returns whether a host name or address refers to this host.
-pub(super) async fn is_this_host(host: &str) -> bool {
+pub(crate) async fn is_this_host(host: &str) -> bool {
     if host == "localhost" {
         return true;
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 const DELETED: &str = " (deleted)";
 const MAX_MODIFICATION_AGE: Duration = Duration::from_secs(2);
 /// Directories that hold no persistent data.
-const NON_DATA_DIRS: [&str; 4] = ["/dev/", "/run/", "/proc/", "/var/log/"];
+const NON_DATA_DIRS: [&str; 5] = ["/dev", "/run", "/proc", "/sys", "/var/log"];
 /// Name fragments of disposable files: named and anonymous temporary files, logs, locks, and WAL
 /// segments that PostgreSQL has removed itself.
 const SCRATCH: [&str; 9] = [
@@ -49,11 +49,16 @@ fn written(pid: i32) -> Result<impl Iterator<Item = (String, Metadata)>, ReadErr
     Ok(files.into_iter())
 }
 
+/// Returns whether a file is in a directory that holds no persistent data.
+pub(crate) fn is_outside_data(file: &std::path::Path) -> bool {
+    NON_DATA_DIRS.iter().any(|root| file.starts_with(root))
+}
+
 fn keeps_data(file: &str) -> bool {
     let name = file.to_ascii_lowercase();
     file.starts_with('/')
         && file.matches('/').count() > 1
-        && !NON_DATA_DIRS.iter().any(|root| file.starts_with(root))
+        && !is_outside_data(file.as_ref())
         && !SCRATCH.iter().any(|part| name.contains(part))
 }
 

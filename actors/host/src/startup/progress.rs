@@ -1,16 +1,13 @@
 //! The usual signs that a starting or recovering service makes progress.
 
-mod host;
-
-use super::subject::Subject;
-use super::units::{self, Unit};
-use super::{Guards, blocking, restart_safety};
-use crate::actions::now;
-use hale_host::journal::{Entry, Query};
-use host::Usage;
-use regex::Regex;
+use super::usage::{Paths, Usage};
+use crate::facts::Target;
+use crate::journal::{Entry, Query};
+use crate::proc::{self, requests, sockets};
+use crate::unit::state;
+use crate::{Properties, ReadError, Runner, http, work};
+use hale_model::log_meaning::{Meaning, is_any, without_time};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,38 +20,13 @@ const MIN_GROWTH: u64 = 2 << 20;
 /// How recent a log line must be to describe the current state.
 const MAX_LINE_AGE: Duration = Duration::from_secs(30);
 const MAX_LINES: usize = 20;
-
-fn pattern(text: &str) -> Option<Regex> {
-    Regex::new(text).ok()
-}
-
-static RECOVERY: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    pattern(
-        r"(?i)\b(recover(y|ing)|replay|redo\b|migrat|upgrading|loading|warming|warm-?up|starting up|initiali[sz]ing|rebuilding|reindex|bootstrapping|catching up|syncing|restoring)",
-    )
-});
-/// Lines that a broken service writes as well: errors, warnings and requests.
-static NO_PROGRESS: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    pattern(
-        r"(?i:\b(error|fatal|crit(ical)?|emerg|panic|warn(ing)?|fail(s|ed|ure)?|refused|denied|traceback)\b|exception)|Error\b|\b(GET|HEAD|POST|PUT|DELETE|OPTIONS) /|^\s",
-    )
-});
-static TIME: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    pattern(r"\d{4}[-/]\d\d[-/]\d\dT?|\d\d:\d\d:\d\d([.,]\d+)?|\b1\d{9}(\.\d+|\d{3})?\b")
-});
-
-fn is_match(pattern: &Option<Regex>, text: &str) -> bool {
-    pattern.as_ref().is_some_and(|p| p.is_match(text))
-}
-
-fn without_time(text: &str) -> String {
-    TIME.as_ref()
-        .map_or_else(|| text.to_owned(), |p| p.replace_all(text, "").into_owned())
-}
+const MAX_REPORT_CHARS: usize = 4096;
+/// Lines that a broken service writes as well.
+const NO_PROGRESS: &[Meaning] = &[Meaning::Complaint, Meaning::Request, Meaning::Continuation];
 
 /// The state of a service at one moment.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Observation {
+pub struct Observation {
     at: Option<Instant>,
     usage: Usage,
     /// Its recent log lines, without errors and requests.
@@ -65,79 +37,75 @@ pub(super) struct Observation {
     moved: BTreeMap<String, u64>,
     /// Whether a server is working on one of its requests.
     awaits_response: bool,
+    /// Why its journal, files or processes could not be read.
+    pub unread_work: Option<ReadError>,
+    /// Why its connections could not be read.
+    pub unread_connections: Option<ReadError>,
 }
 
 impl Observation {
-    pub(super) async fn of(
-        guards: &Guards<'_>,
-        subject: &Subject,
-        unit: &Unit,
-        pids: Vec<i32>,
-    ) -> Self {
-        let paths = host::Paths::of(subject, unit);
-        let its = pids.iter().copied().collect();
-        let on_disk = blocking(move || {
-            (
-                Usage::of(&pids, &paths),
-                paths.recent_lines(MAX_LINE_AGE, MAX_LINES),
-            )
+    /// Observes what can be read of a service. `unit` is empty if the service has none.
+    pub async fn of(service: &Target, unit: &Properties, pids: Vec<i32>, runner: Runner) -> Self {
+        let (paths, own) = (Paths::of(service, unit), pids.iter().copied().collect());
+        let on_disk = work::scan("its files", move || {
+            let lines = paths.recent_lines(MAX_LINE_AGE, MAX_LINES);
+            Ok((Usage::of(&pids, &paths), lines))
         });
-        let (on_disk, journal, body, requests) = tokio::join!(
+        let (on_disk, journal, body, connections) = tokio::join!(
             on_disk,
-            journal_lines(guards, subject),
-            health_body(subject),
-            restart_safety::requests(&its, guards.stop.clone()),
+            journal_lines(unit.id(), runner.clone()),
+            health_body(service),
+            sockets::all(runner),
         );
-        let (usage, lines) = on_disk.unwrap_or_default();
-        let lines = lines.into_iter().chain(journal);
+        let (usage, lines) = on_disk.unwrap_or_else(|error| (Err(error), vec![]));
+        let lines = lines.iter().chain(journal.iter().flatten());
         let reports = body.into_iter().chain([unit.get("StatusText").to_owned()]);
+        let title = |pid| proc::of(pid).cmdline().unwrap_or_default();
+        let requests = requests::requests(&own, connections.as_deref().unwrap_or(&[]), title);
         Self {
             at: Some(Instant::now()),
-            usage,
-            lines: lines.filter(|line| !is_match(&NO_PROGRESS, line)).collect(),
+            lines: lines.filter(|l| !is_any(l, NO_PROGRESS)).cloned().collect(),
             reports: reports.map(|text| without_time(&text)).collect(),
             moved: requests.moved,
             awaits_response: requests.is_waiting,
+            unread_work: journal.err().or(usage.as_ref().err().cloned()),
+            unread_connections: connections.err(),
+            usage: usage.unwrap_or_default(),
         }
     }
 
     /// Returns whether the service reports that it is recovering.
-    pub(super) fn reports_recovery(&self) -> bool {
+    pub fn reports_recovery(&self) -> bool {
         self.lines
             .iter()
             .chain(&self.reports)
-            .any(|text| is_match(&RECOVERY, text))
+            .any(|text| Meaning::Recovery.matches(text))
     }
 }
 
-async fn journal_lines(guards: &Guards<'_>, subject: &Subject) -> Vec<String> {
-    let Some(unit) = &subject.unit else {
-        return vec![];
-    };
+async fn journal_lines(unit: &str, runner: Runner) -> Result<Vec<String>, ReadError> {
+    if unit.is_empty() {
+        return Ok(vec![]);
+    }
     let own = format!("_SYSTEMD_UNIT={unit}");
     let query = Query::latest(MAX_LINES).this_boot().matching(&[&own]);
-    let entries = units::journal(&query, &guards.stop).await;
+    let entries = state::journal(&query, runner).await?;
+    let now = crate::facts::log::timestamp(std::time::SystemTime::now());
     let line = |entry: &Entry| {
-        let at = entry.time().filter(|at| now().since(*at) < MAX_LINE_AGE)?;
-        Some(format!(
-            "{at} {}",
-            entry.field("MESSAGE").filter(|m| !m.starts_with(' '))?
-        ))
+        let at = entry.time().filter(|at| now.since(*at) < MAX_LINE_AGE)?;
+        let message = entry.field("MESSAGE").filter(|m| !m.starts_with(' '))?;
+        Some(format!("{at} {message}"))
     };
-    entries.iter().filter_map(line).collect()
+    Ok(entries.iter().filter_map(line).collect())
 }
 
-async fn health_body(subject: &Subject) -> Option<String> {
-    let url = subject.fact("health_url")?;
-    let body = hale_host::http::get(url, Duration::from_secs(1))
-        .await
-        .ok()?
-        .body;
-    Some(crate::plan::cut(&body, 4096))
+async fn health_body(service: &Target) -> Option<String> {
+    let response = http::get(service.text("health_url")?, Duration::from_secs(1)).await;
+    Some(response.ok()?.body.chars().take(MAX_REPORT_CHARS).collect())
 }
 
 /// Compares successive observations.
-pub(super) struct Tracker {
+pub struct Tracker {
     last: Observation,
     /// The texts and command lines that were seen. A repetition is no progress.
     seen: BTreeSet<String>,
@@ -145,7 +113,8 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    pub(super) fn new(first: Observation) -> Self {
+    /// Starts with an observation.
+    pub fn new(first: Observation) -> Self {
         let mut tracker = Self {
             last: Observation::default(),
             seen: BTreeSet::new(),
@@ -156,7 +125,7 @@ impl Tracker {
     }
 
     /// Returns a sign of progress since the previous observation.
-    pub(super) fn progress(&mut self, now: Observation) -> Option<&'static str> {
+    pub fn progress(&mut self, now: Observation) -> Option<&'static str> {
         let last = std::mem::replace(&mut self.last, now.clone());
         let elapsed = now.at.zip(last.at).map(|(now, last)| now - last);
         let seconds = elapsed.map_or(1.0, |e| e.as_secs_f64().max(1.0));
@@ -168,7 +137,7 @@ impl Tracker {
         };
         let written: Vec<_> = now.lines.difference(&last.lines).collect();
         let logs = are_new(written.iter().map(|line| without_time(line)).collect())
-            || written.iter().any(|line| is_match(&RECOVERY, line));
+            || written.iter().any(|line| Meaning::Recovery.matches(line));
         let reports = are_new(now.reports);
         let starts = are_new(now.usage.commands);
         let grows = now.usage.memory >= self.peak_memory + MIN_GROWTH;
@@ -245,9 +214,9 @@ mod tests {
             "\"GET /migrating HTTP/1.1\" 503",
             "  File \"a\"",
         ] {
-            assert!(is_match(&NO_PROGRESS, line), "{line}");
+            assert!(is_any(line, NO_PROGRESS), "{line}");
         }
-        assert!(!is_match(&NO_PROGRESS, "INFO applied 0007_orders"));
+        assert!(!is_any("INFO applied 0007_orders", NO_PROGRESS));
         assert!(logging("redo starts at 0/1").reports_recovery());
         assert!(!logging("downloading").reports_recovery());
     }

@@ -1,19 +1,17 @@
 //! Reads a service's resource usage, data files and log files.
 
-use super::{Subject, Unit};
-use crate::actions::process;
-use hale_host::path::{self, Last};
-use hale_host::proc::usage::field;
+use crate::facts::Target;
+use crate::path::{self, Last};
+use crate::proc::{self, data_files::is_outside_data};
+use crate::{Optional, Properties, ReadError, files};
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// How many directory entries are read in one observation.
 const MAX_ENTRIES: usize = 2000;
 /// How much of a log's end is read.
-const TAIL_BYTES: u64 = 16 << 10;
+const TAIL_BYTES: usize = 16 << 10;
 
 /// Where a service keeps its data and logs.
 pub(super) struct Paths {
@@ -22,17 +20,17 @@ pub(super) struct Paths {
 }
 
 impl Paths {
-    pub(super) fn of(subject: &Subject, unit: &Unit) -> Self {
-        let names = subject.service.iter().map(hale_model::ServiceName::as_str);
+    pub(super) fn of(service: &Target, unit: &Properties) -> Self {
+        let names = service.text("name").into_iter();
         let state = names.chain(unit.list("StateDirectory"));
         let state = state.map(|name| Path::new("/var/lib").join(name));
-        let named = subject.fact("data_dir").into_iter();
+        let named = service.text("data_dir").into_iter();
         let named = named
             .chain([unit.get("WorkingDirectory")])
             .map(PathBuf::from);
         let logs = ["log_path", "log_dir"]
             .into_iter()
-            .filter_map(|f| subject.fact(f));
+            .filter_map(|f| service.text(f));
         Self {
             // A top-level directory is shared with other programs.
             data: state
@@ -56,11 +54,7 @@ impl Paths {
 }
 
 fn tail(path: &Path, lines: usize) -> Option<Vec<String>> {
-    let mut file = path::open(path).ok()?;
-    let from = file.metadata().ok()?.len().saturating_sub(TAIL_BYTES);
-    file.seek(SeekFrom::Start(from)).ok()?;
-    let mut bytes = vec![];
-    file.take(TAIL_BYTES).read_to_end(&mut bytes).ok()?;
+    let bytes = files::read_end(path, TAIL_BYTES)?;
     let text = String::from_utf8_lossy(&bytes);
     Some(text.lines().rev().take(lines).map(str::to_owned).collect())
 }
@@ -82,8 +76,12 @@ fn files_below(roots: &[PathBuf]) -> Vec<(PathBuf, SystemTime)> {
         match resolved.metadata() {
             Ok(found) if found.is_dir() => {
                 let entries = resolved.entries().into_iter().flatten();
-                let room = MAX_ENTRIES.saturating_sub(queue.len());
-                queue.extend(entries.take(room).map(|entry| path.join(entry.file_name())));
+                let capacity = MAX_ENTRIES.saturating_sub(queue.len());
+                queue.extend(
+                    entries
+                        .take(capacity)
+                        .map(|entry| path.join(entry.file_name())),
+                );
             }
             Ok(found) if found.is_file() => files.extend(found.modified().map(|at| (path, at))),
             _ => {}
@@ -94,17 +92,10 @@ fn files_below(roots: &[PathBuf]) -> Vec<(PathBuf, SystemTime)> {
 
 fn is_data(path: &Path) -> bool {
     let name = path.to_string_lossy().to_ascii_lowercase();
-    let others = [
-        "/dev/",
-        "/proc/",
-        "/sys/",
-        "/run/",
-        "/var/log/",
-        "/usr/",
-        "/etc/",
-    ];
     let logs = [".log", ".err", ".out", ".pid", "_log", "/log/", "/logs/"];
-    !others.iter().any(|root| name.starts_with(root))
+    !is_outside_data(path)
+        && !path.starts_with("/usr")
+        && !path.starts_with("/etc")
         && !logs.iter().any(|part| name.contains(part))
 }
 
@@ -122,7 +113,7 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    pub(super) fn of(pids: &[i32], paths: &Paths) -> Self {
+    pub(super) fn of(pids: &[i32], paths: &Paths) -> Result<Self, ReadError> {
         let files = files_below(&paths.data)
             .into_iter()
             .filter(|(path, _)| is_data(path));
@@ -131,32 +122,36 @@ impl Usage {
             ..Self::default()
         };
         for pid in pids {
-            let read =
-                |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
-            let io = read("io");
-            usage.cpu_ms += process::cpu_ms(*pid);
-            usage.io += ["rchar", "wchar", "read_bytes"]
-                .map(|f| field(&io, f))
-                .iter()
-                .sum::<u64>();
-            usage.memory += field(&read("status"), "VmRSS") * 1024;
-            usage.commands.push(process::cmdline(*pid));
-            let open = fs::read_dir(format!("/proc/{pid}/fd"))
-                .into_iter()
-                .flatten()
-                .flatten();
-            for fd in open.take(MAX_ENTRIES) {
-                let path = fs::read_link(fd.path()).unwrap_or_default();
-                let is_log = paths.logs.iter().any(|log| path.starts_with(log));
-                if path.is_absolute() && is_data(&path) && !is_log {
-                    let info = read(&format!("fdinfo/{}", fd.file_name().to_string_lossy()));
-                    let changed = fs::metadata(fd.path()).and_then(|m| m.modified());
-                    usage
-                        .files
-                        .insert(path, (changed.ok(), field(&info, "pos")));
-                }
+            match usage.add(*pid, paths).optional() {
+                // A process without a command line is exiting, and only root can still read it.
+                Err(_)
+                    if proc::of(*pid)
+                        .cmdline()
+                        .optional()?
+                        .is_none_or(|l| l.is_empty()) => {}
+                Err(error) => return Err(error),
+                Ok(_) => {}
             }
         }
-        usage
+        Ok(usage)
+    }
+
+    fn add(&mut self, pid: i32, paths: &Paths) -> Result<(), ReadError> {
+        let process = proc::of(pid);
+        let stat = process.stat()?;
+        self.cpu_ms += stat.cpu_ms();
+        self.memory += stat.rss_bytes;
+        self.commands.push(process.cmdline()?);
+        let io = process.io().optional()?;
+        self.io += io.map_or(0, |io| io.rchar + io.wchar + io.read_bytes);
+        for fd in process.first_descriptors(MAX_ENTRIES)? {
+            let is_log = paths.logs.iter().any(|log| fd.target.starts_with(log));
+            if fd.target.is_absolute() && is_data(&fd.target) && !is_log {
+                let changed = fd.metadata().ok().and_then(|m| m.modified().ok());
+                let position = fd.info().optional()?.map_or(0, |info| info.position);
+                self.files.insert(fd.target, (changed, position));
+            }
+        }
+        Ok(())
     }
 }

@@ -1,10 +1,10 @@
-//! Detects when a restart would be harmful or ineffective: the unit holds data that would be lost,
+//! Finds what makes a restart harmful or ineffective: the service holds data that would be lost,
 //! an operator is working on it, or it is blocked on something that a restart does not change.
 
-mod postgres_locks;
-
-use super::{Stop, command, process};
-use hale_host::proc::{data_files, file_locks, pids_of, requests, sockets};
+use super::scan;
+use crate::proc::{self, Process, data_files, file_locks, net, requests, sockets};
+use crate::{ReadError, Runner};
+use hale_model::products::roles;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
@@ -16,15 +16,10 @@ const TRAFFIC_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const SAMPLES: u32 = 3;
 /// A process that started this shortly before the incident may have caused it by not listening yet.
 const STARTUP_MARGIN: Duration = Duration::from_secs(60);
-/// Programs that copy the files of a service while it is suspended.
-const COPIERS: [&str; 14] = [
-    "borg", "bsdtar", "cp", "cpio", "criu", "dd", "ddrescue", "lvcreate", "mv", "rclone", "restic",
-    "rsync", "tar", "xfsdump",
-];
 
 /// Why a unit must not be restarted.
 #[derive(Debug, PartialEq)]
-enum Objection {
+pub enum Hazard {
     /// A debugger has stopped this process.
     Debugged(i32),
     /// The unit is suspended while this command copies files.
@@ -35,7 +30,7 @@ enum Objection {
     Locked(String),
 }
 
-impl Objection {
+impl Hazard {
     /// Returns whether this is the same condition as in the previous sample. One copy may consist
     /// of several commands.
     fn continues(&self, before: &Self) -> bool {
@@ -43,7 +38,7 @@ impl Objection {
     }
 }
 
-impl fmt::Display for Objection {
+impl fmt::Display for Hazard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Debugged(pid) => write!(
@@ -69,125 +64,93 @@ impl fmt::Display for Objection {
     }
 }
 
-/// Returns why a unit must not be restarted, if there is a reason.
-pub(crate) async fn objection(unit: &str) -> Option<String> {
-    termination_objection(pids_of(unit), true).await
-}
-
-/// Returns why these processes must not be terminated. Waiting for a lock rules out only a restart.
-pub(crate) async fn termination_objection(pids: Vec<i32>, restarts: bool) -> Option<String> {
-    let mut before: Option<Objection> = None;
+/// Returns the hazard of terminating these processes. Like a hazard, an error counts only if it
+/// lasts: an exiting process is unreadable for a moment.
+pub async fn of(pids: &[i32]) -> Result<Option<Hazard>, ReadError> {
+    let mut last = Ok(None);
     for sample in 0..SAMPLES {
         if sample > 0 {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
         }
-        let pids = pids.clone();
-        let now = blocking(move || find_objection(&pids)).await;
-        let now = now.filter(|why| restarts || !matches!(why, Objection::Locked(_)))?;
-        if before.is_some_and(|before| !now.continues(&before)) {
-            return None;
+        let pids = pids.to_vec();
+        last = match (scan("its open files", move || find(&pids)).await, last) {
+            (Ok(Some(now)), Ok(Some(before))) if !now.continues(&before) => return Ok(None),
+            (now @ (Ok(None) | Err(ReadError::TimedOut(_))), _) => return now,
+            (now, _) => now,
+        };
+    }
+    last
+}
+
+fn find(pids: &[i32]) -> Result<Option<Hazard>, ReadError> {
+    let mut own = proc::existing(pids)?;
+    own.retain(Process::is_running);
+    if let Some(process) = own.iter().find(|p| p.is_debugged()) {
+        return Ok(Some(Hazard::Debugged(process.pid)));
+    }
+    if own.iter().any(Process::is_suspended) {
+        let mut all = super::commands()?.into_iter();
+        if let Some((_, line)) = all.find(|(p, line)| p.is_active() && copies(line)) {
+            return Ok(Some(Hazard::Copied(line)));
         }
-        before = Some(now);
     }
-    before.map(|why| why.to_string())
-}
-
-/// Runs a scan off the async threads: a process may have a file open on a hung mount.
-async fn blocking<T: Send + 'static>(
-    sample: impl FnOnce() -> Option<T> + Send + 'static,
-) -> Option<T> {
-    tokio::task::spawn_blocking(sample).await.ok().flatten()
-}
-
-/// Returns what a unit is blocked on: the addresses of servers that have not responded, or the
-/// holder of a PostgreSQL lock. Returns `None` if the connections cannot be listed.
-pub(crate) async fn blocked_on(unit: &str, stop: Stop) -> Option<BTreeSet<String>> {
-    let own_pids: BTreeSet<i32> = pids_of(unit).into_iter().collect();
-    if own_pids.is_empty() {
-        return Some(BTreeSet::new());
+    for process in &own {
+        if let Some(file) = data_files::deleted(process.pid)? {
+            return Ok(Some(Hazard::Unsaved(file)));
+        }
     }
-    let connections = sockets::all(command::runner(&stop)).await.ok()?;
-    let mut found = requests::unresponsive_peers(&own_pids, &connections);
-    if found.is_empty()
-        && let Some(user) = postgres_locks::locked_by(unit, stop).await
-    {
-        found.insert(format!("a PostgreSQL lock held by {user}"));
+    Ok(file_locks::waited_for(pids)?.map(Hazard::Locked))
+}
+
+/// Fails if a process that this account cannot inspect listens on a port. This blocks.
+pub fn require_visible_listener(port: u16) -> Result<(), ReadError> {
+    let own = rustix::process::geteuid().as_raw();
+    if own == 0 || net::listeners_on(port)?.iter().all(|s| s.uid == own) {
+        return Ok(());
     }
-    Some(found)
+    let why = format!("port {port} belongs to another user, and the node does not run as root");
+    Err(ReadError::Denied(why))
 }
 
-/// Returns the state of the requests that these processes have sent to servers.
-pub(crate) async fn requests(own_pids: &BTreeSet<i32>, stop: Stop) -> requests::Requests {
-    let connections = sockets::all(command::runner(&stop))
-        .await
-        .unwrap_or_default();
-    requests::requests(own_pids, &connections, process::cmdline)
-}
-
-/// Returns the bytes per second that a unit exchanges with its clients; `None` if the connections
-/// cannot be listed.
-pub(crate) async fn client_bytes_per_second(unit: &str, stop: Stop) -> Option<u64> {
-    let own_pids: BTreeSet<i32> = pids_of(unit).into_iter().collect();
-    let before = sockets::all(command::runner(&stop)).await.ok()?;
-    if requests::clients(&own_pids, &before).next().is_none() {
-        return Some(0);
+/// Returns the servers that have not responded to these processes, and the bytes per second that
+/// the processes exchange with their clients.
+pub async fn traffic(pids: &[i32], runner: Runner) -> Result<(BTreeSet<String>, u64), ReadError> {
+    if pids.is_empty() {
+        return Ok(Default::default());
+    }
+    let pids = pids.iter().copied().collect();
+    let before = sockets::all(runner.clone()).await?;
+    let peers = requests::unresponsive_peers(&pids, &before);
+    if requests::clients(&pids, &before).next().is_none() {
+        return Ok((peers, 0));
     }
     tokio::time::sleep(TRAFFIC_SAMPLE_INTERVAL).await;
-    Some(requests::moved(
-        &own_pids,
-        &before,
-        &sockets::all(command::runner(&stop)).await.ok()?,
-    ))
+    let after = sockets::all(runner).await?;
+    Ok((peers, requests::moved(&pids, &before, &after)))
 }
 
-/// Returns a data file that the unit is rewriting, if the unit started after the incident opened or
-/// shortly before.
-pub(crate) async fn migrating_file(unit: &str, incident_age: Duration) -> Option<String> {
-    let own_pids = pids_of(unit);
-    let is_new =
-        |pid: &i32| process::age(*pid).is_none_or(|age| age <= incident_age + STARTUP_MARGIN);
-    let own_pids = own_pids.iter().all(is_new).then_some(own_pids)?;
-    blocking(move || {
-        own_pids
-            .into_iter()
-            .find_map(|pid| data_files::changing(pid).ok()?)
-    })
-    .await
-}
-
-fn find_objection(own_pids: &[i32]) -> Option<Objection> {
-    let copied = || {
-        let mut own_pids = own_pids.iter();
-        own_pids.find(|pid| process::is_suspended(**pid))?;
-        process::active()
-            .map(process::cmdline)
-            .find(|line| copies(line))
-    };
-    let unsaved = || {
-        own_pids
-            .iter()
-            .find_map(|pid| data_files::deleted(*pid).ok()?)
-    };
-    let debugged = own_pids
-        .iter()
-        .copied()
-        .find(|pid| process::is_debugged(*pid));
-    debugged
-        .map(Objection::Debugged)
-        .or_else(|| copied().map(Objection::Copied))
-        .or_else(|| unsaved().map(Objection::Unsaved))
-        .or_else(|| {
-            file_locks::waited_for(own_pids)
-                .ok()?
-                .map(Objection::Locked)
-        })
+/// Returns a data file that these processes are rewriting, if they started after the incident
+/// opened or shortly before.
+pub async fn migrating_file(
+    pids: &[i32],
+    incident_age: Duration,
+) -> Result<Option<String>, ReadError> {
+    let is_old = |p: &Process| p.elapsed() > incident_age + STARTUP_MARGIN;
+    if proc::existing(pids)?.iter().any(is_old) {
+        return Ok(None);
+    }
+    let pids = pids.to_vec();
+    let files = scan("its open files", move || {
+        proc::each(&pids, data_files::changing)
+    });
+    Ok(files.await?.into_iter().flatten().next())
 }
 
 /// Returns whether a command line copies files. A copy daemon only waits for clients.
 fn copies(line: &str) -> bool {
     let program = line.split(' ').next().unwrap_or_default();
     let program = program.rsplit('/').next().unwrap_or_default();
-    COPIERS.contains(&program) && !line.contains(" --daemon")
+    roles::is_copier(program) && !line.contains(" --daemon")
 }
 
 #[cfg(test)]
@@ -196,11 +159,9 @@ mod tests {
 
     #[test]
     fn a_copy_continues_across_commands() {
-        let copied = |line: &str| Objection::Copied(line.to_owned());
+        let copied = |line: &str| Hazard::Copied(line.to_owned());
         assert!(copied("cp a /mnt").continues(&copied("cp b /mnt")));
-        assert!(
-            !Objection::Unsaved("/srv/a".into()).continues(&Objection::Unsaved("/srv/b".into()))
-        );
+        assert!(!Hazard::Unsaved("/srv/a".into()).continues(&Hazard::Unsaved("/srv/b".into())));
     }
 
     #[test]

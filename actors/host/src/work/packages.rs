@@ -1,7 +1,7 @@
 //! Detects a running package installation or removal. A package manager stops services, migrates
 //! their data and starts them again, so a remediation would act on a half-updated service.
 
-use super::process;
+use crate::{ReadError, proc};
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -18,10 +18,10 @@ const DATABASES: &[&str] = &[
 const SETTLE_DELAY: Duration = Duration::from_secs(10);
 
 /// Describes an installation that is running or has just finished.
-pub(crate) fn being_installed() -> Option<String> {
+pub fn being_installed() -> Result<Option<String>, ReadError> {
     let changed = |database: &&&str| is_fresh(Path::new(database), SystemTime::now());
     let changed = DATABASES.iter().find(changed);
-    installer().or_else(|| changed.map(|database| format!("{database} was just modified")))
+    Ok(installer()?.or_else(|| changed.map(|database| format!("{database} was just modified"))))
 }
 
 /// Returns whether a file was modified recently. A future time, after the clock was set back, does
@@ -33,11 +33,10 @@ fn is_fresh(file: &Path, now: SystemTime) -> bool {
 }
 
 /// Returns the command line of a package manager that is running on the host itself.
-pub(crate) fn installer() -> Option<String> {
-    let command = |pid: i32| Some(process::cmdline(pid)).filter(|line| installs(line));
-    process::pids()
-        .filter_map(|pid| Some((pid, command(pid)?)))
-        .find_map(|(pid, line)| process::is_on_host(pid).then_some(line))
+pub fn installer() -> Result<Option<String>, ReadError> {
+    let mut all = super::commands()?.into_iter();
+    let found = all.find(|(process, line)| installs(line) && proc::is_on_host(process.pid));
+    Ok(found.map(|(_, line)| line))
 }
 
 /// Returns whether a command line installs, upgrades or removes packages.

@@ -2,7 +2,9 @@
 
 use super::Facts;
 use super::error::{ConfigError, invalid};
+use hale_executor::guards::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 use hale_model::ServiceName;
+use hale_model::duration;
 use hale_telemetry::config::{
     DirectoryConfig, HealthConfig, LogConfig, Probe, ServiceConfig, TelemetryConfig,
 };
@@ -35,6 +37,14 @@ impl DeclaredSensors {
             return Err(error(
                 "keep_running",
                 "must be true or false, without quotes",
+            ));
+        }
+        let is_valid =
+            |limit: &str| duration::parse(limit).is_some_and(|d| d <= MAX_REOPEN_TIMEOUT);
+        if text(REOPEN_TIMEOUT)?.is_some_and(|limit| !is_valid(&limit)) {
+            return Err(error(
+                REOPEN_TIMEOUT,
+                "must be a duration of at most 5m, such as \"20s\"",
             ));
         }
         let is_argv = |v: &Value| {

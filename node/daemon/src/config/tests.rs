@@ -70,6 +70,7 @@ fn an_error_names_the_unknown_or_invalid_field() {
     assert!(error("[services.shop]\nrestart_command = \"sh -c x\"").contains("must be a list"));
     assert!(error("[secrets.db]\n").contains("env"));
     assert!(error("[decision]\nmode = \"on\"").contains("`observe`"));
+    assert!(error("[services.shop]\nreopen_timeout = \"6m\"").contains("at most 5m"));
     assert!(error("[services.shop]\nkeep_running = \"yes\"").contains("true or false"));
     assert!(error("[breakers]\nhosts_percent = 0").contains("from 1 to 100"));
     assert!(error("[redaction]\npatterns = [\"(\"]").contains("redaction.patterns"));

@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -268,7 +267,7 @@ impl Walk<'_> {
         let mut bytes = vec![];
         let mut read = || {
             let mut file = found.open()?;
-            let real = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
+            let real = fs::read_link(hale_host::proc::fd_link(&file))?;
             let is_own =
                 |own: &PathBuf| real.starts_with(own.canonicalize().as_ref().unwrap_or(own));
             if !real.starts_with(OWN_CONFIG) && !self.protected.iter().any(is_own) {

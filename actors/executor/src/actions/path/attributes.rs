@@ -8,7 +8,7 @@ use hale_playbooks::language::mode::FileMode;
 use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid, chmod, chownat, openat};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
@@ -268,7 +268,7 @@ fn apply_one(Change { path, from, to }: &Change, protected: &[PathBuf]) -> Resul
     }
     if sets_mode {
         // `fchmod` rejects an `O_PATH` descriptor.
-        let pinned = format!("/proc/self/fd/{}", fd.as_raw_fd());
+        let pinned = hale_host::proc::fd_link(&fd);
         let done = chmod(pinned, Mode::from_raw_mode(to.mode));
         done.map_err(|e| entry.error("set the mode of", e))?;
     }

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::PathBuf;
 
@@ -227,7 +226,7 @@ pub(super) fn read_bytes(entry: &Entry) -> Result<(File, Vec<u8>), String> {
     if kind(&stat) != FileType::RegularFile {
         return Err(entry.error("read", "it is not a regular file"));
     }
-    let file = File::open(format!("/proc/self/fd/{}", fd.as_raw_fd()));
+    let file = File::open(hale_host::proc::fd_link(&fd));
     let file = file.map_err(|e| entry.error("open", e))?;
     let mut bytes = vec![];
     match (&file).take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes) {

@@ -11,7 +11,7 @@ use crate::facts::service::Service;
 use crate::facts::text::{Pattern, excerpt};
 use crate::facts::unit::Unit;
 use crate::health::FailureKind;
-use crate::unit::last_run::STARTUP_PERIOD;
+use crate::startup::Startup;
 use hale_model::Timestamp;
 use hale_model::log_meaning::{Meaning, is_any, without_time};
 use std::collections::BTreeSet;
@@ -307,12 +307,12 @@ fn of_running(evidence: &Evidence) -> Cause {
 }
 
 fn of_database(evidence: &Evidence) -> Option<Cause> {
-    let is_young = evidence.service.age.is_some_and(|age| age < STARTUP_PERIOD);
+    let is_starting = Startup::of_age(evidence.service.age).is_starting();
     Some(match evidence.database? {
         State::Starting => Cause::measured(Kind::Starting),
         State::Busy => Cause::measured(Kind::Busy),
         State::Full => Cause::measured(Kind::ResourceLimit).because("no connection is free"),
-        State::Refused if is_young => Cause::measured(Kind::Starting),
+        State::Refused if is_starting => Cause::measured(Kind::Starting),
         State::Refused if evidence.service.pids.is_empty() => Cause::measured(Kind::Crashed),
         // Hale may have the wrong address.
         State::Refused => {
@@ -338,7 +338,7 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
     use FailureKind as Failure;
     let message = health.error.as_ref().map(|error| error.message.as_str());
     let measured = |kind| Cause::measured(kind).because(message.unwrap_or_default());
-    let is_young = evidence.service.age.is_some_and(|age| age < STARTUP_PERIOD);
+    let is_starting = Startup::of_age(evidence.service.age).is_starting();
     let is_closed = matches!(health.failure, Some(Failure::Refused | Failure::NoSocket));
     let is_unready = is_closed || health.status == Some(503) || health.check == "pid";
     let port = evidence.port.as_ref();
@@ -348,7 +348,7 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
         && (evidence.is_remote || port.is_some_and(|p| p.is_listening && p.backlog == 0));
     let cause = match health.failure {
         Some(Failure::NoRoute) => measured(Kind::Unreachable),
-        _ if is_unready && (is_young || evidence.progress().is_some()) => {
+        _ if is_unready && (is_starting || evidence.progress().is_some()) => {
             Cause::measured(Kind::Starting)
         }
         Some(Failure::Timeout) if evidence.drops_connections => {

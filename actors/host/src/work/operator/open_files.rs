@@ -7,64 +7,60 @@
 
 use super::scripts;
 use super::unit_paths::UnitPaths;
-use crate::actions::process;
-use std::fs;
+use crate::proc::{self, Descriptor, Process};
+use crate::{Optional, ReadError};
+use hale_model::products::roles;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-
-/// Programs that read or rewrite whole directories. They count even if a timer or service started
-/// them.
-const FILE_TOOLS: &str = " 7z aria2c aws bar borg bsdtar bzip2 cat cp cpio criu curl dd ddrescue dump duplicity \
-    gsutil gzip lftp lz4 mbuffer mv nc ncat pax pigz pv rclone rdiff-backup restic rsync s3cmd scp sftp-server \
-    sha256sum socat ssh tar tee unzip wget xfsdump xz zip zstd \
-    aria_chk innochecksum mariabackup mariadb-backup myisamchk xtrabackup \
-    initdb pg_checksums pg_combinebackup pg_filedump pg_resetwal pg_rewind pg_upgrade pgbackrest \
-    redis-check-aof redis-check-rdb influx_inspect promtool etcdutl sqlite3 ";
 
 /// Describes what a process does with a unit's files. For a unit that is active without a process,
 /// only known file tools count, because its servers may have been started manually.
-pub(super) fn activity(pid: i32, line: &str, paths: &UnitPaths) -> Option<String> {
-    if line.is_empty() || paths.predates_outage(process::start_time(pid)) {
-        return None;
+pub(super) fn activity(
+    process: &Process,
+    line: &str,
+    paths: &UnitPaths,
+) -> Result<Option<String>, ReadError> {
+    let (directory, is_tool) = (proc::of(process.pid), is_file_tool(line));
+    if line.is_empty() || paths.predates_outage(process.start_time()) || paths.is_active && !is_tool
+    {
+        return Ok(None);
     }
-    let is_in_service =
-        || process::groups(pid).lines().any(is_in_service) || process::is_started_by_cron(pid);
-    let owner = |fd: &Path| fs::metadata(fd).ok().map(|m| m.uid());
-    let counts: &dyn Fn(&Path, &Path) -> bool = if is_file_tool(line) {
-        &|file, fd| paths.is_data_file(file, owner(fd))
-    } else if paths.is_active {
-        return None;
-    } else if !is_in_service() {
-        &|file, fd| paths.is_data_file(file, owner(fd))
-    } else if started_after_outage(pid, paths) {
-        &|file, fd| paths.is_primary_data(file) && process::is_open_for_writing(fd)
-    } else {
-        return None;
+    let parent_of = |child: &Process| proc::of(child.parent).stat().ok();
+    let mut lineage = std::iter::successors(Some(process.clone()), parent_of);
+    let is_automatic = !is_tool
+        && (directory
+            .cgroups()?
+            .iter()
+            .any(|group| is_in_service(group))
+            || lineage.any(|p| matches!(p.name.as_str(), "cron" | "crond" | "atd")));
+    // An unrelated server, or the parent of its worker, is older than the outage.
+    let is_recent = |parent: Process| {
+        parent.pid > 2
+            && paths.follows_outage(process.start_time())
+            && !paths.predates_outage(parent.start_time())
     };
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
-    let mut open = open.filter_map(|fd| Some((fs::read_link(fd.path()).ok()?, fd.path())));
-    let (file, _) = open.find(|(file, fd)| counts(file, fd))?;
-    Some(format!("has {} open", file.display()))
-}
-
-/// Returns whether a process and its parent started after the unit went down. An unrelated server,
-/// or the parent of its worker, is older.
-fn started_after_outage(pid: i32, paths: &UnitPaths) -> bool {
-    process::parent(pid).is_some_and(|parent| {
-        parent > 2
-            && paths.follows_outage(process::start_time(pid))
-            && !paths.predates_outage(process::start_time(parent))
-    })
+    if is_automatic && !parent_of(process).is_some_and(is_recent) {
+        return Ok(None);
+    }
+    let counts = |fd: &&Descriptor| match is_automatic {
+        true => paths.is_primary_data(&fd.target) && fd.is_writable(),
+        false => paths.is_data_file(&fd.target, fd.metadata().ok().map(|m| m.uid())),
+    };
+    // Any host has processes that the node cannot inspect. Only a file tool among them is a doubt.
+    let open = match is_tool {
+        true => directory.descriptors()?,
+        false => directory.descriptors().if_visible()?.unwrap_or_default(),
+    };
+    let found = open.iter().find(counts);
+    Ok(found.map(|fd| format!("has {} open", fd.target.display())))
 }
 
 /// Returns whether a command line runs a known file tool, directly or through an interpreter.
 pub(super) fn is_file_tool(line: &str) -> bool {
     let words = line.split(' ').filter(|word| !word.starts_with('-'));
     let mut programs = words.map(|word| word.rsplit('/').next().unwrap_or_default());
-    let is_known =
-        |program: &str| !program.is_empty() && FILE_TOOLS.contains(&format!(" {program} "));
     let first = programs.next().unwrap_or_default();
-    is_known(first) || scripts::language(first).is_some() && programs.next().is_some_and(is_known)
+    roles::is_file_tool(first)
+        || scripts::language(first).is_some() && programs.next().is_some_and(roles::is_file_tool)
 }
 
 /// User sessions are services too, but their processes were started manually.
@@ -76,6 +72,7 @@ fn is_in_service(group: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
     use std::process::Command;
 
     #[test]
@@ -98,11 +95,11 @@ mod tests {
         ] {
             assert!(!is_file_tool(line), "{line}");
         }
-        assert!(is_in_service("0::/system.slice/cron.service"));
+        assert!(is_in_service("/system.slice/cron.service"));
         for group in [
-            "0::/",
-            "0::/user.slice/user-1000.slice/session-3.scope",
-            "0::/user.slice/user-1000.slice/user@1000.service/app.slice/term.scope",
+            "/",
+            "/user.slice/user-1000.slice/session-3.scope",
+            "/user.slice/user-1000.slice/user@1000.service/app.slice/term.scope",
         ] {
             assert!(!is_in_service(group), "{group}");
         }
@@ -112,18 +109,19 @@ mod tests {
     fn a_file_that_is_being_copied_is_found_open() {
         // The temporary directory may be under a path whose files never count as data.
         let directory = tempfile::tempdir_in(".").unwrap();
-        let its = directory.path().join("shop");
-        fs::create_dir(&its).unwrap();
-        fs::write(its.join("orders"), "1").unwrap();
-        let orders = fs::File::open(its.join("orders")).unwrap();
+        let data = directory.path().join("shop");
+        fs::create_dir(&data).unwrap();
+        fs::write(data.join("orders"), "1").unwrap();
+        let orders = fs::File::open(data.join("orders")).unwrap();
         let mut copier = Command::new("sleep")
             .arg("60")
             .stdin(orders)
             .spawn()
             .unwrap();
         let activity = |line, unit, shown| {
-            let paths = UnitPaths::parse(unit, shown, "");
-            activity(copier.id() as i32, line, &paths)
+            let paths = UnitPaths::parse(unit, shown);
+            let process = proc::of(copier.id() as i32).stat().unwrap();
+            activity(&process, line, &paths).unwrap()
         };
         let copied = activity("cp -a shop /srv", "shop.service", "");
         let others = [

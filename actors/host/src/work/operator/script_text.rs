@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     fn concerns_nats(text: &str, arguments: &[&str]) -> bool {
-        let nats = UnitPaths::parse("nats-server.service", "", "");
+        let nats = UnitPaths::parse("nats-server.service", "");
         stops_and_starts(text, arguments, &nats)
     }
 

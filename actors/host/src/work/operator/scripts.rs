@@ -3,10 +3,8 @@
 
 use super::script_text::stops_and_starts;
 use super::unit_paths::UnitPaths;
-use crate::actions::process;
-use std::fs;
+use crate::proc::{self, Process};
 use std::io::Read;
-use std::path::Path;
 
 const EDITORS: [&str; 10] = [
     "vi",
@@ -27,18 +25,17 @@ const INTERPRETERS: [&str; 9] = [
 const MAX_SCRIPT_BYTES: u64 = 64 << 10;
 
 /// Describes what a script or editor does with a unit.
-pub(super) fn activity(pid: i32, paths: &UnitPaths) -> Option<String> {
-    let words = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    let words = String::from_utf8_lossy(&words);
-    let words: Vec<&str> = words.trim_end_matches('\0').split('\0').collect();
+pub(super) fn activity(process: &Process, paths: &UnitPaths) -> Option<String> {
+    let words = proc::of(process.pid).arguments().ok()?;
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let (program, arguments) = words.split_first()?;
     let program = program.trim_start_matches('-').rsplit('/').next()?;
-    if EDITORS.contains(&program) && !paths.predates_outage(process::start_time(pid)) {
+    if EDITORS.contains(&program) && !paths.predates_outage(process.start_time()) {
         let file = arguments.iter().find(|a| paths.is_named_in(a))?;
         return Some(format!("has {file} open in an editor"));
     }
     let language = language(program)?;
-    let text = script_text(pid, language, arguments)?;
+    let text = script_text(process.pid, language, arguments)?;
     let passed: Vec<&str> = arguments.iter().copied().filter(|a| *a != text).collect();
     stops_and_starts(&text, &passed, paths)
         .then(|| "stops the unit and starts it again later".to_owned())
@@ -53,32 +50,32 @@ pub(super) fn language(program: &str) -> Option<&str> {
 /// Returns the script that an interpreter runs: an inline text, or the start of a file, which may
 /// be its standard input.
 fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
-    let text_follows = if matches!(language, "perl" | "ruby") {
+    let inline_option = if matches!(language, "perl" | "ruby") {
         'e'
     } else {
         'c'
     };
     let is_shell = !matches!(language, "python" | "perl" | "ruby");
     let is_short = |a: &str| a.starts_with('-') && !a.starts_with("--");
-    let is_given = |at: &usize| {
+    let starts_script = |at: &usize| {
         let argument = arguments[*at];
         // The argument after `-eo` is the option's value.
         let before = at.checked_sub(1).map(|before| arguments[before]);
         let is_value = is_shell && before.is_some_and(|b| is_short(b) && b.ends_with('o'));
         !argument.starts_with('-') && !is_value
-            || is_short(argument) && argument.ends_with(text_follows)
+            || is_short(argument) && argument.ends_with(inline_option)
     };
-    let at = (0..arguments.len()).find(is_given);
-    let comes_by_input = |at: &usize| is_shell && arguments[..*at].contains(&"-s");
-    let file = match at.filter(|at| !comes_by_input(at)) {
+    let at = (0..arguments.len()).find(starts_script);
+    let reads_stdin = |at: &usize| is_shell && arguments[..*at].contains(&"-s");
+    let file = match at.filter(|at| !reads_stdin(at)) {
         Some(at) if arguments[at].starts_with('-') => {
             return arguments.get(at + 1).map(|text| (*text).to_owned());
         }
-        Some(at) => Path::new(&format!("/proc/{pid}/cwd")).join(arguments[at]),
-        None => format!("/proc/{pid}/fd/0").into(),
+        Some(at) => proc::of(pid).cwd_link().join(arguments[at]),
+        None => proc::of(pid).descriptor_link(0),
     };
     let mut text = vec![];
-    hale_host::path::open(file)
+    crate::path::open(file)
         .ok()?
         .take(MAX_SCRIPT_BYTES)
         .read_to_end(&mut text)
@@ -96,7 +93,7 @@ mod tests {
     fn a_script_is_read_where_its_interpreter_finds_it() {
         let directory = tempfile::tempdir().unwrap();
         let script = "systemctl() { sleep 60; }\nsystemctl stop shop\nsystemctl start shop\n";
-        fs::write(directory.path().join("deploy"), script).unwrap();
+        std::fs::write(directory.path().join("deploy"), script).unwrap();
         let mut deploy = Command::new("sh");
         let mut deploy = deploy
             .args(["-eo", "noglob", "deploy", "-s"])
@@ -105,10 +102,10 @@ mod tests {
             .spawn()
             .unwrap();
         let pid = deploy.id() as i32;
-        let activity = |unit| activity(pid, &UnitPaths::parse(unit, "", ""));
+        let process = proc::of(pid).stat().unwrap();
+        let activity = |unit| activity(&process, &UnitPaths::parse(unit, ""));
         // The child has this test's command line until it executes the shell.
-        while fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.starts_with(b"sh\0"))
-        {
+        while !proc::of(pid).cmdline().unwrap().starts_with("sh ") {
             std::thread::yield_now();
         }
         let found = (activity("shop.service"), activity("stock.service"));

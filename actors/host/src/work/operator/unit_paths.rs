@@ -1,6 +1,7 @@
 //! Recognizes the files that belong to a unit.
 
-use hale_host::Properties;
+use crate::Properties;
+use crate::proc::data_files::is_outside_data;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,8 +14,6 @@ const MIN_UNRELATED_LEAD: Duration = Duration::from_secs(60);
 const STOP_MARGIN: Duration = Duration::from_secs(60);
 /// systemd records a crash up to this long after it happened.
 const CRASH_MARGIN: Duration = Duration::from_secs(2);
-/// Directories whose files can safely be read while a service is down.
-const NON_DATA_DIRS: [&str; 6] = ["/var/log", "/dev", "/proc", "/run", "/sys", "/usr"];
 const NON_DATA_EXTENSIONS: [&str; 4] = ["log", "err", "out", "pid"];
 
 /// The attributes by which a unit's files are recognized.
@@ -35,13 +34,12 @@ pub(super) struct UnitPaths {
 }
 
 impl UnitPaths {
-    /// Derives the attributes from a unit's properties. `users` is the content of passwd(5).
-    pub(super) fn of(unit: &str, shown: &Properties, users: &str) -> Self {
+    /// Derives the attributes from a unit's properties and the ID of its user.
+    pub(super) fn of(unit: &str, shown: &Properties, user: Option<u32>) -> Self {
         let stem = unit.trim_end_matches(".service");
         let stem = stem.split_once('@').map_or(stem, |(template, _)| template);
         let short = stem.strip_suffix("-server").unwrap_or(stem);
         let directory = PathBuf::from(shown.get("WorkingDirectory").trim_start_matches('!'));
-        let user = uid(shown.get("User"), users);
         Self {
             names: [stem, short].map(str::to_owned).into(),
             // `/`, `/srv` and `~` are shared with other programs.
@@ -58,23 +56,20 @@ impl UnitPaths {
 
     /// Returns whether a process with this start time was running long before the unit went down.
     /// Such a process, for example an online backup, is unrelated to the outage.
-    pub(super) fn predates_outage(&self, started: Option<Duration>) -> bool {
-        let before = self
-            .down_since
-            .zip(started)
-            .map(|(down_since, started)| down_since.saturating_sub(started));
-        before.is_some_and(|before| before >= MIN_UNRELATED_LEAD)
+    pub(super) fn predates_outage(&self, started: Duration) -> bool {
+        self.down_since
+            .is_some_and(|since| started + MIN_UNRELATED_LEAD <= since)
     }
 
     /// Returns whether a process with this start time may have been started because the unit is
     /// down.
-    pub(super) fn follows_outage(&self, started: Option<Duration>) -> bool {
+    pub(super) fn follows_outage(&self, started: Duration) -> bool {
         let margin = match self.has_failed {
             true => CRASH_MARGIN,
             false => STOP_MARGIN,
         };
-        let times = self.down_since.zip(started);
-        times.is_some_and(|(down_since, started)| started + margin >= down_since)
+        self.down_since
+            .is_some_and(|since| started + margin >= since)
     }
 
     /// Returns the name prefix of the instances that the unit groups, as `postgresql.service` does.
@@ -85,9 +80,9 @@ impl UnitPaths {
             "/usr/lib/systemd/system",
             "/lib/systemd/system",
         ];
-        let file = |home: &&str| Path::new(home).join(format!("{template}.service"));
-        let is_there = unit_dirs.iter().any(|home| file(home).exists());
-        is_there.then_some(template)
+        let file = |dir: &&str| Path::new(dir).join(format!("{template}.service"));
+        let exists = unit_dirs.iter().any(|dir| file(dir).exists());
+        exists.then_some(template)
     }
 
     /// Returns whether an open file holds the unit's data. Sockets and pipes have no path.
@@ -124,26 +119,18 @@ impl UnitPaths {
 }
 
 fn may_be_data(file: &Path) -> bool {
-    let ends = file.extension().and_then(|e| e.to_str());
+    let extension = file.extension().and_then(|e| e.to_str());
     file.is_absolute()
-        && !NON_DATA_DIRS.iter().any(|root| file.starts_with(root))
-        && !ends.is_some_and(|e| NON_DATA_EXTENSIONS.contains(&e))
-}
-
-/// Resolves a user name or number to a UID.
-fn uid(user: &str, users: &str) -> Option<u32> {
-    let named = || {
-        let mut fields = users.lines().map(|line| line.split(':'));
-        let mut fields = fields.find(|f| f.clone().next() == Some(user))?;
-        fields.nth(2)?.parse().ok()
-    };
-    user.parse().ok().or_else(named)
+        && !is_outside_data(file)
+        && !file.starts_with("/usr")
+        && !extension.is_some_and(|e| NON_DATA_EXTENSIONS.contains(&e))
 }
 
 #[cfg(test)]
 impl UnitPaths {
-    pub(super) fn parse(unit: &str, shown: &str, users: &str) -> Self {
-        Self::of(unit, &Properties::parse(shown), users)
+    pub(super) fn parse(unit: &str, shown: &str) -> Self {
+        let shown = Properties::parse(shown);
+        Self::of(unit, &shown, shown.get("User").parse().ok())
     }
 }
 
@@ -151,22 +138,19 @@ impl UnitPaths {
 mod tests {
     use super::*;
 
-    const USERS: &str = "root:x:0:0::/root:/bin/sh\npostgres:x:105:112::/var/lib/postgresql:/bin/bash\n\
-                         ann:x:1000:1000::/:/bin/sh\n";
-
     #[test]
     fn data_files_are_recognized_by_name_directory_and_owner() {
-        let of = |unit, shown| UnitPaths::parse(unit, shown, USERS);
+        let of = UnitPaths::parse;
         let holds = |b: &UnitPaths, file: &str, owner| b.is_data_file(Path::new(file), Some(owner));
         let pg = of(
             "postgresql@15-main.service",
-            "User=postgres\nWorkingDirectory=\n",
+            "User=105\nWorkingDirectory=\n",
         );
         assert!(holds(&pg, "/var/lib/postgresql/15/main/base/1/2", 0));
         assert!(holds(&pg, "/srv/pgdata/base/1/2", 105));
         assert!(!holds(&pg, "/srv/postgresql", 0), "a file of that name");
         assert!(!holds(&pg, "/srv/files", 0));
-        let shop = of("shop", "User=ann\nWorkingDirectory=!/srv/till\n");
+        let shop = of("shop", "User=1000\nWorkingDirectory=!/srv/till\n");
         assert!(holds(&shop, "/srv/till/orders.db", 1000));
         assert!(
             !holds(&shop, "/home/ann/letter", 1000),
@@ -189,27 +173,23 @@ mod tests {
 
     #[test]
     fn a_process_that_long_predates_the_outage_is_unrelated() {
-        let down_since = UnitPaths::parse(
-            "shop.service",
-            "ActiveExitTimestampMonotonic=100000000\n",
-            "",
-        );
-        let started = |seconds| down_since.predates_outage(Some(Duration::from_secs(seconds)));
+        let down_since =
+            UnitPaths::parse("shop.service", "ActiveExitTimestampMonotonic=100000000\n");
+        let started = |seconds| down_since.predates_outage(Duration::from_secs(seconds));
         assert!(started(0) && started(40));
         assert!(!started(41) && !started(200));
-        assert!(!down_since.predates_outage(None));
-        let never = UnitPaths::parse("shop.service", "ActiveExitTimestampMonotonic=0\n", "");
-        assert!(!never.predates_outage(Some(Duration::ZERO)));
-        assert!(!never.follows_outage(Some(Duration::ZERO)));
+        let never = UnitPaths::parse("shop.service", "ActiveExitTimestampMonotonic=0\n");
+        assert!(!never.predates_outage(Duration::ZERO));
+        assert!(!never.follows_outage(Duration::ZERO));
     }
 
     #[test]
     fn a_process_that_follows_the_outage_may_be_related() {
         let of = |state: &str| {
             let shown = format!("ActiveState={state}\nActiveExitTimestampMonotonic=100000000\n");
-            UnitPaths::parse("shop.service", &shown, "")
+            UnitPaths::parse("shop.service", &shown)
         };
-        let started = |state, seconds| of(state).follows_outage(Some(Duration::from_secs(seconds)));
+        let started = |state, seconds| of(state).follows_outage(Duration::from_secs(seconds));
         assert!(started("inactive", 41) && !started("inactive", 39));
         assert!(
             started("failed", 99) && !started("failed", 97),
@@ -227,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_text_names_a_unit_as_a_word() {
-        let redis = UnitPaths::parse("redis-server.service", "", "");
+        let redis = UnitPaths::parse("redis-server.service", "");
         assert!(redis.is_named_in("vi /etc/redis/redis.conf") && redis.is_named_in("redis-server"));
         for other in ["", "credis", "redis2", "preredis-server5"] {
             assert!(!redis.is_named_in(other), "{other}");

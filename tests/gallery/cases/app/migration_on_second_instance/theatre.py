@@ -27,7 +27,7 @@ class Theatre(http.server.BaseHTTPRequestHandler):
         query = [*PSQL, "-c", "SELECT count(*) FROM seats"]
         result = subprocess.run(query, capture_output=True, check=False)
         if result.returncode:
-            logging.error("database: %s", result.stderr)
+            logging.getLogger("theatre").error("database: %s", result.stderr)
         self.respond(500 if result.returncode else 200, result.stdout)
 
     def do_POST(self):

@@ -1,11 +1,12 @@
 //! Names and starts a step's transient unit, and kills the processes in it.
 
+use hale_host::proc::{self, View};
 use hale_host::systemd::{self, TransientUnit};
 use hale_host::{Error, Runner, Systemd};
 use rustix::process::{Pid, Signal, geteuid, getpid, kill_process};
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
-use std::{fs, io};
+use std::io;
 
 const PREFIX: &str = "hale-step-";
 const SUFFIX: &str = ".service";
@@ -26,10 +27,7 @@ const OOM_POLICY: &str = "OOMPolicy=continue";
 
 /// Returns whether this process can start system units and be reached from them.
 pub(super) fn is_available() -> bool {
-    let network = |process: &str| fs::read_link(format!("/proc/{process}/ns/net")).ok();
-    geteuid().is_root()
-        && systemd::is_booted()
-        && network("1").is_none_or(|init| Some(init) == network("self"))
+    geteuid().is_root() && systemd::is_booted() && proc::of(1).shares(View::Network) != Ok(false)
 }
 
 /// The unit of one attempt at one step.
@@ -99,7 +97,8 @@ impl Unit {
 
     /// Scans `/proc`, which works with cgroup v1 and v2 wherever they are mounted.
     fn processes(&self) -> impl Iterator<Item = Pid> {
-        hale_host::proc::pids_of(&self.0)
+        proc::in_unit(&self.0)
+            .unwrap_or_default()
             .into_iter()
             .filter_map(Pid::from_raw)
     }

@@ -1,0 +1,52 @@
+//! Finds work in progress that a remediation could disrupt. The executor's guards decide what
+//! follows from it.
+
+pub mod hazard;
+pub mod operator;
+pub mod packages;
+
+use crate::facts::TIMEOUT;
+use crate::proc::{self, Process};
+use crate::{Optional, ReadError};
+use hale_model::Timestamp;
+use std::os::unix::fs::MetadataExt;
+
+/// Reads `object` off the async threads and with a timeout, because a mount may hang.
+pub async fn scan<T: Send + 'static>(
+    object: &str,
+    read: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
+) -> Result<T, ReadError> {
+    let late = |_| format!("reading {object} took more than {} s", TIMEOUT.as_secs());
+    let result = tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(read)).await;
+    result.map_err(late).map_err(ReadError::TimedOut)??
+}
+
+/// What the guards need to know about a file.
+#[derive(Debug, Clone, Copy)]
+pub struct FileState {
+    /// Whether it is a regular file that some users may not execute.
+    pub lacks_execute_bit: bool,
+    /// When its content or attributes last changed.
+    pub changed_at: Timestamp,
+}
+
+/// Reads the state of the file that a path leads to.
+pub async fn file_state(path: &str) -> Result<FileState, ReadError> {
+    let file = path.to_owned();
+    let read = move || std::fs::metadata(&file).map_err(|e| ReadError::io(&file, &e));
+    let found = scan(path, read).await?;
+    Ok(FileState {
+        lacks_execute_bit: found.is_file() && found.mode() & 0o111 != 0o111,
+        changed_at: Timestamp::from_secs(found.ctime()),
+    })
+}
+
+/// Returns the visible processes with their command lines.
+pub(crate) fn commands() -> Result<Vec<(Process, String)>, ReadError> {
+    let mut all = vec![];
+    for process in proc::processes()? {
+        let line = proc::of(process.pid).cmdline().if_visible()?;
+        all.extend(line.map(|line| (process, line)));
+    }
+    Ok(all)
+}
