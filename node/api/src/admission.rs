@@ -18,7 +18,7 @@ pub(crate) fn authorize(
     route: &Route,
     path_host: Option<&String>,
 ) -> Result<(), Problem> {
-    let needed = route.permission();
+    let needed = route.permission;
     if caller.actor.role < needed.role {
         return Err(Problem::forbidden(role_refusal(&caller.actor, needed.role)));
     }

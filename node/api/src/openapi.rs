@@ -86,7 +86,7 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         operation["responses"]["200"]["content"][media] = json!({ "schema": schema });
     }
     if route.access == Access::Token {
-        let role = route.permission().role;
+        let role = route.permission.role;
         operation["description"] = format!("Requires the role `{role}` or a higher one.").into();
         operation["x-hale-role"] = json!(role);
     }

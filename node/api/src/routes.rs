@@ -2,12 +2,11 @@
 //! OpenAPI document use the same table.
 
 mod access;
-mod console;
-mod identity;
 mod parts;
 mod table;
 
 pub use access::{Permission, Reach};
+pub use table::ROUTES;
 
 use crate::call::{Api, Call, dispatch};
 use crate::console::{LocalApi, Mount};
@@ -27,18 +26,6 @@ use std::sync::Arc;
 
 /// The maximum length of a query parameter's value.
 pub(crate) const MAX_QUERY_TEXT_BYTES: usize = 512;
-
-/// Every method of every path.
-pub static ROUTES: &[Route] = &{
-    const PARTS: [&[Route]; 3] = [table::ROUTES, console::ROUTES, identity::ROUTES];
-    let mut all = [PARTS[0][0]; PARTS[0].len() + PARTS[1].len() + PARTS[2].len()];
-    let (first, rest) = all.split_at_mut(PARTS[0].len());
-    let (second, third) = rest.split_at_mut(PARTS[1].len());
-    first.copy_from_slice(PARTS[0]);
-    second.copy_from_slice(PARTS[1]);
-    third.copy_from_slice(PARTS[2]);
-    all
-};
 
 /// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -149,6 +136,8 @@ pub struct Route {
     pub about: &'static str,
     /// The required authentication.
     pub access: Access,
+    /// The role and scope that a token needs.
+    pub permission: Permission,
     /// The timeout class.
     pub pace: Pace,
     /// The supported query parameters; others are rejected.

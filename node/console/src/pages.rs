@@ -75,7 +75,7 @@ impl Visit {
     /// allows a route of the API.
     pub(crate) fn may(&self, route: &str) -> bool {
         let needed = ROUTES.iter().find(|r| r.name == route);
-        needed.map(|r| r.permission()).is_some_and(|needed| {
+        needed.map(|r| r.permission).is_some_and(|needed| {
             self.me.role >= needed.role
                 && (needed.reach != Reach::Cluster || self.me.scope.is_everything())
         })

@@ -27,47 +27,10 @@ pub struct Permission {
 }
 
 impl Route {
-    /// Returns the route's permission. One that is not listed needs an admin of the whole cluster.
-    pub fn permission(&self) -> Permission {
-        use {Reach::*, Role::*};
-        let (role, reach) = match self.name {
-            "whoami" | "logout" => (Metrics, Any),
-            "metrics" => (Metrics, Node),
-            "status" | "hosts" | "incidents" | "incident" | "why" | "notes" | "approvals"
-            | "executions" => (Viewer, Any),
-            "cluster_summary" | "playbooks" | "playbook" | "lint_playbook" | "policies" => {
-                (Viewer, Any)
-            }
-            "freeze_state"
-            | "maintenance_windows"
-            | "leader"
-            | "voters"
-            | "checkpoint"
-            | "trust" => (Viewer, Any),
-            "playbook_versions" => (Viewer, Any),
-            "fleet" | "search_incidents" | "host_status" | "create_login_link" => (Viewer, Any),
-            "publish_playbooks" | "revert_playbooks" => (Admin, Cluster),
-            "telemetry" | "baselines" | "series" | "states" | "host_facts" => (Viewer, Host),
-            "events" | "facts" => (Viewer, Node),
-            "entries" | "entry" | "export" | "verify" | "verify_now" | "proof" | "report"
-            | "stats" => (Viewer, Cluster),
-            "recorded_incidents" | "recorded_incident" | "leases" | "members" | "budgets" => {
-                (Viewer, Cluster)
-            }
-            "run_playbook" | "close_note" | "start_maintenance" | "end_maintenance" => {
-                (Operator, Any)
-            }
-            "notifiers" | "alerts" | "silences" => (Viewer, Any),
-            "acknowledge" | "add_silence" | "end_silence" => (Operator, Any),
-            "test_notifiers" => (Operator, Node),
-            "exclude" => (Operator, Host),
-            "freeze" | "thaw" | "receive_alerts" => (Operator, Cluster),
-            "approve" | "deny" => (Approver, Any),
-            "remove_member" => (Admin, Any),
-            "leave" => (Admin, Node),
-            _ => (Admin, Cluster),
-        };
-        Permission { role, reach }
+    /// Sets the route's permission. Without this, it needs an admin of the whole cluster.
+    pub(super) const fn needs(mut self, role: Role, reach: Reach) -> Self {
+        self.permission = Permission { role, reach };
+        self
     }
 
     /// Returns whether the route hands out a copy of the audit log, which is itself logged.

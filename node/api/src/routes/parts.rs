@@ -1,6 +1,7 @@
 //! Query parameters and constructors for the route table.
 
-use super::{Access, Content, Handler, Pace, Parameter, Route, ValueKind, Verb};
+use super::{Access, Content, Handler, Pace, Parameter, Permission, Reach, Route, ValueKind, Verb};
+use hale_model::access::Role;
 use schemars::JsonSchema;
 
 pub(super) const fn parameter(
@@ -175,6 +176,10 @@ pub(super) const fn get(
         name,
         about,
         access,
+        permission: Permission {
+            role: Role::Admin,
+            reach: Reach::Cluster,
+        },
         pace,
         query,
         body,

@@ -75,7 +75,7 @@ async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
         let body = route
             .body
             .map_or("", |b| crate::body_for(&(b.schema_name)()));
-        let needed = route.permission().role;
+        let needed = route.permission.role;
         for role in Role::ALL {
             let answer = internal
                 .acting(Some(caller(role)))

@@ -1,11 +1,12 @@
 //! The routes that the web console needs beyond those of the command line.
 
-use super::parts::*;
-use super::{Content, Parameter, Route, ValueKind};
 use crate::handlers as h;
 use crate::request::ByRequest;
 use crate::response::untyped::Text;
 use crate::response::{FactsView, Fleet, IncidentMatches, LoginLink, Status};
+use crate::routes::parts::*;
+use crate::routes::{Content, Parameter, Reach, Route, ValueKind};
+use hale_model::access::Role;
 
 const SEARCH: &[Parameter] = &[
     parameter(
@@ -65,7 +66,7 @@ pub(super) const ROUTES: &[Route] = &[
         NONE,
         json::<Fleet>(),
         |c| Box::pin(h::fleet(c)),
-    ),
+    ).needs(Role::Viewer, Reach::Any),
     get(
         "/v1/fleet/incidents",
         "search_incidents",
@@ -73,7 +74,7 @@ pub(super) const ROUTES: &[Route] = &[
         SEARCH,
         json::<IncidentMatches>(),
         |c| Box::pin(h::search_incidents(c)),
-    ),
+    ).needs(Role::Viewer, Reach::Any),
     get(
         "/v1/hosts/{host}/status",
         "host_status",
@@ -81,7 +82,7 @@ pub(super) const ROUTES: &[Route] = &[
         NONE,
         json::<Status>(),
         |c| Box::pin(h::host_status(c)),
-    ),
+    ).needs(Role::Viewer, Reach::Any),
     get(
         "/v1/hosts/{host}/facts",
         "host_facts",
@@ -89,7 +90,7 @@ pub(super) const ROUTES: &[Route] = &[
         FACTS,
         json::<FactsView>(),
         |c| Box::pin(h::host_facts(c)),
-    ),
+    ).needs(Role::Viewer, Reach::Host),
     post(
         "/v1/console/links",
         "create_login_link",
@@ -97,7 +98,7 @@ pub(super) const ROUTES: &[Route] = &[
         json::<ByRequest>(),
         json::<LoginLink>(),
         |c| Box::pin(h::create_login_link(c)),
-    ),
+    ).needs(Role::Viewer, Reach::Any),
     open(get(
         "/",
         "page",

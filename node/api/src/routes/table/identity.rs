@@ -1,12 +1,13 @@
 //! The routes of users, policies and logins.
 
-use super::parts::*;
-use super::{Access, Content, Route};
 use crate::handlers as h;
 use crate::identity::*;
 use crate::request::ByRequest;
 use crate::response::untyped::Text;
+use crate::routes::parts::*;
+use crate::routes::{Access, Content, Reach, Route};
 use hale_model::access::Policy;
+use hale_model::access::Role;
 
 const HTML: Content = Content::of::<Text>("text/html");
 
@@ -25,7 +26,8 @@ pub(super) const ROUTES: &[Route] = &[
         NONE,
         json::<Identity>(),
         |c| Box::pin(h::whoami(c)),
-    ),
+    )
+    .needs(Role::Metrics, Reach::Any),
     get(
         "/v1/users",
         "users",
@@ -73,7 +75,8 @@ pub(super) const ROUTES: &[Route] = &[
         READ,
         json::<Policies>(),
         |c| Box::pin(h::policies(c)),
-    ),
+    )
+    .needs(Role::Viewer, Reach::Any),
     post(
         "/v1/policies",
         "set_policy",
@@ -105,7 +108,8 @@ pub(super) const ROUTES: &[Route] = &[
         json::<Empty>(),
         json::<Identity>(),
         |c| Box::pin(h::logout(c)),
-    ),
+    )
+    .needs(Role::Metrics, Reach::Any),
     open(get(
         "/v1/login",
         "login_methods",
