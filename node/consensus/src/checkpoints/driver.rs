@@ -85,13 +85,18 @@ impl Driver {
     async fn step(&mut self, requests: u64) -> Result<Option<Instant>, String> {
         let ctx = Arc::clone(&self.ctx);
         let running = ctx.running().map_err(|e| e.to_string())?;
-        let step = plan::next(&ctx.ledger.read(), running.settled_voters().as_deref());
+        let voters = running.settled_voters();
+        // Raft updates its metrics after it applies a change of voters, so no entry signals the end.
+        let recheck_at = voters.is_none().then(|| Instant::now() + RETRY_DELAY);
+        let step = plan::next(&ctx.ledger.read(), voters.as_deref());
         match step {
-            Step::Wait => return Ok(None),
+            Step::Wait => return Ok(recheck_at),
             Step::Found(voters) => self.found(voters).await?,
             Step::Propose(set) => self.propose(&set).await?,
             Step::HandOver { size, old, new } => self.hand_over(size, old, new).await?,
-            Step::Cosign { size, set } => return self.checkpoint(size, &set, requests).await,
+            Step::Cosign { size, set } => {
+                return Ok(self.checkpoint(size, &set, requests).await?.or(recheck_at));
+            }
         }
         Ok(Some(Instant::now()))
     }
