@@ -40,6 +40,7 @@ pub mod series;
 pub mod signal;
 pub mod source;
 pub mod stats;
+pub mod sync;
 pub mod targets;
 pub mod time;
 pub mod timeline;
