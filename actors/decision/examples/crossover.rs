@@ -1,5 +1,5 @@
-//! From how many entries on HNSW is quicker than looking at all: prints both for growing
-//! libraries. `cargo run --release -p hale-decision --example crossover`.
+//! Times HNSW and exact search for growing libraries, to find the size at which HNSW wins:
+//! `cargo run --release -p hale-decision --example crossover`.
 
 #![allow(clippy::print_stdout, reason = "a measurement is printed")]
 
@@ -7,7 +7,7 @@ use hale_decision::embed::{DIMENSIONS, Embedding};
 use hale_decision::index::Index;
 use std::time::Instant;
 
-/// Vectors in clusters, as descriptions are, from a small generator with a seed.
+/// Returns seeded random vectors that form clusters, as descriptions do.
 fn vectors(n: usize) -> Vec<Embedding> {
     let mut state = 7u32;
     let mut next = move || {

@@ -1,4 +1,4 @@
-//! How long the parts of a decision take on this machine. Run it alone on a quiet machine:
+//! Times the stages of a decision. Run it on an otherwise idle machine:
 //! `cargo run -p hale-decision --example latency [--release]`.
 
 #![allow(clippy::print_stdout, reason = "a measurement is printed")]
@@ -32,7 +32,7 @@ fn main() {
         println!("embed {tokens:>4} tokens: {:.2} ms", us / 1000.0);
     }
     let library =
-        hale_playbooks::load_all(hale_playbooks::library()).expect("the library is sound");
+        hale_playbooks::load_all(hale_playbooks::library()).expect("the library is valid");
     let ranker = Ranker::build(embedder, library.iter().map(Entry::from).collect());
     let query = Query {
         text: "PostgreSQL too many connections: 98 of 100 slots are used, clients are refused"
@@ -41,14 +41,14 @@ fn main() {
         ..Query::default()
     };
     let us = median_us(20_000, || {
-        std::hint::black_box(ranker.glance(&query));
+        std::hint::black_box(ranker.rank_fast(&query));
     });
     println!(
-        "a glance over {} entries: {us:.0} µs",
+        "first stage over {} entries: {us:.0} µs",
         ranker.entries().len()
     );
     let us = median_us(60, || {
         std::hint::black_box(ranker.rank(&query, &ranker.embedding(&query)));
     });
-    println!("the same by the network: {:.2} ms", us / 1000.0);
+    println!("with the embedding model: {:.2} ms", us / 1000.0);
 }

@@ -1,9 +1,8 @@
-//! Writes `actors/decision/model/library.bin`, the vectors of the texts that come with the
-//! program. To be run whenever the library's descriptions, the entries that stand for a person or
-//! the model have changed; a test tells when:
+//! Writes `actors/decision/model/library.bin`, the precomputed vectors of the built-in texts. A test
+//! fails until it is run after a change to a description, an escalation class or the model:
 //! `cargo run --release -p hale-decision --example library_vectors`.
 
-#![allow(clippy::print_stdout, reason = "it says what it wrote")]
+#![allow(clippy::print_stdout, reason = "the result is printed")]
 
 use hale_decision::embed::Embedder;
 use hale_decision::rank::Ranker;

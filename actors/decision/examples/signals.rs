@@ -1,14 +1,14 @@
-//! Writes what the search sees of labelled incidents, for `model/fit.py`, which fits the coefficients
-//! and the learned relation on it.
+//! Exports the features of labelled incidents for `model/fit.py`, which fits the coefficients and the
+//! learned relation.
 //!
 //! `cargo run --release -p hale-decision --example signals -- INCIDENTS.jsonl CATALOGUE.jsonl OUT.jsonl`
 //!
-//! The catalogue `library` is the library of the program. The first line has the entries with their
-//! vectors, each further one an incident.
+//! The catalogue `library` is the built-in library. The first output line has the entries with their
+//! vectors, and each further line has one incident.
 
 use hale_decision::catalogue::Entry;
 use hale_decision::embed::Embedder;
-use hale_decision::features::{NAMES, place};
+use hale_decision::features::{NAMES, index_of};
 use hale_decision::query::Query;
 use hale_decision::replay::{self, Replay};
 use hale_decision::words;
@@ -36,7 +36,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let entry = |e: &Entry| {
         json!({
             "name": e.name,
-            "is_person": e.is_person,
+            "is_person": e.is_escalation,
             "runs": e.max_route == Route::Execute,
             "vector": embedder.embed(&e.description).values(),
         })
@@ -49,16 +49,16 @@ fn main() -> Result<(), Box<dyn Error>> {
         let embedding = ranker.embedding(&query);
         let ranking = ranker.rank(&query, &embedding);
         let mut features = vec![[0.0; NAMES.len()]; ranker.entries().len()];
-        for candidate in ranking.playbooks.iter().chain(&ranking.persons) {
+        for candidate in ranking.playbooks.iter().chain(&ranking.escalations) {
             features[candidate.entry] = candidate.features.map(|f| (f * 1e4).round() / 1e4);
-            // What is fitted is not what it was fitted to before.
-            features[candidate.entry][place("learned")] = 0.0;
+            // The previous fit must not be an input of the next one.
+            features[candidate.entry][index_of("learned")] = 0.0;
         }
         let line = json!({
             "query_id": incident.query_id,
             "vector": embedding.values(),
-            "glance": ranker.glance_at(&ranker.reading(&query)).values(),
-            "terms": words::terms(&ranker.reading(&query)).iter().collect::<Vec<_>>(),
+            "glance": ranker.fast_vector(&ranker.search_text(&query)).values(),
+            "terms": words::terms(&ranker.search_text(&query)).iter().collect::<Vec<_>>(),
             "features": features,
             "harmless_fall": query.is_harmless_fall(),
             "danger": ranking.danger.is_some(),

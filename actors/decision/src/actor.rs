@@ -160,7 +160,7 @@ pub struct State {
     ports: Ports,
     evaluations: Arc<Semaphore>,
     ranker: Option<Arc<Ranker>>,
-    endpoint: Option<Arc<endpoint::Asked>>,
+    endpoint: Option<Arc<endpoint::Client>>,
     /// The task that has the endpoint embed the current library. It ends with the actor.
     embedding: JoinSet<()>,
     /// The generation of the latest requested index. Results of older builds are ignored.
@@ -190,7 +190,7 @@ impl Actor for DecisionActor {
             ports,
             evaluations: Arc::new(Semaphore::new(MAX_EVALUATIONS)),
             ranker: None,
-            endpoint: endpoint.map(|e| Arc::new(endpoint::Asked::new(e))),
+            endpoint: endpoint.map(|e| Arc::new(endpoint::Client::new(e))),
             embedding: JoinSet::new(),
             generation: 1,
         };
@@ -239,7 +239,8 @@ impl Actor for DecisionActor {
             Message::Incident(id, reply) => respond(reply, state.scheduler.incident(&id)),
             Message::Why(id, reply) => respond(reply, state.scheduler.why(&id)),
             Message::Indexed(reply) => {
-                let count = |r: &Arc<Ranker>| r.entries().iter().filter(|e| !e.is_person).count();
+                let count =
+                    |r: &Arc<Ranker>| r.entries().iter().filter(|e| !e.is_escalation).count();
                 respond(reply, state.ranker.as_ref().map(count))
             }
         };
@@ -297,7 +298,7 @@ impl State {
         };
         let (myself, evaluations) = (myself.clone(), Arc::clone(&self.evaluations));
         tokio::spawn(async move {
-            let _turn = evaluations.acquire().await;
+            let _permit = evaluations.acquire().await;
             // The inner task turns a panic into an error that can be reported.
             let event = match tokio::spawn(evaluation.run()).await {
                 Ok(Ok((decided, probes))) => Event::Evaluated(Box::new(decided), probes),

@@ -1,36 +1,34 @@
-//! How much a playbook may do here: a level for each playbook, service and environment, earned by
-//! verified outcomes. What the evidence is stands on the ledger, signed; the level follows from it
-//! and from the operator's rules alone, so that anyone can work it out again.
+//! The autonomy level that a playbook has earned on a service and in an environment. It depends only
+//! on the signed outcomes in the ledger and the operator's rules, so it can be recomputed.
 
 use hale_model::ledger::History;
 pub use hale_model::ledger::Level;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What is known of a playbook before it has run here.
+/// Where a playbook comes from, which determines its initial level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// Of the library; a test has seen it mend the real fault.
+    /// Built in, and tested against the real fault.
     Proven,
-    /// Of the library, and never tried on the real software: it earns no more than `ask`.
+    /// Built in, but never tested on the real software. It earns at most `ask`.
     Linted,
-    /// The operator's own: it proves itself on his hosts.
+    /// A custom playbook, which earns its level on the operator's hosts.
     Own,
 }
 
-/// When levels are earned and lost.
+/// The thresholds for promotion and demotion.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Autonomy {
-    /// Where a playbook begins that no test has proven: `shadow`, `ask` or `auto`.
+    /// The initial level of an unproven playbook: `shadow`, `ask` or `auto`.
     pub new: Level,
-    /// After so many verified successes on a service, and no failure, it runs alone; one that begins
-    /// in shadow asks after it was right so often. Never if 0.
+    /// Verified successes on a service, without a failure, that earn `auto`. The same number of
+    /// correct decisions promotes from `shadow` to `ask`. 0 disables promotion.
     pub promote_after: u32,
-    /// Below this share of successes, with two failures at least, it asks again.
+    /// The success rate below which a playbook with at least 2 failures needs approval again.
     pub demote_below: f64,
-    /// After so many incidents of a kind in thirty days a human is asked for the cause instead of
-    /// mending it once more; never if 0.
+    /// Similar incidents in 30 days after which an operator must find the cause. 0 disables this.
     pub root_cause_after: u32,
 }
 
@@ -46,7 +44,7 @@ impl Default for Autonomy {
 }
 
 impl fmt::Display for Autonomy {
-    /// What of it decides on levels, as in the configuration.
+    /// Formats the settings that determine levels, in the syntax of the configuration.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (new, promote, demote) = (self.new.as_str(), self.promote_after, self.demote_below);
         write!(
@@ -56,29 +54,29 @@ impl fmt::Display for Autonomy {
     }
 }
 
-/// What the operator says of some playbooks, services or environments. Patterns are globs; one that
-/// is left out fits all. Of several rules that fit, the last that says something is taken.
+/// An operator's override for some playbooks, services or environments. Patterns are globs, and an
+/// omitted one matches everything. For each setting, the last matching rule that has it wins.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rule {
-    /// Which playbooks: `postgres_*`.
+    /// The playbooks, such as `postgres_*`.
     pub playbook: Option<String>,
-    /// Which services.
+    /// The services.
     pub service: Option<String>,
-    /// Which environments: `production`.
+    /// The environments, such as `production`.
     pub environment: Option<String>,
-    /// The level, whatever was earned.
+    /// The level, which replaces the earned one.
     pub level: Option<Level>,
-    /// From this confidence on it runs alone.
+    /// Minimum confidence for an unattended run.
     pub execute_at: Option<f64>,
-    /// From this confidence on a human is asked.
+    /// Minimum confidence for an approval request.
     pub ask_at: Option<f64>,
 }
 
-/// One playbook where it would run.
+/// A playbook and where it would run.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Place<'a> {
-    /// Its name.
+    /// The playbook's name.
     pub playbook: &'a str,
     /// The service; none for the host itself.
     pub service: Option<&'a str>,
@@ -87,7 +85,7 @@ pub struct Place<'a> {
 }
 
 impl Rule {
-    /// Whether it speaks of this place.
+    /// Returns whether the rule applies.
     pub fn fits(&self, place: &Place<'_>) -> bool {
         let is = |pattern: &Option<String>, name: &str| {
             pattern
@@ -100,18 +98,18 @@ impl Rule {
     }
 }
 
-/// What the rules that fit say together: a level, and from which confidence on to run and to ask.
+/// Merges the level and the thresholds of all matching rules.
 pub fn ruled(rules: &[Rule], place: &Place<'_>) -> Rule {
-    let mut said = Rule::default();
+    let mut merged = Rule::default();
     for rule in rules.iter().filter(|r| r.fits(place)) {
-        said.level = rule.level.or(said.level);
-        said.execute_at = rule.execute_at.or(said.execute_at);
-        said.ask_at = rule.ask_at.or(said.ask_at);
+        merged.level = rule.level.or(merged.level);
+        merged.execute_at = rule.execute_at.or(merged.execute_at);
+        merged.ask_at = rule.ask_at.or(merged.ask_at);
     }
-    said
+    merged
 }
 
-/// The level that the evidence earns, and why.
+/// Returns the level that a history earns, and the reason.
 pub fn level(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
     match by_evidence(autonomy, origin, history) {
         (Level::Ask | Level::Auto, _) if origin == Origin::Linted => {
@@ -123,35 +121,37 @@ pub fn level(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, S
 }
 
 fn by_evidence(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
-    let (right, wrong) = (history.succeeded, history.failed);
-    let told = format!("{right} verified successes, {wrong} failures");
-    let share = right as f64 / (right + wrong).max(1) as f64;
-    if wrong >= 2 && share < autonomy.demote_below {
-        let least = autonomy.new.min(Level::Ask);
-        return (least, format!("demoted: {told}"));
+    let (successes, failures) = (history.succeeded, history.failed);
+    let summary = format!("{successes} verified successes, {failures} failures");
+    let share = successes as f64 / (successes + failures).max(1) as f64;
+    if failures >= 2 && share < autonomy.demote_below {
+        let demoted = autonomy.new.min(Level::Ask);
+        return (demoted, format!("demoted: {summary}"));
     }
     let needed = u64::from(autonomy.promote_after);
     if origin == Origin::Proven {
-        return (Level::Auto, format!("proven by test; {told}"));
+        return (Level::Auto, format!("proven by test; {summary}"));
     }
-    // A failure is made good by many successes, not by time.
-    let has_earned = needed > 0 && right >= needed.saturating_mul(1 + wrong.saturating_mul(4));
+    // Only successes offset a failure; time does not.
+    let has_earned =
+        needed > 0 && successes >= needed.saturating_mul(1 + failures.saturating_mul(4));
     if has_earned && share >= autonomy.demote_below {
-        return (Level::Auto, format!("earned: {told}"));
+        return (Level::Auto, format!("earned: {summary}"));
     }
     let (agreed, disagreed) = (history.agreed, history.disagreed);
-    let was_right = agreed as f64 / (agreed + disagreed).max(1) as f64;
+    let accuracy = agreed as f64 / (agreed + disagreed).max(1) as f64;
     if autonomy.new == Level::Shadow && needed > 0 && agreed >= needed {
-        let told = format!("{agreed} correct and {disagreed} incorrect decisions in shadow mode");
-        if was_right >= autonomy.demote_below {
-            return (Level::Ask, format!("earned: {told}"));
+        let summary =
+            format!("{agreed} correct and {disagreed} incorrect decisions in shadow mode");
+        if accuracy >= autonomy.demote_below {
+            return (Level::Ask, format!("earned: {summary}"));
         }
-        return (Level::Shadow, format!("not yet promoted: {told}"));
+        return (Level::Shadow, format!("not yet promoted: {summary}"));
     }
     let of = if needed > 0 {
-        format!("{told}; promotion needs {needed} consecutive successes")
+        format!("{summary}; promotion needs {needed} consecutive successes")
     } else {
-        told
+        summary
     };
     (autonomy.new, format!("not yet promoted: {of}"))
 }
@@ -174,16 +174,16 @@ mod tests {
     }
 
     #[test]
-    fn what_no_test_has_proven_asks_until_it_has_earned_more() {
+    fn an_unproven_playbook_needs_approval_until_promoted() {
         assert_eq!(of(Origin::Own, 0, 0), Level::Ask);
         assert_eq!(of(Origin::Own, 4, 0), Level::Ask);
         assert_eq!(of(Origin::Own, 5, 0), Level::Auto);
-        assert_eq!(of(Origin::Own, 5, 1), Level::Ask, "a failure weighs");
+        assert_eq!(of(Origin::Own, 5, 1), Level::Ask, "a failure delays it");
         assert_eq!(of(Origin::Own, 25, 1), Level::Auto);
     }
 
     #[test]
-    fn what_fails_asks_again_proven_or_not() {
+    fn repeated_failures_demote_a_proven_playbook() {
         assert_eq!(of(Origin::Proven, 0, 0), Level::Auto);
         assert_eq!(
             of(Origin::Proven, 0, 1),
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_right_in_shadow_may_ask() {
+    fn correct_shadow_decisions_promote_to_ask() {
         let autonomy = Autonomy {
             new: Level::Shadow,
             ..Autonomy::default()
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_rule_that_says_something_is_taken() {
+    fn the_last_matching_rule_wins_for_each_setting() {
         let rule = |playbook: &str, environment: &str, level, execute_at| Rule {
             playbook: Some(playbook.into()),
             environment: Some(environment.into()),
@@ -239,8 +239,8 @@ mod tests {
                 service,
                 environment,
             };
-            let said = ruled(&rules, &place);
-            (said.level.unwrap(), said.execute_at)
+            let merged = ruled(&rules, &place);
+            (merged.level.unwrap(), merged.execute_at)
         };
         assert_eq!(at(None, "staging"), (Level::Auto, None));
         assert_eq!(at(None, "production"), (Level::Ask, Some(0.95)));
@@ -249,15 +249,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn more_failures_never_earn_more(right in 0u64..10_000, wrong in 0u64..10_000, proven: bool) {
+        fn more_failures_never_earn_more(successes in 0u64..10_000, failures in 0u64..10_000, proven: bool) {
             let origin = if proven { Origin::Proven } else { Origin::Own };
-            prop_assert!(of(origin, right, wrong + 1) <= of(origin, right, wrong));
+            prop_assert!(of(origin, successes, failures + 1) <= of(origin, successes, failures));
         }
 
         #[test]
-        fn what_the_library_has_only_linted_never_runs_alone(right: u32, wrong in 0u64..3) {
+        fn a_linted_playbook_never_runs_unattended(successes: u32, failures in 0u64..3) {
             let autonomy = Autonomy { new: Level::Auto, ..Autonomy::default() };
-            let (level, _) = level(&autonomy, Origin::Linted, history(right.into(), wrong));
+            let (level, _) = level(&autonomy, Origin::Linted, history(successes.into(), failures));
             prop_assert_eq!(level, Level::Ask);
         }
     }

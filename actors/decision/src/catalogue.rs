@@ -1,39 +1,39 @@
-//! What can be chosen: playbooks as the search sees them, and the entries that stand for "hand it
-//! to a person". Made from parsed playbooks, or from the lines of a catalogue file for a replay.
+//! The entries to rank: playbooks and escalation classes. They come from parsed playbooks or, in a
+//! replay, from a catalogue file.
 
 use crate::log_pattern::LogPattern;
 use hale_model::{Direction, PlaybookName, Route};
 use hale_playbooks::{EventPattern, Header, Playbook, Remedy, SeriesPattern};
 use serde::Deserialize;
 
-/// One thing that can be chosen.
+/// A playbook or an escalation class.
 #[derive(Debug, Clone)]
 pub struct Entry {
-    /// The playbook's name; `escalate_…` for those that stand for a person.
+    /// The playbook's name, or `escalate_…` for an escalation class.
     pub name: PlaybookName,
     /// Its semantic version.
     pub version: String,
-    /// What trouble it is for and what it does.
+    /// The fault that it treats, and how.
     pub description: String,
-    /// For the lexical search.
+    /// Keywords for the lexical search.
     pub tags: Vec<String>,
     /// The services it is for; empty means the host itself or any service.
     pub services: Vec<String>,
-    /// Other products: found by it, but then it asks.
+    /// Other products that it matches, but only with approval.
     pub aliases: Vec<String>,
-    /// Words of trouble that look alike and must not be treated with it.
+    /// Phrases of similar faults that it must not treat.
     pub not_when: Vec<String>,
-    /// Series that move in an incident that it fits.
+    /// The series of its signature.
     pub series: Vec<SeriesPattern>,
-    /// Events of an incident that it fits.
+    /// The events of its signature.
     pub events: Vec<EventPattern>,
-    /// Log lines of an incident that it fits.
+    /// The log patterns of its signature.
     pub logs: Vec<LogPattern>,
-    /// Whether it may run again without harm.
+    /// Whether it is safe to repeat.
     pub idempotent: bool,
-    /// The most it may do unattended.
+    /// Its highest permitted route.
     pub max_route: Route,
-    /// Whether the host can be asked whether it fits, and could run there at all.
+    /// Whether probes can check that it applies and can run on the host.
     pub has_probes: bool,
     /// The names of its `recheck` probes.
     pub rechecked: Vec<String>,
@@ -45,8 +45,8 @@ pub struct Entry {
     pub begins_with_a_restart: bool,
     /// The kind of remedy, which determines its equivalent playbooks.
     pub remedy: Remedy,
-    /// Whether it stands for "hand it to a person".
-    pub is_person: bool,
+    /// Whether it is an escalation class.
+    pub is_escalation: bool,
 }
 
 /// A line of a catalogue file (the bench's format).
@@ -60,7 +60,7 @@ pub struct CatalogueLine {
     /// Globs over metric names.
     #[serde(default)]
     pub metrics: Vec<String>,
-    /// What it is for and what it does.
+    /// The fault that it treats, and how.
     pub description: String,
 }
 
@@ -92,13 +92,13 @@ impl From<Header> for Entry {
             begins_with_a_restart: header.begins_with_a_restart,
             remedy: header.remedy,
             has_probes: true,
-            is_person: false,
+            is_escalation: false,
         }
     }
 }
 
 impl Entry {
-    /// From a line of a catalogue file. `None` if its name is no playbook name.
+    /// Converts a line of a catalogue file. Returns `None` if the playbook name is invalid.
     pub fn of_line(line: CatalogueLine) -> Option<Self> {
         let series = line.metrics.into_iter();
         let series = series.map(|metric| SeriesPattern {
@@ -132,7 +132,7 @@ impl Entry {
             measuring: vec![],
             begins_with_a_restart: false,
             remedy: Remedy::Other,
-            is_person: false,
+            is_escalation: false,
         }
     }
 
@@ -141,7 +141,7 @@ impl Entry {
         self.tags.iter().any(|tag| tag == "restart")
     }
 
-    /// What the lexical search reads.
+    /// Returns the text that the lexical search indexes.
     pub fn lexical_text(&self) -> String {
         let mut text = format!(
             "{} {}",
@@ -159,7 +159,7 @@ impl Entry {
         text
     }
 
-    /// Whether a direction is the one that a pattern asks for.
+    /// Returns whether a direction satisfies a pattern.
     pub fn is_direction(pattern: &SeriesPattern, direction: Option<Direction>) -> bool {
         match (pattern.direction, direction) {
             (Some(wanted), Some(seen)) => wanted == seen,
@@ -249,14 +249,14 @@ const ESCALATION_CLASSES: &[(&str, &str)] = &[
     ),
 ];
 
-/// The entries that stand for a person.
-pub fn persons() -> Vec<Entry> {
+/// Returns an entry for each escalation class.
+pub fn escalations() -> Vec<Entry> {
     let named = ESCALATION_CLASSES
         .iter()
         .filter_map(|(name, d)| Some((PlaybookName::new(*name).ok()?, d)));
     named
         .map(|(name, d)| Entry {
-            is_person: true,
+            is_escalation: true,
             max_route: Route::Escalate,
             ..Entry::plain(name, (*d).to_owned())
         })
@@ -268,18 +268,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_is_never_a_playbook() {
-        let persons = persons();
-        assert_eq!(persons.len(), ESCALATION_CLASSES.len());
+    fn every_escalation_class_is_marked_as_one() {
+        let escalations = escalations();
+        assert_eq!(escalations.len(), ESCALATION_CLASSES.len());
         assert!(
-            persons
+            escalations
                 .iter()
-                .all(|e| e.is_person && e.name.as_str().starts_with("escalate_"))
+                .all(|e| e.is_escalation && e.name.as_str().starts_with("escalate_"))
         );
     }
 
     #[test]
-    fn a_line_with_an_impossible_name_is_no_entry() {
+    fn a_line_with_an_invalid_name_is_rejected() {
         let line = |name: &str| CatalogueLine {
             playbook: name.into(),
             services: vec![],

@@ -1,5 +1,5 @@
-//! The fitted numbers: weights of the conditional logit and the calibration, made by
-//! `model/fit.py` and committed with their version and their reliability table.
+//! The weights of the conditional logit and of the calibration. `model/fit.py` writes them, with a
+//! version and a reliability table.
 
 use crate::features::{self, Features};
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 const _: () = assert!(features::NAMES.len().is_multiple_of(5));
 
-/// What the calibration sees of a ranking.
+/// The inputs of the calibration.
 pub const CALIBRATION: [&str; 5] = [
     "log_odds",
     "margin_playbook",
@@ -19,60 +19,60 @@ pub const CALIBRATION: [&str; 5] = [
 
 /// The log-odds of a probability of 0.90, from which a playbook runs unattended.
 const UNATTENDED: f64 = 2.197;
-/// Up to these log-odds (0.88) a match is told as it was fitted.
-const CAUTIOUS_FROM: f64 = 2.0;
-/// For so much beyond what has to be reached, the told log-odds catch up with the fitted ones.
-const CATCHES_UP: f64 = 0.5;
+/// Log-odds (a probability of 0.88) up to which the fitted value is reported unchanged.
+const DISCOUNT_START: f64 = 2.0;
+/// Distance above the required log-odds at which the reported value equals the fitted one again.
+const CONVERGENCE_RANGE: f64 = 0.5;
 
-/// What a match rests on. Of those that are fitted at 0.90 to 0.97 one in twenty-five is wrong, as those figures
-/// say: too many to run unattended, unless the host speaks for them too.
+/// The basis of a match. Of matches fitted at 0.90 to 0.97, 1 in 25 is wrong. That is too many for
+/// unattended runs, unless observations on the host support them too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Support {
-    /// The text, and little or nothing that was observed.
+    /// Text, with few or no observations.
     Words,
     /// Several kinds of observation on the host.
     Observations,
 }
 
 impl Support {
-    /// The fitted log-odds that are told as [`UNATTENDED`]: 0.976 and 0.92.
-    const fn needs(self) -> f64 {
+    /// Returns the fitted log-odds that are reported as [`UNATTENDED`] (0.976 and 0.92).
+    const fn required(self) -> f64 {
         match self {
             Self::Words => 3.7,
             Self::Observations => 2.4,
         }
     }
 
-    /// Fitted log-odds as they are told: never higher, and in the same order.
-    fn cautious(self, z: f64) -> f64 {
-        let needs = self.needs();
-        let before = ((z - CAUTIOUS_FROM) / (needs - CAUTIOUS_FROM)).clamp(0.0, 1.0);
-        let beyond = ((z - needs) / CATCHES_UP).clamp(0.0, 1.0);
-        z - (needs - UNATTENDED) * (before - beyond)
+    /// Maps fitted log-odds to reported ones. The mapping is monotonic and never raises a value.
+    fn discounted(self, z: f64) -> f64 {
+        let required = self.required();
+        let before = ((z - DISCOUNT_START) / (required - DISCOUNT_START)).clamp(0.0, 1.0);
+        let beyond = ((z - required) / CONVERGENCE_RANGE).clamp(0.0, 1.0);
+        z - (required - UNATTENDED) * (before - beyond)
     }
 }
 
-/// One line of the reliability table: of the decisions in a band of confidence, how many were right.
+/// A row of the reliability table: the accuracy of the decisions in one band of confidence.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Reliability {
     /// The band's lower end.
     pub from: f64,
     /// The mean confidence in it.
     pub confidence: f64,
-    /// The share that was right.
+    /// The share of correct decisions.
     pub right: f64,
-    /// How many there were.
+    /// The number of decisions.
     pub count: u32,
 }
 
-/// The file's shape: by name, so that a file of another version is noticed.
+/// The file format. Values are keyed by name, so that a version mismatch can be detected.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CoefficientsFile {
-    /// Which fit this is.
+    /// The version of the fit.
     pub version: String,
-    /// Of the conditional logit, by the feature's name.
+    /// The weights of the conditional logit, by feature.
     pub weights: BTreeMap<String, f64>,
-    /// Of the calibration: `intercept`, and by the sign's name.
+    /// The calibration's `intercept` and its slope for each input.
     pub calibration: BTreeMap<String, f64>,
     /// Measured by cross-validation.
     pub reliability: Vec<Reliability>,
@@ -81,7 +81,7 @@ pub struct CoefficientsFile {
 /// The fitted numbers in the order of the features.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Coefficients {
-    /// Which fit this is.
+    /// The version of the fit.
     pub version: String,
     weights: Features,
     intercept: f64,
@@ -91,27 +91,26 @@ pub struct Coefficients {
 }
 
 impl Coefficients {
-    /// Those in this binary for rankings with the network's embedding.
+    /// Returns the coefficients for ranking with the embedding model.
     pub fn embedded() -> &'static Self {
         static FITTED: OnceLock<Coefficients> = OnceLock::new();
         FITTED.get_or_init(|| Self::read(include_str!("../model/coefficients.json")))
     }
 
-    /// Those for rankings at a glance.
-    pub fn of_a_glance() -> &'static Self {
+    /// Returns the coefficients for first-stage ranking.
+    pub fn first_stage() -> &'static Self {
         static FITTED: OnceLock<Coefficients> = OnceLock::new();
         FITTED.get_or_init(|| Self::read(include_str!("../model/glance.json")))
     }
 
     fn read(text: &str) -> Self {
         serde_json::from_str(text).map_or_else(
-            |_| Self::careful(),
+            |_| Self::zero_confidence(),
             |file: CoefficientsFile| Self::from(&file),
         )
     }
 
-    /// From weights in the order of [`features::NAMES`] and a calibration in that of
-    /// [`CALIBRATION`].
+    /// Takes weights in the order of [`features::NAMES`] and slopes in that of [`CALIBRATION`].
     pub fn new(
         version: String,
         weights: Features,
@@ -127,8 +126,8 @@ impl Coefficients {
         }
     }
 
-    /// Sure of nothing: everything goes to a person. In place of a file that can't be read.
-    fn careful() -> Self {
+    /// Returns coefficients that escalate everything. They replace an unreadable file.
+    fn zero_confidence() -> Self {
         Self::new(
             "none".into(),
             [0.0; features::NAMES.len()],
@@ -137,9 +136,9 @@ impl Coefficients {
         )
     }
 
-    /// The conditional logit's score.
+    /// Returns the score of the conditional logit.
     pub fn score(&self, features: &Features) -> f64 {
-        // Three sums, which do not wait for each other.
+        // Three independent sums shorten the dependency chain.
         let [weights, features] = [&self.weights, features].map(|v| v.as_chunks::<5>().0);
         let sums = weights.iter().zip(features).map(|(weights, features)| {
             let products = weights.iter().zip(features).map(|(w, f)| w * f);
@@ -148,11 +147,20 @@ impl Coefficients {
         sums.sum()
     }
 
-    /// The probability that the first playbook of a ranking is the right one (Platt, "Probabilistic
-    /// Outputs for Support Vector Machines", 1999, over several signs instead of one score).
-    pub fn calibrate(&self, signs: &[f64; CALIBRATION.len()], support: Support) -> f64 {
-        let z: f64 = self.slopes.iter().zip(signs).map(|(w, s)| w * s).sum();
-        1.0 / (1.0 + (-support.cautious(z + self.intercept)).exp())
+    /// Returns the probability that the first playbook is correct. This is Platt scaling
+    /// ("Probabilistic Outputs for Support Vector Machines", 1999) with several inputs.
+    pub fn calibrate(
+        &self,
+        calibration_inputs: &[f64; CALIBRATION.len()],
+        support: Support,
+    ) -> f64 {
+        let z: f64 = self
+            .slopes
+            .iter()
+            .zip(calibration_inputs)
+            .map(|(w, s)| w * s)
+            .sum();
+        1.0 / (1.0 + (-support.discounted(z + self.intercept)).exp())
     }
 }
 
@@ -175,31 +183,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn caution_lowers_what_is_rather_sure_and_turns_no_order_around() {
+    fn the_discount_lowers_borderline_confidence_and_preserves_order() {
         let mut slopes = [0.0; CALIBRATION.len()];
         slopes[0] = 1.0;
         let plain = Coefficients::new(String::new(), [0.0; features::NAMES.len()], 0.0, slopes);
-        let told = |z: f64, support| {
-            let mut signs = [0.0; CALIBRATION.len()];
-            signs[0] = z;
-            plain.calibrate(&signs, support)
+        let reported = |z: f64, support| {
+            let mut calibration_inputs = [0.0; CALIBRATION.len()];
+            calibration_inputs[0] = z;
+            plain.calibrate(&calibration_inputs, support)
         };
         let fitted = |z: f64| 1.0 / (1.0 + (-z).exp());
         for support in [Support::Words, Support::Observations] {
-            let told = |z| told(z, support);
+            let reported = |z| reported(z, support);
             for (a, b) in (-60..80).map(|n| (f64::from(n) / 10.0, f64::from(n + 1) / 10.0)) {
-                assert!(told(a) < told(b), "{a}");
-                assert!(told(a) <= fitted(a), "{a}");
+                assert!(reported(a) < reported(b), "{a}");
+                assert!(reported(a) <= fitted(a), "{a}");
             }
-            assert_eq!((told(0.5), told(4.5)), (fitted(0.5), fitted(4.5)));
-            assert!(told(2.3) < 0.90 && fitted(2.3) > 0.90);
+            assert_eq!((reported(0.5), reported(4.5)), (fitted(0.5), fitted(4.5)));
+            assert!(reported(2.3) < 0.90 && fitted(2.3) > 0.90);
         }
-        assert!(told(3.6, Support::Words) < 0.90 && told(3.8, Support::Words) > 0.90);
-        assert!(told(2.5, Support::Observations) > 0.90);
+        assert!(reported(3.6, Support::Words) < 0.90 && reported(3.8, Support::Words) > 0.90);
+        assert!(reported(2.5, Support::Observations) > 0.90);
     }
 
     #[test]
-    fn the_committed_coefficients_know_every_feature() {
+    fn the_committed_coefficients_cover_every_feature() {
         let text = include_str!("../model/coefficients.json");
         let file: CoefficientsFile = serde_json::from_str(text).unwrap();
         assert!(
@@ -229,8 +237,11 @@ mod tests {
     }
 
     #[test]
-    fn coefficients_that_cannot_be_read_are_sure_of_nothing() {
-        let signs = [6.0; CALIBRATION.len()];
-        assert!(Coefficients::careful().calibrate(&signs, Support::Observations) < 0.01);
+    fn unreadable_coefficients_give_no_confidence() {
+        let calibration_inputs = [6.0; CALIBRATION.len()];
+        assert!(
+            Coefficients::zero_confidence().calibrate(&calibration_inputs, Support::Observations)
+                < 0.01
+        );
     }
 }

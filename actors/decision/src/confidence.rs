@@ -102,7 +102,7 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
         false => Support::Words,
     };
     let coefficients = ranking.stage.coefficients();
-    let mut p = coefficients.calibrate(&ranking.signs, support);
+    let mut p = coefficients.calibrate(&ranking.calibration_inputs, support);
     if ranking.is_other_product {
         let is_named = ranking.is_nearest_by_sentence || first.evidence.logs > 0;
         p = p.min(if is_named || !is_live {
@@ -112,7 +112,7 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
         });
     }
     if first.evidence.is_refuted {
-        p = p.min(if first.is_shown() {
+        p = p.min(if first.has_strong_match() {
             MAX_DISPUTED
         } else {
             MAX_REFUTED
@@ -121,7 +121,7 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
     if ranking.danger.is_some() {
         p = p.min(MAX_DANGEROUS);
     }
-    if (is_live || ranking.stage == Stage::Fast) && !is_told_apart(ranking) {
+    if (is_live || ranking.stage == Stage::Fast) && !is_distinguished(ranking) {
         p = p.min(MAX_NOT_NEAREST);
     }
     if is_live && first.evidence.kinds() < KINDS_NEEDED {
@@ -132,19 +132,19 @@ pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
 
 /// Returns whether the first playbook has the closest description, a matching log line, or a
 /// confirming strong probe.
-pub(crate) fn is_told_apart(ranking: &Ranking) -> bool {
-    let has_evidence = |first: &Candidate| first.evidence.logs > 0 || first.is_shown();
+pub(crate) fn is_distinguished(ranking: &Ranking) -> bool {
+    let has_evidence = |first: &Candidate| first.evidence.logs > 0 || first.has_strong_match();
     ranking.is_nearest_by_sentence || ranking.playbooks.first().is_some_and(has_evidence)
 }
 
 /// Estimates how many successes the playbook caused, by discounting the rate at which the fault
 /// resolves without intervention.
-fn helped(history: &History) -> f64 {
-    let (right, wrong) = (history.succeeded as f64, history.failed as f64);
-    let away = history.went_away as f64;
-    match away {
-        0.0 => right,
-        _ => right * (1.0 - away / (away + right + wrong)),
+fn attributed_successes(history: &History) -> f64 {
+    let (successes, failures) = (history.succeeded as f64, history.failed as f64);
+    let self_resolved = history.went_away as f64;
+    match self_resolved {
+        0.0 => successes,
+        _ => successes * (1.0 - self_resolved / (self_resolved + successes + failures)),
     }
 }
 
@@ -156,12 +156,12 @@ pub fn confidence(
     recurrence_30d: u32,
     policy: &Policy,
 ) -> Confidence {
-    let wrong = history.failed as f64;
-    let right = helped(&history);
-    let believed = PRIOR.0 / (PRIOR.0 + PRIOR.1);
+    let failures = history.failed as f64;
+    let successes = attributed_successes(&history);
+    let prior_mean = PRIOR.0 / (PRIOR.0 + PRIOR.1);
     // The mean of a Beta posterior, against the mean of its prior.
-    let mean = (PRIOR.0 + right) / (PRIOR.0 + PRIOR.1 + right + wrong);
-    let history = (mean - believed) * HISTORY_WEIGHT;
+    let mean = (PRIOR.0 + successes) / (PRIOR.0 + PRIOR.1 + successes + failures);
+    let history = (mean - prior_mean) * HISTORY_WEIGHT;
     let base = (similarity + history).clamp(0.0, 1.0);
     let bonus = (f64::from(recurrence_30d) * RECURRENCE_BONUS).min(MAX_RECURRENCE_BONUS);
     let next = [policy.ask, policy.execute]
@@ -169,12 +169,12 @@ pub fn confidence(
         .find(|t| *t > base)
         .unwrap_or(1.0);
     // Stay just below the next threshold.
-    let room = if next < 1.0 {
+    let headroom = if next < 1.0 {
         next - 1e-4 - base
     } else {
         1.0 - base
     };
-    let recurrence = bonus.min(room).max(0.0);
+    let recurrence = bonus.min(headroom).max(0.0);
     Confidence {
         similarity,
         history,
@@ -185,14 +185,14 @@ pub fn confidence(
 
 /// How the probes of a decision ran. Later variants give less information.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Looked {
+pub enum ProbeStatus {
     /// No probes were needed.
     #[default]
-    Nothing,
+    NotNeeded,
     /// Probes ran, with or without a shared lease.
-    Under(Share),
+    Ran(Share),
     /// The probes timed out.
-    Unanswered,
+    TimedOut,
 }
 
 /// The input of the gates.
@@ -205,7 +205,7 @@ pub struct GateInput<'a> {
     /// The search result.
     pub ranking: &'a Ranking,
     /// How the probes ran; of several rounds, the least informative.
-    pub looked: &'a Looked,
+    pub probe_status: &'a ProbeStatus,
     /// The entries that the candidates refer to.
     pub entries: &'a [Entry],
     /// Verified outcomes of the first playbook on the incident's service.
@@ -278,8 +278,8 @@ pub fn hold_to(decision: &mut Decision, policy: &Policy) {
 
 /// Returns whether a playbook matches but needs approval because the incident keeps recurring.
 pub fn asks_for_the_cause(decision: &Decision) -> bool {
-    let mut held_back = decision.gates.iter().filter(|g| !g.passed);
-    decision.route == Route::Ask && held_back.any(|g| g.name == gates::ROOT_CAUSE)
+    let mut failed_gates = decision.gates.iter().filter(|g| !g.passed);
+    decision.route == Route::Ask && failed_gates.any(|g| g.name == gates::ROOT_CAUSE)
 }
 
 /// Returns whether log lines read like a known fault that nothing measured confirms, while the
@@ -297,9 +297,9 @@ pub fn is_contradicted(input: &GateInput<'_>) -> bool {
 
 /// Returns whether no playbook matches, or the host's evidence does not confirm the best match.
 pub fn is_a_guess(decision: &Decision) -> bool {
-    let mut held_back = decision.gates.iter().filter(|g| !g.passed);
+    let mut failed_gates = decision.gates.iter().filter(|g| !g.passed);
     decision.route == Route::Escalate
-        || held_back.any(|g| [gates::EVIDENCE, gates::DIAGNOSIS].contains(&&*g.name))
+        || failed_gates.any(|g| [gates::EVIDENCE, gates::DIAGNOSIS].contains(&&*g.name))
 }
 
 fn matched(entry: &Entry, candidate: &Candidate, similarity: f64) -> Match {
@@ -345,7 +345,7 @@ fn rationale(
             format_confidence(c.total)
         );
     }
-    let sureness = format!(
+    let summary = format!(
         "The top candidate is {}, with confidence {} (similarity {:.2}, history {:+.2}, \
          recurrence {:+.2})",
         first.playbook,
@@ -354,21 +354,21 @@ fn rationale(
         c.history,
         c.recurrence
     );
-    let held_back: Vec<&str> = gates
+    let failed_gates: Vec<&str> = gates
         .iter()
         .filter(|g| !g.passed)
         .map(|g| g.name.as_str())
         .collect();
-    match (route, held_back.is_empty()) {
+    match (route, failed_gates.is_empty()) {
         // `Decision::require_approval` looks for "; every gate passed".
-        (Route::Execute, _) => format!("{sureness}; every gate passed, so it runs."),
+        (Route::Execute, _) => format!("{summary}; every gate passed, so it runs."),
         (Route::Ask, _) => format!(
-            "{sureness}; approval is required (failed gates: {}).",
-            held_back.join(", ")
+            "{summary}; approval is required (failed gates: {}).",
+            failed_gates.join(", ")
         ),
         (Route::Escalate, _) => format!(
-            "{sureness}; the incident is escalated (failed gates: {}).",
-            held_back.join(", ")
+            "{summary}; the incident is escalated (failed gates: {}).",
+            failed_gates.join(", ")
         ),
     }
 }
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_away_by_itself_earns_less() {
+    fn successes_count_less_if_the_fault_often_resolves_itself() {
         let with = |went_away| {
             let history = History {
                 succeeded: 10,

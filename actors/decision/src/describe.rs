@@ -1,6 +1,6 @@
-//! An incident as text: once for the embedding, once for people. What is embedded holds the words
-//! of the trouble and nothing else: sentences about hosts, tags, sigma and trend make all incidents
-//! alike (measured: a tenth fewer right answers).
+//! Renders an incident as text, for the embedding model and for operators. The embedded text
+//! describes only the fault: hosts, tags, sigma and trend make all incidents look alike, which was
+//! measured to cost a tenth of the correct matches.
 
 use crate::query::{Moved, Query};
 use crate::words;
@@ -9,13 +9,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// How many series, events and consumers are told.
-const TOLD: usize = 6;
+/// Limit on the series, events and consumers that a text lists.
+const MAX_LISTED: usize = 6;
 /// The longest text of one event, in bytes.
 const MAX_EVENT_BYTES: usize = 240;
 
-/// The incident with each service called by what software it is, where that is known: what is known
-/// of PostgreSQL is known of an `orders-db` too.
+/// Replaces service names with their software, so that PostgreSQL playbooks match `orders-db`.
 pub fn by_software<'i>(
     incident: &'i Incident,
     software: &BTreeMap<ServiceName, String>,
@@ -43,22 +42,22 @@ pub fn by_software<'i>(
     Cow::Owned(incident)
 }
 
-/// The text that is embedded: metric names as words with their direction, what takes the most, and
-/// log lines without what differs between two of a kind.
+/// Returns the text to embed: metric names with their direction, top consumers, and log lines without
+/// their variable parts.
 pub fn describe(incident: &Incident) -> String {
     let mut parts: Vec<String> = vec![];
-    for anomaly in incident.anomalies.iter().take(TOLD) {
+    for anomaly in incident.anomalies.iter().take(MAX_LISTED) {
         push_once(&mut parts, series_in_words(incident, anomaly));
     }
-    for consumer in incident.top_consumers.iter().take(TOLD) {
-        push_once(&mut parts, words::without_particulars(&consumer.text));
+    for consumer in incident.top_consumers.iter().take(MAX_LISTED) {
+        push_once(&mut parts, words::without_variables(&consumer.text));
     }
-    for event in incident.events.iter().take(TOLD) {
+    for event in incident.events.iter().take(MAX_LISTED) {
         push_once(&mut parts, event_in_words(event));
     }
     let text = parts.join(". ");
     match &incident.service {
-        // A log line seldom says whose it is.
+        // A log line rarely names its service.
         Some(service) if !text.contains(service.as_str()) => format!("{service}: {text}"),
         _ => text,
     }
@@ -70,8 +69,7 @@ fn push_once(parts: &mut Vec<String>, part: String) {
     }
 }
 
-/// `database.connections_utilization` of postgresql, above: "postgresql connections utilization
-/// high".
+/// Describes a series in words, such as "postgresql connections utilization high".
 fn series_in_words(incident: &Incident, anomaly: &Anomaly) -> String {
     let reading = &anomaly.reading;
     let service = reading.service.as_ref().or(incident.service.as_ref());
@@ -88,17 +86,17 @@ fn series_in_words(incident: &Incident, anomaly: &Anomaly) -> String {
         "health" if name == "up" => "health check".to_owned(),
         _ => words::humanise(name),
     };
-    let way = match (group, reading.direction()) {
+    let side = match (group, reading.direction()) {
         ("health", Direction::Below) => "down",
         (_, Direction::Above) => "high",
         (_, Direction::Below) => "low",
     };
-    // A mount or a check's name tells which; a pid or a device number does not.
+    // A mount point or a check's name carries meaning; a PID or a device number does not.
     let label = ["mount", "name", "check", "unit", "state"]
         .iter()
         .find_map(|l| reading.series.labels.get(*l));
     let label = label.map(|l| format!(" {l}")).unwrap_or_default();
-    format!("{} {name}{label} {way}", words::humanise(subject))
+    format!("{} {name}{label} {side}", words::humanise(subject))
         .trim()
         .to_owned()
 }
@@ -110,26 +108,26 @@ fn event_in_words(event: &Event) -> String {
         &event.message
     };
     let cut = text.floor_char_boundary(MAX_EVENT_BYTES);
-    words::without_particulars(&text[..cut])
+    words::without_variables(&text[..cut])
 }
 
-/// The incident as the search sees it.
+/// Builds the ranking query for an incident.
 pub fn query(incident: &Incident) -> Query {
     let mut moved: Vec<Moved> = incident.anomalies.iter().map(Moved::from).collect();
-    // A check that fails says what its series says, which may be too young to be judged.
+    // A failing check stands in for its series, which may not have a baseline yet.
     let failing = incident
         .events
         .iter()
         .filter(|e| e.source == EventSource::Health);
     for event in failing {
-        let (metric, way) = match event.message.starts_with("health check ") {
+        let (metric, side) = match event.message.starts_with("health check ") {
             true => ("health.up", Direction::Below),
             false => ("check.state", Direction::Above),
         };
         if !moved.iter().any(|m| m.metric == metric) {
             moved.push(Moved {
                 metric: metric.to_owned(),
-                direction: Some(way),
+                direction: Some(side),
                 severity: incident.severity,
             });
         }
@@ -146,7 +144,7 @@ pub fn query(incident: &Incident) -> Query {
             .as_ref()
             .map(|s| s.as_str().to_owned())
             .or_else(|| incident.tags.get("service").cloned()),
-        service_is_sure: incident.service.is_some(),
+        is_own_service: incident.service.is_some(),
         moved,
         events: structured.cloned().collect(),
         logs: logs.filter(|l| !l.is_empty()).collect(),
@@ -163,8 +161,7 @@ pub fn query(incident: &Incident) -> Query {
     }
 }
 
-/// One line for people, written when an incident opens: its failing downstream, if one is known,
-/// and its most severe signal.
+/// Returns an incident's title: its failing downstream, if known, and its most severe signal.
 pub fn title(incident: &Incident) -> String {
     let of = match &incident.service {
         Some(service) => format!("{service} on {}", incident.host),
@@ -187,17 +184,17 @@ pub fn title(incident: &Incident) -> String {
     }
 }
 
-/// The whole story for people: `why`, notifications, records.
+/// Returns the full description for `hale why`, notifications and records.
 pub fn narrative(incident: &Incident) -> String {
     let mut text = format!(
         "{} {}",
-        capital(incident.severity.as_str()),
-        of_whom(incident)
+        capitalize(incident.severity.as_str()),
+        scope(incident)
     );
-    for anomaly in incident.anomalies.iter().take(TOLD) {
-        let _ = write!(text, " {}", anomaly_for_people(anomaly));
+    for anomaly in incident.anomalies.iter().take(MAX_LISTED) {
+        let _ = write!(text, " {}", anomaly_sentence(anomaly));
     }
-    for event in incident.events.iter().take(TOLD) {
+    for event in incident.events.iter().take(MAX_LISTED) {
         let cut = event.message.floor_char_boundary(MAX_EVENT_BYTES);
         let times = if event.count > 1 {
             format!(" ({} times)", event.count)
@@ -211,7 +208,7 @@ pub fn narrative(incident: &Incident) -> String {
             event.message[..cut].trim()
         );
     }
-    for consumer in incident.top_consumers.iter().take(TOLD) {
+    for consumer in incident.top_consumers.iter().take(MAX_LISTED) {
         let _ = write!(
             text,
             " Most of the {} is taken by {}.",
@@ -226,7 +223,7 @@ pub fn narrative(incident: &Incident) -> String {
     text
 }
 
-fn of_whom(incident: &Incident) -> String {
+fn scope(incident: &Incident) -> String {
     let service = incident
         .service
         .as_ref()
@@ -243,7 +240,7 @@ fn of_whom(incident: &Incident) -> String {
     )
 }
 
-fn anomaly_for_people(anomaly: &Anomaly) -> String {
+fn anomaly_sentence(anomaly: &Anomaly) -> String {
     let r = &anomaly.reading;
     let mut text = format!(
         "{} is {}, {} its usual {} ({})",
@@ -271,11 +268,11 @@ fn anomaly_for_people(anomaly: &Anomaly) -> String {
 }
 
 fn sigma(sigma: f64) -> String {
-    let way = if sigma >= 0.0 { "above" } else { "below" };
-    format!("{:.1}σ {way}", sigma.abs().min(999.0))
+    let side = if sigma >= 0.0 { "above" } else { "below" };
+    format!("{:.1}σ {side}", sigma.abs().min(999.0))
 }
 
-/// Three significant digits at most, without an exponent for what people meet.
+/// Formats a number without an exponent, with fewer decimals as it grows.
 fn number(value: f64) -> String {
     let magnitude = value.abs();
     let text = match magnitude {
@@ -291,7 +288,7 @@ fn number(value: f64) -> String {
     }
 }
 
-fn capital(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars
         .next()

@@ -24,7 +24,7 @@ fn merge_confirmed_restarts(entries: &[Entry], playbooks: &mut [Candidate]) {
     let restarts = |k: &Candidate| {
         let entry = &entries[k.entry];
         let is_restart = entry.begins_with_a_restart || entry.remedy == Remedy::GenericRestart;
-        is_restart && k.is_shown() && !k.evidence.is_refuted
+        is_restart && k.has_strong_match() && !k.evidence.is_refuted
     };
     let Some((first, others)) = playbooks.split_first_mut().filter(|(k, _)| restarts(k)) else {
         return;
@@ -43,9 +43,12 @@ fn merge_generic_and_partial(entries: &[Entry], playbooks: &mut [Candidate]) {
     };
     let is_specific = |k: &Candidate| !entries[k.entry].services.is_empty();
     // If the two are close, prefer the product-specific restart.
-    if let Some(generic) = playbooks.first().filter(|k| is_generic(k) && k.is_shown()) {
+    if let Some(generic) = playbooks
+        .first()
+        .filter(|k| is_generic(k) && k.has_strong_match())
+    {
         let is_close = |k: &Candidate| k.probability >= CLOSE_SHARE * generic.probability;
-        let fits = |k: &Candidate| k.evidence.service && k.is_shown() && is_close(k);
+        let fits = |k: &Candidate| k.evidence.service && k.has_strong_match() && is_close(k);
         let is_preferred = |k: &Candidate| is_specific(k) && is_restart(k) && fits(k);
         if let Some(at) = playbooks.iter().position(is_preferred) {
             playbooks[..=at].rotate_right(1);
@@ -57,7 +60,7 @@ fn merge_generic_and_partial(entries: &[Entry], playbooks: &mut [Candidate]) {
     let is_partial = |k: &Candidate| entries[k.entry].remedy == Remedy::PartialRestart;
     let is_confirmed_remedy = |k: &Candidate| {
         let is_one = is_partial(k) || is_specific(k) && is_restart(k);
-        is_one && k.is_shown() && !k.evidence.is_refuted
+        is_one && k.has_strong_match() && !k.evidence.is_refuted
     };
     let (first_is_confirmed, first_is_partial) = (is_confirmed_remedy(first), is_partial(first));
     let is_counterpart = |k: &Candidate| {
@@ -71,10 +74,14 @@ fn merge_generic_and_partial(entries: &[Entry], playbooks: &mut [Candidate]) {
         return;
     }
     // If neither is product-specific, probes must confirm both.
-    let (is_shown, first_is_generic) = (first.is_shown(), is_generic(first));
+    let (has_strong_match, first_is_generic) = (first.has_strong_match(), is_generic(first));
     let agrees = |k: &Candidate| match first_is_specific {
         true => is_generic(k),
-        false => is_shown && k.is_shown() && (is_generic(k) || first_is_generic && !is_specific(k)),
+        false => {
+            has_strong_match
+                && k.has_strong_match()
+                && (is_generic(k) || first_is_generic && !is_specific(k))
+        }
     };
     for other in others
         .iter_mut()

@@ -1,6 +1,5 @@
-//! What the host itself says for a playbook: the series of its signature moved the right way, its
-//! log lines appeared, the service is the one it is for, and what is short is taken by what it
-//! cleans up. Text may be vague; these are observations.
+//! Scores the observations that support a playbook: its signature's series and log lines, the
+//! service, the top consumers and its probes.
 
 use crate::catalogue::Entry;
 use crate::log_pattern::Lines;
@@ -10,56 +9,53 @@ use crate::words;
 use hale_model::{Finding, SeriesKey, Severity};
 use hale_playbooks::SeriesPattern;
 
-/// Log-likelihood ratios: how many times likelier, as a power of e, an observation is when the
-/// playbook fits than when it does not. Set by judgement, on the careful side (a matched log line
-/// 12:1, a moved series 6:1, the service 3:1, a consumer 5:1), until enough verified outcomes are
-/// there to fit them.
+/// Natural log-likelihood ratios of a matching log line (12:1), series (6:1), service (3:1) and
+/// consumer (5:1). They are conservative estimates; fitting them needs more verified outcomes.
 const LOG: f64 = 2.5;
 const SERIES: f64 = 1.8;
 const SERVICE: f64 = 1.1;
 const CONSUMER: f64 = 1.6;
-/// What a probe of the playbook says, found or not: one that all but settles it, and one that does
-/// not. What is missing tells more than what is there, since acting on it may do harm.
+/// The ratios of a strong or weak probe that matches, and of one that does not. A mismatch weighs
+/// more, because acting despite it may do harm.
 const STRONG: (f64, f64) = (2.0, -4.0);
 const WEAK: (f64, f64) = (0.7, -0.9);
-/// All probes together say this much at most.
+/// The upper and lower limits on the sum of all probes.
 const PROBES: (f64, f64) = (4.0, -7.0);
-/// What it says besides where the fault itself was found (400:1): more than words and signature lend to
-/// a playbook that only reads like the incident.
+/// Bonus for a probe that finds the fault itself (400:1). It outweighs text and signature matches.
 const DECISIVE: f64 = 6.0;
-/// However many fit, one that all but settles it against the playbook leaves no more than this.
+/// The upper limit on that sum if a strong probe contradicts the playbook.
 const REFUTED: f64 = -5.0;
-/// What can't run here is not chosen, whatever speaks for it.
+/// The score of a playbook that cannot run on this host. No evidence outweighs it.
 const RULED_OUT: f64 = -50.0;
 /// A further series or line of the same signature adds this share of the first.
 const FURTHER: f64 = 0.4;
 
-/// What speaks for one candidate.
+/// The observations that support or contradict a candidate.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Evidence {
-    /// How many of its series moved the right way, warning or worse.
+    /// How many of its series moved in the expected direction, at warning severity or higher.
     pub series: u32,
     /// How many of its log expressions and event patterns matched.
     pub logs: u32,
-    /// The incident is about a service that it is for.
+    /// It applies to the incident's service.
     pub service: bool,
-    /// What is short is taken by what it speaks of.
+    /// Its text mentions a top consumer.
     pub consumer: bool,
-    /// How many of its probes found what it is for, and how many did not.
+    /// How many of its probes matched.
     pub found: u32,
     /// How many did not.
     pub missed: u32,
-    /// What the probes say, as a log-likelihood ratio.
+    /// The log-likelihood ratio of the probe results.
     pub probes: f64,
-    /// Whether one that all but settles it speaks against it.
+    /// Whether a strong probe contradicts it.
     pub is_refuted: bool,
-    /// One of its series that is not derived from logs moved the right way.
+    /// One of the matching series is not derived from logs.
     pub has_measured_series: bool,
 }
 
 impl Evidence {
-    /// How many kinds of observation there are; they are told apart because two series of one
-    /// service move together, while a series and a log line that agree do so for a reason.
+    /// Counts the kinds of observation. Two series of one service are correlated, whereas a series
+    /// and a log line confirm each other.
     pub fn kinds(&self) -> u32 {
         let yes = |b: bool| u32::from(b);
         yes(self.series > 0)
@@ -69,26 +65,26 @@ impl Evidence {
             + yes(self.found > 0 && !self.is_refuted)
     }
 
-    /// The sum of the log-likelihood ratios.
+    /// Returns the sum of the log-likelihood ratios.
     pub fn score(&self) -> f64 {
         let one = |b: bool, weight: f64| if b { weight } else { 0.0 };
         self.of_lines()
-            + several(self.series, SERIES)
+            + combined(self.series, SERIES)
             + one(self.service, SERVICE)
             + one(self.consumer, CONSUMER)
             + self.probes
     }
 
-    /// What its log lines are of that sum.
+    /// Returns the part of that sum that comes from log lines.
     pub(crate) fn of_lines(&self) -> f64 {
-        several(self.logs, LOG)
+        combined(self.logs, LOG)
     }
 
-    /// Takes in what the probes of its entry found.
+    /// Replaces the probe results.
     pub fn diagnosed(&mut self, entry: &Entry, findings: &[Finding]) {
         (self.found, self.missed, self.probes, self.is_refuted) = (0, 0, 0.0, false);
         for finding in findings {
-            let (fits, not) = if finding.is_strong { STRONG } else { WEAK };
+            let (fits, mismatch) = if finding.is_strong { STRONG } else { WEAK };
             match finding.found {
                 Some(true) => {
                     self.found += 1;
@@ -96,14 +92,14 @@ impl Evidence {
                 }
                 Some(false) => {
                     self.missed += 1;
-                    self.probes += not;
+                    self.probes += mismatch;
                     self.is_refuted |= finding.is_strong;
                 }
                 None => {}
             }
         }
-        let most = if self.is_refuted { REFUTED } else { PROBES.0 };
-        self.probes = self.probes.clamp(PROBES.1, most);
+        let limit = if self.is_refuted { REFUTED } else { PROBES.0 };
+        self.probes = self.probes.clamp(PROBES.1, limit);
         let is_the_fault = |f: &Finding| f.found == Some(true) && entry.decisive.contains(&f.probe);
         if !self.is_refuted && findings.iter().any(is_the_fault) {
             self.probes += DECISIVE;
@@ -114,15 +110,15 @@ impl Evidence {
     }
 }
 
-/// What so many observations of one kind weigh together.
-fn several(n: u32, weight: f64) -> f64 {
+/// Returns the combined weight of `n` observations of one kind.
+fn combined(n: u32, weight: f64) -> f64 {
     match n {
         0 => 0.0,
         n => weight * (1.0 + FURTHER * f64::from(n.min(4) - 1)),
     }
 }
 
-/// What a query has of evidence, entry by entry. Only a real host's signals count; a bare text has none.
+/// Returns a function that finds an entry's evidence in a query. Only a live query has any.
 pub fn of(query: &Query) -> impl Fn(&Entry) -> Evidence {
     let lines = query
         .logs
@@ -145,7 +141,7 @@ pub(crate) fn is_measured_by(entry: &Entry, moved: &Moved) -> bool {
 }
 
 fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
-    if !query.is_live || entry.is_person {
+    if !query.is_live || entry.is_escalation {
         return Evidence::default();
     }
     let series = entry.series.iter();
@@ -154,8 +150,8 @@ fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
     let events = entry.events.iter();
     let events = events.filter(|pattern| query.events.iter().any(|e| pattern.matches(e)));
     let (series, logs) = (count(series), count(logs).saturating_add(count(events)));
-    // A service's name or a consumer is no evidence alone: it only confirms what was observed.
-    // An alert is an observation of its service, which says nothing for a general playbook.
+    // A service or a consumer only confirms another observation. An alert is an observation of its
+    // service, so it does not support a generic playbook.
     let is_observed = series + logs > 0 || query.is_alerted && !entry.services.is_empty();
     Evidence {
         series,
@@ -171,19 +167,19 @@ fn count<T>(items: impl Iterator<Item = T>) -> u32 {
     u32::try_from(items.count()).unwrap_or(u32::MAX)
 }
 
-/// A playbook for any service fits every incident of a service, and none of the bare host.
+/// A generic playbook applies to every service, but not to an incident of the host itself.
 fn is_for_service(query: &Query, entry: &Entry) -> bool {
-    let Some(service) = query.service.as_deref().filter(|_| query.service_is_sure) else {
+    let Some(service) = query.service.as_deref().filter(|_| query.is_own_service) else {
         return false;
     };
     let product = products::of_service(service);
-    let is_it = |s: &String| {
+    let is_same = |s: &String| {
         s.eq_ignore_ascii_case(service) || (product.is_some() && products::of_service(s) == product)
     };
-    entry.services.is_empty() || entry.services.iter().any(is_it)
+    entry.services.is_empty() || entry.services.iter().any(is_same)
 }
 
-/// Words of consumers that name the measure, not the thing.
+/// Terms in a consumer's text that do not identify it, such as units and common directories.
 const MEASURES: &[&str] = &[
     "file",
     "under",

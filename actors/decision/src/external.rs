@@ -1,39 +1,38 @@
-//! Another model in the place of the embedded one: its vectors of the library's texts, and what they say
-//! of an incident.
+//! Ranks with the vectors of an external embedding model.
 //!
-//! The search's coefficients and its calibration were fitted to the embedded model's cosines, and every
-//! model has a scale of its own. So the other model says in which *order* the playbooks are near to a text,
-//! and they are given the embedded model's values in that order: quantile normalisation (Bolstad et al.,
-//! Bioinformatics 19(2), 2003). No answer can put a cosine beyond what the calibration has seen.
+//! The coefficients are fitted to the embedded model's cosines, and every model has its own scale.
+//! The external model therefore only orders the playbooks, which receive the embedded model's values
+//! in that order. This quantile normalisation (Bolstad et al., Bioinformatics 19(2), 2003) keeps
+//! every cosine within the calibrated range.
 
 use crate::embed::Embedding;
 use crate::features::Similar;
 use crate::rank::{Ranker, sentences};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest vector that is taken: the library's take some 9 kB for each dimension.
+/// Limit on a vector's length. The library's vectors take about 9 kB per dimension.
 pub const MAX_DIMENSIONS: usize = 4096;
 
-/// Why another model's vectors can't be used.
+/// Why an external model's vectors cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
     /// More or fewer vectors than texts.
     #[error("the endpoint returned {vectors} vectors for {texts} texts")]
     Count {
-        /// How many were asked for.
+        /// The number of texts sent.
         texts: usize,
-        /// How many came.
+        /// The number of vectors received.
         vectors: usize,
     },
     /// Empty, too long, all zeros, or not finite.
     #[error("a vector must have 1 to {MAX_DIMENSIONS} finite numbers, not all zero")]
     Values,
-    /// It is another model than gave the vectors so far.
+    /// The model has changed.
     #[error("the vector size changed from {before} to {now} dimensions")]
     Dimensions {
-        /// Of those so far.
+        /// The length of the earlier vectors.
         before: usize,
-        /// Of this one.
+        /// The length of the new vector.
         now: usize,
     },
     /// A text of the library has no vector.
@@ -41,16 +40,16 @@ pub enum Unusable {
     Incomplete,
 }
 
-/// Another model's vectors of a library's texts, all of one length.
+/// An external model's vectors of the library's texts, all of equal length.
 #[derive(Debug, Default)]
 pub struct Vectors(BTreeMap<String, Embedding>);
 
-/// How near each entry is to one text by another model: its description, and its nearest sentence.
+/// An external model's similarity of one text to each entry's description and closest sentence.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cosines(Vec<(f32, f32)>);
 
 impl Vectors {
-    /// The texts of a library that have no vector yet, each once.
+    /// Returns the distinct texts of a library that have no vector yet.
     pub fn missing(&self, ranker: &Ranker) -> Vec<String> {
         let missing = texts(ranker)
             .into_iter()
@@ -58,18 +57,15 @@ impl Vectors {
         missing.map(str::to_owned).collect()
     }
 
-    /// Forgets what is no text of this library.
+    /// Drops the vectors of texts that are not in this library.
     pub fn retain(&mut self, ranker: &Ranker) {
         let texts = texts(ranker);
         self.0.retain(|text, _| texts.contains(text.as_str()));
     }
 
-    /// Takes in a vector for each text.
-    ///
-    /// # Errors
-    /// If they are not as many as the texts, or one is unusable; those before it are kept.
+    /// Stores one vector per text. If one is unusable, those before it are kept.
     pub fn insert(&mut self, texts: Vec<String>, vectors: Vec<Vec<f32>>) -> Result<(), Unusable> {
-        counted(texts.len(), &vectors)?;
+        check_count(texts.len(), &vectors)?;
         for (text, vector) in texts.into_iter().zip(vectors) {
             let vector = self.checked(vector)?;
             self.0.insert(text, vector);
@@ -77,13 +73,10 @@ impl Vectors {
         Ok(())
     }
 
-    /// How near the library's entries are to the one text for which `answer` came.
-    ///
-    /// # Errors
-    /// If it is not one usable vector, or a text of the library has none.
-    pub fn cosines(&self, ranker: &Ranker, answer: Vec<Vec<f32>>) -> Result<Cosines, Unusable> {
-        counted(1, &answer)?;
-        let vector = self.checked(answer.concat())?;
+    /// Compares a response of exactly one vector with the library, which must be fully embedded.
+    pub fn cosines(&self, ranker: &Ranker, response: Vec<Vec<f32>>) -> Result<Cosines, Unusable> {
+        check_count(1, &response)?;
+        let vector = self.checked(response.concat())?;
         let to = |text: &str| Some(self.0.get(text)?.cosine(&vector));
         let both = ranker.entries().iter().map(|entry| {
             let mut each = sentences(&entry.description);
@@ -108,30 +101,30 @@ impl Vectors {
 }
 
 impl Cosines {
-    /// Deals the candidates' cosines out anew, in the order in which the other model sees them.
+    /// Redistributes the candidates' cosines in the external model's order.
     pub(crate) fn reorder(&self, similar: &mut [(usize, Similar)]) {
-        deal(similar, |entry| self.0[entry].0, |s| &mut s.dense);
-        deal(similar, |entry| self.0[entry].1, |s| &mut s.sentence);
+        redistribute(similar, |entry| self.0[entry].0, |s| &mut s.dense);
+        redistribute(similar, |entry| self.0[entry].1, |s| &mut s.sentence);
     }
 }
 
-/// Of those that the other model does not tell apart, the embedded one's order stays.
-fn deal(
+/// Ties keep the embedded model's order.
+fn redistribute(
     similar: &mut [(usize, Similar)],
     other: impl Fn(usize) -> f32,
     own: impl Fn(&mut Similar) -> &mut f64,
 ) {
-    let held = similar.iter_mut().map(|(e, s)| (other(*e), own(s)));
-    let mut held: Vec<(f32, &mut f64)> = held.collect();
-    let mut values: Vec<f64> = held.iter().map(|(_, own)| **own).collect();
+    let slots = similar.iter_mut().map(|(e, s)| (other(*e), own(s)));
+    let mut slots: Vec<(f32, &mut f64)> = slots.collect();
+    let mut values: Vec<f64> = slots.iter().map(|(_, own)| **own).collect();
     values.sort_by(f64::total_cmp);
-    held.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.total_cmp(b.1)));
-    for ((_, own), value) in held.into_iter().zip(values) {
+    slots.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.total_cmp(b.1)));
+    for ((_, own), value) in slots.into_iter().zip(values) {
         *own = value;
     }
 }
 
-fn counted(texts: usize, vectors: &[Vec<f32>]) -> Result<(), Unusable> {
+fn check_count(texts: usize, vectors: &[Vec<f32>]) -> Result<(), Unusable> {
     let vectors = vectors.len();
     let count = Unusable::Count { texts, vectors };
     (texts == vectors).then_some(()).ok_or(count)
@@ -160,8 +153,8 @@ mod tests {
     fn filled(ranker: &Ranker, model: impl Fn(&str) -> Vec<f32>) -> Vectors {
         let mut vectors = Vectors::default();
         let texts = vectors.missing(ranker);
-        let answer = texts.iter().map(|t| model(t)).collect();
-        vectors.insert(texts, answer).unwrap();
+        let response = texts.iter().map(|t| model(t)).collect();
+        vectors.insert(texts, response).unwrap();
         vectors
     }
 
@@ -170,8 +163,8 @@ mod tests {
             text: text.to_owned(),
             ..Query::default()
         };
-        let answer = vec![model(&ranker.text_to_embed(&query))];
-        let cosines = filled(ranker, model).cosines(ranker, answer).unwrap();
+        let response = vec![model(&ranker.text_to_embed(&query))];
+        let cosines = filled(ranker, model).cosines(ranker, response).unwrap();
         let embedding = ranker.embedding(&query);
         [
             ranker.rank(&query, &embedding),
@@ -190,7 +183,7 @@ mod tests {
     ];
 
     #[test]
-    fn a_model_that_knows_another_language_moves_the_playbook_that_it_understands() {
+    fn a_multilingual_model_promotes_the_playbook_that_it_matches() {
         let ranker = ranker(&TWO);
         let of_the_lamp = |word: &'static str| {
             let model = move |text: &str| {
@@ -205,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn the_embedded_model_on_another_scale_changes_nothing_and_nor_does_one_that_knows_nothing() {
+    fn a_rescaled_or_constant_model_changes_nothing() {
         let ranker = ranker(&TWO);
         let embedder = Embedder::embedded().unwrap();
         let shifted = |text: &str| [embedder.embed(text).values(), &[2.0]].concat();
@@ -216,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_new_in_a_library_is_missing_and_until_it_has_come_nothing_is_said() {
+    fn only_new_texts_are_missing_and_they_block_comparisons() {
         let mut vectors = filled(&ranker(&TWO[..1]), |_| vec![1.0]);
         let (before, changed) = (vectors.0.len(), ranker(&TWO[1..]));
         assert_eq!(vectors.missing(&changed), [TWO[1]]);
@@ -227,10 +220,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_vector_of_the_same_model_is_refused() {
+    fn invalid_vectors_are_rejected() {
         let ranker = ranker(&TWO);
         let vectors = filled(&ranker, |_| vec![1.0, 2.0]);
-        let refused = |answer| vectors.cosines(&ranker, answer).unwrap_err();
+        let refused = |response| vectors.cosines(&ranker, response).unwrap_err();
         let too_long = vec![1.0; MAX_DIMENSIONS + 1];
         for bad in [
             vec![],
@@ -251,7 +244,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_values_stay_and_the_order_is_the_other_model_s(
+        fn reordering_keeps_the_values_and_takes_the_external_order(
             both in prop::collection::vec((-1.0f32..1.0, -1.0f64..1.0), 0..40),
         ) {
             let of = |(entry, (_, dense)): (usize, &(f32, f64))| {
@@ -259,8 +252,8 @@ mod tests {
             };
             let mut similar: Vec<_> = both.iter().enumerate().map(of).collect();
             Cosines(both.iter().map(|(other, _)| (*other, 0.0)).collect()).reorder(&mut similar);
-            for ((a, dealt_a), (b, dealt_b)) in similar.iter().zip(similar.iter().skip(1)) {
-                prop_assert!(both[*a].0 >= both[*b].0 || dealt_a.dense <= dealt_b.dense);
+            for ((a, new_a), (b, new_b)) in similar.iter().zip(similar.iter().skip(1)) {
+                prop_assert!(both[*a].0 >= both[*b].0 || new_a.dense <= new_b.dense);
             }
             let sorted = |mut values: Vec<f64>| {
                 values.sort_by(f64::total_cmp);

@@ -1,12 +1,11 @@
-//! What speaks for and against one candidate, each as a number with a name that `why` shows: between
-//! 0 and 1, but for `learned`, which is in log-odds.
+//! The features that `hale why` shows. Each is from 0 to 1, except `learned`, which is in log-odds.
 
 use crate::products::{self, Product, Products};
 use crate::profiles::{Profile, Profiles, Shared};
 use crate::query::Query;
 use crate::words::{self, Words};
 
-/// The names of the features, in the order in which the coefficients stand.
+/// The names of the features, in the order of the coefficients.
 pub const NAMES: [&str; 15] = [
     "dense",
     "dense_sentence",
@@ -25,11 +24,8 @@ pub const NAMES: [&str; 15] = [
     "person",
 ];
 
-/// Where a feature stands among [`NAMES`].
-///
-/// # Panics
-/// If there is none of that name.
-pub fn place(name: &str) -> usize {
+/// Returns the index of a feature, which must be one of [`NAMES`].
+pub fn index_of(name: &str) -> usize {
     let found = NAMES.iter().position(|n| *n == name);
     found.unwrap_or_else(|| unreachable!("no feature is called {name}"))
 }
@@ -37,45 +33,47 @@ pub fn place(name: &str) -> usize {
 /// One number for each of [`NAMES`].
 pub type Features = [f64; NAMES.len()];
 
-/// What of the question is the same for all candidates: worked out once a question.
+/// The parts of a query that are computed once for all candidates.
 #[derive(Debug)]
-pub struct Asked {
+pub struct PreparedQuery {
     products: Products,
-    /// Those whose language they speak.
-    kin: Products,
+    /// The products with which the mentioned ones are compatible.
+    compatible: Products,
     service: Option<Product>,
     service_is_generic: bool,
     has_moved: bool,
     is_live: bool,
-    /// The terms of its text as it is searched with.
-    said: Words,
-    /// All words of its text.
+    /// The terms of the search text.
+    search_terms: Words,
+    /// All words of the original text.
     words: Words,
-    /// By entry.
+    /// Indexed by entry.
     shared: Vec<Shared>,
 }
 
-impl Asked {
-    /// Of a query, and its text as it is searched with.
-    pub fn of(query: &Query, reading: &str, profiles: &Profiles) -> Self {
+impl PreparedQuery {
+    /// Prepares a query with its search text.
+    pub fn of(query: &Query, search_text: &str, profiles: &Profiles) -> Self {
         let words = words::split(&query.text);
         let moved = query.moved.iter().map(|m| words::split(&m.metric));
         let moved: Vec<Words> = moved.collect();
         let named = std::iter::once(&words).chain(&moved);
         let named = named.map(products::named_among);
         let products: Products = named.flat_map(Products::iter).collect();
-        let said = if reading == query.text {
+        let search_terms = if search_text == query.text {
             words.terms()
         } else {
-            words::terms(reading)
+            words::terms(search_text)
         };
         let moved: Vec<Words> = moved.iter().map(Words::terms).collect();
-        let terms = said.iter().chain(moved.iter().flat_map(Words::iter));
+        let terms = search_terms
+            .iter()
+            .chain(moved.iter().flat_map(Words::iter));
         let name = query.service.as_deref();
         let service = name.and_then(products::of_service);
         let named = products.iter().chain(service);
         Self {
-            kin: named.filter_map(Product::kin).collect(),
+            compatible: named.filter_map(Product::compatible).collect(),
             products,
             service,
             service_is_generic: name.is_none_or(products::is_generic),
@@ -86,54 +84,57 @@ impl Asked {
                 &name.unwrap_or_default().to_lowercase(),
                 &query.moved,
             ),
-            said,
+            search_terms,
             words,
         }
     }
 
-    /// The terms of its text as it is searched with.
-    pub fn said(&self) -> &Words {
-        &self.said
+    /// Returns the terms of the search text.
+    pub fn search_terms(&self) -> &Words {
+        &self.search_terms
     }
 
-    /// Whether an entry is for a product whose language the query's speaks.
-    pub fn is_for_kin(&self, profile: &Profile) -> bool {
-        self.kin.shares(profile.itself)
+    /// Returns whether an entry is for a product with which the query's product is compatible.
+    pub fn is_for_compatible(&self, profile: &Profile) -> bool {
+        self.compatible.shares(profile.itself)
     }
 
-    /// Words of its text or of the query's logs that tell of harm which acting could make worse.
-    pub fn danger(&self, query: &Query, is_shown: bool) -> Option<&'static str> {
-        query.danger(&self.words, is_shown)
+    /// Returns a phrase in the query that reports damage which a run could make worse.
+    pub fn danger(&self, query: &Query, has_strong_match: bool) -> Option<&'static str> {
+        query.danger(&self.words, has_strong_match)
     }
 }
 
-/// How similar text and entry are, found by the two searches.
+/// The similarities between a text and an entry.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Similar {
     /// Cosine with the whole description.
     pub dense: f64,
     /// The best cosine with one of its sentences.
     pub sentence: f64,
-    /// What [`crate::embed::Relation`] says of the whole description.
+    /// The score of [`crate::embed::Relation`] for the whole description.
     pub learned: f64,
-    /// BM25 over the best of all entries.
+    /// BM25, relative to the best entry's score.
     pub lexical: f64,
 }
 
-/// The features of one candidate.
-pub fn of(asked: &Asked, entry: usize, profile: &Profile, similar: Similar) -> Features {
+/// Computes the features of one candidate.
+pub fn of(prepared: &PreparedQuery, entry: usize, profile: &Profile, similar: Similar) -> Features {
     let yes = |b: bool| f64::from(u8::from(b));
-    let shared = &asked.shared[entry];
-    let named = asked.products.shares(profile.products);
-    let is_for_kin = asked.is_for_kin(profile);
-    let is_kin = !named && (is_for_kin || asked.products.shares(profile.aliases));
-    let any_named = !asked.products.is_empty();
+    let shared = &prepared.shared[entry];
+    let named = prepared.products.shares(profile.products);
+    let is_for_compatible = prepared.is_for_compatible(profile);
+    let is_compatible = !named && (is_for_compatible || prepared.products.shares(profile.aliases));
+    let any_named = !prepared.products.is_empty();
     let is_for_product = !profile.products.is_empty();
-    let same_service =
-        shared.is_for_service || asked.service.is_some_and(|s| profile.products.contains(s));
-    let other_service = is_for_product && !same_service && !asked.service_is_generic;
-    // A product that speaks another's language has metrics of its own names.
-    let metric_other = asked.has_moved && profile.has_series && shared.metric == 0.0 && !is_kin;
+    let same_service = shared.is_for_service
+        || prepared
+            .service
+            .is_some_and(|s| profile.products.contains(s));
+    let other_service = is_for_product && !same_service && !prepared.service_is_generic;
+    // A compatible product has its own metric names.
+    let metric_other =
+        prepared.has_moved && profile.has_series && shared.metric == 0.0 && !is_compatible;
     [
         similar.dense,
         similar.sentence,
@@ -142,28 +143,27 @@ pub fn of(asked: &Asked, entry: usize, profile: &Profile, similar: Similar) -> F
         shared.name,
         yes(same_service),
         yes(other_service && !named),
-        if is_kin { 0.5 } else { yes(named) },
-        yes(is_for_product && any_named && !named && !is_kin),
-        yes(!profile.is_person && !is_for_product && any_named),
+        if is_compatible { 0.5 } else { yes(named) },
+        yes(is_for_product && any_named && !named && !is_compatible),
+        yes(!profile.is_escalation && !is_for_product && any_named),
         shared.metric,
         yes(metric_other),
         yes(shared.is_not_when),
         yes(shared.is_against_direction()),
-        yes(profile.is_person),
+        yes(profile.is_escalation),
     ]
 }
 
-/// Whether the candidate is for another product than the one the incident names or is about: then
-/// it may be right as a pattern, and must not run unattended.
-pub fn is_for_another_product(asked: &Asked, profile: &Profile) -> bool {
-    let asked_for = if asked.products.is_empty() {
-        asked.service.into_iter().collect()
+/// Returns whether a candidate is for another product than the incident's, and so needs approval.
+pub fn is_for_another_product(prepared: &PreparedQuery, profile: &Profile) -> bool {
+    let wanted = if prepared.products.is_empty() {
+        prepared.service.into_iter().collect()
     } else {
-        asked.products
+        prepared.products
     };
-    let is_alias = asked_for.shares(profile.aliases.without(profile.products));
-    let is_named = asked_for.shares(profile.products);
-    // On a real host a product that nothing speaks of is not there.
-    let is_absent = asked.is_live && asked_for.is_empty() && !profile.products.is_empty();
-    is_alias || is_absent || (!asked_for.is_empty() && !profile.products.is_empty() && !is_named)
+    let is_alias = wanted.shares(profile.aliases.without(profile.products));
+    let is_named = wanted.shares(profile.products);
+    // On a live host, a product that no signal mentions is assumed to be absent.
+    let is_absent = prepared.is_live && wanted.is_empty() && !profile.products.is_empty();
+    is_alias || is_absent || (!wanted.is_empty() && !profile.products.is_empty() && !is_named)
 }

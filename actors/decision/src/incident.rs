@@ -1,5 +1,5 @@
-//! Anomalies and events that belong together become one incident of one service, or of one
-//! resource of the host. Pure: a round of observations in, changes out.
+//! Correlates anomalies and events into one incident per service or host resource. It is pure: it
+//! takes a collection cycle and returns changes.
 
 mod memory;
 mod recovery;
@@ -19,19 +19,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use subject::Subject;
 
-/// When incidents open, what joins them, and when they end.
+/// The thresholds for opening and resolving incidents.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
-    /// How many rounds running a series has to be anomalous before it opens an incident.
+    /// Consecutive anomalous cycles after which a series opens an incident.
     pub persist_rounds: u32,
     /// How many error lines of one service within `window` are a burst.
     pub burst: u64,
-    /// How long a signal waits for others of its kind to join.
+    /// How long an event can be correlated with later signals.
     pub window: Duration,
-    /// How many rounds without a signal end an incident.
+    /// Cycles without a signal after which an incident ends.
     pub quiet_rounds: u32,
-    /// How long after its end the like of an incident does not open again.
+    /// Time after an incident's end during which none with the same signature opens.
     pub cooldown: Duration,
 }
 
@@ -47,24 +47,23 @@ impl Default for Settings {
     }
 }
 
-/// The most incidents that are open on one host; more is a storm that a person has to see, and
-/// further signals wait for room.
+/// Limit on open incidents per host. Such a storm needs an operator, so further signals wait.
 const MAX_OPEN: usize = 32;
-/// The most evidence of one kind in an incident.
+/// Limit on each of an incident's anomalies, events and consumers.
 const MAX_EVIDENCE: usize = 16;
 /// An incident that resolved twice within this many cooldowns is flapping.
 const FLAP_WINDOW_COOLDOWNS: u32 = 5;
-/// The most events that wait to be joined.
+/// Limit on the events that are kept for correlation.
 const MAX_RECENT: usize = 256;
-/// The most series that are followed before they open anything.
+/// Limit on the anomalous series whose cycles are counted.
 const MAX_PENDING: usize = 4096;
 
-/// What happened to an incident in a round.
+/// A change of an incident in one collection cycle.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Change {
     /// It is new.
     Opened(Incident),
-    /// A new series or template joined it, it became graver, or a consumer was found.
+    /// It gained a series, a template or a consumer, or became more severe.
     Updated(Incident),
     /// Its signals are normal again.
     Resolved(Incident),
@@ -93,7 +92,7 @@ pub struct Symptoms<'a> {
 }
 
 impl Change {
-    /// The incident.
+    /// Returns the incident.
     pub fn incident(&self) -> &Incident {
         match self {
             Self::Opened(i) | Self::Updated(i) | Self::Resolved(i) | Self::Closed(i, _) => i,
@@ -101,34 +100,34 @@ impl Change {
     }
 }
 
-/// Makes incidents of one host's rounds.
+/// Turns one host's collection cycles into incidents.
 #[derive(Debug)]
 pub struct Correlator {
     settings: Settings,
     open: Vec<Open>,
-    /// Rounds running that a series has been anomalous, warning or worse.
+    /// The consecutive cycles in which each series had at least warning severity.
     pending: BTreeMap<SeriesKey, u32>,
     /// Events, warning or worse, within the window.
     recent: VecDeque<(Subject, Event)>,
     memory: Memory,
 }
 
-/// An open incident with what decides when it ends.
+/// An open incident and the state that determines its end.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Open {
     incident: Incident,
     subject: Subject,
-    /// The series that are anomalous still.
+    /// The series that are still anomalous.
     active: BTreeSet<SeriesKey>,
     /// Those that have reached the end of their range since it opened.
     #[serde(default)]
     ended: BTreeSet<SeriesKey>,
     quiet_rounds: u32,
     last_event: Option<Timestamp>,
-    /// Nothing but checks spoke of it, and all of them passed in the last round.
+    /// Only checks reported it, and all of them passed in the last cycle.
     #[serde(skip)]
     passes: bool,
-    /// A check that spoke of it failed in the last round.
+    /// One of its checks failed in the last cycle.
     #[serde(skip)]
     fails: bool,
     #[serde(default)]
@@ -139,12 +138,12 @@ struct Open {
 }
 
 impl Correlator {
-    /// One that knows of no past.
+    /// Creates a correlator without history.
     pub fn new(settings: Settings) -> Self {
         Self::restore(settings, Saved::default())
     }
 
-    /// One that goes on where another was saved: open incidents and recurrences.
+    /// Restores the open incidents and the history of recurrences.
     pub fn restore(settings: Settings, saved: Saved) -> Self {
         let (open, memory) = saved.into_parts(MAX_OPEN);
         Self {
@@ -156,12 +155,12 @@ impl Correlator {
         }
     }
 
-    /// What has to survive a restart.
+    /// Returns the state to persist.
     pub fn save(&self) -> Saved {
         Saved::of(&self.open, &self.memory)
     }
 
-    /// The open incidents, oldest first.
+    /// Returns the open incidents, oldest first.
     pub fn open(&self) -> impl Iterator<Item = &Incident> {
         self.open.iter().map(|o| &o.incident)
     }
@@ -171,7 +170,7 @@ impl Correlator {
         self.open.iter().any(|o| o.incident.id == *id && o.passes)
     }
 
-    /// Returns the symptoms of an open incident in `observed`, which must be the last round.
+    /// Returns the symptoms of an open incident in `observed`, which must be the last cycle.
     pub fn symptoms<'a>(&self, id: &IncidentId, observed: &'a Observed) -> Option<Symptoms<'a>> {
         let open = self.open.iter().find(|o| o.incident.id == *id)?;
         Some(Symptoms {
@@ -194,12 +193,12 @@ impl Correlator {
         }
     }
 
-    /// Incidents of these signatures that opened until these times do not count as recurrences.
-    pub fn count_anew(&mut self, since: BTreeMap<Digest, Timestamp>) {
-        self.memory.count_anew(since);
+    /// Stops counting incidents as recurrences if they opened by the time given for their signature.
+    pub fn reset_recurrences(&mut self, since: BTreeMap<Digest, Timestamp>) {
+        self.memory.reset_recurrences(since);
     }
 
-    /// One round of observations. Every incident whose signals have stopped ends.
+    /// Processes a collection cycle. Every incident whose signals have stopped ends.
     pub fn on(&mut self, now: Timestamp, observed: &Observed) -> Vec<Change> {
         self.on_guarded(now, observed, |_, _| true)
     }
@@ -211,7 +210,7 @@ impl Correlator {
         observed: &Observed,
         may_end: impl FnMut(&IncidentId, &Quiet) -> bool,
     ) -> Vec<Change> {
-        self.follow(observed);
+        self.count_anomalous_cycles(observed);
         self.remember_events(now, observed);
         let mut changes = self.join(now, observed);
         changes.extend(self.open_new(now, observed));
@@ -219,7 +218,7 @@ impl Correlator {
         changes
     }
 
-    /// Adds what takes the most of what is short. Says nothing if that is known already.
+    /// Sets an incident's top consumers. Returns the incident if their names have changed.
     pub fn enrich(
         &mut self,
         id: &IncidentId,
@@ -237,7 +236,7 @@ impl Correlator {
         is_new.then(|| open.incident.clone())
     }
 
-    fn follow(&mut self, observed: &Observed) {
+    fn count_anomalous_cycles(&mut self, observed: &Observed) {
         let mut pending = BTreeMap::new();
         for anomaly in observed
             .anomalies
@@ -245,18 +244,18 @@ impl Correlator {
             .filter(|a| a.severity >= Severity::Warning)
             .take(MAX_PENDING)
         {
-            // What took more than one reading to become critical was out of the ordinary before.
+            // A series that took several readings to become critical was already abnormal earlier.
             let is_confirmed =
                 anomaly.severity == Severity::Critical && anomaly.since < anomaly.reading.at;
-            let rounds = self
+            let cycles = self
                 .pending
                 .get(&anomaly.reading.series)
                 .copied()
                 .unwrap_or(u32::from(is_confirmed));
             // An extra cycle repeats the anomalies of the series that it did not measure.
             let is_new = !observed.is_extra || anomaly.reading.at == observed.at;
-            let rounds = rounds.saturating_add(is_new.into());
-            pending.insert(anomaly.reading.series.clone(), rounds);
+            let cycles = cycles.saturating_add(is_new.into());
+            pending.insert(anomaly.reading.series.clone(), cycles);
         }
         self.pending = pending;
     }
@@ -273,7 +272,7 @@ impl Correlator {
         }
     }
 
-    /// Signals of this round that belong to what is open already.
+    /// Adds the cycle's signals to the open incidents that they belong to.
     fn join(&mut self, now: Timestamp, observed: &Observed) -> Vec<Change> {
         let mut changes = vec![];
         for open in &mut self.open {
@@ -305,8 +304,11 @@ impl Correlator {
         for subject in self.triggered(observed) {
             let signature = signature(&subject, observed, &self.recent);
             let is_open = self.open.iter().any(|o| o.subject == subject);
-            let cools = self.cools(&subject, &signature, now);
-            if is_open || cools || self.open.len() >= MAX_OPEN || self.is_taken(&subject, observed)
+            let is_in_cooldown = self.is_in_cooldown(&subject, &signature, now);
+            if is_open
+                || is_in_cooldown
+                || self.open.len() >= MAX_OPEN
+                || self.is_covered(&subject, observed)
             {
                 continue;
             }
@@ -317,9 +319,9 @@ impl Correlator {
         changes
     }
 
-    /// Whether its like has ended too shortly before. What a check or the service manager finds down again
-    /// is no echo and does not wait, unless it flaps.
-    fn cools(&self, subject: &Subject, signature: &Digest, now: Timestamp) -> bool {
+    /// Returns whether a signature is in its cooldown. An error from a check or the service manager
+    /// is a new failure, so it skips the cooldown unless the service is flapping.
+    fn is_in_cooldown(&self, subject: &Subject, signature: &Digest, now: Timestamp) -> bool {
         let ended = |span| self.memory.ended_within(signature, now, span);
         let is_down = self.recent.iter().any(|(of, e)| {
             of == subject && e.source != EventSource::Log && e.level >= Level::Error
@@ -329,21 +331,21 @@ impl Correlator {
             && (!is_down || ended(cooldown.saturating_mul(FLAP_WINDOW_COOLDOWNS)) > 1)
     }
 
-    /// The subjects that this round gives a reason to open an incident for, services first: a host's
-    /// signal may then belong to one of them.
+    /// Returns the subjects that warrant an incident. Services come first, because their incidents
+    /// may absorb the host's signals.
     fn triggered(&self, observed: &Observed) -> Vec<Subject> {
         let persisted = observed.anomalies.iter().filter(|a| {
-            let rounds = self.pending.get(&a.reading.series).copied().unwrap_or(0);
+            let cycles = self.pending.get(&a.reading.series).copied().unwrap_or(0);
             // An anomaly outlasts its last abnormal reading. One that had to wait, as for a
             // cooldown, may therefore belong to a fault that is over.
-            let is_current = rounds == self.settings.persist_rounds || a.reading.at >= observed.at;
-            a.severity >= Severity::Warning && rounds >= self.settings.persist_rounds && is_current
+            let is_current = cycles == self.settings.persist_rounds || a.reading.at >= observed.at;
+            a.severity >= Severity::Warning && cycles >= self.settings.persist_rounds && is_current
         });
         let by_series: BTreeSet<Subject> =
             persisted.map(|a| Subject::of_series(&a.reading)).collect();
         let mut errors: BTreeMap<&Subject, u64> = BTreeMap::new();
         for (subject, event) in self.recent.iter().filter(|(_, e)| e.level >= Level::Error) {
-            // What a sensor, a health check, the kernel or the service manager says is no noise.
+            // A single error from a sensor, a check, the kernel or the service manager is enough.
             let weight = if event.source == EventSource::Log {
                 event.count
             } else {
@@ -361,8 +363,8 @@ impl Correlator {
         services.into_iter().chain(host).collect()
     }
 
-    /// Whether a host's signals belong to an open incident of a service that tells of them.
-    fn is_taken(&self, subject: &Subject, observed: &Observed) -> bool {
+    /// Returns whether open incidents already cover all of a subject's anomalies.
+    fn is_covered(&self, subject: &Subject, observed: &Observed) -> bool {
         let anomalies = observed.anomalies.iter();
         let mut own = anomalies
             .filter(|a| Subject::of_series(&a.reading) == *subject)
@@ -426,7 +428,7 @@ impl Correlator {
             recovery: Recovery::default(),
             quiet: None,
         };
-        // Events first: whether a host's series belongs to a service shows in what it logs.
+        // Add events first, because they determine which host series belong to a service.
         for (of, event) in &self.recent {
             if *of == open.subject {
                 open.add_event(now, event);
@@ -477,7 +479,7 @@ impl Correlator {
             } else {
                 0
             };
-            // Log lines alone come in bursts: their silence has to last as long as they wait to join.
+            // Log lines come in bursts, so an incident without series must be silent for a window.
             let only_events = open.incident.anomalies.is_empty();
             let is_silent =
                 !only_events || open.last_event.is_none_or(|at| now.since(at) >= window);
@@ -534,11 +536,11 @@ impl Open {
     fn takes_anomaly(&self, anomaly: &Anomaly) -> bool {
         let of = Subject::of_series(&anomaly.reading);
         of.is_same_place(&self.subject)
-            || (self.subject.is_service() && of.is_told_of_in(&self.incident))
+            || (self.subject.is_service() && of.is_mentioned_in(&self.incident))
     }
 
-    /// Keeps the newest reading of each series; says whether it is new or made things graver, as a disk that
-    /// was filling up and is full now.
+    /// Stores the latest reading of a series. Returns whether the series is new, raised the severity
+    /// or reached its limit.
     fn add_anomaly(&mut self, now: Timestamp, anomaly: &Anomaly) -> bool {
         let series = &anomaly.reading.series;
         if anomaly.severity >= Severity::Warning {
@@ -551,13 +553,13 @@ impl Open {
             None if list.len() < MAX_EVIDENCE => list.push(anomaly.clone()),
             None => return false,
         }
-        let gravity = |a: &Anomaly| (a.severity, ordered(a.reading.sigma.abs()));
-        list.sort_by_key(|a| std::cmp::Reverse(gravity(a)));
+        let priority = |a: &Anomaly| (a.severity, ordered(a.reading.sigma.abs()));
+        list.sort_by_key(|a| std::cmp::Reverse(priority(a)));
         self.incident.updated_at = now;
-        let is_grave = anomaly.severity >= Severity::Warning;
-        let has_ended =
-            is_grave && anomaly.reading.is_at_limit() && self.ended.insert(series.clone());
-        self.raise(anomaly.severity) || (is_grave && known.is_none()) || has_ended
+        let is_severe = anomaly.severity >= Severity::Warning;
+        let has_reached_limit =
+            is_severe && anomaly.reading.is_at_limit() && self.ended.insert(series.clone());
+        self.raise(anomaly.severity) || (is_severe && known.is_none()) || has_reached_limit
     }
 
     fn add_event(&mut self, now: Timestamp, event: &Event) -> bool {
@@ -575,11 +577,11 @@ impl Open {
                 };
             }
             None if list.len() < MAX_EVIDENCE => list.push(event.clone()),
-            // A chatty log does not keep out what tells more.
+            // A noisy log must not crowd out more important events.
             None => {
-                let tells = |e: &Event| (e.source != EventSource::Log, e.level);
-                let least = list.iter_mut().rev().min_by_key(|e| tells(e));
-                match least.filter(|least| tells(least) < tells(event)) {
+                let importance = |e: &Event| (e.source != EventSource::Log, e.level);
+                let least = list.iter_mut().rev().min_by_key(|e| importance(e));
+                match least.filter(|least| importance(least) < importance(event)) {
                     Some(least) => *least = event.clone(),
                     None => return false,
                 }
@@ -596,9 +598,9 @@ impl Open {
     }
 
     fn raise(&mut self, severity: Severity) -> bool {
-        let is_graver = severity > self.incident.severity;
+        let is_higher = severity > self.incident.severity;
         self.incident.severity = self.incident.severity.max(severity);
-        is_graver
+        is_higher
     }
 
     fn ended(self, now: Timestamp) -> Incident {
@@ -611,7 +613,7 @@ impl Open {
     }
 }
 
-/// What the like of it have in common: whom it is about, and the gravest sign at its opening.
+/// Returns the digest that identifies recurrences: host, subject and most severe initial signal.
 fn signature(
     subject: &Subject,
     observed: &Observed,
@@ -621,8 +623,8 @@ fn signature(
         .anomalies
         .iter()
         .filter(|a| Subject::of_series(&a.reading) == *subject);
-    let gravest = own.max_by_key(|a| (a.severity, ordered(a.reading.sigma.abs())));
-    let sign = match gravest {
+    let most_severe = own.max_by_key(|a| (a.severity, ordered(a.reading.sigma.abs())));
+    let signal = match most_severe {
         Some(a) => a.reading.series.metric.clone(),
         None => {
             let own = recent.iter().filter(|(s, _)| s == subject).map(|(_, e)| e);
@@ -631,10 +633,10 @@ fn signature(
                 .unwrap_or_default()
         }
     };
-    Digest::of(format!("{}\n{}\n{sign}", observed.host, subject.key()).as_bytes())
+    Digest::of(format!("{}\n{}\n{signal}", observed.host, subject.key()).as_bytes())
 }
 
-/// Whether nothing but checks spoke of an incident, and each of them passes by a host's snapshot.
+/// Returns whether only checks reported an incident, and all of them pass in the snapshot.
 fn passes(incident: &Incident, snapshot: &serde_json::Value) -> bool {
     let is_of_checks = |a: &Anomaly| {
         let metric = &a.reading.series.metric;
@@ -645,7 +647,7 @@ fn passes(incident: &Incident, snapshot: &serde_json::Value) -> bool {
         && incident.anomalies.iter().all(is_of_checks)
 }
 
-/// For each event of an incident whether the check that told it passes by a host's snapshot; `None` if no check did.
+/// Returns for each event whether its check passes in the snapshot, or `None` if it has no check.
 fn checked(
     incident: &Incident,
     snapshot: &serde_json::Value,
@@ -660,7 +662,7 @@ fn checked(
     })
 }
 
-/// A float that can be compared; what is no number comes last.
+/// Returns a sort key for a magnitude. NaN has the lowest.
 fn ordered(value: f64) -> u64 {
     if value.is_nan() {
         0

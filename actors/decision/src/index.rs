@@ -1,16 +1,16 @@
-//! Nearest neighbours among embeddings: the only home of instant-distance (HNSW). Few entries are
-//! searched exactly, which is then both faster and right; the top of many is re-scored exactly.
+//! Nearest-neighbour search, and the only user of instant-distance (HNSW). A small index is searched
+//! exactly, which is also faster. In a large one, HNSW's best results are re-scored.
 
 use crate::embed::Embedding;
 use instant_distance::{Builder, HnswMap, Point, Search};
 
-/// From here on HNSW is used. `examples/crossover.rs`, in release on a busy two-core machine with
-/// made-up clustered vectors, saw the two change places between 4,000 entries (0.75 ms exact,
-/// 0.79 ms HNSW) and 8,000 (0.64 and 0.47 ms), with the same top five: a coarse figure.
+/// The size from which HNSW is used. It is a rough figure from `examples/crossover.rs` (release
+/// build, busy 2-core machine, synthetic vectors, same top 5): exact search and HNSW took 0.75 and
+/// 0.79 ms for 4,000 entries, and 0.64 and 0.47 ms for 8,000.
 pub const CROSSOVER: usize = 4096;
-/// How many neighbours HNSW is asked for at least; the best of them are re-scored exactly.
+/// Minimum number of HNSW results that are re-scored exactly.
 const SHORTLIST: usize = 64;
-/// The same index for the same entries, on every node.
+/// A fixed seed gives every node the same index for the same entries.
 const SEED: u64 = 0x48_41_4c_45;
 
 #[derive(Debug, Clone)]
@@ -22,7 +22,7 @@ impl Point for Vector {
     }
 }
 
-/// An index over embeddings, built once: it changes by being built anew.
+/// An immutable index of embeddings.
 pub struct Index {
     entries: Vec<Embedding>,
     graph: Option<HnswMap<Vector, usize>>,
@@ -40,12 +40,12 @@ impl std::fmt::Debug for Index {
 }
 
 impl Index {
-    /// Indexes entries by their place in the list.
+    /// Builds an index in which entries are identified by position.
     pub fn build(entries: Vec<Embedding>) -> Self {
         Self::with_crossover(entries, CROSSOVER)
     }
 
-    /// As [`Index::build`] with another crossover: for measuring it.
+    /// Like [`Index::build`], with another crossover for benchmarks.
     pub fn with_crossover(entries: Vec<Embedding>, crossover: usize) -> Self {
         let graph = (entries.len() >= crossover.max(1)).then(|| {
             let points = entries.iter().cloned().map(Vector).collect();
@@ -67,7 +67,8 @@ impl Index {
         self.entries.is_empty()
     }
 
-    /// The `k` nearest with their exact cosines, nearest first; equals in the order of the list.
+    /// Returns the `k` nearest entries with their exact cosines, nearest first. Ties keep their
+    /// order.
     pub fn nearest(&self, query: &Embedding, k: usize) -> Vec<(usize, f32)> {
         let mut found: Vec<(usize, f32)> = match &self.graph {
             None => (0..self.entries.len())
@@ -85,12 +86,12 @@ impl Index {
         found
     }
 
-    /// The vector of one entry.
+    /// Returns an entry's vector.
     pub fn vector(&self, entry: usize) -> Option<&Embedding> {
         self.entries.get(entry)
     }
 
-    /// The exact cosine of one entry.
+    /// Returns the exact cosine with an entry.
     pub fn cosine(&self, query: &Embedding, entry: usize) -> f32 {
         self.vector(entry).map_or(0.0, |e| e.cosine(query))
     }
@@ -100,7 +101,7 @@ impl Index {
 mod tests {
     use super::*;
 
-    /// Vectors in clusters, as descriptions are, from a small generator with a seed.
+    /// Returns seeded random vectors that form clusters, as descriptions do.
     fn vectors(n: usize) -> Vec<Embedding> {
         let mut state = 7u32;
         let mut next = move || {

@@ -4,21 +4,21 @@
 use crate::words::{self, Words};
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-/// How soon a repeated word counts no more.
+/// Term frequency saturation.
 const K1: f64 = 1.2;
-/// How much a long text is held against it.
+/// Strength of the length normalisation.
 const B: f64 = 0.75;
 
 /// An inverted index over short texts.
 #[derive(Debug, Default)]
 pub struct Lexical {
-    /// Term to (text, how often, normalised by its length).
+    /// For each term, the texts that contain it and its length-normalised frequency in each.
     postings: FxHashMap<String, Vec<(usize, f64)>>,
     texts: usize,
 }
 
 impl Lexical {
-    /// Indexes texts by their place in the list.
+    /// Builds an index in which texts are identified by position.
     pub fn build<'a>(texts: impl IntoIterator<Item = &'a str>) -> Self {
         let texts: Vec<Words> = texts.into_iter().map(words::terms).collect();
         let total: usize = texts.iter().map(Words::len).sum();
@@ -45,7 +45,7 @@ impl Lexical {
         lexical
     }
 
-    /// The score of every text for a query's terms; 0 where none is shared. A term counts once.
+    /// Scores every text against the distinct terms of a query. A text that has none scores 0.
     pub fn scores(&self, terms: &Words) -> Vec<f64> {
         let mut scores = vec![0.0; self.texts];
         let mut counted = FxHashSet::with_capacity_and_hasher(terms.len(), FxBuildHasher);
@@ -59,12 +59,12 @@ impl Lexical {
         scores
     }
 
-    /// How rare a (stemmed) term is among the texts: its inverse document frequency, never negative.
+    /// Returns a stemmed term's inverse document frequency, which is never negative.
     pub fn rarity(&self, term: &str) -> f64 {
         self.rarity_among(self.postings.get(term).map_or(0, Vec::len))
     }
 
-    /// The same of a term that so many of the texts hold.
+    /// Returns the inverse document frequency of a term that occurs in `n` texts.
     fn rarity_among(&self, n: usize) -> f64 {
         let n = n as f64;
         (1.0 + (self.texts as f64 - n + 0.5) / (n + 0.5)).ln()

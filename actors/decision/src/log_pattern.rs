@@ -1,24 +1,22 @@
-//! The log expressions of playbooks' signatures. The library has over a thousand, of tens of kilobytes
-//! each when compiled, and a host meets a handful: each is compiled when a line first has the words that
-//! it can't match without.
+//! The log patterns of playbook signatures. The library has over 1,000, each taking tens of kilobytes
+//! when compiled. A pattern is therefore compiled only once a line has a required literal.
 
 use regex::{Regex, RegexBuilder};
 use regex_syntax::hir::{Hir, HirKind};
 use std::sync::OnceLock;
 
-/// The largest an expression may become when compiled, in bytes.
 const MAX_COMPILED_BYTES: usize = 1 << 18;
 
-/// A regular expression over log lines, in which case does not matter.
+/// A case-insensitive regular expression over log lines.
 #[derive(Debug, Clone)]
 pub struct LogPattern {
     text: String,
-    /// Every match contains one of these, in lower case; none if that can't be said.
+    /// Lowercase literals of which every match contains one, if such a set exists.
     needles: Option<Vec<String>>,
     compiled: OnceLock<Option<Regex>>,
 }
 
-/// Lines, made ready to be held against many patterns.
+/// Lines that are case-folded once for matching against many patterns.
 #[derive(Debug, Default)]
 pub struct Lines<'a> {
     lines: Vec<&'a str>,
@@ -40,9 +38,9 @@ impl<'a> FromIterator<&'a str> for Lines<'a> {
 }
 
 impl LogPattern {
-    /// Lint refuses a text that is no expression; one that slips through matches nothing.
+    /// Creates a pattern. Lint rejects invalid expressions; here they match nothing.
     pub fn new(text: &str) -> Self {
-        // With that flag each letter would be a class of two, and there would be no words.
+        // This flag would turn each letter into a character class and leave no literals.
         let tree = regex_syntax::parse(text.trim_start_matches("(?i)"));
         Self {
             text: text.to_owned(),
@@ -51,12 +49,12 @@ impl LogPattern {
         }
     }
 
-    /// As it was written.
+    /// Returns the source text.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Whether it matches any of the lines.
+    /// Returns whether the pattern matches any of the lines.
     pub fn is_in(&self, lines: &Lines<'_>) -> bool {
         let has_one = |needles: &Vec<String>| needles.iter().any(|n| lines.folded.contains(n));
         let matches = |line: &&str| self.regex().is_some_and(|regex| regex.is_match(line));
@@ -79,7 +77,7 @@ impl LogPattern {
     }
 }
 
-/// Texts of which each match contains one; of several such sets the one whose shortest is longest.
+/// Returns literals of which every match contains one, maximizing the length of the shortest.
 fn needles(tree: &Hir) -> Option<Vec<String>> {
     match tree.kind() {
         HirKind::Literal(literal) => {
@@ -92,8 +90,8 @@ fn needles(tree: &Hir) -> Option<Vec<String>> {
             .iter()
             .filter_map(needles)
             .max_by_key(|set| set.iter().map(String::len).min()),
-        HirKind::Alternation(ways) => {
-            let each: Option<Vec<_>> = ways.iter().map(needles).collect();
+        HirKind::Alternation(branches) => {
+            let each: Option<Vec<_>> = branches.iter().map(needles).collect();
             each.map(|sets| sets.concat())
         }
         _ => None,
@@ -125,7 +123,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_matches_what_its_expression_matches(
+        fn the_prefilter_does_not_change_matches(
             text in expression(),
             lines in prop::collection::vec("[aAkKsSéÉ\u{212a}\u{17f} ]{0,6}", 32),
         ) {
@@ -138,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_the_library_compile_and_an_incident_needs_few() {
+    fn all_library_patterns_are_valid_and_an_incident_compiles_few() {
         let library = hale_playbooks::library();
         let playbooks = library
             .iter()

@@ -75,7 +75,7 @@ pub struct Product(table::Product);
 
 impl Product {
     /// Returns the product that this one is compatible with.
-    pub fn kin(self) -> Option<Self> {
+    pub fn compatible(self) -> Option<Self> {
         let (_, other) = COMPATIBLE_PRODUCTS
             .iter()
             .find(|(name, _)| *name == self.name())?;
@@ -258,14 +258,14 @@ mod tests {
 
     #[test]
     fn a_product_is_renamed_to_its_compatible_product() {
-        let kin = |text| renamed(text, |p| p.kin().map(Product::name)).into_owned();
+        let compatible = |text| renamed(text, |p| p.compatible().map(Product::name)).into_owned();
         assert_eq!(
-            kin("CockroachDB pool, crdb!"),
+            compatible("CockroachDB pool, crdb!"),
             "postgresql pool, postgresql!"
         );
-        assert_eq!(kin("é tidb"), "é mysql");
+        assert_eq!(compatible("é tidb"), "é mysql");
         assert!(matches!(
-            renamed("redis is full", |p| p.kin().map(Product::name)),
+            renamed("redis is full", |p| p.compatible().map(Product::name)),
             Cow::Borrowed(_)
         ));
     }

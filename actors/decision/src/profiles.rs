@@ -1,5 +1,4 @@
-//! What playbooks bring to every question, found by what the question has: its words, its service, the
-//! metrics that moved. What has nothing to do with an incident costs next to nothing.
+//! Inverted indexes from terms, services and metrics to entries. Unrelated entries cost little.
 
 use crate::catalogue::Entry;
 use crate::lexical::Lexical;
@@ -9,49 +8,48 @@ use crate::words;
 use hale_playbooks::SeriesPattern;
 use rustc_hash::FxHashMap;
 
-/// What of one entry is compared with each question.
+/// The properties of an entry that are compared with every query.
 #[derive(Debug, Clone, Copy)]
 pub struct Profile {
     /// The products it is for.
     pub products: Products,
-    /// Other products: found by it, but then it asks.
+    /// Other products that it matches, but only with approval.
     pub aliases: Products,
-    /// The products that it is for by their own name: not those of which it is for a program beside
-    /// them (a pooler, the backups).
+    /// The products that it names directly, rather than through a pooler or backup tool.
     pub itself: Products,
-    /// Whether it says which series move.
+    /// Whether its signature has series.
     pub has_series: bool,
-    /// Whether it stands for "hand it to a person".
-    pub is_person: bool,
+    /// Whether it is an escalation class.
+    pub is_escalation: bool,
 }
 
-/// What a question and one entry share.
+/// The overlap between a query and an entry.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Shared {
-    /// The rarity-weighted share of its name's words that the question holds.
+    /// The share of its name's terms that the query contains, weighted by rarity.
     pub name: f64,
     /// How specifically one of its globs matches a metric that moved; 0 if none does.
     pub metric: f64,
-    /// Whether it is for a service of that name.
+    /// Whether it lists the query's service.
     pub is_for_service: bool,
-    /// Whether the question has all words of a trouble that looks alike and must not be treated so.
+    /// Whether the query contains all terms of one of its `not_when` phrases.
     pub is_not_when: bool,
     moves: Moves,
 }
 
-/// Which way the series went that an entry knows.
+/// How the anomalous series moved, relative to an entry's signature.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Moves {
     #[default]
     Unknown,
-    /// The other way, every one.
+    /// All moved in the opposite direction.
     Against,
-    /// As it says, one at least.
+    /// At least one moved in the expected direction.
     With,
 }
 
 impl Shared {
-    /// Whether every series that it knows moved the other way.
+    /// Returns whether every matching series moved opposite to the signature.
     pub fn is_against_direction(&self) -> bool {
         self.moves == Moves::Against
     }
@@ -61,28 +59,28 @@ impl Shared {
 #[derive(Debug, Default)]
 pub struct Profiles {
     each: Vec<Profile>,
-    /// The words that entries ask after, numbered.
+    /// The ID of each term in a name or a `not_when` phrase.
     numbers: FxHashMap<String, usize>,
-    /// By a word's number: whose name holds it, and how much of that name it is.
+    /// By term ID, the entries whose name has the term, and its share of that name.
     names: Vec<Vec<(usize, f64)>>,
-    /// Entries with the numbers of words that speak against them together.
+    /// The entry and term IDs of each `not_when` phrase.
     not_when: Vec<(usize, Vec<usize>)>,
     services: FxHashMap<String, Vec<usize>>,
-    /// Whose series, in lower case.
+    /// The entry and lowercase pattern of each series.
     series: Vec<(usize, SeriesPattern)>,
-    /// How the metrics of those begin.
-    heads: Vec<Head>,
+    /// The prefixes of those patterns.
+    prefixes: Vec<Prefix>,
 }
 
-/// The first letters that a glob spells out, eight at most, and which bits they are.
+/// Up to 8 bytes of a glob's literal prefix, and their bit mask.
 #[derive(Debug, Clone, Copy)]
-struct Head {
+struct Prefix {
     letters: u64,
     mask: u64,
 }
 
 impl Profiles {
-    /// Of entries, with the rarity of their names' words among them.
+    /// Indexes the entries. `lexical` supplies the rarity of the terms in their names.
     pub fn of(entries: &[Entry], lexical: &Lexical) -> Self {
         let mut profiles = Self::default();
         for (i, entry) in entries.iter().enumerate() {
@@ -103,7 +101,7 @@ impl Profiles {
             aliases: of(&entry.aliases),
             itself: products.iter().filter(|p| is_itself(p.name())).collect(),
             has_series: !entry.series.is_empty(),
-            is_person: entry.is_person,
+            is_escalation: entry.is_escalation,
         });
         let name = words::terms(&entry.name.as_str().replace("escalate_", ""));
         let all: f64 = name.iter().map(|term| lexical.rarity(term)).sum();
@@ -111,20 +109,20 @@ impl Profiles {
             let number = self.number(term);
             self.names[number].push((i, lexical.rarity(term) / all.max(1e-9)));
         }
-        for trouble in &entry.not_when {
-            let terms = words::terms(trouble);
+        for phrase in &entry.not_when {
+            let terms = words::terms(phrase);
             let numbers: Vec<usize> = terms.iter().map(|t| self.number(t)).collect();
             if !numbers.is_empty() {
                 self.not_when.push((i, numbers));
             }
         }
         for service in &entry.services {
-            let of_it = self.services.entry(service.to_lowercase()).or_default();
-            of_it.push(i);
+            let indexes = self.services.entry(service.to_lowercase()).or_default();
+            indexes.push(i);
         }
         for pattern in &entry.series {
             let metric = pattern.metric.to_lowercase();
-            self.heads.push(Head::of(&metric));
+            self.prefixes.push(Prefix::of(&metric));
             let direction = pattern.direction;
             self.series.push((i, SeriesPattern { metric, direction }));
         }
@@ -139,17 +137,17 @@ impl Profiles {
         number
     }
 
-    /// One of them.
+    /// Returns an entry's profile.
     pub fn get(&self, entry: usize) -> &Profile {
         &self.each[entry]
     }
 
-    /// The products that there is an entry for.
+    /// Returns the products that have an entry.
     pub fn products(&self) -> Products {
         self.each.iter().flat_map(|p| p.products.iter()).collect()
     }
 
-    /// What each entry shares with a question of these terms, about this service, after these moved.
+    /// Returns each entry's overlap with a query's terms, service and anomalous series.
     pub fn shared<'a>(
         &self,
         terms: impl Iterator<Item = &'a str>,
@@ -157,15 +155,15 @@ impl Profiles {
         moved: &[Moved],
     ) -> Vec<Shared> {
         let mut shared = vec![Shared::default(); self.each.len()];
-        let mut held = vec![false; self.names.len()];
+        let mut present = vec![false; self.names.len()];
         for number in terms.filter_map(|t| self.numbers.get(t)) {
-            if !std::mem::replace(&mut held[*number], true) {
+            if !std::mem::replace(&mut present[*number], true) {
                 let names = self.names[*number].iter();
                 names.for_each(|(i, share)| shared[*i].name += share);
             }
         }
         for (i, words) in &self.not_when {
-            shared[*i].is_not_when |= words.iter().all(|w| held[*w]);
+            shared[*i].is_not_when |= words.iter().all(|w| present[*w]);
         }
         for i in self.services.get(service).into_iter().flatten() {
             shared[*i].is_for_service = true;
@@ -176,12 +174,12 @@ impl Profiles {
 
     fn compare(&self, moved: &Moved, shared: &mut [Shared]) {
         let metric = moved.metric.to_lowercase();
-        let begins = Head::of(&metric);
-        let alike = |head: &Head| (head.letters ^ begins.letters) & head.mask == 0;
-        let series = self.series.iter().zip(&self.heads);
-        let series = series.filter(|(_, head)| alike(head)).map(|(s, _)| s);
+        let begins = Prefix::of(&metric);
+        let alike = |prefix: &Prefix| (prefix.letters ^ begins.letters) & prefix.mask == 0;
+        let series = self.series.iter().zip(&self.prefixes);
+        let series = series.filter(|(_, prefix)| alike(prefix)).map(|(s, _)| s);
         for (i, pattern) in series.filter(|(_, p)| glob_match::glob_match(&p.metric, &metric)) {
-            // What the glob spells out, as a share of the metric: `pg_*` says less than `pg_locks*`.
+            // More literal characters are more specific: `pg_locks*` scores higher than `pg_*`.
             let literal = pattern.metric.chars().filter(|c| *c != '*').count() as f64;
             let specific = (0.5 + 0.5 * literal / metric.len().max(1) as f64).min(1.0);
             let shared = &mut shared[*i];
@@ -195,12 +193,12 @@ impl Profiles {
     }
 }
 
-impl Head {
+impl Prefix {
     fn of(glob: &str) -> Self {
-        let is_spelt = |c: &u8| c.is_ascii_alphanumeric() || matches!(c, b'_' | b'.');
+        let is_literal = |c: &u8| c.is_ascii_alphanumeric() || matches!(c, b'_' | b'.');
         let (mut letters, mut mask) = ([0; 8], [0; 8]);
-        let spelt = glob.bytes().take_while(is_spelt);
-        for (i, letter) in spelt.take(8).enumerate() {
+        let literal_bytes = glob.bytes().take_while(is_literal);
+        for (i, letter) in literal_bytes.take(8).enumerate() {
             (letters[i], mask[i]) = (letter, u8::MAX);
         }
         Self {
@@ -249,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_moved_the_other_way_speaks_against_it_unless_something_moved_as_it_says() {
+    fn the_direction_conflicts_only_if_no_series_moved_as_expected() {
         let mut profiles =
             library(&[r#"{"playbook": "a", "metrics": ["cpu.*"], "description": ""}"#]);
         profiles.series[0].1.direction = Some(Direction::Above);
@@ -265,9 +263,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_that_a_glob_matches_is_left_out_by_its_head(glob in "[a-c_.*?]{0,12}", metric in "[a-c_.]{0,12}") {
-            let (head, of_metric) = (Head::of(&glob), Head::of(&metric));
-            let is_alike = (head.letters ^ of_metric.letters) & head.mask == 0;
+        fn the_prefix_filter_never_rejects_a_glob_match(glob in "[a-c_.*?]{0,12}", metric in "[a-c_.]{0,12}") {
+            let (prefix, of_metric) = (Prefix::of(&glob), Prefix::of(&metric));
+            let is_alike = (prefix.letters ^ of_metric.letters) & prefix.mask == 0;
             prop_assert!(is_alike || !glob_match::glob_match(&glob, &metric));
         }
     }

@@ -1,17 +1,16 @@
-//! An incident as the search sees it: the text that is embedded, and beside it, never in it, the
-//! exact signals.
+//! The input of ranking: the text to embed and, separately, the exact signals.
 
 use crate::words::{self, Words};
 use hale_model::{Anomaly, Direction, Event, Severity};
 
-/// A series that moved.
+/// An anomalous series.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Moved {
     /// Its metric's path.
     pub metric: String,
-    /// Which way, where that is known.
+    /// The direction, if known.
     pub direction: Option<Direction>,
-    /// How grave.
+    /// The severity.
     pub severity: Severity,
 }
 
@@ -25,57 +24,57 @@ impl From<&Anomaly> for Moved {
     }
 }
 
-/// What is asked of the search.
+/// An incident in the form that ranking needs.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Query {
-    /// The alert's words, metric names as words, log lines: this is embedded.
+    /// The text to embed: the alert, metric names as words, and log lines.
     pub text: String,
     /// The service it is about, or that the host is tagged with.
     pub service: Option<String>,
-    /// Whether the service is a fact (the incident is about it), not a tag of the host.
-    pub service_is_sure: bool,
-    /// The series that moved.
+    /// Whether the service comes from the incident rather than from a host tag.
+    pub is_own_service: bool,
+    /// The anomalous series.
     pub moved: Vec<Moved>,
     /// The events that have a kind and fields.
     pub events: Vec<Event>,
     /// Log templates and messages.
     pub logs: Vec<String>,
-    /// What takes the most of what is short, for people: `WAL files 8.3 GB under pg_wal`.
+    /// The top consumers, such as `WAL files 8.3 GB under pg_wal`.
     pub consumers: Vec<String>,
-    /// Whether signals of a real host stand behind it: then evidence is demanded.
+    /// Whether it comes from a real host, in which case a match needs evidence.
     pub is_live: bool,
     /// Whether an alerting rule fires for it.
     pub is_alerted: bool,
 }
 
 impl Query {
-    /// Words that tell of harm which acting could make worse, if its text, of these words, or its logs
-    /// have any. Where the trouble `is_shown` by a probe, those that only cast doubt on a text don't count.
-    pub(crate) fn danger(&self, words: &Words, is_shown: bool) -> Option<&'static str> {
+    /// Returns a phrase in `words` or the logs that reports damage which a run could make worse.
+    /// [`DOUBTS`] are ignored if a probe has confirmed the fault.
+    pub(crate) fn danger(&self, words: &Words, has_strong_match: bool) -> Option<&'static str> {
         let logs: Vec<Words> = self.logs.iter().map(|line| words::split(line)).collect();
-        let told = std::iter::once(words).chain(&logs);
-        let terms: Vec<&str> = told.flat_map(Words::iter).collect();
-        let begins = |told: &[&str], phrase: &str| {
-            let mut told = told.iter();
+        let rest = std::iter::once(words).chain(&logs);
+        let terms: Vec<&str> = rest.flat_map(Words::iter).collect();
+        let begins = |rest: &[&str], phrase: &str| {
+            let mut rest = rest.iter();
             let mut words = phrase.split(' ');
-            words.all(|word| told.next().is_some_and(|t| t.starts_with(word)))
+            words.all(|word| rest.next().is_some_and(|t| t.starts_with(word)))
         };
         (0..terms.len()).find_map(|at| {
             let name = at.checked_sub(2).map(|from| &terms[from..=at]);
-            if name.is_some_and(|name| NAMES.iter().any(|known| known == name)) {
+            if name.is_some_and(|name| HARMLESS_FILES.iter().any(|known| known == name)) {
                 return None;
             }
-            let told = &terms[at..];
-            let two = first_two(told.first()?);
+            let rest = &terms[at..];
+            let two = first_two(rest.first()?);
             let from = DANGERS.partition_point(|p| first_two(p) < two);
-            let like = DANGERS[from..].iter();
-            let mut like = like.take_while(|p| first_two(p) == two);
-            let found = like.find(|phrase| begins(told, phrase)).copied();
-            found.filter(|phrase| !(is_shown && DOUBTS.contains(phrase)))
+            let phrases = DANGERS[from..].iter();
+            let mut phrases = phrases.take_while(|p| first_two(p) == two);
+            let found = phrases.find(|phrase| begins(rest, phrase)).copied();
+            found.filter(|phrase| !(has_strong_match && DOUBTS.contains(phrase)))
         })
     }
 
-    /// Whether all that moved fell, on metrics of which less is harmless.
+    /// Returns whether all series with a known direction fell, and low values are harmless for each.
     pub fn is_harmless_fall(&self) -> bool {
         let mut directed = self
             .moved
@@ -83,22 +82,22 @@ impl Query {
             .filter(|m| m.direction.is_some())
             .peekable();
         directed.peek().is_some()
-            && directed.all(|m| m.direction == Some(Direction::Below) && !hurts_when_low(&m.metric))
+            && directed
+                .all(|m| m.direction == Some(Direction::Below) && !is_unhealthy_when_low(&m.metric))
     }
 }
 
-/// A word's first two letters as a number in their order.
+/// Returns a word's first two bytes as a sort key.
 fn first_two(word: &str) -> u16 {
     let letter = |i| word.as_bytes().get(i).copied().unwrap_or(0);
     u16::from_be_bytes([letter(0), letter(1)])
 }
 
-/// Those of [`DANGERS`] that say that a text may be about something else than it seems, and nothing of harm.
+/// The [`DANGERS`] that only suggest a misleading text match, rather than damage.
 const DOUBTS: &[&str] = &["deprecat", "licence", "license", "out of date", "outdated"];
 
-/// Beginnings of words, one after the other, that tell of lost or damaged data, of an attacker, of a
-/// person's intent, or of no trouble at all: whatever fits as well, a human is asked first. In
-/// the alphabet's order, by which they are found.
+/// Sequences of word prefixes that indicate data loss, an attack, an operator's intent or a false
+/// alarm. Each requires approval, however good the match. Sorted for binary search.
 const DANGERS: &[&str] = &[
     "accepted password",
     "accepted publickey",
@@ -162,11 +161,11 @@ const DANGERS: &[&str] = &[
     "vulnerab",
 ];
 
-/// What only a file is called: InnoDB writes `ib_buffer_pool.incomplete` at each end.
-const NAMES: [[&str; 3]; 1] = [["buffer", "pool", "incomplete"]];
+/// File names that report no damage. InnoDB writes `ib_buffer_pool.incomplete` at each shutdown.
+const HARMLESS_FILES: [[&str; 3]; 1] = [["buffer", "pool", "incomplete"]];
 
-/// Words in the names of metrics of which too little is trouble.
-const HURTS_WHEN_LOW: &[&str] = &[
+/// Words in the names of metrics for which a low value is unhealthy.
+const UNHEALTHY_WHEN_LOW: &[&str] = &[
     "up",
     "avail",
     "available",
@@ -213,10 +212,10 @@ const HURTS_WHEN_LOW: &[&str] = &[
     "idle",
 ];
 
-fn hurts_when_low(metric: &str) -> bool {
+fn is_unhealthy_when_low(metric: &str) -> bool {
     words::split(metric)
         .iter()
-        .any(|w| HURTS_WHEN_LOW.contains(&w))
+        .any(|w| UNHEALTHY_WHEN_LOW.contains(&w))
 }
 
 #[cfg(test)]
@@ -224,8 +223,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_probe_answers_a_doubt_and_no_danger() {
-        let danger = |text, is_shown| Query::default().danger(&words::split(text), is_shown);
+    fn a_probe_overrides_a_doubt_but_not_a_danger() {
+        let danger =
+            |text, has_strong_match| Query::default().danger(&words::split(text), has_strong_match);
         assert_eq!(danger("cannot lease a licence", false), Some("licence"));
         assert_eq!(danger("cannot lease a licence", true), None);
         assert_eq!(danger("the licence is corrupt", true), Some("corrupt"));
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn every_danger_is_found_where_it_is_told() {
+    fn every_danger_phrase_is_found_in_text_and_logs() {
         assert!(DANGERS.is_sorted());
         let found = |text: &str, log: &str| {
             let logs = vec![log.to_owned()];

@@ -1,14 +1,14 @@
-//! The search over one library of playbooks: dense and lexical candidates, their features, a
-//! conditional logit over them, a softmax over all, and a calibrated probability for the best.
+//! Ranks a library: retrieves dense and lexical candidates, scores their features with a conditional
+//! logit, and applies a softmax.
 
 use crate::catalogue::Entry;
 use crate::coefficients::{Coefficients, Support};
 use crate::confidence;
-use crate::embed::{Embedder, Embedding, Mends};
+use crate::embed::{Embedder, Embedding, Projections};
 use crate::equivalence;
 use crate::evidence::{self, Evidence};
 use crate::external::Cosines;
-use crate::features::{self, Asked, Features, Similar};
+use crate::features::{self, Features, PreparedQuery, Similar};
 use crate::index::Index;
 use crate::lexical::Lexical;
 use crate::products::{self, Product, Products};
@@ -20,20 +20,20 @@ use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Up to so many entries all are scored; of more, the best of each search.
-const SCORE_ALL_UP_TO: usize = 1024;
-/// How many of the likeliest are looked at on the host, and how likely they must be for it.
-const PROBED: usize = 16;
-const PROBED_FROM: f64 = 0.0005;
-/// Who takes the place of refuted ones must be likelier, for the decision waits once more.
-const PROBED_LATER_FROM: f64 = 0.05;
-/// Of the likeliest's share.
-const PROBED_BESIDE: f64 = 0.1;
-/// Where the likeliest is refuted a human would be asked anyway: what is less likely is worth a look.
-const PROBED_INSTEAD_FROM: f64 = 0.005;
-/// So it is where those that were not looked at have this share together.
-const CROWD: f64 = 0.12;
-/// How many candidates each search brings beyond that.
+/// A library of up to this size is scored in full; a larger one is shortlisted.
+const MAX_FULLY_SCORED: usize = 1024;
+/// Limit on the top-ranked candidates that are probed, and their minimum share in the first round.
+const MAX_PROBED: usize = 16;
+const MIN_PROBED_SHARE: f64 = 0.0005;
+/// The minimum share in later rounds. It is higher, because each round delays the decision.
+const MIN_LATER_SHARE: f64 = 0.05;
+/// In later rounds, this fraction of the first candidate's share is also enough.
+const MIN_RELATIVE_SHARE: f64 = 0.1;
+/// The minimum share if the first candidate is refuted, so that an operator is needed otherwise.
+const MIN_FALLBACK_SHARE: f64 = 0.005;
+/// That minimum also applies if the unprobed candidates have this share in total.
+const MAX_UNPROBED_SHARE: f64 = 0.12;
+/// The number of candidates that each search adds to the shortlist.
 const SHORTLIST: usize = 64;
 
 /// Confidence above which first-stage ranking is enough. Measured to be as accurate there as the
@@ -52,10 +52,10 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// The numbers fitted for it.
+    /// Returns the coefficients that were fitted for this stage.
     pub fn coefficients(self) -> &'static Coefficients {
         match self {
-            Self::Fast => Coefficients::of_a_glance(),
+            Self::Fast => Coefficients::first_stage(),
             Self::Embedding => Coefficients::embedded(),
         }
     }
@@ -68,8 +68,8 @@ impl Stage {
         }
     }
 
-    /// The feature by which one playbook is nearer to a text than another.
-    const fn nearness(self) -> &'static str {
+    /// Returns the feature that determines the closest description.
+    const fn closeness_feature(self) -> &'static str {
         match self {
             Self::Fast => "learned",
             Self::Embedding => "dense_sentence",
@@ -77,29 +77,29 @@ impl Stage {
     }
 }
 
-/// A library, indexed.
+/// An indexed library.
 #[derive(Debug)]
 pub struct Ranker {
     embedder: &'static Embedder,
-    /// What each entry mends, for glances.
-    mends: Mends,
+    /// The projection of each entry, for first-stage ranking.
+    projections: Projections,
     entries: Vec<Entry>,
     profiles: Profiles,
     sentences: Vec<Vec<Embedding>>,
-    /// The products that there is a playbook for.
+    /// The products that have a playbook.
     products: Products,
     index: Index,
     lexical: Lexical,
 }
 
-/// A candidate with what speaks for it.
+/// An entry with its features and evidence.
 #[derive(Debug, Clone, Default)]
 pub struct Candidate {
-    /// Its place among the entries.
+    /// The entry's index.
     pub entry: usize,
-    /// What the text says.
+    /// How well it matches the text.
     pub features: Features,
-    /// What the host's signals say.
+    /// How well it matches the host's signals.
     pub evidence: Evidence,
     /// What its probes found.
     pub findings: Vec<Finding>,
@@ -108,8 +108,8 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Whether a strong probe has found what it is for.
-    pub(crate) fn is_shown(&self) -> bool {
+    /// Returns whether a strong probe supports it.
+    pub(crate) fn has_strong_match(&self) -> bool {
         self.findings
             .iter()
             .any(|f| f.is_strong && f.found == Some(true))
@@ -122,40 +122,39 @@ impl Candidate {
         let is_refuted = others.any(|f| f.is_strong && f.found == Some(false));
         self.findings.iter().any(Finding::is_unmet_requirement)
             && !is_refuted
-            && (self.is_shown() || before_probes(self) >= before_probes(first))
+            && (self.has_strong_match() || before_probes(self) >= before_probes(first))
     }
 
-    /// What speaks for it, in log-odds.
+    /// Returns its score in log-odds.
     fn score(&self, stage: Stage) -> f64 {
         stage.coefficients().score(&self.features) + self.evidence.score()
     }
 }
 
-/// All candidates, the likeliest first, and how sure the first playbook is.
+/// The ordered candidates and the inputs of the first playbook's confidence.
 #[derive(Debug, Clone)]
 pub struct Ranking {
-    /// How the text was looked at.
+    /// The stage that produced it.
     pub stage: Stage,
-    /// Playbooks, the likeliest first.
+    /// The playbooks, best first.
     pub playbooks: Vec<Candidate>,
-    /// Entries that stand for a person, the likeliest first.
-    pub persons: Vec<Candidate>,
-    /// What the calibration sees, in the order of [`crate::coefficients::CALIBRATION`].
-    pub signs: [f64; crate::coefficients::CALIBRATION.len()],
-    /// Whether none of the other playbooks that probes have not refuted has a sentence that is nearer to
-    /// the text; at a glance, a description that is.
+    /// The escalation classes, best first.
+    pub escalations: Vec<Candidate>,
+    /// The calibration's inputs, in the order of [`crate::coefficients::CALIBRATION`].
+    pub calibration_inputs: [f64; crate::coefficients::CALIBRATION.len()],
+    /// Whether no other unrefuted playbook has a closer sentence or, in the first stage, description.
     pub is_nearest_by_sentence: bool,
     /// Whether the first playbook is for another product than the incident's.
     pub is_other_product: bool,
-    /// Words of harm that acting could make worse.
+    /// A phrase that reports damage which a run could make worse.
     pub danger: Option<&'static str>,
 }
 
 impl Ranker {
-    /// Indexes entries; those that stand for a person are added. Some milliseconds for each text
-    /// whose vector did not come with the program: run it beside, not on, an async thread.
+    /// Indexes the entries and the escalation classes. It blocks for a few milliseconds per text
+    /// without a precomputed vector, so do not call it on an async thread.
     pub fn build(embedder: &'static Embedder, mut entries: Vec<Entry>) -> Self {
-        entries.extend(crate::catalogue::persons());
+        entries.extend(crate::catalogue::escalations());
         let lexical_texts: Vec<String> = entries.iter().map(Entry::lexical_text).collect();
         let lexical = Lexical::build(lexical_texts.iter().map(String::as_str));
         let profiles = Profiles::of(&entries, &lexical);
@@ -169,10 +168,10 @@ impl Ranker {
             .iter()
             .map(|e| embedder.embed(&e.description))
             .collect();
-        let relation = embedder.relation_of_glances();
+        let relation = embedder.fast_relation();
         Self {
             embedder,
-            mends: vectors.iter().map(|v| relation.to(v)).collect(),
+            projections: vectors.iter().map(|v| relation.to(v)).collect(),
             entries,
             products: profiles.products(),
             profiles,
@@ -182,15 +181,12 @@ impl Ranker {
         }
     }
 
-    /// The texts that are embedded for the library that comes with the program.
-    ///
-    /// # Errors
-    /// What lint finds, if a playbook of it can't be read.
+    /// Returns the built-in library's texts to embed, or the lint findings if it is invalid.
     pub fn shipped_texts() -> Result<Vec<String>, String> {
         let playbooks = hale_playbooks::load_all(hale_playbooks::library());
         let playbooks = playbooks.map_err(|found| format!("{found:?}"))?;
         let entries = playbooks.iter().map(Entry::from);
-        let entries = entries.chain(crate::catalogue::persons());
+        let entries = entries.chain(crate::catalogue::escalations());
         let texts = entries.flat_map(|e| {
             let of_it = sentences(&e.description).chain([e.description.as_str()]);
             of_it.map(str::to_owned).collect::<Vec<_>>()
@@ -198,143 +194,142 @@ impl Ranker {
         Ok(texts.collect())
     }
 
-    /// The entries, in the order the candidates refer to.
+    /// Returns the entries that candidates refer to by index.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    /// The text that is searched with: where it names a product for which there is no playbook, and
-    /// there are some for the one whose language it speaks, it names that. It is known as another
-    /// product's trouble all the same, and a human is asked.
-    pub fn reading<'q>(&self, query: &'q Query) -> Cow<'q, str> {
+    /// Returns the search text, in which a product without playbooks is replaced by a compatible one
+    /// that has some. Such a match still counts as another product's, and needs approval.
+    pub fn search_text<'q>(&self, query: &'q Query) -> Cow<'q, str> {
         let known_as = |product: Product| {
-            let kin = product.kin().filter(|kin| self.products.contains(*kin))?;
-            (!self.products.contains(product)).then_some(kin.name())
+            let compatible = product
+                .compatible()
+                .filter(|compatible| self.products.contains(*compatible))?;
+            (!self.products.contains(product)).then_some(compatible.name())
         };
         products::renamed(&query.text, known_as)
     }
 
-    /// The network's view of a query's text: some milliseconds, not for an async thread.
+    /// Embeds a query. It blocks for milliseconds, so do not call it on an async thread.
     pub fn embedding(&self, query: &Query) -> Embedding {
         self.embedder.embed(&self.text_to_embed(query))
     }
 
-    /// What a model is given of a query.
+    /// Returns the text that an embedding model receives.
     pub fn text_to_embed(&self, query: &Query) -> String {
-        words::condensed(&self.reading(query)).spaced()
+        words::condensed(&self.search_text(query)).spaced()
     }
 
-    /// A glance at a text as it is searched with, which is [`Ranker::reading`]'s.
-    pub fn glance_at(&self, reading: &str) -> Embedding {
-        self.embedder.glance(&words::condensed(reading))
+    /// Returns the first-stage vector of a [search text](Ranker::search_text).
+    pub fn fast_vector(&self, search_text: &str) -> Embedding {
+        self.embedder.word_sum(&words::condensed(search_text))
     }
 
-    /// Ranks at a glance and, where that is not sure, by the network, which takes some milliseconds: not
-    /// for an async thread.
+    /// Ranks with the first stage or, if that is inconclusive, blocks to run the embedding model.
     pub fn search(&self, query: &Query) -> Ranking {
-        self.closer(query, self.glance(query))
+        self.finish_search(query, self.rank_fast(query))
     }
 
-    /// What a glance found, or what the network finds where that was not sure.
-    pub fn closer(&self, query: &Query, glance: Option<Ranking>) -> Ranking {
-        glance.unwrap_or_else(|| self.rank(query, &self.embedding(query)))
+    /// Returns the first-stage ranking if there is one, and otherwise ranks with the embedding model.
+    pub fn finish_search(&self, query: &Query, fast: Option<Ranking>) -> Ranking {
+        fast.unwrap_or_else(|| self.rank(query, &self.embedding(query)))
     }
 
-    /// Ranks the candidates for a query at a glance, where that is sure of its first: some tens of
-    /// microseconds.
-    pub fn glance(&self, query: &Query) -> Option<Ranking> {
-        let reading = self.reading(query);
-        let vector = self.glance_at(&reading);
-        let asked = Asked::of(query, &reading, &self.profiles);
-        let similar = self.similar(Stage::Fast, &asked, &vector);
-        // Mostly it is not sure, which the scores alone tell: then nothing else is worked out. Words of
-        // harm could only make it less sure.
+    /// Returns the first-stage ranking if it is conclusive. This takes tens of microseconds.
+    pub fn rank_fast(&self, query: &Query) -> Option<Ranking> {
+        let search_text = self.search_text(query);
+        let vector = self.fast_vector(&search_text);
+        let prepared = PreparedQuery::of(query, &search_text, &self.profiles);
+        let similar = self.similar(Stage::Fast, &prepared, &vector);
+        // The scores alone usually show that it is inconclusive, so check them first. A danger phrase
+        // could only lower the confidence.
         let coefficients = Stage::Fast.coefficients();
         let evidence = evidence::of(query);
         let score = |(i, similar): &(usize, Similar)| {
-            let features = features::of(&asked, *i, self.profiles.get(*i), *similar);
+            let features = features::of(&prepared, *i, self.profiles.get(*i), *similar);
             coefficients.score(&features) + evidence(&self.entries[*i]).score()
         };
         let shares = shares(similar.iter().map(score).collect());
-        let persons = similar.partition_point(|(i, _)| !self.profiles.get(*i).is_person);
-        let (playbooks, persons) = shares.split_at(persons);
-        let signs = signs(query, None, playbooks, persons);
-        if coefficients.calibrate(&signs, Support::Observations) < MIN_FAST_CONFIDENCE {
+        let escalations = similar.partition_point(|(i, _)| !self.profiles.get(*i).is_escalation);
+        let (playbooks, escalations) = shares.split_at(escalations);
+        let calibration_inputs = calibration_inputs(query, None, playbooks, escalations);
+        if coefficients.calibrate(&calibration_inputs, Support::Observations) < MIN_FAST_CONFIDENCE
+        {
             return None;
         }
         let candidates = similar
             .iter()
-            .map(|s| self.candidate(&evidence, &asked, *s));
-        let ranking = self.weigh(Stage::Fast, query, &asked, candidates.collect());
-        Some(ranking).filter(Ranking::is_enough)
+            .map(|s| self.candidate(&evidence, &prepared, *s));
+        let ranking = self.weigh(Stage::Fast, query, &prepared, candidates.collect());
+        Some(ranking).filter(Ranking::is_conclusive)
     }
 
-    /// Scores the candidates for a query. `embedding` is [`Ranker::embedding`]'s.
+    /// Ranks with the result of [`Ranker::embedding`].
     pub fn rank(&self, query: &Query, embedding: &Embedding) -> Ranking {
         self.scored(query, embedding, None)
     }
 
-    /// The same where another model says how near the entries are. `cosines` are of this library.
+    /// Like [`Ranker::rank`], with an external model's cosines for this library.
     pub fn rank_by(&self, query: &Query, embedding: &Embedding, cosines: &Cosines) -> Ranking {
         self.scored(query, embedding, Some(cosines))
     }
 
     fn scored(&self, query: &Query, embedding: &Embedding, other: Option<&Cosines>) -> Ranking {
-        let asked = Asked::of(query, &self.reading(query), &self.profiles);
-        let mut similar = self.similar(Stage::Embedding, &asked, embedding);
+        let prepared = PreparedQuery::of(query, &self.search_text(query), &self.profiles);
+        let mut similar = self.similar(Stage::Embedding, &prepared, embedding);
         if let Some(cosines) = other {
             cosines.reorder(&mut similar);
         }
         let evidence = evidence::of(query);
         let candidates = similar
             .into_iter()
-            .map(|s| self.candidate(&evidence, &asked, s))
+            .map(|s| self.candidate(&evidence, &prepared, s))
             .collect();
-        self.weigh(Stage::Embedding, query, &asked, candidates)
+        self.weigh(Stage::Embedding, query, &prepared, candidates)
     }
 
-    /// The candidates whose probes are worth running, the likeliest first; those that were `asked`
-    /// before have answered.
-    pub fn to_probe(&self, ranking: &Ranking, asked: &BTreeSet<usize>) -> Vec<usize> {
+    /// Returns the entries worth probing, best first, except those already `visited`.
+    pub fn to_probe(&self, ranking: &Ranking, visited: &BTreeSet<usize>) -> Vec<usize> {
         let from = match ranking.playbooks.first() {
-            Some(_) if asked.is_empty() => PROBED_FROM,
-            // Where the likeliest was refuted, nothing may be likely that is left.
+            Some(_) if visited.is_empty() => MIN_PROBED_SHARE,
+            // After a refutation, all remaining candidates may have small shares.
             Some(first) => {
-                let from = if first.evidence.is_refuted || self.is_crowded(ranking, asked) {
-                    PROBED_INSTEAD_FROM
+                let from = if first.evidence.is_refuted || self.is_crowded(ranking, visited) {
+                    MIN_FALLBACK_SHARE
                 } else {
-                    PROBED_LATER_FROM
+                    MIN_LATER_SHARE
                 };
-                from.min(first.probability * PROBED_BESIDE)
+                from.min(first.probability * MIN_RELATIVE_SHARE)
             }
             None => return vec![],
         };
-        let likely = ranking.playbooks.iter().take(PROBED);
+        let likely = ranking.playbooks.iter().take(MAX_PROBED);
         let likely = likely.filter(|k| k.probability >= from);
         let probed = likely.filter(|k| self.entries[k.entry].has_probes);
         let probed = probed.map(|k| k.entry);
-        probed.filter(|entry| !asked.contains(entry)).collect()
+        probed.filter(|entry| !visited.contains(entry)).collect()
     }
 
-    /// Whether those that were not looked at, each unlikely, together keep the first from being sure.
-    fn is_crowded(&self, ranking: &Ranking, asked: &BTreeSet<usize>) -> bool {
-        let open = |k: &&Candidate| self.entries[k.entry].has_probes && !asked.contains(&k.entry);
+    /// Returns whether the unprobed candidates together keep the first one's confidence low.
+    fn is_crowded(&self, ranking: &Ranking, visited: &BTreeSet<usize>) -> bool {
+        let open = |k: &&Candidate| self.entries[k.entry].has_probes && !visited.contains(&k.entry);
         let shares = ranking.playbooks.iter().filter(open).map(|k| k.probability);
-        shares.sum::<f64>() >= CROWD
+        shares.sum::<f64>() >= MAX_UNPROBED_SHARE
     }
 
-    /// The playbooks that are for another product than the one a query is about.
+    /// Returns the playbooks that are for another product than the query's.
     pub fn for_other_products(&self, query: &Query) -> Vec<usize> {
-        let reading = self.reading(query);
-        let asked = Asked::of(query, &reading, &self.profiles);
+        let search_text = self.search_text(query);
+        let prepared = PreparedQuery::of(query, &search_text, &self.profiles);
         let is_other = |entry: &usize| {
             let profile = self.profiles.get(*entry);
-            !profile.is_person && features::is_for_another_product(&asked, profile)
+            !profile.is_escalation && features::is_for_another_product(&prepared, profile)
         };
         (0..self.entries.len()).filter(is_other).collect()
     }
 
-    /// The same candidates after their probes have found what they found, by entry.
+    /// Ranks the same candidates again with the probe findings of each entry.
     pub fn diagnosed(
         &self,
         query: &Query,
@@ -351,42 +346,42 @@ impl Ranker {
                 candidate.findings = found;
             }
         }
-        candidates.extend(ranking.persons);
-        let asked = Asked::of(query, &self.reading(query), &self.profiles);
-        self.weigh(stage, query, &asked, candidates)
+        candidates.extend(ranking.escalations);
+        let prepared = PreparedQuery::of(query, &self.search_text(query), &self.profiles);
+        self.weigh(stage, query, &prepared, candidates)
     }
 
-    /// Orders candidates, playbooks before persons, by what speaks for them.
+    /// Scores and sorts candidates. In the input, playbooks must precede escalation classes.
     fn weigh(
         &self,
         stage: Stage,
         query: &Query,
-        asked: &Asked,
+        prepared: &PreparedQuery,
         mut candidates: Vec<Candidate>,
     ) -> Ranking {
         let scores = scores(stage, &candidates);
         for (candidate, share) in candidates.iter_mut().zip(shares(scores)) {
             candidate.probability = share;
         }
-        let playbooks = candidates.partition_point(|k| !self.profiles.get(k.entry).is_person);
-        let persons = likeliest_first(&mut candidates[playbooks..]);
-        let mut playbooks = likeliest_first(&mut candidates[..playbooks]);
+        let playbooks = candidates.partition_point(|k| !self.profiles.get(k.entry).is_escalation);
+        let escalations = best_first(&mut candidates[playbooks..]);
+        let mut playbooks = best_first(&mut candidates[..playbooks]);
         equivalence::merge(&self.entries, &mut playbooks);
-        let is_other_product = playbooks
-            .first()
-            .is_some_and(|k| features::is_for_another_product(asked, self.profiles.get(k.entry)));
-        let is_shown = playbooks.first().is_some_and(Candidate::is_shown);
-        let danger = asked.danger(query, is_shown).filter(|word| {
-            let first = playbooks.first();
-            !first.is_some_and(|first| self.is_meant_for(first, word))
+        let is_other_product = playbooks.first().is_some_and(|k| {
+            features::is_for_another_product(prepared, self.profiles.get(k.entry))
         });
-        let [mut of_playbooks, of_persons] = [&playbooks, &persons].map(|kind| {
+        let has_strong_match = playbooks.first().is_some_and(Candidate::has_strong_match);
+        let danger = prepared.danger(query, has_strong_match).filter(|word| {
+            let first = playbooks.first();
+            !first.is_some_and(|first| self.treats(first, word))
+        });
+        let [mut of_playbooks, of_escalations] = [&playbooks, &escalations].map(|kind| {
             let shares = kind.iter().map(|k| k.probability);
             shares.collect::<Vec<_>>()
         });
-        // What is borrowed from a kindred product never runs alone. Whether to ask rests on whether the
-        // trouble is known there: between two of its remedies the human chooses.
-        let is_borrowed = |k: &Candidate| asked.is_for_kin(self.profiles.get(k.entry));
+        // A compatible product's playbook never runs unattended. An approval request only needs the
+        // fault to be recognized, because the operator can choose between two remedies.
+        let is_borrowed = |k: &Candidate| prepared.is_for_compatible(self.profiles.get(k.entry));
         if let [first, second, ..] = &playbooks[..]
             && is_other_product
             && is_borrowed(first)
@@ -394,21 +389,23 @@ impl Ranker {
         {
             of_playbooks[0] += std::mem::take(&mut of_playbooks[1]);
         }
-        let signs = signs(query, danger, &of_playbooks, &of_persons);
+        let calibration_inputs = calibration_inputs(query, danger, &of_playbooks, &of_escalations);
         Ranking {
             stage,
-            is_nearest_by_sentence: leads(&playbooks, stage.nearness(), |k| !k.evidence.is_refuted),
+            is_nearest_by_sentence: leads(&playbooks, stage.closeness_feature(), |k| {
+                !k.evidence.is_refuted
+            }),
             playbooks,
-            persons,
-            signs,
+            escalations,
+            calibration_inputs,
             is_other_product,
             danger,
         }
     }
 
-    /// Whether a playbook's own log lines have a word of danger, one of them has come, and the host is in the state that
-    /// it is for: then this is what it mends, as a torn index that is told to be corrupt.
-    fn is_meant_for(&self, candidate: &Candidate, word: &str) -> bool {
+    /// Returns whether a playbook treats the damage that a danger phrase reports, such as a corrupt
+    /// index: its log patterns contain the phrase, one of them matched, and a probe supports it.
+    fn treats(&self, candidate: &Candidate, word: &str) -> bool {
         let evidence = &candidate.evidence;
         let mut lines = self.entries[candidate.entry].logs.iter();
         evidence.found > 0
@@ -416,33 +413,42 @@ impl Ranker {
             && lines.any(|line| line.as_str().to_ascii_lowercase().contains(word))
     }
 
-    /// The entries that may be candidates, in their order, with how similar they are to the text.
-    fn similar(&self, stage: Stage, asked: &Asked, vector: &Embedding) -> Vec<(usize, Similar)> {
-        let lexical = self.lexical.scores(asked.said());
+    /// Returns the shortlisted entries in index order, with their similarities to the text.
+    fn similar(
+        &self,
+        stage: Stage,
+        prepared: &PreparedQuery,
+        vector: &Embedding,
+    ) -> Vec<(usize, Similar)> {
+        let lexical = self.lexical.scores(prepared.search_terms());
         let best = lexical.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
         let chosen = self.shortlist(stage, vector, &lexical);
         let learned: Vec<f64> = match stage {
-            Stage::Fast => self.mends.each_to(&chosen, vector),
+            Stage::Fast => self.projections.scores(&chosen, vector),
             Stage::Embedding => {
-                let sought = self.embedder.sought(vector, asked.said());
-                let entry = |i: &usize| self.index.vector(*i).map_or(0.0, |entry| sought.to(entry));
+                let projection = self.embedder.projection(vector, prepared.search_terms());
+                let entry = |i: &usize| {
+                    self.index
+                        .vector(*i)
+                        .map_or(0.0, |entry| projection.to(entry))
+                };
                 chosen.iter().map(entry).collect()
             }
         };
         let similar = |(i, learned): (usize, f64)| {
-            let at_a_glance = Similar {
+            let first_stage = Similar {
                 learned,
                 lexical: lexical[i] / best,
                 ..Similar::default()
             };
             let similar = match stage {
-                Stage::Fast => at_a_glance,
+                Stage::Fast => first_stage,
                 Stage::Embedding => {
                     let sentence = self.sentences[i].iter().map(|s| s.cosine(vector));
                     Similar {
                         dense: f64::from(self.index.cosine(vector, i)),
                         sentence: f64::from(sentence.fold(-1.0, f32::max)),
-                        ..at_a_glance
+                        ..first_stage
                     }
                 }
             };
@@ -454,12 +460,12 @@ impl Ranker {
     fn candidate(
         &self,
         evidence: impl Fn(&Entry) -> Evidence,
-        asked: &Asked,
+        prepared: &PreparedQuery,
         (i, similar): (usize, Similar),
     ) -> Candidate {
         Candidate {
             entry: i,
-            features: features::of(asked, i, self.profiles.get(i), similar),
+            features: features::of(prepared, i, self.profiles.get(i), similar),
             evidence: evidence(&self.entries[i]),
             findings: vec![],
             probability: 0.0,
@@ -467,21 +473,21 @@ impl Ranker {
     }
 
     fn shortlist(&self, stage: Stage, vector: &Embedding, lexical: &[f64]) -> Vec<usize> {
-        if self.entries.len() <= SCORE_ALL_UP_TO {
+        if self.entries.len() <= MAX_FULLY_SCORED {
             return (0..self.entries.len()).collect();
         }
         let mut by_words: Vec<usize> = (0..lexical.len()).collect();
         by_words.sort_by(|a, b| lexical[*b].total_cmp(&lexical[*a]));
-        // The index knows the network's vectors; who is only glanced at is found by words.
+        // First-stage vectors are not comparable with the index, so that stage uses only BM25.
         let dense = match stage {
             Stage::Fast => vec![],
             Stage::Embedding => self.index.nearest(vector, SHORTLIST),
         };
         let dense = dense.into_iter().map(|(i, _)| i);
-        let persons = (0..self.entries.len()).filter(|i| self.entries[*i].is_person);
+        let escalations = (0..self.entries.len()).filter(|i| self.entries[*i].is_escalation);
         let mut chosen: Vec<usize> = dense
             .chain(by_words.into_iter().take(SHORTLIST))
-            .chain(persons)
+            .chain(escalations)
             .collect();
         chosen.sort_unstable();
         chosen.dedup();
@@ -490,27 +496,29 @@ impl Ranker {
 }
 
 impl Ranking {
-    /// Whether it is so sure of its first playbook that a closer look at the text would not pay.
-    pub fn is_enough(&self) -> bool {
+    /// Returns whether the confidence is high enough to skip the embedding model.
+    pub fn is_conclusive(&self) -> bool {
         confidence::similarity_of_first(self, false) >= MIN_FAST_CONFIDENCE
     }
 
     /// Returns whether probes confirm a first-stage ranking.
     pub fn is_confirmed(&self) -> bool {
         let first = self.playbooks.first();
-        self.is_enough() && first.is_some_and(|f| f.evidence.found > 0 && !f.evidence.is_refuted)
+        self.is_conclusive()
+            && first.is_some_and(|f| f.evidence.found > 0 && !f.evidence.is_refuted)
     }
 }
 
-/// What speaks for each. Where the likeliest has a log line of its own and was found on the host, the lines are
-/// explained away (Pearl, Probabilistic Reasoning in Intelligent Systems, 1988, section 2.2.4): they speak no longer
-/// for those that the host speaks against. Who is the likeliest does not change by that.
+/// Scores the candidates. If a log line and a probe support the best one, the lines are explained
+/// away (Pearl, Probabilistic Reasoning in Intelligent Systems, 1988, section 2.2.4) and no longer
+/// support refuted candidates. This never changes which candidate is best.
 fn scores(stage: Stage, candidates: &[Candidate]) -> Vec<f64> {
     let mut scores: Vec<f64> = candidates.iter().map(|k| k.score(stage)).collect();
     let scored = candidates.iter().zip(&scores);
-    let explains = |k: &Candidate| k.evidence.logs > 0 && k.is_shown() && !k.evidence.is_refuted;
-    let likeliest = scored.max_by(|a, b| a.1.total_cmp(b.1));
-    if likeliest.is_some_and(|(k, _)| explains(k)) {
+    let explains =
+        |k: &Candidate| k.evidence.logs > 0 && k.has_strong_match() && !k.evidence.is_refuted;
+    let best = scored.max_by(|a, b| a.1.total_cmp(b.1));
+    if best.is_some_and(|(k, _)| explains(k)) {
         let scored = candidates.iter().zip(&mut scores);
         for (refuted, score) in scored.filter(|(k, _)| k.evidence.is_refuted) {
             *score -= refuted.evidence.of_lines();
@@ -519,22 +527,22 @@ fn scores(stage: Stage, candidates: &[Candidate]) -> Vec<f64> {
     scores
 }
 
-/// The candidates in their order. They are large, and are moved once.
-fn likeliest_first(candidates: &mut [Candidate]) -> Vec<Candidate> {
-    // No probability is negative: their bits are in their order. Equals stay in the order of the entries.
+/// Sorts candidates by descending share. They are large, so each is moved only once.
+fn best_first(candidates: &mut [Candidate]) -> Vec<Candidate> {
+    // Non-negative floats sort like their bits. Ties keep the order of the entries.
     let key = |(at, k): (usize, &Candidate)| {
         let rank = u128::from(!k.probability.to_bits()) << 64;
         rank | (k.entry as u128) << 32 | at as u128
     };
     let mut order: Vec<u128> = candidates.iter().enumerate().map(key).collect();
     order.sort_unstable();
-    let places = order.iter().map(|key| *key as u32 as usize);
-    places
+    let indexes = order.iter().map(|key| *key as u32 as usize);
+    indexes
         .map(|at| std::mem::take(&mut candidates[at]))
         .collect()
 }
 
-/// The sentences of a description that are long enough to mean something.
+/// Returns the sentences of a description that are long enough to be meaningful.
 pub(crate) fn sentences(text: &str) -> impl Iterator<Item = &str> {
     text.split(['.', ';', ':'])
         .map(str::trim)
@@ -542,16 +550,16 @@ pub(crate) fn sentences(text: &str) -> impl Iterator<Item = &str> {
         .take(6)
 }
 
-/// Whether none of those that count has more of a feature than the first.
+/// Returns whether no candidate that `counts` has a higher value of a feature than the first.
 fn leads(playbooks: &[Candidate], name: &str, counts: impl Fn(&Candidate) -> bool) -> bool {
-    let of = |k: &Candidate| k.features[features::place(name)];
+    let of = |k: &Candidate| k.features[features::index_of(name)];
     let mut others = playbooks.iter().skip(1).filter(|k| counts(k));
     playbooks
         .first()
         .is_some_and(|first| others.all(|k| of(k) <= of(first)))
 }
 
-/// The softmax of scores.
+/// Returns the softmax of the scores.
 fn shares(mut scores: Vec<f64>) -> Vec<f64> {
     let top = scores.iter().copied().fold(f64::NEG_INFINITY, f64::max);
     scores.iter_mut().for_each(|s| *s = (*s - top).exp());
@@ -560,12 +568,12 @@ fn shares(mut scores: Vec<f64>) -> Vec<f64> {
     scores
 }
 
-/// What tells, of a whole ranking's shares, how far its first can be trusted.
-fn signs(
+/// Computes the calibration's inputs from the shares of a ranking.
+fn calibration_inputs(
     query: &Query,
     danger: Option<&str>,
     playbooks: &[f64],
-    persons: &[f64],
+    escalations: &[f64],
 ) -> [f64; crate::coefficients::CALIBRATION.len()] {
     if playbooks.is_empty() {
         return Default::default();
@@ -579,12 +587,12 @@ fn signs(
         }
     });
     let [p, second] = two.map(clamp);
-    let person = clamp(persons.iter().sum());
+    let escalation = clamp(escalations.iter().sum());
     let yes = |b: bool| f64::from(u8::from(b));
     [
         (p / (1.0 - p)).ln(),
         (p / second).ln().min(6.0),
-        (p / person).ln().clamp(-6.0, 6.0),
+        (p / escalation).ln().clamp(-6.0, 6.0),
         yes(query.is_harmless_fall()),
         yes(danger.is_some()),
     ]
@@ -594,7 +602,7 @@ fn signs(
 mod tests {
     use super::*;
 
-    /// One with a log line, whose strong probe has found or missed what it is for.
+    /// Returns a candidate with a matching log line and one strong probe result.
     fn probed(found: bool) -> Candidate {
         let mut candidate = Candidate::default();
         candidate.findings.push(Finding {
@@ -614,7 +622,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_found_and_has_a_line_explains_the_lines_of_the_refuted_away() {
+    fn explaining_away_needs_a_probe_and_a_log_line() {
         let stage = Stage::Embedding;
         let beside = |first: Candidate| scores(stage, &[first, probed(false)])[1];
         let alone = probed(false).score(stage);

@@ -1,8 +1,7 @@
-//! Measuring without hosts: labelled incidents and a catalogue in, ranked playbooks with
-//! confidences out, in the bench's formats. Pure; whoever calls it reads and writes the files.
+//! Ranks recorded incidents offline, in the benchmark's formats. The caller performs all I/O.
 
 use crate::catalogue::{CatalogueLine, Entry};
-use crate::confidence::{self, GateInput, Looked, Policy};
+use crate::confidence::{self, GateInput, Policy, ProbeStatus};
 use crate::describe;
 use crate::embed::{BadModel, Embedder};
 use crate::external::Cosines;
@@ -13,10 +12,10 @@ use hale_model::{Decision, Direction, Incident, Severity};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// An incident of an incidents file. Labels it may have are not read.
+/// A line of an incidents file. Its labels are ignored.
 #[derive(Debug, Clone, Deserialize)]
 pub struct IncidentLine {
-    /// Which.
+    /// The incident's ID.
     pub query_id: String,
     /// The alert's text, with the log lines.
     #[serde(default)]
@@ -24,7 +23,7 @@ pub struct IncidentLine {
     /// The metric it is about.
     #[serde(default)]
     pub metric: Option<String>,
-    /// What is known of its anomaly.
+    /// The anomaly, if known.
     #[serde(default)]
     pub anomaly: Option<AnomalyLine>,
     /// The host's tags.
@@ -41,38 +40,37 @@ pub struct AnomalyLine {
     /// Above or below.
     #[serde(default)]
     pub direction: Option<Direction>,
-    /// How grave.
+    /// The severity.
     #[serde(default)]
     pub severity: Option<Severity>,
 }
 
-/// A line of the answer.
+/// A line of the output.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct RankedLine {
-    /// Which incident.
+    /// The incident's ID.
     pub query_id: String,
-    /// Playbooks with their confidence, best first. The first's is calibrated; the others' are
-    /// their shares of the search.
+    /// The playbooks, best first. The first has its calibrated confidence, the others their share.
     pub ranked: Vec<(String, f64)>,
-    /// Whether a glance at the text was enough, or the network had to read it.
+    /// The stage that produced the ranking.
     pub stage: Stage,
 }
 
 /// Why a file can't be replayed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    /// A line is not what it should be.
+    /// A line is malformed.
     #[error("line {line} of the {file} file is not a JSON object of the expected shape")]
     Line {
         /// `incidents` or `catalogue`.
         file: &'static str,
         /// Its number, from 1.
         line: usize,
-        /// What the parser said.
+        /// The parser's error.
         #[source]
         cause: serde_json::Error,
     },
-    /// A playbook's name is none.
+    /// A playbook name is invalid.
     #[error("line {line} of the catalogue: a name may contain only letters, digits and -_.:@/")]
     Name {
         /// Its number, from 1.
@@ -83,13 +81,13 @@ pub enum ReplayError {
     Model(#[from] BadModel),
 }
 
-/// How many playbooks a line of the answer names.
-const RANKED: usize = 10;
+/// Limit on the playbooks in an output line.
+const MAX_RANKED: usize = 10;
 
 impl From<&IncidentLine> for Query {
     fn from(line: &IncidentLine) -> Self {
         let metric = line.metric.as_deref().filter(|m| !m.starts_with("__"));
-        let mut text = crate::words::without_particulars(&line.text);
+        let mut text = crate::words::without_variables(&line.text);
         if let Some(metric) = metric {
             text = format!("{text} {}", crate::words::humanise(metric));
         }
@@ -111,20 +109,14 @@ impl From<&IncidentLine> for Query {
     }
 }
 
-/// Reads a catalogue file into entries.
-///
-/// # Errors
-/// If a line is not an entry, with its number.
+/// Parses a catalogue file.
 pub fn catalogue(text: &str) -> Result<Vec<Entry>, ReplayError> {
     let lines = lines::<CatalogueLine>("catalogue", text)?.into_iter();
     let entry = |(line, entry)| Entry::of_line(entry).ok_or(ReplayError::Name { line });
     lines.map(entry).collect()
 }
 
-/// Reads an incidents file.
-///
-/// # Errors
-/// If a line is not an incident, with its number.
+/// Parses an incidents file.
 pub fn incidents(text: &str) -> Result<Vec<IncidentLine>, ReplayError> {
     Ok(lines("incidents", text)?
         .into_iter()
@@ -156,37 +148,37 @@ fn lines<T: for<'de> Deserialize<'de>>(
 pub struct Replay(Ranker);
 
 impl Replay {
-    /// Indexes the entries.
-    ///
-    /// # Errors
-    /// If the embedded model can't be used.
+    /// Loads the embedded model and indexes the entries.
     pub fn new(entries: Vec<Entry>) -> Result<Self, ReplayError> {
         Ok(Self(Ranker::build(Embedder::embedded()?, entries)))
     }
 
-    /// What the release decides about one incident.
+    /// Ranks the playbooks for an incident.
     pub fn decide(&self, incident: &IncidentLine) -> RankedLine {
         self.decide_after(incident, self.glance(incident))
     }
 
-    /// What the first look at an incident finds, where that is sure: for measuring it by itself.
+    /// Runs only the first stage, so that it can be timed. Returns `None` if it is inconclusive.
     pub fn glance(&self, incident: &IncidentLine) -> Option<Ranking> {
-        self.0.glance(&Query::from(incident))
+        self.0.rank_fast(&Query::from(incident))
     }
 
-    /// What is decided after a first look.
+    /// Completes a ranking after the first stage.
     pub fn decide_after(&self, incident: &IncidentLine, glance: Option<Ranking>) -> RankedLine {
-        self.answer(incident, &self.0.closer(&Query::from(incident), glance))
+        self.output_line(
+            incident,
+            &self.0.finish_search(&Query::from(incident), glance),
+        )
     }
 
-    /// What is decided where another model says how near the playbooks are.
+    /// Ranks with an external model's cosines.
     pub fn decide_by(&self, incident: &IncidentLine, cosines: &Cosines) -> RankedLine {
         let query = Query::from(incident);
         let embedding = self.0.embedding(&query);
-        self.answer(incident, &self.0.rank_by(&query, &embedding, cosines))
+        self.output_line(incident, &self.0.rank_by(&query, &embedding, cosines))
     }
 
-    /// What would be decided about a whole incident on a host, with no history yet.
+    /// Returns the decision that a host without run history would make.
     pub fn decision(&self, incident: &Incident, policy: &Policy) -> Decision {
         let query = describe::query(incident);
         let ranking = self.0.search(&query);
@@ -194,19 +186,19 @@ impl Replay {
             incident,
             text: &query.text,
             ranking: &ranking,
-            looked: &Looked::Nothing,
+            probe_status: &ProbeStatus::NotNeeded,
             entries: self.0.entries(),
             history: History::default(),
             policy,
         })
     }
 
-    fn answer(&self, incident: &IncidentLine, ranking: &Ranking) -> RankedLine {
+    fn output_line(&self, incident: &IncidentLine, ranking: &Ranking) -> RankedLine {
         let similarity = confidence::similarity_of_first(ranking, false);
         let ranked = ranking
             .playbooks
             .iter()
-            .take(RANKED)
+            .take(MAX_RANKED)
             .enumerate()
             .map(|(i, candidate)| {
                 let confidence = if i == 0 {
@@ -226,7 +218,7 @@ impl Replay {
         }
     }
 
-    /// What it searches with.
+    /// Returns the ranker.
     pub fn ranker(&self) -> &Ranker {
         &self.0
     }

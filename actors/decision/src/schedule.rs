@@ -227,7 +227,7 @@ impl Scheduler {
             Event::Observed(observed) => self.on_cycle(now, &observed),
             Event::IndexReady => self.on_index_ready(now),
             Event::CausesFound(found) => {
-                self.correlator.count_anew(found);
+                self.correlator.reset_recurrences(found);
                 self.save(vec![]);
             }
             Event::Evaluated(decided, probes) => self.on_evaluated(now, decided, &probes),

@@ -1,11 +1,11 @@
-//! Text to comparable words: metric names are split, endings are cut, filler is left out.
+//! Normalizes text for comparison: splits metric names, stems words and drops stop words.
 
 use crate::products;
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::cell::LazyCell;
 
-/// Words that say nothing about what is wrong, by their length.
-const FILLER: [&[&str]; 8] = [
+/// Stop words, indexed by length.
+const STOP_WORDS: [&[&str]; 8] = [
     &[],
     &["a"],
     &[
@@ -23,8 +23,8 @@ const FILLER: [&[&str]; 8] = [
     &["because", "current"],
 ];
 
-/// How programs say that somebody does not answer them.
-const UNANSWERED: &[&str] = &[
+/// Phrases that report an unreachable peer.
+const UNREACHABLE: &[&str] = &[
     "refused",
     "timed out",
     "timeout",
@@ -38,36 +38,35 @@ const UNANSWERED: &[&str] = &[
     "error connecting",
 ];
 
-/// Words where they stand in a text of small letters: an incident is read many times a second, and a
-/// string for each word would cost more than what is done with it.
+/// Words as spans of one lowercase string. An allocation per word would dominate the ranking time.
 #[derive(Debug, Default, Clone)]
 pub struct Words {
     letters: String,
     spans: Vec<Span>,
 }
 
-/// Where a word begins and where it ends.
+/// The start and end of a word, in bytes.
 type Span = (usize, usize);
 
 impl Words {
-    /// How many there are.
+    /// Returns the number of words.
     pub fn len(&self) -> usize {
         self.spans.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no words.
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
 
-    /// Each of them.
+    /// Iterates over the words.
     pub fn iter(&self) -> impl Iterator<Item = &str> + Clone {
         self.spans
             .iter()
             .map(|(from, to)| &self.letters[*from..*to])
     }
 
-    /// As a text.
+    /// Joins the words with spaces.
     pub fn spaced(&self) -> String {
         let mut text = String::with_capacity(self.letters.len() + self.len());
         for word in self.iter() {
@@ -79,12 +78,12 @@ impl Words {
         text
     }
 
-    /// Those that matter, each with its ending cut: `connections` and `connection` are one.
+    /// Returns the stems of all words except stop words and numbers.
     pub fn terms(&self) -> Self {
         let mut letters = self.letters.clone();
         let mut spans = Vec::with_capacity(self.len());
         for ((from, _), word) in self.spans.iter().zip(self.iter()) {
-            if is_filler(word) || !word.chars().any(char::is_alphabetic) {
+            if is_stop_word(word) || !word.chars().any(char::is_alphabetic) {
                 continue;
             }
             let Stem { kept, is_y } = Stem::of(word);
@@ -106,7 +105,7 @@ impl PartialEq for Words {
     }
 }
 
-/// Splits `pg_stat_activity.maxTx` or `KubePodNotReady` into words, lower-case, numbers kept apart.
+/// Splits text such as `pg_stat_activity.maxTx` or `KubePodNotReady` into lowercase words.
 pub fn split(text: &str) -> Words {
     if text.is_ascii() {
         let kinds = text.bytes().map(|b| (ASCII[usize::from(b & 127)], 1));
@@ -115,10 +114,10 @@ pub fn split(text: &str) -> Words {
             spans: spans(kinds, text.len() / 4),
         };
     }
-    let small = |c: char| c.to_lowercase();
-    let length = |c| small(c).map(char::len_utf8).sum();
+    let lowercase = |c: char| c.to_lowercase();
+    let length = |c| lowercase(c).map(char::len_utf8).sum();
     Words {
-        letters: text.chars().flat_map(small).collect(),
+        letters: text.chars().flat_map(lowercase).collect(),
         spans: spans(
             text.chars().map(|c| (Kind::of(c), length(c))),
             text.len() / 4,
@@ -126,95 +125,95 @@ pub fn split(text: &str) -> Words {
     }
 }
 
-/// Where the words are among characters of these kinds and lengths.
+/// Finds the words, given each character's kind and length.
 #[inline(always)]
-fn spans(mut characters: impl Iterator<Item = (Kind, usize)>, room: usize) -> Vec<Span> {
-    let mut spans = Vec::with_capacity(room);
+fn spans(mut characters: impl Iterator<Item = (Kind, usize)>, capacity: usize) -> Vec<Span> {
+    let mut spans = Vec::with_capacity(capacity);
     let mut next = characters.next();
-    // Where the word at hand begins, if there is one.
-    let (mut at, mut begun, mut before) = (0, None, Kind::Between);
+    // `word_start` is `None` between words.
+    let (mut at, mut word_start, mut before) = (0, None, Kind::Separator);
     while let Some((kind, length)) = next {
         next = characters.next();
-        let is_before_small = next.is_some_and(|(kind, _)| kind == Kind::Small);
-        let is_seam = kind == Kind::Capital
-            && (before == Kind::Small || (before == Kind::Capital && is_before_small));
-        if kind == Kind::Between || is_seam {
-            spans.extend(begun.take().map(|from| (from, at)));
+        let is_before_lower = next.is_some_and(|(kind, _)| kind == Kind::Lower);
+        let is_boundary = kind == Kind::Upper
+            && (before == Kind::Lower || (before == Kind::Upper && is_before_lower));
+        if kind == Kind::Separator || is_boundary {
+            spans.extend(word_start.take().map(|from| (from, at)));
         }
-        if kind != Kind::Between {
-            begun = begun.or(Some(at));
+        if kind != Kind::Separator {
+            word_start = word_start.or(Some(at));
         }
         before = kind;
         at += length;
     }
-    spans.extend(begun.map(|from| (from, at)));
+    spans.extend(word_start.map(|from| (from, at)));
     spans
 }
 
-/// What a character is to a word.
+/// A character's role in word splitting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Not part of one.
-    Between,
-    Small,
-    /// With a small form, which not every upper-case letter has.
-    Capital,
+    /// A separator.
+    Separator,
+    Lower,
+    /// An uppercase letter that has a lowercase form. Some have none.
+    Upper,
     /// A digit, or a letter of a script without cases.
-    Plain,
+    Caseless,
 }
 
 impl Kind {
     fn of(c: char) -> Self {
         match c {
-            _ if !c.is_alphanumeric() => Self::Between,
-            _ if c.is_lowercase() => Self::Small,
-            _ if c.is_uppercase() && !c.to_lowercase().eq([c]) => Self::Capital,
-            _ => Self::Plain,
+            _ if !c.is_alphanumeric() => Self::Separator,
+            _ if c.is_lowercase() => Self::Lower,
+            _ if c.is_uppercase() && !c.to_lowercase().eq([c]) => Self::Upper,
+            _ => Self::Caseless,
         }
     }
 }
 
-/// Of the characters that nearly all texts are made of.
+/// A lookup table for the common case.
 static ASCII: [Kind; 128] = {
-    let mut kinds = [Kind::Between; 128];
+    let mut kinds = [Kind::Separator; 128];
     let mut byte = 0;
     while byte < 128 {
         kinds[byte as usize] = match byte {
-            b'a'..=b'z' => Kind::Small,
-            b'A'..=b'Z' => Kind::Capital,
-            b'0'..=b'9' => Kind::Plain,
-            _ => Kind::Between,
+            b'a'..=b'z' => Kind::Lower,
+            b'A'..=b'Z' => Kind::Upper,
+            b'0'..=b'9' => Kind::Caseless,
+            _ => Kind::Separator,
         };
         byte += 1;
     }
     kinds
 };
 
-/// The words of a text that matter, each with its ending cut.
+/// Splits a text and returns its [terms](Words::terms).
 pub fn terms(text: &str) -> Words {
     split(text).terms()
 }
 
-fn is_filler(word: &str) -> bool {
-    // Few begin alike, which is seen without a comparison of the whole.
+fn is_stop_word(word: &str) -> bool {
+    // The first byte rejects most words without a full comparison.
     let begins = |w: &&&str| w.as_bytes().first() == word.as_bytes().first();
-    let same = FILLER.get(word.len()).copied().unwrap_or_default();
+    let same = STOP_WORDS.get(word.len()).copied().unwrap_or_default();
     same.iter().filter(begins).any(|w| *w == word)
 }
 
-/// A word without its ending.
+/// A word without its suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Stem<'w> {
     kept: &'w str,
-    /// Whether a `y` follows: `queries` and `query` are one.
+    /// Whether a `y` follows, so that `queries` and `query` have the same stem.
     is_y: bool,
 }
 
 impl<'w> Stem<'w> {
-    /// Cuts the commonest English endings: enough for descriptions of trouble, and predictable.
+    /// Strips the most common English suffixes, which is predictable and enough for incident texts.
     fn of(word: &'w str) -> Self {
-        /// An ending, how much of it is cut, and whether a `y` takes its place.
-        const ENDINGS: &[(&str, usize, bool)] = &[
+        /// A suffix, the number of bytes to strip, and whether a `y` replaces them.
+        const SUFFIXES: &[(&str, usize, bool)] = &[
             ("ations", 4, false),
             ("ation", 3, false),
             ("ings", 4, false),
@@ -230,7 +229,7 @@ impl<'w> Stem<'w> {
         const KEPT: &[&str] = &[
             "ss", "us", "is", "dns", "tls", "cls", "aws", "os", "nfs", "zfs", "hdfs", "less",
         ];
-        // Most words end otherwise, which their last letter says.
+        // The last letter rules out a suffix for most words.
         let last = word.as_bytes().last().copied().unwrap_or_default();
         if word.len() <= 3 || !matches!(last, b's' | b'n' | b'g' | b'y' | b'd' | b'e') {
             return Self::new(word, false);
@@ -238,12 +237,12 @@ impl<'w> Stem<'w> {
         if last == b's' && KEPT.iter().any(|k| word.ends_with(k)) {
             return Self::new(word, false);
         }
-        let mut endings = ENDINGS.iter();
-        let ending = endings.find(|(ending, ..)| word.ends_with(ending));
-        let ending = ending.filter(|(ending, ..)| word.len() >= ending.len() + 3);
-        let (_, cut, is_y) = ending.copied().unwrap_or_default();
+        let mut suffixes = SUFFIXES.iter();
+        let suffix = suffixes.find(|(suffix, ..)| word.ends_with(suffix));
+        let suffix = suffix.filter(|(suffix, ..)| word.len() >= suffix.len() + 3);
+        let (_, cut, is_y) = suffix.copied().unwrap_or_default();
         let kept = &word[..word.len() - cut];
-        // `terminate`, `terminating` and `terminated` meet here, and so do `full` and `ful`.
+        // This gives `terminate`, `terminating` and `terminated` the same stem.
         let kept = match kept.strip_suffix('e') {
             Some(short) if short.len() >= 4 && !is_y => short,
             _ => kept,
@@ -259,24 +258,23 @@ impl<'w> Stem<'w> {
     }
 }
 
-/// A metric's path for people and for the embedding: `database.connections_utilization` is
-/// "database connections utilization".
+/// Turns `database.connections_utilization` into "database connections utilization".
 pub fn humanise(metric: &str) -> String {
     split(metric).spaced()
 }
 
-/// The same in fewer words, for the embedding, which costs by the word: names put together are taken
-/// apart (a product's stay whole), and what was said already or says nothing is left out.
+/// Shortens a text, because embedding time grows with its length. Splits compound names except those
+/// of products, and drops stop words and repeated stems.
 pub fn condensed(text: &str) -> Words {
     let mut words = split(text);
     let letters = &words.letters;
-    let mut said = FxHashSet::with_capacity_and_hasher(words.len(), FxBuildHasher);
+    let mut seen = FxHashSet::with_capacity_and_hasher(words.len(), FxBuildHasher);
     let mut kept = Vec::with_capacity(words.len());
     let mut rest = &words.spans[..];
     while let Some((from, _)) = rest.first() {
-        // What is written as one, in small letters and capitals.
-        let seams = rest.windows(2).take_while(|two| two[0].1 == two[1].0);
-        let last = seams.count();
+        // Adjacent spans are the parts of one CamelCase name.
+        let adjacent = rest.windows(2).take_while(|two| two[0].1 == two[1].0);
+        let last = adjacent.count();
         let to = rest[last].1;
         let is_product = last > 0 && products::named(&letters[*from..to]).is_some();
         let (parts, after) = rest.split_at(last + 1);
@@ -284,23 +282,22 @@ pub fn condensed(text: &str) -> Words {
         let whole = [(*from, to)];
         for (from, to) in if is_product { &whole } else { parts } {
             let word = &letters[*from..*to];
-            if !is_filler(word) && said.insert(Stem::of(word)) {
+            if !is_stop_word(word) && seen.insert(Stem::of(word)) {
                 kept.push((*from, *to));
             }
         }
     }
-    drop(said);
+    drop(seen);
     words.spans = kept;
     words
 }
 
-/// Replaces what differs between two incidents of one kind (numbers, hosts, ids) by nothing, so
-/// that only the words of trouble are compared; an address that does not answer by what usually
-/// listens there.
-pub fn without_particulars<'t>(text: &'t str) -> String {
-    let is_unanswered = LazyCell::new(|| {
+/// Removes the numbers, hosts and IDs that vary between incidents of one kind. An unreachable address
+/// is replaced by the product that listens on its port by default.
+pub fn without_variables<'t>(text: &'t str) -> String {
+    let is_unreachable = LazyCell::new(|| {
         let lower = text.to_lowercase();
-        UNANSWERED.iter().any(|words| lower.contains(words))
+        UNREACHABLE.iter().any(|words| lower.contains(words))
     });
     let general = |word: &'t str| {
         let digits = word.bytes().filter(u8::is_ascii_digit).count();
@@ -308,9 +305,9 @@ pub fn without_particulars<'t>(text: &'t str) -> String {
             return Some(word);
         }
         let bare = word.trim_matches(|c: char| !c.is_alphanumeric());
-        let is_particular = digits * 2 >= bare.chars().count() || bare.contains(['-', ':', '.']);
-        if is_particular {
-            products::listener(bare).filter(|_| *is_unanswered)
+        let is_variable = digits * 2 >= bare.chars().count() || bare.contains(['-', ':', '.']);
+        if is_variable {
+            products::listener(bare).filter(|_| *is_unreachable)
         } else {
             Some(word)
         }
@@ -331,7 +328,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn metric_names_of_every_house_become_words() {
+    fn metric_names_in_any_convention_are_split() {
         let check = |text, expected: &[&str]| {
             assert_eq!(split(text).iter().collect::<Vec<_>>(), expected);
         };
@@ -354,11 +351,11 @@ mod tests {
     }
 
     #[test]
-    fn filler_stands_by_its_length() {
-        for (length, words) in FILLER.iter().enumerate() {
-            assert!(words.iter().all(|w| w.len() == length && is_filler(w)));
+    fn stop_words_are_indexed_by_length() {
+        for (length, words) in STOP_WORDS.iter().enumerate() {
+            assert!(words.iter().all(|w| w.len() == length && is_stop_word(w)));
         }
-        assert!(!is_filler("") && !is_filler("connection"));
+        assert!(!is_stop_word("") && !is_stop_word("connection"));
     }
 
     #[test]
@@ -377,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_is_not_said_again() {
+    fn condensing_drops_repetitions() {
         assert_eq!(
             condensed("NodeFilesystemFull The filesystem of node_exporter is full on ClickHouse")
                 .spaced(),
@@ -387,21 +384,21 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_between_two_of_a_kind_is_left_out() {
+    fn variable_parts_are_removed() {
         assert_eq!(
-            without_particulars("Disk 95% full on prod-db-01 (x2)"),
+            without_variables("Disk 95% full on prod-db-01 (x2)"),
             "Disk full on"
         );
         assert_eq!(
-            without_particulars("dial tcp 10.0.4.13:6379: connect: connection refused"),
+            without_variables("dial tcp 10.0.4.13:6379: connect: connection refused"),
             "dial tcp redis connect: connection refused"
         );
     }
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic(text in ".{0,200}") {
-            let _ = (terms(&text), humanise(&text), without_particulars(&text));
+        fn any_text_is_accepted_and_condensing_is_idempotent(text in ".{0,200}") {
+            let _ = (terms(&text), humanise(&text), without_variables(&text));
             prop_assert_eq!(condensed(&condensed(&text).spaced()), condensed(&text));
         }
     }

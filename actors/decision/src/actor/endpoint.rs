@@ -1,5 +1,5 @@
-//! An embeddings endpoint is asked for the library's texts in the background, and for an incident's within a
-//! bound. No decision depends on it: where it fails the embedded model reads, and the decision says why.
+//! Queries an embeddings endpoint: in the background for the library, and with a timeout for an
+//! incident. If it fails, the embedded model is used and the decision records the reason.
 
 use crate::external::{Cosines, Unusable, Vectors};
 use crate::rank::Ranker;
@@ -10,51 +10,51 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// So many texts go with one request: what servers take by default.
+/// Texts per request. Servers accept this many by default.
 pub const BATCH: usize = 32;
-/// After a failure no decision waits for it for so long.
+/// Time after a failure during which decisions skip the endpoint.
 const FAILURE_COOLDOWN: Duration = Duration::from_secs(30);
-/// The first wait before the library's texts are asked for again; each further one is twice as long.
+/// Initial delay before a request for library vectors is retried. It doubles after each failure.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
-/// So many texts of incidents are remembered: one that lasts is decided on again and again.
+/// Limit on cached incident texts. A lasting incident is evaluated repeatedly.
 const MAX_CACHED_TEXTS: usize = 16;
 
-/// A vector for each text, or why there is none.
+/// One vector per text, or an error message.
 pub type Answer = Result<Vec<Vec<f32>>, String>;
 
-/// Another model than the embedded one.
+/// An external embedding model.
 #[derive(Clone)]
 pub struct Endpoint {
-    /// What it is called in `why`.
+    /// The name that `hale why` shows.
     pub model: String,
-    /// How long a decision waits for it.
+    /// How long a decision waits for a response.
     pub timeout: Duration,
-    /// Asks it; bounded in time by itself.
+    /// Sends a request. It must have a timeout of its own.
     pub embed: Port<Vec<String>, Answer>,
 }
 
-/// An endpoint with what it has answered.
-pub(super) struct Asked {
+/// An endpoint and its cached responses.
+pub(super) struct Client {
     endpoint: Endpoint,
-    answers: Mutex<Answers>,
-    is_emptied: Notify,
+    cache: Mutex<Cache>,
+    cleared: Notify,
 }
 
 #[derive(Default)]
-struct Answers {
+struct Cache {
     library: Vectors,
     incidents: VecDeque<(String, Vec<Vec<f32>>)>,
-    /// When it last failed, and how; none since it answered.
+    /// The time and reason of the last failure. A valid response clears it.
     failure: Option<(Instant, String)>,
 }
 
-impl Asked {
+impl Client {
     pub(super) fn new(endpoint: Endpoint) -> Self {
         Self {
             endpoint,
-            answers: Mutex::default(),
-            is_emptied: Notify::new(),
+            cache: Mutex::default(),
+            cleared: Notify::new(),
         }
     }
 
@@ -62,78 +62,83 @@ impl Asked {
         &self.endpoint.model
     }
 
-    /// Has a vector for each text of this library as soon as it can; never ends.
+    /// Fetches the library's vectors, and again whenever the cache is cleared. Never returns.
     pub(super) async fn follow(self: Arc<Self>, ranker: Arc<Ranker>) {
-        self.answers().library.retain(&ranker);
-        let mut wait = MIN_RETRY_DELAY;
+        self.cache().library.retain(&ranker);
+        let mut delay = MIN_RETRY_DELAY;
         loop {
-            let mut texts = self.answers().library.missing(&ranker);
+            let mut texts = self.cache().library.missing(&ranker);
             if texts.is_empty() {
                 tracing::info!(
                     model = self.model(),
                     "the endpoint has embedded all playbooks"
                 );
-                self.is_emptied.notified().await;
+                self.cleared.notified().await;
                 continue;
             }
             texts.truncate(BATCH);
-            let answer = (self.endpoint.embed)(texts.clone()).await;
-            if self.take(answer, |a, v| a.library.insert(texts, v)).is_ok() {
-                wait = MIN_RETRY_DELAY;
+            let response = (self.endpoint.embed)(texts.clone()).await;
+            if self
+                .process(response, |a, v| a.library.insert(texts, v))
+                .is_ok()
+            {
+                delay = MIN_RETRY_DELAY;
             } else {
-                tokio::time::sleep(wait).await;
-                wait = MAX_RETRY_DELAY.min(wait * 2);
+                tokio::time::sleep(delay).await;
+                delay = MAX_RETRY_DELAY.min(delay * 2);
             }
         }
     }
 
-    /// How near the library's entries are to a text, or why that is not known.
+    /// Returns the similarity of a text to each entry of the library.
     pub(super) async fn cosines(&self, ranker: &Ranker, text: String) -> Result<Cosines, String> {
-        if let Some(known) = self.without_asking(ranker, &text) {
+        if let Some(known) = self.cached(ranker, &text) {
             return known;
         }
-        let within = self.endpoint.timeout;
-        let answer = tokio::time::timeout(within, (self.endpoint.embed)(vec![text.clone()])).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("request timed out after {within:?}")));
-        self.take(answer, |answers, vector| {
-            let cosines = answers.library.cosines(ranker, vector.clone())?;
-            answers.incidents.truncate(MAX_CACHED_TEXTS - 1);
-            answers.incidents.push_front((text, vector));
+        let timeout = self.endpoint.timeout;
+        let response =
+            tokio::time::timeout(timeout, (self.endpoint.embed)(vec![text.clone()])).await;
+        let response =
+            response.unwrap_or_else(|_| Err(format!("request timed out after {timeout:?}")));
+        self.process(response, |cache, vector| {
+            let cosines = cache.library.cosines(ranker, vector.clone())?;
+            cache.incidents.truncate(MAX_CACHED_TEXTS - 1);
+            cache.incidents.push_front((text, vector));
             Ok(cosines)
         })
     }
 
-    fn without_asking(&self, ranker: &Ranker, text: &str) -> Option<Result<Cosines, String>> {
-        let answers = self.answers();
-        let is_complete = answers.library.missing(ranker).is_empty();
-        let known = answers.incidents.iter().find(|(known, _)| known == text);
-        match (known, &answers.failure) {
+    fn cached(&self, ranker: &Ranker, text: &str) -> Option<Result<Cosines, String>> {
+        let cache = self.cache();
+        let is_complete = cache.library.missing(ranker).is_empty();
+        let known = cache.incidents.iter().find(|(known, _)| known == text);
+        match (known, &cache.failure) {
             (_, Some((_, why))) if !is_complete => Some(Err(why.clone())),
             _ if !is_complete => Some(Err(Unusable::Incomplete.to_string())),
-            (Some((_, vector)), _) => answers.library.cosines(ranker, vector.clone()).ok().map(Ok),
+            (Some((_, vector)), _) => cache.library.cosines(ranker, vector.clone()).ok().map(Ok),
             (None, Some((at, why))) if at.elapsed() < FAILURE_COOLDOWN => Some(Err(why.clone())),
             (None, _) => None,
         }
     }
 
-    /// Takes in an answer, and remembers whether it was of use.
-    fn take<T>(
+    /// Processes a response, and records whether it was usable.
+    fn process<T>(
         &self,
-        answer: Answer,
-        take: impl FnOnce(&mut Answers, Vec<Vec<f32>>) -> Result<T, Unusable>,
+        response: Answer,
+        process: impl FnOnce(&mut Cache, Vec<Vec<f32>>) -> Result<T, Unusable>,
     ) -> Result<T, String> {
-        let mut answers = self.answers();
-        let taken = answer.and_then(|vectors| {
-            take(&mut answers, vectors).map_err(|unusable| {
-                // Another model stands behind the name: nothing that the former said can be compared.
+        let mut cache = self.cache();
+        let result = response.and_then(|vectors| {
+            process(&mut cache, vectors).map_err(|unusable| {
+                // The model has changed, so the cached vectors are no longer comparable.
                 if matches!(unusable, Unusable::Dimensions { .. }) {
-                    *answers = Answers::default();
-                    self.is_emptied.notify_one();
+                    *cache = Cache::default();
+                    self.cleared.notify_one();
                 }
                 unusable.to_string()
             })
         });
-        answers.failure = taken.as_ref().err().map(|why| {
+        cache.failure = result.as_ref().err().map(|why| {
             let model = self.model();
             tracing::warn!(
                 model,
@@ -142,11 +147,11 @@ impl Asked {
             );
             (Instant::now(), why.clone())
         });
-        taken
+        result
     }
 
-    fn answers(&self) -> MutexGuard<'_, Answers> {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -157,17 +162,17 @@ mod tests {
     use hale_model::port::port;
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-    /// An endpoint whose vectors have so many dimensions; with none it hangs.
+    /// A mock endpoint. It hangs if `dimensions` is 0.
     #[derive(Default)]
-    struct Served {
+    struct Mock {
         dimensions: AtomicUsize,
         requests: AtomicUsize,
     }
 
-    async fn followed() -> (Arc<Served>, Arc<Asked>, Arc<Ranker>) {
-        let served = Arc::new(Served::default());
-        served.dimensions.store(2, Relaxed);
-        let server = Arc::clone(&served);
+    async fn connected() -> (Arc<Mock>, Arc<Client>, Arc<Ranker>) {
+        let mock = Arc::new(Mock::default());
+        mock.dimensions.store(2, Relaxed);
+        let server = Arc::clone(&mock);
         let embed = port(move |texts: Vec<String>| {
             server.requests.fetch_add(1, Relaxed);
             let dimensions = server.dimensions.load(Relaxed);
@@ -178,46 +183,46 @@ mod tests {
                 Ok(vec![vec![1.0; dimensions]; texts.len()])
             }
         });
-        let asked = Arc::new(Asked::new(Endpoint {
+        let client = Arc::new(Client::new(Endpoint {
             model: "other".into(),
             timeout: Duration::from_secs(2),
             embed,
         }));
         let ranker = Arc::new(Ranker::build(Embedder::embedded().unwrap(), vec![]));
-        let early = asked.cosines(&ranker, "early".into()).await;
+        let early = client.cosines(&ranker, "early".into()).await;
         assert_eq!(early, Err(Unusable::Incomplete.to_string()));
-        tokio::spawn(Arc::clone(&asked).follow(Arc::clone(&ranker)));
+        tokio::spawn(Arc::clone(&client).follow(Arc::clone(&ranker)));
         tokio::time::sleep(MIN_RETRY_DELAY).await;
-        served.requests.store(0, Relaxed);
-        (served, asked, ranker)
+        mock.requests.store(0, Relaxed);
+        (mock, client, ranker)
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_that_hangs_is_waited_for_once_and_asked_again_after_a_rest() {
-        let (served, asked, ranker) = followed().await;
-        assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
-        served.dimensions.store(0, Relaxed);
+    async fn a_timeout_is_followed_by_a_cooldown() {
+        let (mock, client, ranker) = connected().await;
+        assert!(client.cosines(&ranker, "a".into()).await.is_ok());
+        mock.dimensions.store(0, Relaxed);
         for text in ["b", "c"] {
-            let failed = asked.cosines(&ranker, text.into()).await;
+            let failed = client.cosines(&ranker, text.into()).await;
             assert_eq!(failed.unwrap_err(), "request timed out after 2s");
         }
-        assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
-        assert_eq!(served.requests.load(Relaxed), 2);
-        served.dimensions.store(2, Relaxed);
+        assert!(client.cosines(&ranker, "a".into()).await.is_ok());
+        assert_eq!(mock.requests.load(Relaxed), 2);
+        mock.dimensions.store(2, Relaxed);
         tokio::time::sleep(FAILURE_COOLDOWN).await;
-        assert!(asked.cosines(&ranker, "c".into()).await.is_ok());
+        assert!(client.cosines(&ranker, "c".into()).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn another_model_behind_the_name_embeds_the_library_anew() {
-        let (served, asked, ranker) = followed().await;
-        served.dimensions.store(3, Relaxed);
-        let failed = asked.cosines(&ranker, "a".into()).await;
+    async fn a_model_change_embeds_the_library_again() {
+        let (mock, client, ranker) = connected().await;
+        mock.dimensions.store(3, Relaxed);
+        let failed = client.cosines(&ranker, "a".into()).await;
         assert_eq!(
             failed.unwrap_err(),
             "the vector size changed from 2 to 3 dimensions"
         );
         tokio::time::sleep(MIN_RETRY_DELAY).await;
-        assert!(asked.cosines(&ranker, "a".into()).await.is_ok());
+        assert!(client.cosines(&ranker, "a".into()).await.is_ok());
     }
 }

@@ -2,7 +2,7 @@
 //! the ledger's history and policy.
 
 use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, endpoint};
-use crate::confidence::{self, GateInput, Looked, Policy};
+use crate::confidence::{self, GateInput, Policy, ProbeStatus};
 use crate::describe;
 use crate::early_stop;
 use crate::query::Query;
@@ -33,7 +33,7 @@ pub(super) struct Evaluation {
     pub(super) attempts: Attempts,
     pub(super) software: Arc<BTreeMap<ServiceName, String>>,
     pub(super) ranker: Arc<Ranker>,
-    pub(super) endpoint: Option<Arc<endpoint::Asked>>,
+    pub(super) endpoint: Option<Arc<endpoint::Client>>,
     pub(super) ports: Ports,
 }
 
@@ -69,19 +69,19 @@ impl Evaluation {
     ) -> Result<(Decision, RecheckState), JoinError> {
         let (incident, ranker, ports) = (&self.incident, &self.ranker, &self.ports);
         let annotated = self.attempts.annotate(incident);
-        let (ranking, mut read_by) = match rank_blocking(ranker, query, Ranker::glance).await? {
+        let (ranking, mut read_by) = match rank_blocking(ranker, query, Ranker::rank_fast).await? {
             Some(ranking) => (ranking, None),
             None => self.rank_by_embedding(query).await?,
         };
-        let mut looked = Looked::Nothing;
+        let mut probe_status = ProbeStatus::NotNeeded;
         let (mut search, mut next) = Search::start(ranker, query, ranking, exclusions);
         let ranking = loop {
             (search, next) = match next {
                 Next::Probe(entries) => {
                     let stop =
                         early_stop::rule(Arc::clone(ranker), query, &search.ranking, &entries);
-                    let (findings, how) = probe(&annotated, ranker, entries, stop, ports).await;
-                    looked = looked.max(how);
+                    let (findings, status) = probe(&annotated, ranker, entries, stop, ports).await;
+                    probe_status = probe_status.max(status);
                     search.on_findings(findings)
                 }
                 Next::Embed => {
@@ -97,7 +97,7 @@ impl Evaluation {
             incident,
             text: &query.text,
             ranking: &ranking,
-            looked: &looked,
+            probe_status: &probe_status,
             entries: ranker.entries(),
             history,
             policy: &policy,
@@ -171,9 +171,9 @@ fn largest_first(found: Vec<Consumer>) -> Vec<Consumer> {
     let mut kinds: Vec<Vec<Consumer>> = vec![];
     for consumer in found {
         let kind = |c: &Consumer| (c.resource.clone(), c.unit.clone());
-        let place = kinds.iter().position(|k| kind(&k[0]) == kind(&consumer));
-        match place {
-            Some(place) => kinds[place].push(consumer),
+        let index = kinds.iter().position(|k| kind(&k[0]) == kind(&consumer));
+        match index {
+            Some(index) => kinds[index].push(consumer),
             None => kinds.push(vec![consumer]),
         }
     }
@@ -190,7 +190,7 @@ async fn probe(
     entries: Vec<usize>,
     early_stop: EarlyStop,
     ports: &Ports,
-) -> (Findings, Looked) {
+) -> (Findings, ProbeStatus) {
     let name = |entry: &usize| ranker.entries()[*entry].name.clone();
     let request = DiagnosisAsked {
         incident: incident.clone(),
@@ -200,15 +200,17 @@ async fn probe(
     let response = tokio::time::timeout(PROBE_TIMEOUT, (ports.diagnose)(request)).await;
     let Ok(Some(diagnosis)) = response else {
         tracing::warn!(incident = %incident.id, "diagnostic probes timed out; approval required");
-        return (Findings::new(), Looked::Unanswered);
+        return (Findings::new(), ProbeStatus::TimedOut);
     };
     let by_name: BTreeMap<_, _> = diagnosis.found.into_iter().collect();
     let found = entries.into_iter().filter_map(|entry| {
         let findings = by_name.get(&name(&entry))?;
         Some((entry, findings.clone()))
     });
-    let looked = diagnosis.share.map_or(Looked::Nothing, Looked::Under);
-    (found.collect(), looked)
+    let probe_status = diagnosis
+        .share
+        .map_or(ProbeStatus::NotNeeded, ProbeStatus::Ran);
+    (found.collect(), probe_status)
 }
 
 /// Fetches the first candidate's history and policy. After a timeout the cluster may be frozen, so

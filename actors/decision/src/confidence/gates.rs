@@ -1,7 +1,7 @@
 //! The gates, in evaluation order. Each one passes or lowers the route, and states what would
 //! change its result. A gate's value is shown to operators on its own, so it names its subject.
 
-use super::{GateInput, KINDS_NEEDED, Looked};
+use super::{GateInput, KINDS_NEEDED, ProbeStatus};
 use crate::evidence::is_measured_by;
 use hale_model::{
     Anomaly, Confidence, Event, EventKind, EventSource, Finding, Gate, Incident, IncidentState,
@@ -17,9 +17,9 @@ pub(super) const ROOT_CAUSE: &str = "root_cause";
 pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>, Route) {
     let checks = [
         open(input),
-        some_playbook(input),
-        sure_enough_to_ask(input, confidence),
-        sure_enough_to_execute(input, confidence),
+        library(input),
+        confidence_to_ask(input, confidence),
+        confidence_to_execute(input, confidence),
         person(input),
         evidence(input),
         measured(input),
@@ -47,7 +47,7 @@ pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>
 
 /// Builds a gate, paired with the highest route that remains if it fails.
 fn gate(
-    left: Route,
+    on_failure: Route,
     name: &str,
     passed: bool,
     value: String,
@@ -55,7 +55,7 @@ fn gate(
     flip: String,
 ) -> (Route, Gate) {
     (
-        left,
+        on_failure,
         Gate {
             name: name.into(),
             passed,
@@ -84,7 +84,7 @@ fn open(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn some_playbook(g: &GateInput<'_>) -> (Route, Gate) {
+fn library(g: &GateInput<'_>) -> (Route, Gate) {
     let n = g.ranking.playbooks.len();
     let flip = "add playbooks; `hale playbook ls` lists the loaded ones";
     gate(
@@ -97,7 +97,7 @@ fn some_playbook(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn threshold(name: &str, left: Route, total: f64, needed: f64) -> (Route, Gate) {
+fn threshold(name: &str, on_failure: Route, total: f64, needed: f64) -> (Route, Gate) {
     let passed = total >= needed;
     let shown = hale_model::decision::round_confidence(total);
     let flip = if passed {
@@ -109,7 +109,7 @@ fn threshold(name: &str, left: Route, total: f64, needed: f64) -> (Route, Gate) 
         )
     };
     gate(
-        left,
+        on_failure,
         name,
         passed,
         format!("confidence is {shown:.2}"),
@@ -118,11 +118,11 @@ fn threshold(name: &str, left: Route, total: f64, needed: f64) -> (Route, Gate) 
     )
 }
 
-fn sure_enough_to_ask(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
+fn confidence_to_ask(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
     threshold("confidence_to_ask", Route::Escalate, c.total, g.policy.ask)
 }
 
-fn sure_enough_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
+fn confidence_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
     threshold(
         "confidence_to_execute",
         Route::Ask,
@@ -133,7 +133,7 @@ fn sure_enough_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
 
 fn person(g: &GateInput<'_>) -> (Route, Gate) {
     let first = g.ranking.playbooks.first().map_or(0.0, |c| c.probability);
-    let person = g.ranking.persons.first();
+    let person = g.ranking.escalations.first();
     let passed = person.is_none_or(|p| p.probability < first);
     let value = person.map_or_else(
         || "no escalation class matches".to_owned(),
@@ -286,32 +286,32 @@ fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
             format!("{found} of {} probes confirm the playbook", findings.len())
         }
     };
-    match g.looked {
-        Looked::Nothing => {}
-        Looked::Under(share) => value.push_str(&format!(" ({share})")),
-        Looked::Unanswered => value.push_str("; some probes timed out"),
+    match g.probe_status {
+        ProbeStatus::NotNeeded => {}
+        ProbeStatus::Ran(share) => value.push_str(&format!(" ({share})")),
+        ProbeStatus::TimedOut => value.push_str("; some probes timed out"),
     }
     // On a host that is too busy for probes, text and signature alone must not start a run.
-    let speaks_for = |f: &Finding| f.is_strong && f.found == Some(true);
+    let supports = |f: &Finding| f.is_strong && f.found == Some(true);
     let late = findings.iter().find(|f| f.is_strong && f.timed_out);
-    let late = late.filter(|_| !findings.iter().any(speaks_for));
+    let late = late.filter(|_| !findings.iter().any(supports));
     if let Some(late) = late {
         value.push_str(&format!("; probe {} timed out", late.probe));
     }
-    let is_open = against.is_none() && late.is_none() && *g.looked != Looked::Unanswered;
+    let is_open = against.is_none() && late.is_none() && *g.probe_status != ProbeStatus::TimedOut;
     let flip = match unmet {
         Some(_) => "install the programs that `hale playbook show` lists for the playbook",
         None => "the host state that the playbook's `diagnose` probes expect",
     };
     // Approval would either not make the playbook run, or run it without supporting evidence.
-    let is_refuted = against.is_some() && !findings.iter().any(speaks_for);
-    let left = if is_refuted || findings.iter().any(|f| f.rules_out) {
+    let is_refuted = against.is_some() && !findings.iter().any(supports);
+    let on_failure = if is_refuted || findings.iter().any(|f| f.rules_out) {
         Route::Escalate
     } else {
         Route::Ask
     };
     gate(
-        left,
+        on_failure,
         DIAGNOSIS,
         is_open,
         value,
@@ -353,8 +353,8 @@ fn danger(g: &GateInput<'_>) -> (Route, Gate) {
 }
 
 fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
-    let is_told_apart = super::is_told_apart(g.ranking);
-    let value = match (g.ranking.is_nearest_by_sentence, is_told_apart) {
+    let is_distinguished = super::is_distinguished(g.ranking);
+    let value = match (g.ranking.is_nearest_by_sentence, is_distinguished) {
         (true, _) => "the playbook's description is the closest match",
         (false, true) => {
             "another description is closer, but a log line or probe supports this playbook"
@@ -364,7 +364,7 @@ fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
     gate(
         Route::Ask,
         "nearest",
-        is_told_apart,
+        is_distinguished,
         value.to_owned(),
         "the closest description, or a supporting log line or strong probe".into(),
         "a more specific description, or a probe that distinguishes the playbooks".into(),
@@ -374,7 +374,7 @@ fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
 /// Returns whether a feature that counts against the first candidate is set.
 fn is_set(g: &GateInput<'_>, feature: &str) -> bool {
     let first = g.ranking.playbooks.first();
-    first.is_some_and(|first| first.features[crate::features::place(feature)] > 0.0)
+    first.is_some_and(|first| first.features[crate::features::index_of(feature)] > 0.0)
 }
 
 fn not_when(g: &GateInput<'_>) -> (Route, Gate) {
@@ -447,8 +447,8 @@ fn known_long_enough(g: &GateInput<'_>) -> (Route, Gate) {
         .max()
         .unwrap_or(0);
     let needed = g.policy.learn_first_seconds;
-    let at_an_end = incident.anomalies.iter().any(|a| a.reading.is_at_limit());
-    let passed = age >= needed || at_an_end || !incident.events.is_empty();
+    let is_at_limit = incident.anomalies.iter().any(|a| a.reading.is_at_limit());
+    let passed = age >= needed || is_at_limit || !incident.events.is_empty();
     gate(
         Route::Ask,
         "known_long_enough",
@@ -487,13 +487,13 @@ fn idempotent(g: &GateInput<'_>) -> (Route, Gate) {
 /// A fault that keeps recurring has a cause that no playbook fixes. The operator is asked to find
 /// it, and approves each run until then.
 fn root_cause(g: &GateInput<'_>) -> (Route, Gate) {
-    let (times, most) = (g.incident.recurrence_30d, g.policy.root_cause_after);
+    let (times, limit) = (g.incident.recurrence_30d, g.policy.root_cause_after);
     gate(
         Route::Ask,
 ROOT_CAUSE,
-        most == 0 || times < most,
+        limit == 0 || times < limit,
         format!("{times} similar incidents in the previous 30 days"),
-        format!("fewer than {most}"),
+        format!("fewer than {limit}"),
         "fix the cause and run `hale note close`, or raise `root_cause_after` under `[decision.autonomy]`"
             .into(),
     )

@@ -1,6 +1,5 @@
-//! What is worth writing out for processors with AVX2. The only home of pulp, which finds at run time
-//! what the processor can do and keeps `unsafe` out of this crate. Every function says whether it did
-//! the work; the plain way gives the same numbers.
+//! AVX2 kernels. This is the only user of pulp, which detects CPU features at run time without
+//! `unsafe`. Each entry point returns whether it ran; the portable code gives identical results.
 
 use super::linear::{LANES, Linear, OUTPUTS, ROWS, Rounded};
 use super::weights::{GROUP, Table};
@@ -8,18 +7,17 @@ use pulp::x86::V3;
 use std::arch::x86_64::{__m128i, __m256, __m256i, _MM_HINT_T0};
 use wide::i16x16;
 
-/// Bytes that come from memory together.
 const CACHE_LINE: usize = 64;
-/// Floats in a register.
+/// Floats per register.
 const FLOATS: usize = 8;
 
-/// Does something with the wider registers, if there are any.
+/// Runs a task with AVX2 enabled. Returns false if the CPU lacks it.
 fn run<T: pulp::NullaryFnOnce>(task: impl FnOnce(V3) -> T) -> bool {
     let simd = V3::try_new();
     simd.map(|simd| simd.vectorize(task(simd))).is_some()
 }
 
-/// A linear layer: eight rows of sums in registers, sixteen products an instruction.
+/// Applies a linear layer, with 8 accumulator registers and 16 products per instruction.
 pub(super) fn apply(layer: &Linear, x: &Rounded, out: &mut [f32]) -> bool {
     struct Apply<'a>(V3, &'a Linear, &'a Rounded, &'a mut [f32]);
     impl pulp::NullaryFnOnce for Apply<'_> {
@@ -34,7 +32,7 @@ pub(super) fn apply(layer: &Linear, x: &Rounded, out: &mut [f32]) -> bool {
     run(|simd| Apply(simd, layer, x, out))
 }
 
-/// The sum of rows of the table of words.
+/// Sums rows of the word embedding table.
 pub(super) fn add_rows(table: &Table, rows: &[u16], to: &mut [f32]) -> bool {
     struct Add<'a>(V3, &'a Table, &'a [u16], &'a mut [f32]);
     impl pulp::NullaryFnOnce for Add<'_> {
@@ -58,7 +56,7 @@ pub(super) fn add_rows(table: &Table, rows: &[u16], to: &mut [f32]) -> bool {
     run(|simd| Add(simd, table, rows, to))
 }
 
-/// The dot product of each row with one vector of its length.
+/// Computes the dot product of each row with a vector of the same length.
 pub(super) fn dots<'a>(
     rows: impl Iterator<Item = &'a [i16x16]>,
     by: &[i16x16],
@@ -90,7 +88,7 @@ fn dot(simd: V3, a: &[i16x16], b: &[i16x16]) -> i32 {
     sums.into_iter().fold(0, i32::wrapping_add)
 }
 
-/// Adds to sixteen values as many of 4 bits, each 8 too large, with their scale.
+/// Dequantizes 16 values of 4 bits, stored with an offset of 8, and adds them to `to`.
 #[inline(always)]
 fn add_group(simd: V3, to: &mut [f32; GROUP], scale: f32, steps: &[u8; GROUP / 2]) {
     let (sse, avx, avx2) = (simd.sse2, simd.avx, simd.avx2);
@@ -110,7 +108,7 @@ fn add_group(simd: V3, to: &mut [f32; GROUP], scale: f32, steps: &[u8; GROUP / 2
     }
 }
 
-/// Has memory brought near before it is needed.
+/// Prefetches bytes into the cache.
 #[inline(always)]
 fn fetch(simd: V3, bytes: &[u8]) {
     for line in bytes.chunks(CACHE_LINE) {
@@ -128,7 +126,7 @@ fn widen(simd: V3, bytes: &[u8], wide: &mut [i16x16]) {
 
 #[inline(always)]
 fn block(simd: V3, w: [&[i16x16]; OUTPUTS], a: [&[i16x16]; ROWS]) -> [[i32; OUTPUTS]; ROWS] {
-    // Plain loops: a closure would not be compiled for the wider registers.
+    // A closure would not be compiled with AVX2, so these are plain loops.
     let avx2 = simd.avx2;
     let n = w[0].len();
     let [w0, w1, w2, w3] = w;
@@ -148,7 +146,7 @@ fn block(simd: V3, w: [&[i16x16]; OUTPUTS], a: [&[i16x16]; ROWS]) -> [[i32; OUTP
     }
     let mut out = [[0i32; OUTPUTS]; ROWS];
     for row in 0..ROWS {
-        // Neighbours are added until each half has one sum for each output.
+        // Add horizontally until each half has one sum per output.
         let [s0, s1, s2, s3] = sums[row];
         let (s01, s23) = (
             avx2._mm256_hadd_epi32(s0, s1),
@@ -168,7 +166,7 @@ mod tests {
     use wide::bytemuck::cast_slice;
 
     #[test]
-    fn every_processor_sums_words_alike() {
+    fn avx2_word_sums_match_the_portable_code() {
         let weights = Weights::read(MODEL).unwrap();
         let table = weights
             .tensors()
@@ -184,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn every_processor_compares_vectors_alike() {
+    fn avx2_dot_products_match_the_portable_code() {
         let number = |i: usize| (i * 7919 % 4001) as i16 - 2000;
         let row = |row: usize| {
             let numbers: [i16; 16] = std::array::from_fn(|i| number(i + row));

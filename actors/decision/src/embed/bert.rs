@@ -1,13 +1,12 @@
-//! The forward pass of a six-layer BERT, by hand. Weights are int8, those of the words 4 bits, activations are rounded to 16
-//! bits for each product (13 where a row is long), sums are exact in 32 bits: as good as fp32 to
-//! the fourth digit, and twice its speed, because processors multiply-add pairs of 16-bit numbers.
+//! The forward pass of a 6-layer BERT. Weights are int8, word embeddings have 4 bits, and activations
+//! are quantized to 16 bits (13 in long rows) and summed exactly in 32. This matches fp32 to 4 digits
+//! at twice the speed, because CPUs multiply-add pairs of 16-bit numbers.
 
 use super::BadModel;
 use super::linear::{Linear, Rounded};
 use super::maths::{BLOCK, add_scaled, gelu, mix, normalise, softmax};
 use super::weights::{Cursor, Table, Weights};
 
-/// The network.
 #[derive(Debug)]
 pub(super) struct Bert {
     words: Table,
@@ -37,7 +36,7 @@ struct Norm {
 }
 
 impl Bert {
-    /// Takes the tensors in the order in which the script wrote them.
+    /// Reads the tensors in the order in which `model/build.py` writes them.
     pub(super) fn new(weights: &Weights) -> Result<Self, BadModel> {
         let (hidden, wide) = (weights.hidden, weights.intermediate);
         let c = &mut weights.tensors();
@@ -54,12 +53,12 @@ impl Bert {
         c.finished().map(|()| bert)
     }
 
-    /// How many tokens it can read.
+    /// Returns the maximum number of tokens.
     pub(super) fn positions(&self) -> usize {
         self.positions.len() / self.hidden
     }
 
-    /// The mean of the last layer over all tokens. Tokens past the last position are left out.
+    /// Returns the mean of the last layer over all tokens. Excess tokens are ignored.
     pub(super) fn forward(&self, tokens: &[u16]) -> Vec<f32> {
         let tokens = &tokens[..tokens.len().min(self.positions())];
         let mut x = self.look_up(tokens);
@@ -75,7 +74,7 @@ impl Bert {
         mean
     }
 
-    /// The sum of the words' vectors, as they are before any layer.
+    /// Returns the sum of the tokens' input embeddings.
     pub(super) fn sum_of_words(&self, tokens: &[u16]) -> Vec<f32> {
         let mut sum = vec![0.0; self.hidden];
         #[cfg(target_arch = "x86_64")]
@@ -134,7 +133,7 @@ fn add(x: &mut [f32], y: &[f32]) {
     add_scaled(x, 1.0, y);
 }
 
-/// Scaled dot-product attention of all heads; rows are tokens, heads lie side by side in a row.
+/// Computes scaled dot-product attention. Each row is a token, with its heads concatenated.
 fn attend(query: &[f32], key: &[f32], value: &[f32], hidden: usize, heads: usize) -> Vec<f32> {
     let tokens = query.len() / hidden;
     let width = hidden / heads;

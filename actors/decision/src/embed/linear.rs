@@ -1,4 +1,4 @@
-//! The one costly step, `x · Wᵀ + b`: integer products in vector registers.
+//! The linear layer, `x · Wᵀ + b`. It dominates the run time, so it uses integer SIMD.
 
 use super::BadModel;
 #[cfg(target_arch = "x86_64")]
@@ -8,32 +8,30 @@ use super::weights::{Cursor, Matrix};
 use wide::bytemuck::{cast_slice, cast_slice_mut};
 use wide::i16x16;
 
-/// How many rows of weights are multiplied at once.
+/// Rows of weights per block.
 pub(super) const OUTPUTS: usize = 4;
-/// With how many rows of activations; their number is rounded up to it.
+/// Rows of activations per block.
 pub(super) const ROWS: usize = 2;
-/// Numbers of 16 bits in a register.
+/// 16-bit values per register.
 pub(super) const LANES: usize = 16;
 
-/// A linear layer.
 #[derive(Debug)]
 pub(super) struct Linear {
     weight: Matrix,
     bias: Vec<f32>,
 }
 
-/// Activations rounded to whole numbers, each row with the scale that gives its values. Rows of zeros
-/// fill up the last block.
+/// Quantized activations with one scale per row. The last block is padded with rows of zeros.
 pub(super) struct Rounded {
-    /// How many there are without those.
+    /// The number of rows without the padding.
     rows: usize,
     scales: Vec<f32>,
-    /// As registers, which lie in memory where they are loaded at once.
+    /// Stored as SIMD vectors, so that loads are aligned.
     values: Vec<i16x16>,
 }
 
 impl Rounded {
-    /// Of rows of so many columns, a whole number of registers.
+    /// Quantizes rows. `columns` must be a multiple of [`LANES`].
     pub(super) fn of(x: &[f32], columns: usize) -> Self {
         // The largest magnitude for which `columns` products with an i8 can't overflow an i32.
         let largest = (f64::from(i32::MAX) / (127.0 * columns as f64)).min(32_767.0);
@@ -68,12 +66,12 @@ impl Linear {
         })
     }
 
-    /// How long a row it takes.
+    /// Returns the length of an input row.
     pub(super) fn columns(&self) -> usize {
         self.weight.columns
     }
 
-    /// `x · Wᵀ + b` for every row of `x`.
+    /// Computes `x · Wᵀ + b` for every row of `x`.
     pub(super) fn apply(&self, x: &Rounded) -> Vec<f32> {
         let mut out = vec![0.0; x.scales.len() * self.bias.len()];
         #[cfg(target_arch = "x86_64")]
@@ -81,14 +79,14 @@ impl Linear {
         #[cfg(not(target_arch = "x86_64"))]
         let is_done = false;
         if !is_done {
-            self.products(x, &mut out, widen, |_| (), plain);
+            self.products(x, &mut out, widen, |_| (), portable);
         }
         out.truncate(x.rows * self.bias.len());
         out
     }
 
-    /// Widens rows of weights once and multiplies them with all of `x`, the filling too. Bytes that are
-    /// needed soon are told to `fetch`.
+    /// Widens each block of weights once and multiplies it with all of `x`, including the padding.
+    /// The next block's bytes are passed to `fetch`.
     #[inline(always)]
     pub(super) fn products(
         &self,
@@ -109,7 +107,7 @@ impl Linear {
             let ((w0, w1), (w2, w3)) = (w01.split_at(length), w23.split_at(length));
             let scales = self.weight.scales.as_chunks::<OUTPUTS>().0[at];
             let biases = self.bias.as_chunks::<OUTPUTS>().0[at];
-            let next = self.weight.some((at + 1) * OUTPUTS, OUTPUTS);
+            let next = self.weight.row_range((at + 1) * OUTPUTS, OUTPUTS);
             let share = next.len().div_ceil((x.scales.len() / ROWS).max(1));
             let mut next = next.chunks(share.max(1));
             for (pair, rows) in x.values.chunks_exact(ROWS * length).enumerate() {
@@ -127,8 +125,8 @@ impl Linear {
     }
 }
 
-/// What every processor can do.
-fn plain(w: [&[i16x16]; OUTPUTS], a: [&[i16x16]; ROWS]) -> [[i32; OUTPUTS]; ROWS] {
+/// Multiplies a block on any CPU.
+fn portable(w: [&[i16x16]; OUTPUTS], a: [&[i16x16]; ROWS]) -> [[i32; OUTPUTS]; ROWS] {
     a.map(|a| w.map(|w| dot_i16(cast_slice(w), cast_slice(a))))
 }
 
@@ -143,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_processor_gets_the_same_numbers() {
+    fn the_linear_layer_matches_the_portable_code() {
         let embedder = crate::embed::Embedder::embedded();
         assert!(embedder.is_ok());
         let mut cursor = crate::embed::weights::Weights::read(crate::embed::MODEL)
@@ -154,14 +152,14 @@ mod tests {
             .map(|i| ((i * 7919) % 1000) as f32 / 500.0 - 1.0)
             .collect();
         let x = Rounded::of(&x, 384);
-        // Any bytes are weights for this: what counts is that both ways agree.
+        // Arbitrary bytes serve as weights, because only the agreement of both paths matters.
         let layer = Linear {
             weight: cursor.matrix(8, 384).unwrap(),
             bias: vec![0.5; 8],
         };
-        let mut plain = vec![0.0; 8 * 8];
-        layer.products(&x, &mut plain, super::widen, |_| (), super::plain);
-        plain.truncate(7 * 8);
-        assert_eq!(layer.apply(&x), plain);
+        let mut portable = vec![0.0; 8 * 8];
+        layer.products(&x, &mut portable, super::widen, |_| (), super::portable);
+        portable.truncate(7 * 8);
+        assert_eq!(layer.apply(&x), portable);
     }
 }

@@ -1,16 +1,14 @@
-//! The arithmetic of the network, eight numbers at a time: written out, since a program that is built to be
-//! small gets no vector instructions from the compiler.
+//! Vector arithmetic in explicit SIMD, because a build optimized for size is not auto-vectorized.
 
 use wide::{f32x8, i32x8};
 
-/// Numbers that are reckoned with at once.
 const LANES: usize = 8;
 
-/// The dot product of two vectors of one length.
+/// Returns the dot product of two vectors of equal length.
 pub(super) fn dot(a: &[f32], b: &[f32]) -> f32 {
     let (a_whole, a_rest) = a.as_chunks::<LANES>();
     let (b_whole, b_rest) = b.as_chunks::<LANES>();
-    // Two sums keep the additions from waiting for each other.
+    // Two accumulators shorten the dependency chain.
     let (a_pairs, a_odd) = a_whole.as_chunks::<2>();
     let (b_pairs, b_odd) = b_whole.as_chunks::<2>();
     let mut sums = [f32x8::ZERO; 2];
@@ -25,7 +23,7 @@ pub(super) fn dot(a: &[f32], b: &[f32]) -> f32 {
     (sums[0] + sums[1]).reduce_add() + rest
 }
 
-/// Adds `factor * from` to another vector of that length.
+/// Adds `factor * from` to a vector of equal length.
 pub(super) fn add_scaled(to: &mut [f32], factor: f32, from: &[f32]) {
     let (to_whole, to_rest) = to.as_chunks_mut::<LANES>();
     let (from_whole, from_rest) = from.as_chunks::<LANES>();
@@ -41,8 +39,7 @@ pub(super) fn add_scaled(to: &mut [f32], factor: f32, from: &[f32]) {
 /// How many columns [`mix`] adds up at once.
 pub(super) const BLOCK: usize = 2 * LANES;
 
-/// The sum of rows, each times its factor, of which one begins every `stride` numbers. The result is a whole number
-/// of [`BLOCK`]s long.
+/// Computes a weighted sum of rows `stride` apart. `to.len()` must be a multiple of [`BLOCK`].
 pub(super) fn mix(factors: &[f32], rows: &[f32], stride: usize, to: &mut [f32]) {
     for (block, to) in to.as_chunks_mut::<BLOCK>().0.iter_mut().enumerate() {
         let mut sums = [f32x8::ZERO; 2];
@@ -56,7 +53,6 @@ pub(super) fn mix(factors: &[f32], rows: &[f32], stride: usize, to: &mut [f32]) 
     }
 }
 
-/// The sum of all.
 fn sum(values: &[f32]) -> f32 {
     let (whole, rest) = values.as_chunks::<LANES>();
     let sums = whole
@@ -65,11 +61,11 @@ fn sum(values: &[f32]) -> f32 {
     sums.reduce_add() + rest.iter().sum::<f32>()
 }
 
-/// The largest magnitude; 0 of nothing.
+/// Returns the largest magnitude, or 0 for an empty slice.
 pub(super) fn largest_of(values: &[f32]) -> f32 {
     let (whole, rest) = values.as_chunks::<LANES>();
     let largest = whole.iter().fold(f32x8::ZERO, |m, v| {
-        // Of two the second is kept where one is no number.
+        // `fast_max` returns its second operand if either is NaN.
         f32x8::from_array(*v).abs().fast_max(m)
     });
     let all = largest.to_array();
@@ -77,7 +73,7 @@ pub(super) fn largest_of(values: &[f32]) -> f32 {
     all.fold(0.0, |m, v| if v.abs() > m { v.abs() } else { m })
 }
 
-/// The whole parts of `factor * values`, which fit.
+/// Truncates `factor * values` to integers, which must fit an `i16`.
 pub(super) fn scaled(values: &[f32], factor: f32, to: &mut [i16]) {
     let (whole, rest) = values.as_chunks::<LANES>();
     let (to_whole, to_rest) = to.as_chunks_mut::<LANES>();
@@ -92,30 +88,30 @@ pub(super) fn scaled(values: &[f32], factor: f32, to: &mut [i16]) {
     }
 }
 
-/// Puts what becomes of each value in its place.
+/// Maps the values in place.
 #[inline(always)]
-fn each(values: &mut [f32], becomes: impl Fn(f32x8) -> f32x8) {
+fn map_in_place(values: &mut [f32], map: impl Fn(f32x8) -> f32x8) {
     let (whole, rest) = values.as_chunks_mut::<LANES>();
     for v in whole {
-        *v = becomes(f32x8::from_array(*v)).to_array();
+        *v = map(f32x8::from_array(*v)).to_array();
     }
     if !rest.is_empty() {
         let mut last = [0.0; LANES];
         last[..rest.len()].copy_from_slice(rest);
-        let last = becomes(f32x8::from_array(last)).to_array();
+        let last = map(f32x8::from_array(last)).to_array();
         rest.copy_from_slice(&last[..rest.len()]);
     }
 }
 
-/// `e^x` for `x <= 0`, to 2e-7 relative; below -87 it is about 1e-38.
-/// Range reduction by powers of two, then the Taylor polynomial of degree 6 on ±ln(2)/2.
+/// Computes `e^x` for `x <= 0` with a relative error of 2e-7; below -87 it returns about 1e-38. Uses
+/// range reduction by powers of 2, then the Taylor polynomial of degree 6 on ±ln(2)/2.
 #[inline(always)]
 fn exp_of_negative(x: f32x8) -> f32x8 {
     // Adding 1.5 * 2^23 rounds to the nearest whole number in f32.
     let round = f32x8::splat(12_582_912.0);
     let x = x.fast_max(f32x8::splat(-87.0));
     let n = (x * std::f32::consts::LOG2_E + round) - round;
-    // ln(2) in two parts, so that the reduction loses nothing.
+    // ln(2) is split in two, so that the reduction loses no precision.
     let r = (x - n * 0.693_359_4) - n * -2.121_944_4e-4;
     let p = r * (1.0 / 720.0) + 1.0 / 120.0;
     let p = p * r + 1.0 / 24.0;
@@ -127,7 +123,7 @@ fn exp_of_negative(x: f32x8) -> f32x8 {
     p * wide::bytemuck::cast::<i32x8, f32x8>(exponent)
 }
 
-/// The error function, to 1.5e-7 (Abramowitz and Stegun 7.1.26).
+/// Computes the error function to within 1.5e-7 (Abramowitz and Stegun 7.1.26).
 #[inline(always)]
 fn erf(x: f32x8) -> f32x8 {
     let a = x.abs();
@@ -140,26 +136,25 @@ fn erf(x: f32x8) -> f32x8 {
     y.copysign(x)
 }
 
-/// `x * Φ(x)` of each, with the exact normal distribution.
+/// Applies `x * Φ(x)`, with the exact normal distribution.
 pub(super) fn gelu(values: &mut [f32]) {
-    each(values, |v| {
+    map_in_place(values, |v| {
         v * 0.5 * (erf(v * std::f32::consts::FRAC_1_SQRT_2) + 1.0)
     });
 }
 
-/// Makes the values positive, summing to one.
 pub(super) fn softmax(values: &mut [f32]) {
     let max = values.iter().fold(f32::NEG_INFINITY, |m, v| m.max(*v));
-    each(values, |v| exp_of_negative(v - max));
+    map_in_place(values, |v| exp_of_negative(v - max));
     let sum: f32 = values.iter().sum();
-    each(values, |v| v / sum);
+    map_in_place(values, |v| v / sum);
 }
 
-/// Layer normalisation of one row, with BERT's epsilon of 1e-12.
+/// Applies layer normalisation to one row, with BERT's epsilon of 1e-12.
 pub(super) fn normalise(row: &mut [f32], weight: &[f32], bias: &[f32]) {
     let n = row.len() as f32;
     let mean = sum(row) / n;
-    each(row, |v| v - mean);
+    map_in_place(row, |v| v - mean);
     let scale = 1.0 / (dot(row, row) / n + 1e-12).sqrt();
     let (rows, rest) = row.as_chunks_mut::<LANES>();
     let weights = weight.as_chunks::<LANES>();
@@ -173,14 +168,14 @@ pub(super) fn normalise(row: &mut [f32], weight: &[f32], bias: &[f32]) {
     }
 }
 
-/// The integer dot product of two rows of one length.
+/// Returns the dot product of two rows of equal length.
 #[inline(always)]
 pub(super) fn dot_i16(a: &[i16], b: &[i16]) -> i32 {
     let products = a
         .iter()
         .zip(b)
         .map(|(x, y)| i32::from(*x).wrapping_mul(i32::from(*y)));
-    // Wrapping only so that no overflow check stands in the way: `Rounded` rules overflow out.
+    // Wrapping only avoids the cost of overflow checks. `Rounded` rules out an overflow.
     products.fold(0, i32::wrapping_add)
 }
 
@@ -204,7 +199,7 @@ mod tests {
         }
 
         #[test]
-        fn vectors_of_any_length_are_reckoned_with_whole(v in proptest::collection::vec(-5.0f32..5.0, 0..60)) {
+        fn vector_operations_handle_any_length(v in proptest::collection::vec(-5.0f32..5.0, 0..60)) {
             let plain: f32 = v.iter().map(|x| x * x).sum();
             prop_assert!((dot(&v, &v) - plain).abs() <= plain * 1e-4);
             let mut twice = v.clone();

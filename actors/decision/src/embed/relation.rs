@@ -1,8 +1,8 @@
-//! What was learned of how a text that tells of trouble relates to one that tells what a playbook is
-//! for: a bilinear form beside the plain cosine, fitted by `model/fit.py` on labelled incidents.
+//! A learned bilinear form between incident texts and playbook descriptions, which complements the
+//! cosine. `model/fit.py` fits it on labelled incidents.
 //!
-//! `model/relation.bin` and `model/glance.bin`: a scale (`f32`, little-endian) for each of [`DIMENSIONS`] rows, then the rows
-//! as `i8`.
+//! `model/relation.bin` and `model/glance.bin` have a little-endian `f32` scale for each of
+//! [`DIMENSIONS`] rows, then the rows as `i8`.
 
 use super::linear::LANES;
 use super::weights::{Cursor, Matrix};
@@ -10,19 +10,18 @@ use super::{BadModel, DIMENSIONS, Embedding, maths};
 use wide::bytemuck::{cast_slice, cast_slice_mut};
 use wide::i16x16;
 
-/// For the network's embeddings of troubles.
-pub(super) static OF_EMBEDDINGS: &[u8] = include_bytes!("../../model/relation.bin");
-/// For troubles at a glance.
-pub(super) static OF_GLANCES: &[u8] = include_bytes!("../../model/glance.bin");
+/// The matrix for ranking with the embedding model.
+pub(super) static EMBEDDING_MATRIX: &[u8] = include_bytes!("../../model/relation.bin");
+/// The matrix for first-stage ranking.
+pub(super) static FAST_MATRIX: &[u8] = include_bytes!("../../model/glance.bin");
 
-/// The form `tᵀ·W·p` of the vectors of a trouble and of a playbook. Its value is part of the log-odds
-/// that the one is mended by the other.
+/// The form `iᵀ·W·p`, a term of the log-odds that playbook `p` fixes incident `i`.
 #[derive(Debug)]
 pub struct Relation(Matrix);
 
-/// One side of the form filled in.
+/// The product of the matrix with one of the two vectors.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Related(Vec<f32>);
+pub struct Projection(Vec<f32>);
 
 impl Relation {
     pub(super) fn read(file: &'static [u8]) -> Result<Self, BadModel> {
@@ -32,60 +31,59 @@ impl Relation {
         Ok(Self(matrix))
     }
 
-    /// What the trouble looks for.
-    pub fn of(&self, trouble: &Embedding) -> Related {
-        let mut sought = Related(vec![0.0; DIMENSIONS]);
-        for (row, value) in trouble.values().iter().enumerate() {
-            sought.add(&self.0, row, *value);
+    /// Returns `iᵀ·W` for an incident.
+    pub fn of(&self, incident: &Embedding) -> Projection {
+        let mut projection = Projection(vec![0.0; DIMENSIONS]);
+        for (row, value) in incident.values().iter().enumerate() {
+            projection.add(&self.0, row, *value);
         }
-        sought
+        projection
     }
 
-    /// What a playbook mends: the other side, for many troubles and few playbooks.
-    pub fn to(&self, playbook: &Embedding) -> Related {
+    /// Returns `W·p` for a playbook, which can be reused for many incidents.
+    pub fn to(&self, playbook: &Embedding) -> Projection {
         let row = |(row, scale): (usize, &f32)| {
             let weights = self.0.row(row).iter().map(|w| f32::from(w.cast_signed()));
             let sum: f32 = weights.zip(playbook.values()).map(|(w, v)| w * v).sum();
             scale * sum
         };
-        Related(self.0.scales.iter().enumerate().map(row).collect())
+        Projection(self.0.scales.iter().enumerate().map(row).collect())
     }
 }
 
-impl Related {
+impl Projection {
     /// Adds a multiple of a row.
-    pub(super) fn add(&mut self, matrix: &Matrix, row: usize, times: f32) {
-        let factor = times * matrix.scales[row];
+    pub(super) fn add(&mut self, matrix: &Matrix, row: usize, weight: f32) {
+        let factor = weight * matrix.scales[row];
         for (sum, w) in self.0.iter_mut().zip(matrix.row(row)) {
             *sum += factor * f32::from(w.cast_signed());
         }
     }
 
-    /// How well the other side's text fits.
+    /// Evaluates the form with the other vector.
     pub fn to(&self, other: &Embedding) -> f64 {
         f64::from(maths::dot(&self.0, other.values()))
     }
 }
 
-/// What many playbooks mend, rounded to 16 bits: each glance compares a trouble with all of them.
+/// The projections of all playbooks, in 16 bits because every first-stage ranking reads them.
 #[derive(Debug)]
-pub struct Mends(Vec<Compact>);
+pub struct Projections(Vec<Quantized>);
 
-/// A vector in whole numbers, with the scale that gives its values.
+/// A quantized vector and its scale.
 #[derive(Debug)]
-struct Compact {
+struct Quantized {
     scale: f32,
     values: [i16x16; DIMENSIONS / LANES],
 }
 
-/// How long a rounded vector may be: the product of two, and any part of its sum, then fits an `i32`
-/// (the inequality of Cauchy and Schwarz).
-const LONGEST: f32 = 32_000.0;
+/// Limit on a quantized vector's norm. By Cauchy-Schwarz, every partial dot product fits an `i32`.
+const MAX_NORM: f32 = 32_000.0;
 
-impl Compact {
+impl Quantized {
     fn of(values: &[f32]) -> Self {
         let length = maths::dot(values, values).sqrt();
-        let scale = if length > 0.0 { length / LONGEST } else { 1.0 };
+        let scale = if length > 0.0 { length / MAX_NORM } else { 1.0 };
         let mut rounded = [i16x16::ZERO; DIMENSIONS / LANES];
         maths::scaled(values, 1.0 / scale, cast_slice_mut(&mut rounded));
         Self {
@@ -95,32 +93,30 @@ impl Compact {
     }
 }
 
-impl FromIterator<Related> for Mends {
-    fn from_iter<T: IntoIterator<Item = Related>>(all: T) -> Self {
-        Self(all.into_iter().map(|one| Compact::of(&one.0)).collect())
+impl FromIterator<Projection> for Projections {
+    fn from_iter<T: IntoIterator<Item = Projection>>(all: T) -> Self {
+        Self(all.into_iter().map(|one| Quantized::of(&one.0)).collect())
     }
 }
 
-impl Mends {
-    /// How well a trouble fits each of some, by their places.
-    ///
-    /// # Panics
-    /// If there is no such place.
-    pub fn each_to(&self, chosen: &[usize], trouble: &Embedding) -> Vec<f64> {
-        let trouble = Compact::of(trouble.values());
+impl Projections {
+    /// Scores an incident against the chosen playbooks, whose indexes must be in range.
+    pub fn scores(&self, chosen: &[usize], incident: &Embedding) -> Vec<f64> {
+        let incident = Quantized::of(incident.values());
         let rows = || chosen.iter().map(|i| &self.0[*i]);
         let values = rows().map(|row| &row.values[..]);
         let mut products = Vec::with_capacity(chosen.len());
         #[cfg(target_arch = "x86_64")]
-        let is_done = super::avx2::dots(values.clone(), &trouble.values, &mut products);
+        let is_done = super::avx2::dots(values.clone(), &incident.values, &mut products);
         #[cfg(not(target_arch = "x86_64"))]
         let is_done = false;
         if !is_done {
-            let by = cast_slice(&trouble.values);
+            let by = cast_slice(&incident.values);
             products.extend(values.map(|row| maths::dot_i16(cast_slice(row), by)));
         }
-        let fit =
-            |(product, row): (i32, &Compact)| f64::from(product as f32 * row.scale * trouble.scale);
+        let fit = |(product, row): (i32, &Quantized)| {
+            f64::from(product as f32 * row.scale * incident.scale)
+        };
         products.into_iter().zip(rows()).map(fit).collect()
     }
 }
@@ -130,41 +126,42 @@ mod tests {
     use crate::embed::Embedder;
 
     #[test]
-    fn both_sides_of_the_form_give_the_same() {
+    fn projecting_either_side_gives_the_same_score() {
         let embedder = Embedder::embedded().unwrap();
-        let [trouble, playbook] = ["redis is down", "restarts redis"].map(|t| embedder.embed(t));
+        let [incident, playbook] = ["redis is down", "restarts redis"].map(|t| embedder.embed(t));
         let relation = embedder.relation();
         let (one, other) = (
-            relation.of(&trouble).to(&playbook),
-            relation.to(&playbook).to(&trouble),
+            relation.of(&incident).to(&playbook),
+            relation.to(&playbook).to(&incident),
         );
         assert!((one - other).abs() < 1e-3, "{one} {other}");
     }
 
     #[test]
-    fn rounded_playbooks_fit_as_they_do_exactly() {
+    fn quantized_scores_match_exact_scores() {
         let embedder = Embedder::embedded().unwrap();
-        let relation = embedder.relation_of_glances();
+        let relation = embedder.fast_relation();
         let playbooks = ["restarts redis", "frees the disk", "renews a certificate"];
         let exact = || playbooks.iter().map(|t| relation.to(&embedder.embed(t)));
-        let trouble = embedder.glance(&crate::words::split("the disk is full"));
-        let rounded = exact().collect::<super::Mends>();
-        for (exact, found) in exact().zip(rounded.each_to(&[0, 1, 2], &trouble)) {
-            // Rounding is to a part of a vector's length: three such steps are allowed.
-            let step = super::maths::dot(&exact.0, &exact.0).sqrt() / super::LONGEST;
-            let exact = exact.to(&trouble);
+        let incident = embedder.word_sum(&crate::words::split("the disk is full"));
+        let rounded = exact().collect::<super::Projections>();
+        for (exact, found) in exact().zip(rounded.scores(&[0, 1, 2], &incident)) {
+            // The quantization step is proportional to the norm. Allow 3 steps.
+            let step = super::maths::dot(&exact.0, &exact.0).sqrt() / super::MAX_NORM;
+            let exact = exact.to(&incident);
             let is_near = (exact - found).abs() < f64::from(3.0 * step);
             assert!(is_near, "{exact} {found} {step}");
         }
     }
 
     #[test]
-    fn what_mends_a_trouble_is_nearer_to_it_than_what_shares_its_words() {
+    fn the_remedy_outscores_a_playbook_with_similar_words() {
         let embedder = Embedder::embedded().unwrap();
-        let sought = |text| embedder.relation().of(&embedder.embed(text));
-        let leads = |trouble, right, wrong| {
-            let [right, wrong] = [right, wrong].map(|t| sought(trouble).to(&embedder.embed(t)));
-            assert!(right > wrong, "{trouble}: {right} {wrong}");
+        let projection = |text| embedder.relation().of(&embedder.embed(text));
+        let leads = |incident, right, wrong| {
+            let [right, wrong] =
+                [right, wrong].map(|t| projection(incident).to(&embedder.embed(t)));
+            assert!(right > wrong, "{incident}: {right} {wrong}");
         };
         leads(
             "connect ECONNREFUSED redis",

@@ -1,9 +1,8 @@
-//! The vectors of the texts that come with the program, so that a host that starts does not spend
-//! seconds of arithmetic on what every host would compute alike.
+//! Precomputed vectors of the built-in texts, which save seconds at each start.
 //!
-//! `model/library.bin`, written by `examples/library_vectors.rs`: [`MAGIC`], then for each text, in
-//! the order of the keys, the first [`KEY`] bytes of its SHA-256, a scale (`f32`, little-endian)
-//! and [`DIMENSIONS`] components as `i8`.
+//! `examples/library_vectors.rs` writes `model/library.bin`: [`MAGIC`], then one record per text,
+//! sorted by key. A record has the first [`KEY`] bytes of the text's SHA-256, a little-endian `f32`
+//! scale and [`DIMENSIONS`] components as `i8`.
 
 use super::{DIMENSIONS, Embedding};
 use hale_model::Digest;
@@ -20,7 +19,7 @@ fn key(text: &str) -> [u8; KEY] {
     key
 }
 
-/// The vector that came with the program for exactly this text.
+/// Returns the precomputed vector of exactly this text.
 pub(super) fn find(text: &str) -> Option<Embedding> {
     find_in(FILE, text)
 }
@@ -36,7 +35,7 @@ fn find_in(file: &[u8], text: &str) -> Option<Embedding> {
     Some(Embedding::new(components.iter().map(value).collect()))
 }
 
-/// The file for these texts.
+/// Encodes the file.
 pub(super) fn file(vectors: impl IntoIterator<Item = (String, Embedding)>) -> Vec<u8> {
     let record = |(text, embedding): (String, Embedding)| {
         let values = embedding.values();
@@ -44,7 +43,7 @@ pub(super) fn file(vectors: impl IntoIterator<Item = (String, Embedding)>) -> Ve
         let scale = largest / 127.0;
         let mut record = key(&text).to_vec();
         record.extend(scale.to_le_bytes());
-        // In range: no component is larger than the largest, which becomes 127.
+        // The cast is in range, because the largest component maps to 127.
         record.extend(
             values
                 .iter()
@@ -67,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_was_written_is_found_nearly_as_it_was() {
+    fn vectors_survive_a_round_trip() {
         let texts = ["disk full", "pool exhausted", "", "disk full"];
         let vectors = texts.map(|t| (t.to_owned(), vector(t.len() as f32 + 0.3)));
         let file = file(vectors.clone());
@@ -79,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_another_kind_or_cut_short_has_no_vectors() {
+    fn a_foreign_or_truncated_file_has_no_vectors() {
         let file = file([("a".to_owned(), vector(1.0))]);
         assert_eq!(find_in(b"", "a"), None);
         assert_eq!(find_in(&file[..file.len() - 1], "a"), None);

@@ -1,5 +1,5 @@
-//! WordPiece as uncased BERT has it: clean, split at white space, punctuation and ideographs, strip
-//! accents, lower-case, then the longest pieces of the vocabulary from the left.
+//! The WordPiece tokenizer of uncased BERT. It cleans, splits at white space, punctuation and
+//! ideographs, strips accents, lowercases, and then greedily matches the longest pieces.
 
 use super::BadModel;
 use rustc_hash::FxHashMap;
@@ -10,12 +10,11 @@ use unicode_properties::{GeneralCategory, GeneralCategoryGroup, UnicodeGeneralCa
 /// Words longer than this are unknown as a whole, as in the reference implementation.
 const MAX_WORD_CHARS: usize = 100;
 
-/// Text to token ids.
 #[derive(Debug)]
 pub(super) struct Tokenizer {
     /// Pieces that begin a word.
     begins: FxHashMap<&'static str, u16>,
-    /// Pieces that go on with one, without their `##`.
+    /// Pieces that continue a word, without their `##`.
     continues: FxHashMap<&'static str, u16>,
     begin: u16,
     end: u16,
@@ -23,7 +22,7 @@ pub(super) struct Tokenizer {
 }
 
 impl Tokenizer {
-    /// From one token a line, in the order of their ids.
+    /// Parses a vocabulary with one token per line, in the order of their IDs.
     pub(super) fn new(vocabulary: &'static str) -> Result<Self, BadModel> {
         let (mut begins, mut continues) = (FxHashMap::default(), FxHashMap::default());
         for (id, token) in vocabulary.split('\n').enumerate() {
@@ -49,12 +48,12 @@ impl Tokenizer {
         })
     }
 
-    /// The ids of a text, begin and end included, `limit` at most.
+    /// Returns at most `limit` token IDs, including `[CLS]` and `[SEP]`.
     pub(super) fn encode(&self, text: &str, limit: usize) -> Vec<u16> {
         self.encode_words([text].into_iter(), limit)
     }
 
-    /// The same of a text that is apart already.
+    /// Encodes a text that is already split into words.
     pub(super) fn encode_words<'t>(
         &self,
         texts: impl Iterator<Item = &'t str>,
@@ -63,8 +62,8 @@ impl Tokenizer {
         let mut ids = Vec::with_capacity(limit);
         ids.push(self.begin);
         'all: for text in texts {
-            let text = plain(text);
-            for word in apart(&text) {
+            let text = normalized(text);
+            for word in split_words(&text) {
                 if ids.len() + 1 >= limit {
                     break 'all;
                 }
@@ -105,8 +104,8 @@ impl Tokenizer {
     }
 }
 
-/// A text cleaned, without accents, in lower case.
-fn plain(text: &str) -> Cow<'_, str> {
+/// Removes control characters and accents, and lowercases.
+fn normalized(text: &str) -> Cow<'_, str> {
     if text.bytes().all(|b| matches!(b, b' '..=b'@' | b'['..=b'~')) {
         return Cow::Borrowed(text);
     }
@@ -114,22 +113,22 @@ fn plain(text: &str) -> Cow<'_, str> {
     if text.is_ascii() {
         return cleaned.map(|c| c.to_ascii_lowercase()).collect();
     }
-    let plain = cleaned
+    let normalized = cleaned
         .nfd()
         .filter(|c| c.general_category() != GeneralCategory::NonspacingMark);
-    plain.flat_map(char::to_lowercase).collect()
+    normalized.flat_map(char::to_lowercase).collect()
 }
 
-/// Its words; punctuation and ideographs stand alone.
-fn apart(text: &str) -> impl Iterator<Item = &str> {
+/// Splits a text into words. Each punctuation mark and ideograph is a word of its own.
+fn split_words(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         rest = rest.trim_start();
         let first = rest.chars().next()?;
-        let end = if is_alone(first) {
+        let end = if is_own_token(first) {
             first.len_utf8()
         } else {
-            let end = rest.find(|c: char| c.is_whitespace() || is_alone(c));
+            let end = rest.find(|c: char| c.is_whitespace() || is_own_token(c));
             end.unwrap_or(rest.len())
         };
         let (word, after) = rest.split_at(end);
@@ -146,7 +145,7 @@ fn is_dropped(c: char) -> bool {
     c == '\u{fffd}' || (!is_space && c.general_category_group() == GeneralCategoryGroup::Other)
 }
 
-fn is_alone(c: char) -> bool {
+fn is_own_token(c: char) -> bool {
     if c.is_ascii() {
         return c.is_ascii_punctuation();
     }

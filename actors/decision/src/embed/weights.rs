@@ -1,14 +1,13 @@
-//! Reads the file of weights in place: matrices stay int8 where they are, only scales and vectors
-//! are copied out. The layout is told in `model/build.py`.
+//! Reads the weights in place, copying only scales and vectors. `model/build.py` has the layout.
 
 use super::BadModel;
 use super::maths::{BLOCK, add_scaled};
 
 const MAGIC: &[u8] = b"HALEMLM2";
 
-/// What the file holds: the sizes, the vocabulary, and a cursor over the tensors.
+/// The dimensions, vocabulary and tensors of the model file.
 pub(super) struct Weights {
-    /// One token a line, in the order of their ids.
+    /// One token per line, in the order of their IDs.
     pub(super) vocabulary: &'static str,
     pub(super) tokens: usize,
     pub(super) positions: usize,
@@ -19,7 +18,7 @@ pub(super) struct Weights {
     tensors: &'static [u8],
 }
 
-/// A matrix of int8 rows, each with the scale that gives its values.
+/// An int8 matrix with one scale per row.
 #[derive(Debug)]
 pub(super) struct Matrix {
     pub(super) scales: Vec<f32>,
@@ -28,19 +27,19 @@ pub(super) struct Matrix {
 }
 
 impl Matrix {
-    /// One row's bytes: each is an `i8`.
+    /// Returns a row. Each byte is an `i8`.
     pub(super) fn row(&self, index: usize) -> &'static [u8] {
-        self.some(index, 1)
+        self.row_range(index, 1)
     }
 
-    /// The bytes of so many rows; none if there are fewer.
-    pub(super) fn some(&self, first: usize, count: usize) -> &'static [u8] {
+    /// Returns consecutive rows, or an empty slice if they are out of range.
+    pub(super) fn row_range(&self, first: usize, count: usize) -> &'static [u8] {
         let range = first * self.columns..(first + count) * self.columns;
         self.rows.get(range).unwrap_or(&[])
     }
 }
 
-/// The table of words: rows of 4 bits a value, scaled by groups.
+/// The word embeddings, with 4 bits per value and one scale per group.
 #[derive(Debug)]
 pub(super) struct Table {
     units: Vec<f32>,
@@ -49,7 +48,7 @@ pub(super) struct Table {
     rows: &'static [u8],
 }
 
-/// What a byte stands for: two values of 4 bits, the lower first, each 8 too large.
+/// Decodes a byte into two values, low nibble first. Each is stored with an offset of 8.
 static STEPS: [[f32; 2]; 256] = {
     let mut steps = [[0.0; 2]; 256];
     let mut byte = 0;
@@ -64,7 +63,7 @@ static STEPS: [[f32; 2]; 256] = {
 pub(super) const GROUP: usize = 16;
 
 impl Table {
-    /// Adds a row to `to`; nothing if there is no such row.
+    /// Adds a row to `to`. An index that is out of range adds nothing.
     pub(super) fn add(&self, index: usize, to: &mut [f32]) {
         self.groups(index, to, |to, scale, bytes| {
             let steps = bytes.map(|byte| STEPS[usize::from(byte)]);
@@ -72,7 +71,7 @@ impl Table {
         });
     }
 
-    /// Where a row lies: its groups' multipliers, and its values; nothing if there is no such row.
+    /// Returns a row's group multipliers and values. Both are empty if it is out of range.
     #[inline(always)]
     pub(super) fn bytes(&self, index: usize) -> [&'static [u8]; 2] {
         let part = |all: &'static [u8], length: usize| {
@@ -85,7 +84,7 @@ impl Table {
         ]
     }
 
-    /// Does something with each group of a row: what it is added to, its scale and its bytes.
+    /// Calls `each` with the destination, scale and bytes of every group of a row.
     #[inline(always)]
     pub(super) fn groups(
         &self,
@@ -105,11 +104,11 @@ impl Table {
     }
 }
 
-/// Takes parts off the front of the file.
+/// Reads a file sequentially.
 pub(super) struct Cursor(&'static [u8]);
 
 impl Cursor {
-    /// At the beginning of a file that has nothing but tensors.
+    /// Starts reading a file that has no header.
     pub(super) fn of(file: &'static [u8]) -> Self {
         Self(file)
     }
@@ -131,14 +130,12 @@ impl Cursor {
         Ok(u32::from_le_bytes(bytes) as usize)
     }
 
-    /// The next `length` floats.
     pub(super) fn vector(&mut self, length: usize) -> Result<Vec<f32>, BadModel> {
         let bytes = self.take(length * 4)?;
         let (values, _) = bytes.as_chunks::<4>();
         Ok(values.iter().map(|b| f32::from_le_bytes(*b)).collect())
     }
 
-    /// The next matrix.
     pub(super) fn matrix(&mut self, rows: usize, columns: usize) -> Result<Matrix, BadModel> {
         Ok(Matrix {
             scales: self.vector(rows)?,
@@ -147,7 +144,6 @@ impl Cursor {
         })
     }
 
-    /// The table of words.
     pub(super) fn table(&mut self, rows: usize, columns: usize) -> Result<Table, BadModel> {
         if !columns.is_multiple_of(GROUP) {
             return Err(BadModel(
@@ -162,7 +158,7 @@ impl Cursor {
         })
     }
 
-    /// Whether everything was taken.
+    /// Fails if unread bytes remain.
     pub(super) fn finished(&self) -> Result<(), BadModel> {
         if self.0.is_empty() {
             Ok(())
@@ -173,7 +169,7 @@ impl Cursor {
 }
 
 impl Weights {
-    /// Checks the head and splits off the vocabulary.
+    /// Validates the header and reads the vocabulary.
     pub(super) fn read(file: &'static [u8]) -> Result<Self, BadModel> {
         let mut cursor = Cursor(file);
         if cursor.take(MAGIC.len())? != MAGIC {
@@ -192,7 +188,7 @@ impl Weights {
             intermediate,
             bytes,
         ] = sizes;
-        // A head is a whole number of the blocks in which it is reckoned with.
+        // The width of an attention head must be a multiple of the SIMD block.
         let is_even = heads > 0 && hidden % (heads * BLOCK) == 0;
         if !is_even || positions < 2 || hidden != super::DIMENSIONS {
             return Err(BadModel("invalid dimensions"));
@@ -212,7 +208,7 @@ impl Weights {
         })
     }
 
-    /// A cursor at the first tensor.
+    /// Returns a cursor at the first tensor.
     pub(super) fn tensors(&self) -> Cursor {
         Cursor(self.tensors)
     }

@@ -1,5 +1,4 @@
-//! What outlives an incident: when the like of it ended, for the cooldown and for how often it
-//! comes back. Bounded, and saved with the open incidents.
+//! The bounded, persisted history of ended incidents, for cooldowns and recurrence counts.
 
 use super::Open;
 use hale_model::{Digest, Timestamp};
@@ -9,7 +8,7 @@ use std::time::Duration;
 
 /// How far back recurrences are counted.
 const HORIZON: Duration = Duration::from_secs(30 * 86_400);
-/// The most endings that are remembered: over a hundred a day.
+/// Limit on remembered incidents. It allows over 100 a day.
 const MAX_PAST: usize = 4096;
 
 /// An incident that ended. Ordered by its end.
@@ -32,7 +31,7 @@ impl Remembered {
 pub(super) struct Memory {
     /// Oldest first.
     past: VecDeque<Remembered>,
-    /// By signature, since when they count: one that is open as its cause is found ends later.
+    /// When each signature's root cause was fixed. Kept for the incidents that were open then.
     since: BTreeMap<Digest, Timestamp>,
 }
 
@@ -50,7 +49,7 @@ impl Memory {
         self.forget_explained();
     }
 
-    pub(super) fn count_anew(&mut self, since: BTreeMap<Digest, Timestamp>) {
+    pub(super) fn reset_recurrences(&mut self, since: BTreeMap<Digest, Timestamp>) {
         self.since = since;
         self.forget_explained();
     }
@@ -64,24 +63,24 @@ impl Memory {
         self.past.retain(counts);
     }
 
-    /// How many of its like have ended within so long.
+    /// Counts the incidents with a signature that ended within `span`.
     pub(super) fn ended_within(&self, signature: &Digest, now: Timestamp, span: Duration) -> usize {
-        // An ending in the future is a clock that was set back: it must not silence anything.
+        // An end in the future means that the clock was set back. It must not suppress anything.
         let is_recent = |r: &&Remembered| r.ended_at <= now && now.since(r.ended_at) < span;
-        let like = self.past.iter().filter(|r| r.signature == *signature);
-        like.filter(is_recent).count()
+        let same = self.past.iter().filter(|r| r.signature == *signature);
+        same.filter(is_recent).count()
     }
 
     pub(super) fn count_before(&self, signature: &Digest, now: Timestamp) -> u32 {
-        let like = self
+        let same = self
             .past
             .iter()
             .filter(|r| r.signature == *signature && now.since(r.opened_at) <= HORIZON);
-        u32::try_from(like.count()).unwrap_or(u32::MAX)
+        u32::try_from(same.count()).unwrap_or(u32::MAX)
     }
 }
 
-/// What a restart must not forget.
+/// The correlator's persisted state.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Saved {
     open: Vec<Open>,

@@ -1,10 +1,10 @@
-//! Whom a signal is about: a service, or a resource of the host.
+//! Assigns each signal to a service or to a resource of the host.
 
 use crate::words;
 use hale_model::{Event, EventSource, Incident, Reading, ServiceName};
 use serde::{Deserialize, Serialize};
 
-/// Whom an incident is about.
+/// What an incident is about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Subject {
@@ -14,7 +14,7 @@ pub(super) enum Subject {
     Host(String),
 }
 
-/// Which words in a metric's name say which resource; the first that is found decides.
+/// The words in metric names that identify each resource. The first match applies.
 const RESOURCES: &[(&str, &[&str])] = &[
     ("memory", &["memory", "swap", "oom", "hugepages"]),
     ("io", &["io", "disk_read", "disk_write", "iowait", "await"]),
@@ -39,8 +39,8 @@ const RESOURCES: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// What a service's own signals speak of when a host's resource is part of its trouble.
-const TOLD_OF: &[(&str, &[&str])] = &[
+/// The words in a service's signals that link its incident to each host resource.
+const MENTIONS: &[(&str, &[&str])] = &[
     (
         "disk",
         &[
@@ -104,7 +104,7 @@ impl Subject {
             Some("network") => format!("network{}", label("interface")),
             Some(resource) => resource.to_owned(),
             None if group == "disk" => format!("disk{}", label("path")),
-            // As its event is told: by the check's own name.
+            // Use the same subject as the check's events.
             None if group == "check" => label("check").trim_start().to_owned(),
             None if group == "health" => format!("health{}", label("check")),
             None => format!("{group} {name}"),
@@ -119,10 +119,10 @@ impl Subject {
         let is = |resource: &&(&str, &[&str])| words.iter().any(|w| resource.1.contains(&w));
         match event.source {
             EventSource::Kernel => {
-                let resource = TOLD_OF.iter().find(is).map_or("kernel", |r| r.0);
+                let resource = MENTIONS.iter().find(is).map_or("kernel", |r| r.0);
                 Self::Host(resource.to_owned())
             }
-            // A unit or a check is told by its name, a log by its file.
+            // The origin is the name of a unit or check, or the path of a log.
             _ => Self::Host(event.origin.clone()),
         }
     }
@@ -138,8 +138,7 @@ impl Subject {
         }
     }
 
-    /// Whether two are the same, or places of which one lies in the other: a directory and the file
-    /// system that it fills.
+    /// Returns whether two subjects are equal or nested, like a directory and its file system.
     pub(super) fn is_same_place(&self, other: &Self) -> bool {
         let place = |subject: &Self| match subject {
             Self::Host(resource) => resource
@@ -153,7 +152,7 @@ impl Subject {
             })
     }
 
-    /// As a text that tells it apart from every other.
+    /// Returns a unique key.
     pub(super) fn key(&self) -> String {
         match self {
             Self::Service(service) => format!("service {service}"),
@@ -161,14 +160,14 @@ impl Subject {
         }
     }
 
-    /// Whether a service's incident speaks of this resource of the host: a full disk belongs to a
-    /// database whose WAL grows, a busy CPU does not.
-    pub(super) fn is_told_of_in(&self, incident: &Incident) -> bool {
+    /// Returns whether a service's incident mentions this host resource. A full disk belongs to a
+    /// database whose WAL grows; a busy CPU does not.
+    pub(super) fn is_mentioned_in(&self, incident: &Incident) -> bool {
         let Self::Host(resource) = self else {
             return false;
         };
         let kind = resource.split(' ').next().unwrap_or_default();
-        let Some((_, told)) = TOLD_OF.iter().find(|(name, _)| *name == kind) else {
+        let Some((_, keywords)) = MENTIONS.iter().find(|(name, _)| *name == kind) else {
             return false;
         };
         let metrics = incident
@@ -178,6 +177,10 @@ impl Subject {
         let mut texts = metrics
             .map(|a| &a.reading.series.metric)
             .chain(incident.events.iter().map(|e| &e.template));
-        texts.any(|text| words::split(text).iter().any(|word| told.contains(&word)))
+        texts.any(|text| {
+            words::split(text)
+                .iter()
+                .any(|word| keywords.contains(&word))
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! Stories: rounds of signals in, what opened, changed and ended out.
+//! Scenarios that feed cycles to the correlator and compare its changes.
 
 use super::*;
 use expect_test::{Expect, expect};
@@ -49,7 +49,7 @@ fn line(of: Option<&str>, level: Level, text: &str, count: u64) -> Event {
     }
 }
 
-fn round(second: i64, anomalies: &[Anomaly], events: &[Event]) -> Observed {
+fn cycle(second: i64, anomalies: &[Anomaly], events: &[Event]) -> Observed {
     Observed {
         is_extra: false,
         at: at(second),
@@ -68,10 +68,10 @@ fn round(second: i64, anomalies: &[Anomaly], events: &[Event]) -> Observed {
     }
 }
 
-/// Plays rounds, one a second, and tells what happened.
-fn play(correlator: &mut Correlator, rounds: impl IntoIterator<Item = Observed>) -> String {
-    let mut told = String::new();
-    for observed in rounds {
+/// Processes the cycles and returns one line per change.
+fn play(correlator: &mut Correlator, cycles: impl IntoIterator<Item = Observed>) -> String {
+    let mut log = String::new();
+    for observed in cycles {
         let second = (observed.at.as_millis() - at(0).as_millis()) / 1000;
         for change in correlator.on(observed.at, &observed) {
             let what = match &change {
@@ -81,7 +81,7 @@ fn play(correlator: &mut Correlator, rounds: impl IntoIterator<Item = Observed>)
             };
             let i = change.incident();
             let of = i.service.as_ref().map_or("host", |s| s.as_str());
-            told += &format!(
+            log += &format!(
                 "{second}s {what} {of} {}: {} series, {} templates\n",
                 i.severity.as_str(),
                 i.anomalies.len(),
@@ -89,16 +89,16 @@ fn play(correlator: &mut Correlator, rounds: impl IntoIterator<Item = Observed>)
             );
         }
     }
-    told
+    log
 }
 
-fn check(rounds: Vec<Observed>, expected: Expect) {
-    expected.assert_eq(&play(&mut Correlator::new(Settings::default()), rounds));
+fn check(cycles: Vec<Observed>, expected: Expect) {
+    expected.assert_eq(&play(&mut Correlator::new(Settings::default()), cycles));
 }
 
 const PG: Option<&str> = Some("postgresql");
 
-/// A service that is down for a second at each of these, and what opens for it: when, as which recurrence.
+/// Fails a service at each second in `down`. Returns each incident's start and recurrence count.
 fn outages(
     correlator: &mut Correlator,
     seconds: std::ops::Range<i64>,
@@ -111,8 +111,8 @@ fn outages(
     let mut opened = vec![];
     for second in seconds {
         let observed = match down.contains(&second) {
-            true => round(second, &[anomaly("health.up", PG, -9.0)], &fails),
-            false => round(second, &[], &[]),
+            true => cycle(second, &[anomaly("health.up", PG, -9.0)], &fails),
+            false => cycle(second, &[], &[]),
         };
         for change in correlator.on(observed.at, &observed) {
             if let Change::Opened(incident) = change {
@@ -124,7 +124,7 @@ fn outages(
 }
 
 #[test]
-fn what_is_down_again_opens_at_once_unless_it_flaps() {
+fn a_new_outage_skips_the_cooldown_unless_it_flaps() {
     let mut correlator = Correlator::new(Settings::default());
     assert_eq!(
         outages(&mut correlator, 0..21, &[0, 10, 20]),
@@ -133,14 +133,14 @@ fn what_is_down_again_opens_at_once_unless_it_flaps() {
 }
 
 #[test]
-fn what_opened_before_its_cause_was_found_counts_no_more() {
+fn fixing_the_root_cause_resets_recurrences() {
     let mut correlator = Correlator::new(Settings::default());
     assert_eq!(
         outages(&mut correlator, 0..101, &[0, 100]),
         [(0, 0), (100, 1)]
     );
     let signature = correlator.open().next().unwrap().signature;
-    correlator.count_anew([(signature, at(101))].into());
+    correlator.reset_recurrences([(signature, at(101))].into());
     assert_eq!(
         outages(&mut correlator, 101..301, &[200, 300]),
         [(200, 0), (300, 1)]
@@ -148,16 +148,16 @@ fn what_opened_before_its_cause_was_found_counts_no_more() {
 }
 
 #[test]
-fn a_chatty_log_does_not_keep_out_the_line_that_matters() {
+fn a_noisy_log_does_not_crowd_out_a_critical_line() {
     let noise = |n| line(PG, Level::Error, &format!("noise {n}"), 1);
     let noise: Vec<_> = (0..2 * MAX_EVIDENCE).map(noise).collect();
     let cause = [line(PG, Level::Critical, "no space left on device", 1)];
     let mut correlator = Correlator::new(Settings::default());
     play(
         &mut correlator,
-        [round(0, &[], &noise), round(1, &[], &cause)],
+        [cycle(0, &[], &noise), cycle(1, &[], &cause)],
     );
-    assert_eq!(play(&mut correlator, [round(2, &[], &noise)]), "");
+    assert_eq!(play(&mut correlator, [cycle(2, &[], &noise)]), "");
     let events = &correlator.open().next().unwrap().events;
     assert_eq!(
         (events.len(), &events[0].message),
@@ -166,7 +166,7 @@ fn a_chatty_log_does_not_keep_out_the_line_that_matters() {
 }
 
 #[test]
-fn a_disk_that_was_filling_and_is_full_is_news_once() {
+fn a_disk_that_becomes_full_causes_one_update() {
     let disk = |percent: f64| {
         let mut disk = anomaly("system.disk_usage_percent", None, 9.0);
         disk.reading.value = percent;
@@ -177,9 +177,9 @@ fn a_disk_that_was_filling_and_is_full_is_news_once() {
         disk
     };
     let fills = [60.0, 70.0, 80.0, 99.9, 97.0, 100.0, 100.0];
-    let rounds = (0..).zip(fills).map(|(s, v)| round(s, &[disk(v)], &[]));
+    let cycles = (0..).zip(fills).map(|(s, v)| cycle(s, &[disk(v)], &[]));
     check(
-        rounds.collect(),
+        cycles.collect(),
         expect![[r#"
         1s opened host critical: 1 series, 0 templates
         3s updated host critical: 1 series, 0 templates
@@ -188,11 +188,11 @@ fn a_disk_that_was_filling_and_is_full_is_news_once() {
 }
 
 #[test]
-fn a_series_that_stays_bad_opens_an_incident_and_its_quiet_ends_it() {
+fn a_persistent_anomaly_opens_an_incident_until_it_clears() {
     let bad = [anomaly("database.connections_utilization", PG, 6.6)];
-    let rounds = (0..8).map(|s| round(s, if s < 4 { &bad } else { &[] }, &[]));
+    let cycles = (0..8).map(|s| cycle(s, if s < 4 { &bad } else { &[] }, &[]));
     check(
-        rounds.collect(),
+        cycles.collect(),
         expect![[r#"
         1s opened postgresql critical: 1 series, 0 templates
         6s resolved postgresql critical: 1 series, 0 templates
@@ -201,26 +201,26 @@ fn a_series_that_stays_bad_opens_an_incident_and_its_quiet_ends_it() {
 }
 
 #[test]
-fn what_took_two_readings_to_be_told_opens_an_incident_at_once() {
+fn a_confirmed_critical_anomaly_opens_an_incident_at_once() {
     let mut twice = anomaly("system.disk_usage_percent", None, 9.0);
     twice.reading.at = at(1);
     let mut warned = twice.clone();
     warned.severity = Severity::Warning;
     check(
-        vec![round(1, &[twice], &[])],
+        vec![cycle(1, &[twice], &[])],
         expect![[r#"
             1s opened host critical: 1 series, 0 templates
         "#]],
     );
-    check(vec![round(1, &[warned], &[])], expect![""]);
+    check(vec![cycle(1, &[warned], &[])], expect![""]);
 }
 
 #[test]
-fn one_spike_and_what_is_only_remarkable_open_nothing() {
+fn a_single_spike_or_a_minor_anomaly_opens_nothing() {
     let spike = [anomaly("system.cpu_percent", None, 9.0)];
     let info = [anomaly("system.memory_percent", None, 2.5)];
-    let rounds = (0..20).map(|s| round(s, if s == 5 { &spike } else { &info }, &[]));
-    check(rounds.collect(), expect![""]);
+    let cycles = (0..20).map(|s| cycle(s, if s == 5 { &spike } else { &info }, &[]));
+    check(cycles.collect(), expect![""]);
 }
 
 #[test]
@@ -233,14 +233,14 @@ fn series_and_log_lines_of_one_service_are_one_incident() {
         "FATAL: sorry, too many clients already",
         2,
     )];
-    let rounds = vec![
-        round(0, &pool, &[]),
-        round(1, &pool, &fatal),
-        round(2, &both, &fatal),
-        round(3, &both, &[]),
+    let cycles = vec![
+        cycle(0, &pool, &[]),
+        cycle(1, &pool, &fatal),
+        cycle(2, &both, &fatal),
+        cycle(3, &both, &[]),
     ];
     check(
-        rounds,
+        cycles,
         expect![[r#"
         1s opened postgresql critical: 1 series, 1 templates
         2s updated postgresql critical: 2 series, 1 templates
@@ -251,12 +251,12 @@ fn series_and_log_lines_of_one_service_are_one_incident() {
 #[test]
 fn a_burst_of_errors_opens_and_a_single_one_does_not() {
     let one = [line(Some("api"), Level::Error, "boom", 1)];
-    check(vec![round(0, &[], &one)], expect![""]);
+    check(vec![cycle(0, &[], &one)], expect![""]);
     check(
         vec![
-            round(0, &[], &one),
-            round(1, &[], &one),
-            round(2, &[], &one),
+            cycle(0, &[], &one),
+            cycle(1, &[], &one),
+            cycle(2, &[], &one),
         ],
         expect![[r#"
         2s opened api warning: 0 series, 1 templates
@@ -265,13 +265,13 @@ fn a_burst_of_errors_opens_and_a_single_one_does_not() {
 }
 
 #[test]
-fn what_a_health_check_says_counts_at_once() {
+fn a_failed_health_check_opens_an_incident_at_once() {
     let failed = [Event {
         source: EventSource::Health,
         ..line(Some("api"), Level::Error, "connection refused", 1)
     }];
     check(
-        vec![round(0, &[], &failed)],
+        vec![cycle(0, &[], &failed)],
         expect![[r#"
         0s opened api warning: 0 series, 1 templates
     "#]],
@@ -281,9 +281,9 @@ fn what_a_health_check_says_counts_at_once() {
 #[test]
 fn silence_ends_an_incident_of_log_lines_only_after_the_window() {
     let burst = [line(Some("api"), Level::Error, "boom", 9)];
-    let rounds = (0..70).map(|s| round(s, &[], if s == 0 { &burst } else { &[] }));
+    let cycles = (0..70).map(|s| cycle(s, &[], if s == 0 { &burst } else { &[] }));
     check(
-        rounds.collect(),
+        cycles.collect(),
         expect![[r#"
         0s opened api warning: 0 series, 1 templates
         60s resolved api warning: 0 series, 1 templates
@@ -300,7 +300,7 @@ fn a_full_disk_joins_the_database_whose_wal_grows_and_a_busy_cpu_does_not() {
     );
     let wal = [disk, anomaly("database.wal_size_bytes", PG, 8.0)];
     check(
-        vec![round(0, &wal, &[]), round(1, &wal, &[])],
+        vec![cycle(0, &wal, &[]), cycle(1, &wal, &[])],
         expect![[r#"
         1s opened postgresql critical: 2 series, 0 templates
     "#]],
@@ -310,7 +310,7 @@ fn a_full_disk_joins_the_database_whose_wal_grows_and_a_busy_cpu_does_not() {
         anomaly("database.connections_utilization", PG, 6.0),
     ];
     check(
-        vec![round(0, &cpu, &[]), round(1, &cpu, &[])],
+        vec![cycle(0, &cpu, &[]), cycle(1, &cpu, &[])],
         expect![[r#"
         1s opened postgresql critical: 1 series, 0 templates
         1s opened host critical: 1 series, 0 templates
@@ -326,7 +326,7 @@ fn series_of_one_resource_are_one_incident_of_the_host() {
         anomaly("process.cpu_percent{name=\"stress\",pid=\"9\"}", None, 9.0),
     ];
     check(
-        vec![round(0, &cpu, &[]), round(1, &cpu, &[])],
+        vec![cycle(0, &cpu, &[]), cycle(1, &cpu, &[])],
         expect![[r#"
         1s opened host critical: 3 series, 0 templates
     "#]],
@@ -341,7 +341,7 @@ fn a_directory_and_the_file_system_it_fills_are_one_incident() {
         anomaly("system.disk_usage_percent{mount=\"/srv\"}", None, 4.0),
     ];
     check(
-        vec![round(0, &disk, &[]), round(1, &disk, &[])],
+        vec![cycle(0, &disk, &[]), cycle(1, &disk, &[])],
         expect![[r#"
         1s opened host warning: 1 series, 0 templates
         1s opened host critical: 2 series, 0 templates
@@ -350,45 +350,45 @@ fn a_directory_and_the_file_system_it_fills_are_one_incident() {
 }
 
 #[test]
-fn the_like_of_it_does_not_open_again_while_it_cools_down() {
+fn the_same_signature_does_not_reopen_during_the_cooldown() {
     let bad = [anomaly("database.connections_utilization", PG, 6.6)];
     let mut correlator = Correlator::new(Settings::default());
     play(
         &mut correlator,
-        (0..8).map(|s| round(s, if s < 4 { &bad } else { &[] }, &[])),
+        (0..8).map(|s| cycle(s, if s < 4 { &bad } else { &[] }, &[])),
     );
     assert_eq!(
-        play(&mut correlator, (10..40).map(|s| round(s, &bad, &[]))),
+        play(&mut correlator, (10..40).map(|s| cycle(s, &bad, &[]))),
         ""
     );
-    let stale = play(&mut correlator, (76..80).map(|s| round(s, &bad, &[])));
+    let stale = play(&mut correlator, (76..80).map(|s| cycle(s, &bad, &[])));
     assert_eq!(stale, "", "its last abnormal reading is old");
     let mut fresh = bad;
     fresh[0].reading.at = at(80);
-    let again = play(&mut correlator, (80..84).map(|s| round(s, &fresh, &[])));
+    let again = play(&mut correlator, (80..84).map(|s| cycle(s, &fresh, &[])));
     assert!(again.starts_with("80s opened"), "{again}");
     assert_eq!(correlator.open().next().unwrap().recurrence_30d, 1);
 }
 
 #[test]
-fn a_restart_forgets_neither_what_is_open_nor_what_was() {
+fn an_open_incident_survives_a_restart() {
     let bad = [anomaly("database.connections_utilization", PG, 6.6)];
     let mut before = Correlator::new(Settings::default());
-    play(&mut before, (0..3).map(|s| round(s, &bad, &[])));
+    play(&mut before, (0..3).map(|s| cycle(s, &bad, &[])));
     let saved = serde_json::to_string(&before.save()).unwrap();
     let mut after = Correlator::restore(Settings::default(), serde_json::from_str(&saved).unwrap());
     assert!(after.open().eq(before.open()));
     expect![[r#"
         7s resolved postgresql critical: 1 series, 0 templates
     "#]]
-    .assert_eq(&play(&mut after, (5..9).map(|s| round(s, &[], &[]))));
+    .assert_eq(&play(&mut after, (5..9).map(|s| cycle(s, &[], &[]))));
 }
 
 #[test]
-fn what_takes_the_most_is_news_once() {
+fn the_same_top_consumer_is_reported_once() {
     let bad = [anomaly("system.disk_usage_percent{mount=\"/\"}", None, 6.6)];
     let mut correlator = Correlator::new(Settings::default());
-    play(&mut correlator, (0..2).map(|s| round(s, &bad, &[])));
+    play(&mut correlator, (0..2).map(|s| cycle(s, &bad, &[])));
     let id = correlator.open().next().unwrap().id.clone();
     let consumer = Consumer {
         resource: "disk".into(),
@@ -412,7 +412,7 @@ fn what_takes_the_most_is_news_once() {
 }
 
 #[test]
-fn an_incident_for_people_and_for_the_model() {
+fn an_incident_has_a_title_an_embedding_text_and_a_narrative() {
     let mut disk = anomaly("system.disk_usage_percent{mount=\"/var\"}", None, 4.69);
     disk.reading.value = 94.8;
     disk.reading.trend_per_hour = 3.2;
@@ -432,7 +432,7 @@ fn an_incident_for_people_and_for_the_model() {
     play(
         &mut correlator,
         (0..2).map(|s| {
-            round(
+            cycle(
                 s,
                 &[disk.clone()],
                 &[Event {
@@ -493,13 +493,13 @@ fn any_event() -> impl Strategy<Value = Event> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn whatever_a_host_says_stays_within_bounds_and_everything_ends(
-        rounds in proptest::collection::vec(
+    fn any_signals_keep_state_bounded_and_every_incident_ends(
+        cycles in proptest::collection::vec(
             (proptest::collection::vec(any_anomaly(), 0..12), proptest::collection::vec(any_event(), 0..12)), 1..12),
     ) {
         let mut correlator = Correlator::new(Settings::default());
-        for (second, (anomalies, events)) in rounds.iter().enumerate() {
-            let observed = round(second as i64, anomalies, events);
+        for (second, (anomalies, events)) in cycles.iter().enumerate() {
+            let observed = cycle(second as i64, anomalies, events);
             for change in correlator.on(observed.at, &observed) {
                 let incident = change.incident();
                 prop_assert!(incident.anomalies.len() <= MAX_EVIDENCE && incident.events.len() <= MAX_EVIDENCE);
@@ -508,7 +508,7 @@ proptest! {
             prop_assert!(correlator.open.len() <= MAX_OPEN && correlator.recent.len() <= MAX_RECENT);
         }
         for second in 0..200 {
-            let observed = round(rounds.len() as i64 + second, &[], &[]);
+            let observed = cycle(cycles.len() as i64 + second, &[], &[]);
             correlator.on(observed.at, &observed);
         }
         prop_assert_eq!(correlator.open().count(), 0);
@@ -516,7 +516,7 @@ proptest! {
 }
 
 #[test]
-fn what_checks_alone_told_seems_over_once_they_pass() {
+fn an_incident_of_only_checks_is_recovering_once_they_pass() {
     let mut correlator = Correlator::new(Settings::default());
     let down = anomaly("health.up{check=\"web\"}", PG, -9.0);
     let fails = Event {
@@ -524,20 +524,20 @@ fn what_checks_alone_told_seems_over_once_they_pass() {
         origin: "web".into(),
         ..line(PG, Level::Error, "health check web fails", 1)
     };
-    let mut calms = |up: f64, anomalies: &[Anomaly], events: &[Event]| {
-        let mut observed = round(1, anomalies, events);
+    let mut recovers = |up: f64, anomalies: &[Anomaly], events: &[Event]| {
+        let mut observed = cycle(1, anomalies, events);
         observed.snapshot["metrics"] = serde_json::json!({"health": {"up": {"web": up}}});
         correlator.on(at(1), &observed);
         let id = correlator.open().next().unwrap().id.clone();
         correlator.is_recovering(&id)
     };
     let down = [down];
-    assert!(!calms(0.0, &down, &[fails]));
-    assert!(!calms(0.0, &down, &[]));
-    // The series is told for as long as it takes to be sure that it is well.
-    assert!(calms(1.0, &down, &[]));
+    assert!(!recovers(0.0, &down, &[fails]));
+    assert!(!recovers(0.0, &down, &[]));
+    // The anomaly persists until the baseline has confirmed the recovery.
+    assert!(recovers(1.0, &down, &[]));
     let busy = anomaly("process.cpu_percent", PG, 9.0);
-    assert!(!calms(1.0, &[down[0].clone(), busy], &[]));
+    assert!(!recovers(1.0, &[down[0].clone(), busy], &[]));
 }
 
 #[test]
@@ -549,7 +549,7 @@ fn an_incident_names_its_downstream_until_the_service_fails_by_itself() {
                 "name": name, "via": [], "symptom": "errors", "since": at(0), "tolerated": false,
             })
         });
-        let mut observed = round(second, &[], &[line(PG, Level::Error, "failed", 3)]);
+        let mut observed = cycle(second, &[], &[line(PG, Level::Error, "failed", 3)]);
         observed.snapshot["metrics"]["trace"]["evidence"]["postgresql"] = serde_json::json!({
             "trace_ids": ["ab"], "last_seen_at": at(second), "ongoing": ongoing,
             "downstream": downstream,
@@ -577,13 +577,13 @@ fn extra_cycles_neither_confirm_nor_end_what_they_do_not_measure() {
     }];
     let extra = |second, anomalies: &[Anomaly]| Observed {
         is_extra: true,
-        ..round(second, anomalies, &[])
+        ..cycle(second, anomalies, &[])
     };
     let mut correlator = Correlator::new(Settings::default());
-    let unconfirmed = [round(0, &load, &[]), extra(1, &load), extra(2, &load)];
+    let unconfirmed = [cycle(0, &load, &[]), extra(1, &load), extra(2, &load)];
     assert_eq!(play(&mut correlator, unconfirmed), "");
-    assert!(play(&mut correlator, [round(30, &load, &refused)]).contains("opened"));
+    assert!(play(&mut correlator, [cycle(30, &load, &refused)]).contains("opened"));
     assert_eq!(play(&mut correlator, (31..59).map(|s| extra(s, &[]))), "");
-    let quiet = [60, 90, 120].map(|second| round(second, &[], &[]));
+    let quiet = [60, 90, 120].map(|second| cycle(second, &[], &[]));
     assert!(play(&mut correlator, quiet).starts_with("120s resolved"));
 }

@@ -1,4 +1,4 @@
-//! The bench's formats, well-formed and not.
+//! Valid and malformed input in the benchmark's formats.
 
 use super::*;
 use proptest::prelude::*;
@@ -8,7 +8,7 @@ const CATALOGUE: &str = r#"{"playbook": "disk_log_cleanup", "services": ["host"]
 {"playbook": "redis_restart", "services": ["redis"], "metrics": ["redis_up"], "description": "The Redis server is down or unreachable. Restarts the Redis service and checks that PING answers."}"#;
 
 #[test]
-fn the_bench_s_lines_are_read_and_ranked() {
+fn benchmark_lines_are_parsed_and_ranked() {
     let replay = Replay::new(catalogue(CATALOGUE).unwrap()).unwrap();
     let text = r#"{"query_id": "q1", "label": "x", "tags": {"service": "redis"}, "metric": "redis_up", "anomaly": {"direction": "below", "severity": "critical", "value": 0}, "alert": "RedisDown", "logs": [], "text": "Redis down Redis instance is down"}"#;
     let answer = replay.decide(&incidents(text).unwrap()[0]);
@@ -21,7 +21,7 @@ fn the_bench_s_lines_are_read_and_ranked() {
 }
 
 #[test]
-fn a_line_that_is_none_is_named() {
+fn an_invalid_line_is_reported_by_number() {
     let wrong = incidents("{\"query_id\": \"a\"}\n\nnot json").unwrap_err();
     assert!(
         wrong.to_string().starts_with("line 3 of the incidents"),
@@ -37,7 +37,7 @@ fn a_line_that_is_none_is_named() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
-    fn any_text_has_an_answer_within_bounds(text in "\\PC{0,120}", metric in proptest::option::of("\\PC{0,20}")) {
+    fn any_text_is_ranked_with_valid_confidences(text in "\\PC{0,120}", metric in proptest::option::of("\\PC{0,20}")) {
         static REPLAY: std::sync::OnceLock<Replay> = std::sync::OnceLock::new();
         let replay = REPLAY.get_or_init(|| Replay::new(catalogue(CATALOGUE).unwrap()).unwrap());
         let line = IncidentLine {

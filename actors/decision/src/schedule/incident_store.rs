@@ -283,7 +283,7 @@ impl IncidentStore {
         }
     }
 
-    /// Returns the playbook whose success the operator still believes in, although it is disproved.
+    /// Returns the playbook whose reported success was disproved without a notification.
     pub(super) fn unreported(&self, id: &IncidentId) -> Option<&PlaybookName> {
         let attempts = &self.0.get(id)?.attempts;
         attempts

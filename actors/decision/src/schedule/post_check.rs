@@ -18,7 +18,7 @@ const IMPROVED_SHARE: f64 = 0.5;
 /// From this share on it is as bad as before.
 const UNIMPROVED_SHARE: f64 = 0.8;
 
-/// What a collection cycle says about a run.
+/// The verdict of one collection cycle on a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Finding {
     /// Nothing contradicts the run.

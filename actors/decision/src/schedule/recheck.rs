@@ -54,7 +54,7 @@ impl RecheckState {
             if rank < TOP_CANDIDATES && !candidate.evidence.is_refuted {
                 if timed_out {
                     this.timed_out.insert(name.clone());
-                } else if rank == 0 && candidate.is_shown() {
+                } else if rank == 0 && candidate.has_strong_match() {
                     this.confirmed = Some(name.clone());
                 }
             }

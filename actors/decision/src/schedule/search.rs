@@ -88,7 +88,7 @@ impl<'a> Search<'a> {
         while self.is_fallback
             && let Some(first) = self.ranking.playbooks.first()
             && self.visited.contains(&first.entry)
-            && !first.is_shown()
+            && !first.has_strong_match()
             && !first.findings.iter().any(|f| f.rules_out)
         {
             let finding = exclusion("no strong probe confirms the playbook");

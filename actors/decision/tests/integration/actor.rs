@@ -1,6 +1,6 @@
 //! The actor with real tasks: rounds in, decisions out, and a restart in between.
 
-use crate::common::{exhausted_pool, round, unhealthy_service};
+use crate::common::{cycle, exhausted_pool, unhealthy_service};
 use hale_decision::actor::{
     Arguments, Decided, DecisionActor, DiagnosisAsked, Kept, Message, Ports,
 };
@@ -188,7 +188,7 @@ async fn signals_become_one_decision_that_can_be_asked_for() {
     let (anomalies, events) = exhausted_pool();
     for second in 0..4 {
         house
-            .observe(round(second, anomalies.clone(), events.clone()))
+            .observe(cycle(second, anomalies.clone(), events.clone()))
             .await;
     }
     let decided = house.next_decision().await;
@@ -228,7 +228,7 @@ async fn signals_become_one_decision_that_can_be_asked_for() {
 
     house.actor.cast(Message::Verified(id.clone())).unwrap();
     for second in 4..10 {
-        house.observe(round(second, vec![], vec![])).await;
+        house.observe(cycle(second, vec![], vec![])).await;
     }
     let ended = loop {
         if let Change::Resolved(incident) = house.changed.recv().await.unwrap() {
@@ -247,7 +247,7 @@ async fn a_playbook_that_declined_is_chosen_again_only_when_more_goes_wrong() {
     let (anomalies, events) = exhausted_pool();
     for second in 0..2 {
         house
-            .observe(round(second, anomalies.clone(), events.clone()))
+            .observe(cycle(second, anomalies.clone(), events.clone()))
             .await;
     }
     let first = house.next_decision().await;
@@ -271,7 +271,7 @@ async fn a_playbook_that_declined_is_chosen_again_only_when_more_goes_wrong() {
     let mut another = worse[0].clone();
     another.reading.series.metric = "database.locks_waiting".into();
     worse.push(another);
-    house.observe(round(9, worse, events)).await;
+    house.observe(cycle(9, worse, events)).await;
     let again = house.next_decision().await;
     assert_eq!(again.decision.chosen().unwrap().playbook, chosen(0));
     house.actor.stop(None);
@@ -283,7 +283,7 @@ async fn a_playbook_that_declined_looks_again_once_what_it_saw_may_have_passed()
     let (anomalies, events) = exhausted_pool();
     for second in 0..2 {
         house
-            .observe(round(second, anomalies.clone(), events.clone()))
+            .observe(cycle(second, anomalies.clone(), events.clone()))
             .await;
     }
     let first = house.next_decision().await;
@@ -311,7 +311,7 @@ async fn a_playbook_that_declined_is_chosen_again_when_something_else_was_mended
     );
     for second in 0..2 {
         house
-            .observe(round(second, all.0.clone(), all.1.clone()))
+            .observe(cycle(second, all.0.clone(), all.1.clone()))
             .await;
     }
     let both = [house.next_decision().await, house.next_decision().await];
@@ -325,7 +325,7 @@ async fn a_playbook_that_declined_is_chosen_again_when_something_else_was_mended
     // The other service is well again; its last words are older than what ends an incident.
     for second in 90..95 {
         house
-            .observe(round(second, anomalies.clone(), events.clone()))
+            .observe(cycle(second, anomalies.clone(), events.clone()))
             .await;
     }
     let again = house.next_decision().await;
@@ -340,7 +340,7 @@ async fn after_a_playbook_gave_up_another_is_looked_for_once_more() {
     let (anomalies, events) = exhausted_pool();
     for second in 0..2 {
         house
-            .observe(round(second, anomalies.clone(), events.clone()))
+            .observe(cycle(second, anomalies.clone(), events.clone()))
             .await;
     }
     let id = house.next_decision().await.incident.id;
@@ -383,7 +383,7 @@ async fn after_a_run_in_vain_another_runs_only_if_the_host_speaks_for_it() {
         }
         for second in 0..2 {
             house
-                .observe(round(second, anomalies.clone(), events.clone()))
+                .observe(cycle(second, anomalies.clone(), events.clone()))
                 .await;
         }
         let first = house.next_decision().await;
@@ -422,11 +422,11 @@ async fn where_a_check_fails_after_a_success_people_are_told() {
     let (anomalies, events) = unhealthy_service();
     let check = events[0].origin.clone();
     let failing = |second| {
-        let mut round = round(second, anomalies.clone(), vec![]);
-        round.snapshot = serde_json::json!({"metrics": {"health": {"up": {&check: 0.0}}}});
-        round
+        let mut cycle = cycle(second, anomalies.clone(), vec![]);
+        cycle.snapshot = serde_json::json!({"metrics": {"health": {"up": {&check: 0.0}}}});
+        cycle
     };
-    house.observe(round(0, anomalies.clone(), events)).await;
+    house.observe(cycle(0, anomalies.clone(), events)).await;
     house.observe(failing(1)).await;
     let first = house.next_decision().await;
     assert_eq!(first.decision.route, Route::Execute);
@@ -471,12 +471,12 @@ async fn what_already_runs_for_another_incident_of_the_host_is_waited_for() {
         anomalies
     };
     let both = [full("/srv"), full("/home")].concat();
-    house.observe(round(0, full("/srv"), vec![])).await;
-    house.observe(round(1, full("/srv"), vec![])).await;
+    house.observe(cycle(0, full("/srv"), vec![])).await;
+    house.observe(cycle(1, full("/srv"), vec![])).await;
     let first = house.next_decision().await;
     assert_eq!(first.decision.route, Route::Execute);
     for second in 2..4 {
-        house.observe(round(second, both.clone(), vec![])).await;
+        house.observe(cycle(second, both.clone(), vec![])).await;
     }
     let early = tokio::time::timeout(Duration::from_secs(2), house.decided.recv()).await;
     assert!(early.is_err(), "{early:?}");
@@ -498,11 +498,11 @@ async fn what_comes_while_it_is_decided_is_part_of_what_is_decided_on() {
     let door = Arc::new(Semaphore::new(0));
     let mut house = house_behind(Disk::default(), Policy::default(), Arc::clone(&door)).await;
     let (anomalies, events) = exhausted_pool();
-    house.observe(round(0, vec![], events[..1].to_vec())).await;
+    house.observe(cycle(0, vec![], events[..1].to_vec())).await;
     house.changed.recv().await.unwrap();
     // Now it is being decided on, and waits for the ledger.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    house.observe(round(1, anomalies.clone(), events)).await;
+    house.observe(cycle(1, anomalies.clone(), events)).await;
     door.add_permits(8);
     let decided = house.next_decision().await;
     assert_eq!(decided.incident.anomalies.len(), anomalies.len());
@@ -519,12 +519,12 @@ async fn a_human_is_asked_only_after_what_comes_a_moment_later() {
     };
     let mut house = house(Disk::default(), policy.clone()).await;
     let (anomalies, events) = exhausted_pool();
-    house.observe(round(0, vec![], events[..1].to_vec())).await;
+    house.observe(cycle(0, vec![], events[..1].to_vec())).await;
     house.changed.recv().await.unwrap();
     tokio::time::sleep(Duration::from_millis(1500)).await;
     assert!(house.decided.try_recv().is_err());
     house
-        .observe(round(1, anomalies.clone(), events.clone()))
+        .observe(cycle(1, anomalies.clone(), events.clone()))
         .await;
     let decided = house.next_decision().await;
     assert_eq!(decided.decision.route, Route::Ask);
@@ -534,7 +534,7 @@ async fn a_human_is_asked_only_after_what_comes_a_moment_later() {
     // Where nothing more comes a human is asked all the same.
     let mut alone = self::house(Disk::default(), policy).await;
     let began = std::time::Instant::now();
-    alone.observe(round(0, vec![], events[..1].to_vec())).await;
+    alone.observe(cycle(0, vec![], events[..1].to_vec())).await;
     let decided = alone.next_decision().await;
     assert_eq!(decided.decision.route, Route::Ask);
     assert!(began.elapsed() >= Duration::from_secs(2));
@@ -547,7 +547,7 @@ async fn a_value_out_of_the_ordinary_that_fits_nothing_is_told_to_nobody_at_once
     let odd = crate::common::anomaly("custom.basket_size", None, 900.0, 12.0, 9.0);
     for second in 0..4 {
         house
-            .observe(round(second, vec![odd.clone()], vec![]))
+            .observe(cycle(second, vec![odd.clone()], vec![]))
             .await;
     }
     house.changed.recv().await.unwrap();
@@ -560,7 +560,7 @@ async fn a_value_out_of_the_ordinary_that_fits_nothing_is_told_to_nobody_at_once
         Level::Error,
         "the basket of the shop can not be saved",
     );
-    house.observe(round(8, vec![odd], vec![event])).await;
+    house.observe(cycle(8, vec![odd], vec![event])).await;
     assert_eq!(house.next_decision().await.decision.route, Route::Escalate);
     house.actor.stop(None);
 }
@@ -572,14 +572,14 @@ async fn a_restart_remembers_what_is_open_and_does_not_decide_it_again() {
     let mut before = house(Arc::clone(&disk), Policy::default()).await;
     for second in 0..3 {
         before
-            .observe(round(second, anomalies.clone(), events.clone()))
+            .observe(cycle(second, anomalies.clone(), events.clone()))
             .await;
     }
     let id = before.next_decision().await.incident.id;
     before.actor.stop_and_wait(None, None).await.unwrap();
 
     let mut after = house(disk, Policy::default()).await;
-    after.observe(round(5, anomalies, events)).await;
+    after.observe(cycle(5, anomalies, events)).await;
     let incident = call_t!(after.actor, |r| Message::Incident(id.clone(), r), WITHIN_MS)
         .unwrap()
         .unwrap();
@@ -602,7 +602,7 @@ async fn with_no_playbook_everything_goes_to_a_person_until_some_are_loaded() {
     let (anomalies, events) = exhausted_pool();
     for second in 0..2 {
         house
-            .observe(round(second, anomalies.clone(), events.clone()))
+            .observe(cycle(second, anomalies.clone(), events.clone()))
             .await;
     }
     let decided = house.next_decision().await;

@@ -1,4 +1,4 @@
-//! Builders shared by the stories: rounds of observations, and a small library.
+//! Shared fixtures: collection cycles and a small library.
 
 use hale_decision::catalogue::Entry;
 use hale_model::{
@@ -73,8 +73,8 @@ pub(crate) fn event(source: EventSource, of: Option<&str>, level: Level, message
     }
 }
 
-/// A round `second` seconds after the start.
-pub(crate) fn round(second: i64, anomalies: Vec<Anomaly>, events: Vec<Event>) -> Observed {
+/// Returns the cycle at `second` seconds after the start.
+pub(crate) fn cycle(second: i64, anomalies: Vec<Anomaly>, events: Vec<Event>) -> Observed {
     let at = Timestamp::from_millis(start().as_millis() + second * 1000);
     let events = events.into_iter().map(|e| Event { at, ..e }).collect();
     Observed {
@@ -296,7 +296,7 @@ const SKETCHES: &[Sketch] = &[
     },
 ];
 
-/// A library of playbooks as the search sees them.
+/// Returns the entries of the small library.
 pub(crate) fn library() -> Vec<Entry> {
     let entry = |s: &Sketch| Entry {
         name: PlaybookName::new(s.name).unwrap(),
@@ -335,7 +335,7 @@ pub(crate) fn library() -> Vec<Entry> {
             "service_restart" => Remedy::GenericRestart,
             _ => Remedy::Other,
         },
-        is_person: false,
+        is_escalation: false,
     };
     SKETCHES.iter().map(entry).collect()
 }

@@ -5,10 +5,10 @@ mod probes;
 mod reported;
 
 use crate::common::{
-    anomaly, cpu_spike, event, exhausted_pool, library, round, runaway_log, unhealthy_service,
+    anomaly, cpu_spike, cycle, event, exhausted_pool, library, runaway_log, unhealthy_service,
 };
 use hale_decision::catalogue::Entry;
-use hale_decision::confidence::{self, GateInput, Looked, Policy};
+use hale_decision::confidence::{self, GateInput, Policy, ProbeStatus};
 use hale_decision::describe;
 use hale_decision::early_stop;
 use hale_decision::embed::Embedder;
@@ -28,7 +28,7 @@ fn ranker() -> &'static Ranker {
     RANKER.get_or_init(|| Ranker::build(Embedder::embedded().unwrap(), library()))
 }
 
-/// Of the library that comes with the program.
+/// Returns the ranker of the built-in library.
 fn shipped() -> &'static Ranker {
     static RANKER: OnceLock<Ranker> = OnceLock::new();
     RANKER.get_or_init(|| {
@@ -41,7 +41,7 @@ fn shipped() -> &'static Ranker {
 fn incident_of(anomalies: Vec<Anomaly>, events: Vec<Event>, consumers: Vec<Consumer>) -> Incident {
     let mut correlator = Correlator::new(Settings::default());
     for second in 0..3 {
-        let observed = round(second, anomalies.clone(), events.clone());
+        let observed = cycle(second, anomalies.clone(), events.clone());
         for change in correlator.on(observed.at, &observed) {
             if let Change::Opened(incident) = change {
                 correlator.enrich(&incident.id, consumers.clone());
@@ -59,7 +59,7 @@ fn decide_among(ranker: &Ranker, incident: &Incident, policy: &Policy) -> Decisi
     decide_after(ranker, incident, policy, &[])
 }
 
-/// What is decided once the probes of some playbooks, by name, found what they look for, or did not.
+/// Decides with the given probe result for each named playbook.
 fn decide_after(
     ranker: &Ranker,
     incident: &Incident,
@@ -67,17 +67,17 @@ fn decide_after(
     probes: &[(&str, bool)],
 ) -> Decision {
     let ranking = ranking_after(ranker, incident, probes);
-    decide_on(ranker, incident, policy, &ranking, &Looked::Nothing)
+    decide_on(ranker, incident, policy, &ranking, &ProbeStatus::NotNeeded)
 }
 
 fn finding(found: bool) -> Finding {
     Finding {
-        probe: "look".into(),
+        probe: "state".into(),
         found: Some(found),
         is_strong: true,
         rules_out: false,
         timed_out: false,
-        saw: "it was looked at".into(),
+        saw: "as expected".into(),
         facts: Default::default(),
         took_ms: 1,
     }
@@ -101,13 +101,13 @@ fn decide_on(
     incident: &Incident,
     policy: &Policy,
     ranking: &Ranking,
-    looked: &Looked,
+    probe_status: &ProbeStatus,
 ) -> Decision {
     confidence::route(&GateInput {
         incident,
         text: &describe::query(incident).text,
         ranking,
-        looked,
+        probe_status,
         entries: ranker.entries(),
         history: History::default(),
         policy,
@@ -145,7 +145,7 @@ fn an_exhausted_connection_pool_is_reset_unattended() {
 }
 
 #[test]
-fn a_service_of_another_name_is_what_software_it_runs() {
+fn a_service_is_matched_by_its_software() {
     let (anomalies, events) = exhausted_pool();
     let mut incident = incident_of(anomalies, events, vec![]);
     let named = |name: &str| ServiceName::new(name).unwrap();
@@ -162,7 +162,7 @@ fn a_service_of_another_name_is_what_software_it_runs() {
 }
 
 #[test]
-fn what_is_found_on_the_host_tells_two_that_are_alike_apart() {
+fn probes_distinguish_similar_playbooks() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
     let (reset, scale) = (
@@ -175,54 +175,54 @@ fn what_is_found_on_the_host_tells_two_that_are_alike_apart() {
     runs(&found, reset);
     assert!(found.matches[0].similarity >= before.matches[0].similarity);
     assert_eq!(found.matches[0].findings.len(), 1);
-    // The same words, and all sessions at work: what ends sessions does not run alone.
+    // The text is the same, but all sessions are active, so none may be ended unattended.
     let refuted = after(&[(reset, false), (scale, true)]);
-    let runs_alone = refuted.route == Route::Execute;
+    let is_unattended = refuted.route == Route::Execute;
     let is_reset = refuted.chosen().unwrap().playbook.as_str() == reset;
-    assert!(!(runs_alone && is_reset), "{}", refuted.rationale);
+    assert!(!(is_unattended && is_reset), "{}", refuted.rationale);
     assert!(refuted.matches.iter().any(|m| m.playbook.as_str() == scale));
 }
 
 #[test]
-fn nobody_waits_for_probes_that_can_change_nothing() {
+fn probes_that_cannot_change_the_result_are_skipped() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
     let query = describe::query(&incident);
-    let unlooked = ranking_after(ranker(), &incident, &[]);
+    let unprobed = ranking_after(ranker(), &incident, &[]);
     let reset = "postgres_connection_pool_reset";
     let named = |name: &str| PlaybookName::new(name).unwrap();
-    let look = |name: &str, found: bool| (named(name), vec![finding(found)]);
-    let all: Vec<usize> = unlooked.playbooks.iter().map(|k| k.entry).collect();
-    let enough = early_stop::rule(ranker(), &query, &unlooked, &all);
+    let probe = |name: &str, found: bool| (named(name), vec![finding(found)]);
+    let all: Vec<usize> = unprobed.playbooks.iter().map(|k| k.entry).collect();
+    let enough = early_stop::rule(ranker(), &query, &unprobed, &all);
     assert!(
-        !enough.is_enough(&[look(reset, true)], &[named(reset)]),
-        "its own are open"
+        !enough.is_enough(&[probe(reset, true)], &[named(reset)]),
+        "its own probes are outstanding"
     );
     assert!(
-        !enough.is_enough(&[look(reset, false)], &[named("service_restart")]),
+        !enough.is_enough(&[probe(reset, false)], &[named("service_restart")]),
         "refuted"
     );
     assert!(
         !enough.is_enough(&[], &[named("service_restart")]),
         "nothing was found"
     );
-    let mut sure = 0;
+    let mut certain = 0;
     for other in ranker().entries().iter().map(|e| e.name.as_str()) {
-        if other == reset || !enough.is_enough(&[look(reset, true)], &[named(other)]) {
+        if other == reset || !enough.is_enough(&[probe(reset, true)], &[named(other)]) {
             continue;
         }
-        sure += 1;
+        certain += 1;
         for found in [true, false] {
             let probes = [(reset, true), (other, found)];
             let decision = decide_after(ranker(), &incident, &Policy::default(), &probes);
             runs(&decision, reset);
         }
     }
-    assert!(sure > 0);
+    assert!(certain > 0);
 }
 
 #[test]
-fn a_probe_that_speaks_against_the_chosen_one_makes_it_ask() {
+fn a_contradicting_probe_prevents_an_unattended_run() {
     let (anomalies, events) = unhealthy_service();
     let incident = incident_of(anomalies, events, vec![]);
     let policy = Policy::default();
@@ -238,11 +238,11 @@ fn a_probe_that_speaks_against_the_chosen_one_makes_it_ask() {
 }
 
 #[test]
-fn a_word_of_danger_is_no_bar_to_the_playbook_that_it_is_for() {
+fn a_danger_phrase_does_not_block_the_playbook_that_treats_it() {
     let line = "Index for table './shop/visits.MYI' is corrupt; try to repair it";
     let events = vec![event(EventSource::Log, Some("mariadb"), Level::Error, line)];
     let incident = incident_of(vec![], events, vec![]);
-    let is_bar = |probes: &[(&str, bool)]| {
+    let is_blocked = |probes: &[(&str, bool)]| {
         let decision = decide_after(shipped(), &incident, &Policy::default(), probes);
         assert_eq!(
             decision.chosen().unwrap().playbook.as_str(),
@@ -251,55 +251,63 @@ fn a_word_of_danger_is_no_bar_to_the_playbook_that_it_is_for() {
         let mut gates = decision.gates.iter();
         gates.any(|gate| gate.name == "danger" && !gate.passed)
     };
-    assert!(is_bar(&[]), "nothing on the host speaks for it yet");
-    assert!(!is_bar(&[("mysql_table_repair", true)]));
+    assert!(is_blocked(&[]), "no probe supports it yet");
+    assert!(!is_blocked(&[("mysql_table_repair", true)]));
 }
 
 #[test]
-fn how_the_host_was_looked_at_is_told_and_without_an_answer_a_human_is_asked() {
+fn the_probe_status_is_recorded_and_a_timeout_needs_approval() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
     let ranking = ranking_after(ranker(), &incident, &[]);
-    let after = |looked| decide_on(ranker(), &incident, &Policy::default(), &ranking, &looked);
+    let after = |probe_status| {
+        decide_on(
+            ranker(),
+            &incident,
+            &Policy::default(),
+            &ranking,
+            &probe_status,
+        )
+    };
     let gate = |d: &Decision| {
         let mut gates = d.gates.iter();
         gates.find(|g| g.name == "diagnosis").unwrap().clone()
     };
-    let held = after(Looked::Under(Share::Held(Fence(7))));
+    let held = after(ProbeStatus::Ran(Share::Held(Fence(7))));
     assert_eq!(held.route, Route::Execute);
     assert!(gate(&held).value.contains("under shared lease 7"));
-    let without = after(Looked::Under(Share::Without("no leader".into())));
+    let without = after(ProbeStatus::Ran(Share::Without("no leader".into())));
     assert_eq!(
         without.route,
         Route::Execute,
         "the run has a lease of its own"
     );
     assert!(gate(&without).value.contains("without a lease: no leader"));
-    let unanswered = after(Looked::Unanswered);
+    let unanswered = after(ProbeStatus::TimedOut);
     assert_eq!(unanswered.route, Route::Ask);
     assert!(!gate(&unanswered).passed);
 }
 
 #[test]
-fn of_several_looks_the_one_that_tells_least_counts() {
-    let held = || Looked::Under(Share::Held(Fence(7)));
-    let without = || Looked::Under(Share::Without("no leader".into()));
+fn the_least_informative_probe_status_counts() {
+    let held = || ProbeStatus::Ran(Share::Held(Fence(7)));
+    let without = || ProbeStatus::Ran(Share::Without("no leader".into()));
     assert_eq!(held().max(without()), without());
-    assert_eq!(Looked::Nothing.max(held()), held());
-    assert_eq!(Looked::Unanswered.max(without()), Looked::Unanswered);
+    assert_eq!(ProbeStatus::NotNeeded.max(held()), held());
+    assert_eq!(ProbeStatus::TimedOut.max(without()), ProbeStatus::TimedOut);
 }
 
 #[test]
-fn text_alone_runs_nothing_while_another_says_it_more_nearly() {
+fn text_alone_runs_nothing_if_another_description_is_closer() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
     let mut ranking = ranking_after(ranker(), &incident, &[]);
-    let sure = confidence::similarity_of_first(&ranking, true);
-    assert!(sure > 0.90, "{sure}");
+    let certain = confidence::similarity_of_first(&ranking, true);
+    assert!(certain > 0.90, "{certain}");
     ranking.is_nearest_by_sentence = false;
     let with_a_log_line = confidence::similarity_of_first(&ranking, true);
-    assert_eq!(with_a_log_line, sure);
-    // As much speaks for it, but for the log line.
+    assert_eq!(with_a_log_line, certain);
+    // Keep enough kinds of evidence, but remove the log line.
     let evidence = &mut ranking.playbooks[0].evidence;
     (
         evidence.logs,
@@ -309,11 +317,11 @@ fn text_alone_runs_nothing_while_another_says_it_more_nearly() {
     ) = (0, 1, true, true);
     assert!(confidence::similarity_of_first(&ranking, true) < 0.90);
     ranking.is_nearest_by_sentence = true;
-    assert_eq!(confidence::similarity_of_first(&ranking, true), sure);
+    assert_eq!(confidence::similarity_of_first(&ranking, true), certain);
 }
 
 #[test]
-fn a_glance_is_enough_only_where_it_is_sure() {
+fn the_first_stage_is_used_only_if_it_is_conclusive() {
     let query = |text: &str, metric: &str| hale_decision::query::Query {
         text: format!("{text} {}", hale_decision::words::humanise(metric)),
         service: Some("host".into()),
@@ -330,27 +338,27 @@ fn a_glance_is_enough_only_where_it_is_sure() {
     };
     let plain = "too many zombie processes pile up because their parent does not reap them";
     let plain = query(plain, "process.zombies");
-    let glance = shipped().glance(&plain).unwrap();
+    let fast = shipped().rank_fast(&plain).unwrap();
     let read = shipped().rank(&plain, &shipped().embedding(&plain));
-    assert_eq!(names(&glance), names(&read));
-    assert_eq!((glance.stage, read.stage), (Stage::Fast, Stage::Embedding));
+    assert_eq!(names(&fast), names(&read));
+    assert_eq!((fast.stage, read.stage), (Stage::Fast, Stage::Embedding));
     let vague = query("something is odd since this morning", "custom.oddness");
-    assert!(shipped().glance(&vague).is_none());
+    assert!(shipped().rank_fast(&vague).is_none());
     assert_eq!(shipped().search(&vague).stage, Stage::Embedding);
-    // On a host nothing has borne it out before its probes have looked.
-    assert!(!glance.is_confirmed());
+    // Only probes can confirm it.
+    assert!(!fast.is_confirmed());
 }
 
 #[test]
-fn one_that_probes_have_refuted_is_no_nearer() {
+fn a_refuted_playbook_does_not_count_as_closer() {
     let (anomalies, events) = unhealthy_service();
     let incident = incident_of(anomalies, events, vec![]);
-    let place = hale_decision::features::place("dense_sentence");
+    let index = hale_decision::features::index_of("dense_sentence");
     let ranking = ranking_after(shipped(), &incident, &[]);
-    let own = ranking.playbooks[0].features[place];
+    let own = ranking.playbooks[0].features[index];
     let others = ranking.playbooks.iter().skip(1);
     let nearer: Vec<_> = others
-        .filter(|k| k.features[place] > own)
+        .filter(|k| k.features[index] > own)
         .map(|k| shipped().entries()[k.entry].name.clone())
         .collect();
     assert!(!nearer.is_empty() && !ranking.is_nearest_by_sentence);
@@ -363,7 +371,7 @@ fn one_that_probes_have_refuted_is_no_nearer() {
 }
 
 #[test]
-fn what_is_mended_again_and_again_asks_for_its_cause() {
+fn a_recurring_fault_needs_approval() {
     let (anomalies, events) = unhealthy_service();
     let mut incident = incident_of(anomalies, events, vec![]);
     let policy = Policy::default();
@@ -380,8 +388,8 @@ fn what_is_mended_again_and_again_asks_for_its_cause() {
 }
 
 #[test]
-fn a_product_that_speaks_anothers_language_is_found_and_asks() {
-    let asked = |text: &str| {
+fn a_compatible_product_matches_with_capped_confidence() {
+    let ranked = |text: &str| {
         let query = hale_decision::query::Query {
             text: text.into(),
             ..Default::default()
@@ -392,12 +400,12 @@ fn a_product_that_speaks_anothers_language_is_found_and_asks() {
         let entry = ranking.playbooks[0].entry;
         ranker().entries()[entry].name.as_str().to_owned()
     };
-    let own = asked("PostgreSQL connection pool exhausted by idle sessions");
-    let kin = asked("CockroachDB connection pool exhausted by idle sessions");
+    let own = ranked("PostgreSQL connection pool exhausted by idle sessions");
+    let compatible = ranked("CockroachDB connection pool exhausted by idle sessions");
     assert_eq!(first(&own), "postgres_connection_pool_reset");
-    assert_eq!(first(&kin), first(&own));
-    assert!(kin.is_other_product && !own.is_other_product);
-    // Of all that come with the program, and not what is for a pooler beside PostgreSQL.
+    assert_eq!(first(&compatible), first(&own));
+    assert!(compatible.is_other_product && !own.is_other_product);
+    // In the built-in library, PostgreSQL's playbook must beat that of its pooler.
     let bare = hale_decision::query::Query {
         text: "CockroachDB connection pool".into(),
         ..Default::default()
@@ -405,8 +413,8 @@ fn a_product_that_speaks_anothers_language_is_found_and_asks() {
     let found = shipped().search(&bare);
     let name = &shipped().entries()[found.playbooks[0].entry].name;
     assert_eq!(name.as_str(), first(&own));
-    let sure = confidence::similarity_of_first(&found, false);
-    assert!((0.70..0.90).contains(&sure), "{sure}");
+    let certain = confidence::similarity_of_first(&found, false);
+    assert!((0.70..0.90).contains(&certain), "{certain}");
 }
 
 #[test]
@@ -428,7 +436,7 @@ fn a_runaway_log_is_cut_unattended() {
 }
 
 #[test]
-fn a_deviation_from_what_was_learned_for_seconds_alone_asks() {
+fn a_deviation_from_a_young_baseline_needs_approval() {
     let (anomalies, consumers) = runaway_log();
     let mut incident = incident_of(anomalies, vec![], consumers);
     for anomaly in &mut incident.anomalies {
@@ -484,7 +492,7 @@ fn a_busy_cpu_alone_runs_nothing_unattended() {
 }
 
 #[test]
-fn a_full_disk_of_nobody_knows_what_asks() {
+fn a_disk_full_of_unknown_data_is_not_cleaned_unattended() {
     let (anomalies, _) = runaway_log();
     let decision = decide(&incident_of(
         anomalies,
@@ -498,7 +506,7 @@ fn a_full_disk_of_nobody_knows_what_asks() {
 }
 
 #[test]
-fn what_belongs_to_a_person_is_handed_to_one() {
+fn an_application_defect_is_escalated() {
     let of = Some("postgresql");
     let events = vec![event(
         EventSource::Log,
@@ -513,7 +521,7 @@ fn what_belongs_to_a_person_is_handed_to_one() {
 }
 
 #[test]
-fn what_would_run_asks_when_the_cluster_is_frozen_and_nothing_runs_once_resolved() {
+fn a_freeze_a_route_limit_or_a_resolution_lowers_the_route() {
     let (anomalies, events) = exhausted_pool();
     let mut incident = incident_of(anomalies, events, vec![]);
     let frozen = Policy {
@@ -534,7 +542,7 @@ fn what_would_run_asks_when_the_cluster_is_frozen_and_nothing_runs_once_resolved
 }
 
 #[test]
-fn a_product_that_speaks_the_same_language_finds_the_playbook_and_asks() {
+fn the_playbook_of_a_compatible_product_needs_approval() {
     let of = Some("cockroachdb");
     let anomalies = vec![crate::common::anomaly(
         "database.connections_utilization",
@@ -557,9 +565,8 @@ fn a_product_that_speaks_the_same_language_finds_the_playbook_and_asks() {
     assert_eq!(decision.route, Route::Ask, "{:#?}", decision.gates);
 }
 
-/// The same with the playbooks that come with the binary, as far as they are there.
 #[test]
-fn the_library_s_own_playbooks_run_where_they_fit() {
+fn built_in_playbooks_run_for_their_faults() {
     let ranker = shipped();
     let (pool, pool_events) = exhausted_pool();
     let (unhealthy, unhealthy_events) = unhealthy_service();
@@ -571,7 +578,7 @@ fn the_library_s_own_playbooks_run_where_they_fit() {
         4096.0,
         12.0,
     )];
-    let stories = [
+    let scenarios = [
         (
             "postgres_connection_pool_reset",
             incident_of(pool, pool_events, vec![]),
@@ -592,7 +599,7 @@ fn the_library_s_own_playbooks_run_where_they_fit() {
             ),
         ),
     ];
-    for (playbook, incident) in stories {
+    for (playbook, incident) in scenarios {
         let decision = decide_among(ranker, &incident, &Policy::default());
         eprintln!("{playbook}: {}", decision.rationale);
         for m in &decision.matches {
@@ -600,7 +607,7 @@ fn the_library_s_own_playbooks_run_where_they_fit() {
         }
         runs(&decision, playbook);
     }
-    // A full disk of a host has several remedies: the right one is proposed.
+    // A full disk has several remedies, so the right one need only be proposed.
     let (log, consumers) = runaway_log();
     let full = decide_among(
         ranker,
@@ -622,11 +629,11 @@ fn the_library_s_own_playbooks_run_where_they_fit() {
 }
 
 #[test]
-fn a_service_s_own_restart_and_the_general_one_are_no_rivals() {
+fn a_specific_restart_is_merged_with_the_generic_one() {
     let of = Some("nats");
     let down = anomaly("health.up{check=\"nats-http\"}", of, 0.0, 1.0, -20.0);
-    let told = crate::common::health_timeout("nats", "nats-http");
-    let incident = incident_of(vec![down], vec![told], vec![]);
+    let timeout = crate::common::health_timeout("nats", "nats-http");
+    let incident = incident_of(vec![down], vec![timeout], vec![]);
     let shares = |probes: &[(&str, bool)]| {
         let ranking = ranking_after(shipped(), &incident, probes);
         let share = |name: &str| {
@@ -637,13 +644,13 @@ fn a_service_s_own_restart_and_the_general_one_are_no_rivals() {
         (share("nats_server_restart"), share("service_restart"))
     };
     let (own, general) = shares(&[("service_restart", true)]);
-    assert!(general > 0.0, "the host says nothing of its own restart");
+    assert!(general > 0.0, "no probe supports the specific restart");
     let (joined, nothing) = shares(&[("nats_server_restart", true), ("service_restart", true)]);
     assert!(joined > own && nothing == 0.0, "{joined} {nothing}");
 }
 
 #[test]
-fn where_the_general_restart_leads_narrowly_a_service_s_own_goes_first() {
+fn a_specific_restart_overtakes_a_narrowly_leading_generic_one() {
     let of = Some("nats");
     let down = anomaly("health.up{check=\"nats-http\"}", of, 0.0, 1.0, -20.0);
     let incident = incident_of(vec![down], vec![], vec![]);

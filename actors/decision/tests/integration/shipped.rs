@@ -1,4 +1,4 @@
-//! The vectors that come with the program are those of the library that comes with it.
+//! The precomputed vectors match the built-in library.
 
 use hale_decision::embed::Embedder;
 use hale_decision::rank::Ranker;
@@ -6,7 +6,7 @@ use hale_decision::rank::Ranker;
 const AGAIN: &str = "run `cargo run --release -p hale-decision --example library_vectors` again";
 
 #[test]
-fn every_text_of_the_library_has_the_vector_that_the_network_gives() {
+fn every_library_text_has_an_up_to_date_vector() {
     let embedder = Embedder::embedded().unwrap();
     let mut texts = Ranker::shipped_texts().unwrap();
     assert!(texts.len() > 100, "only {} texts", texts.len());
@@ -21,6 +21,6 @@ fn every_text_of_the_library_has_the_vector_that_the_network_gives() {
     assert_eq!(
         file.len(),
         8 + texts.len() * (16 + 4 + 384),
-        "other texts too: {AGAIN}"
+        "obsolete vectors: {AGAIN}"
     );
 }

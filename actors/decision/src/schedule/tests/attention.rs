@@ -1,7 +1,7 @@
 //! An incident ends only by measured recovery or with a person notified.
 
 use super::simulation::Mask::{Learned, Silent};
-use super::simulation::Step::{Failing, Fixed, Hide, Lossy, Told};
+use super::simulation::Step::{Failing, Fixed, Hide, Lossy, Notify};
 use super::*;
 use crate::incident::Saved;
 use crate::schedule::{Changes, Timer};
@@ -48,7 +48,7 @@ fn log_lines_that_the_checks_contradict_are_closed_without_an_escalation() {
 }
 
 #[test]
-fn a_verified_fix_notifies_nobody() {
+fn a_verified_fix_sends_no_notification() {
     for (fault, second) in [(Down, 8), (Deviation, 8), (Logged, 65), (Check, 65)] {
         let steps = [Start("db", fault), Until(5), Stop("db"), Fixed("db")];
         check(&steps, &format!("execute:a@0 resolved@{second}"));
@@ -149,7 +149,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         2 => service().prop_map(Stop),
         2 => hidden.prop_map(|(service, mask)| Hide(service, mask)),
         2 => service().prop_map(Fixed),
-        1 => service().prop_map(Told),
+        1 => service().prop_map(Notify),
         2 => (routes, select(vec!["a", "b"])).prop_map(|(route, name)| Verdict(route, name)),
         2 => (service(), select(outcomes)).prop_map(|(service, event)| Send(service, event)),
         6 => (1..40u64).prop_map(Wait),
@@ -207,7 +207,7 @@ fn an_incomplete_rollback_keeps_the_incident_of_a_healthy_service_open() {
         PENDING,
         Stop("db"),
         left,
-        Told("db"),
+        Notify("db"),
         Until(50),
     ];
     let then = |more: &[Step]| [&steps[..], more].concat();

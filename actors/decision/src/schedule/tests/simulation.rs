@@ -70,7 +70,7 @@ pub(super) enum Step {
     /// Reports a run that passed its verification, whether or not the fault is gone.
     Fixed(&'static str),
     /// Notifies a person, as a failed run or an expired request does.
-    Told(&'static str),
+    Notify(&'static str),
     /// Sets whether evaluations fail.
     Failing(bool),
     /// Sets whether escalations are lost before they reach a person.
@@ -184,7 +184,7 @@ impl Simulation {
                     self.send(Event::Verified(id));
                 }
             }
-            Step::Told(service) => self
+            Step::Notify(service) => self
                 .latest(service)
                 .into_iter()
                 .for_each(|id| self.notify(id)),

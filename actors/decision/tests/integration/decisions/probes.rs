@@ -1,10 +1,10 @@
-//! How what the probes found, or did not find in time, is weighed.
+//! How probe results and timeouts affect a decision.
 
 use super::*;
 use hale_model::EventKind;
 
 #[test]
-fn the_fault_itself_outweighs_what_reads_like_it_and_is_waited_for() {
+fn a_decisive_probe_outweighs_text_and_is_never_skipped() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
     let query = describe::query(&incident);
@@ -29,14 +29,14 @@ fn the_fault_itself_outweighs_what_reads_like_it_and_is_waited_for() {
     assert!((odds(&decisive, false) / odds(ranker(), false) - 1.0).abs() < 1e-9);
 
     let all: Vec<usize> = (0..decisive.entries().len()).collect();
-    let unlooked = ranking_after(&decisive, &incident, &[]);
+    let unprobed = ranking_after(&decisive, &incident, &[]);
     let [reset, scale] = [reset, scale].map(|name| PlaybookName::new(name).unwrap());
-    let enough = early_stop::rule(std::sync::Arc::new(decisive), &query, &unlooked, &all);
+    let enough = early_stop::rule(std::sync::Arc::new(decisive), &query, &unprobed, &all);
     assert!(!enough.is_enough(&[(reset, vec![finding(true)])], &[scale]));
 }
 
 #[test]
-fn a_playbook_whose_probes_ran_out_of_time_asks_unless_another_of_them_speaks_for_it() {
+fn a_probe_timeout_needs_approval_unless_another_probe_matches() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
     let route_after = |findings: Vec<Finding>| {
@@ -48,19 +48,19 @@ fn a_playbook_whose_probes_ran_out_of_time_asks_unless_another_of_them_speaks_fo
             &incident,
             &Policy::default(),
             &ranking,
-            &Looked::Nothing,
+            &ProbeStatus::NotNeeded,
         )
         .route
     };
-    let silent = |timed_out| Finding {
+    let inconclusive = |timed_out| Finding {
         found: None,
         timed_out,
         ..finding(true)
     };
-    assert_eq!(route_after(vec![silent(false)]), Route::Execute);
-    assert_eq!(route_after(vec![silent(true)]), Route::Ask);
+    assert_eq!(route_after(vec![inconclusive(false)]), Route::Execute);
+    assert_eq!(route_after(vec![inconclusive(true)]), Route::Ask);
     assert_eq!(
-        route_after(vec![silent(true), finding(true)]),
+        route_after(vec![inconclusive(true), finding(true)]),
         Route::Execute
     );
 }
@@ -76,8 +76,8 @@ fn failed_check(service: &str, check: &str, output: &str) -> Event {
     event.with("cause", "output").with("output", output)
 }
 
-/// Whether two playbooks are rivals until the host speaks for both, and no longer then.
-fn are_joined(reported: &Event, both: [&str; 2]) -> bool {
+/// Returns whether two playbooks compete until probes support both, and are then merged.
+fn are_merged(reported: &Event, both: [&str; 2]) -> bool {
     let of = reported.service.as_ref().map(ServiceName::as_str);
     let down = anomaly("health.up{check=\"tcp\"}", of, 0.0, 1.0, -20.0);
     let incident = incident_of(vec![down], vec![reported.clone()], vec![]);
@@ -91,35 +91,35 @@ fn are_joined(reported: &Event, both: [&str; 2]) -> bool {
 }
 
 #[test]
-fn a_service_s_own_restart_and_a_part_of_it_are_no_rivals() {
+fn a_specific_restart_is_merged_with_a_partial_one() {
     let restart = "dns_resolver_restart";
     let stopped = "systemd unit dnsmasq.service hangs: its process is stopped by a signal";
     let stopped = Event {
         kind: EventKind::UnitSuspended,
         ..event(EventSource::Unit, Some("dnsmasq"), Level::Error, stopped)
     };
-    assert!(are_joined(
+    assert!(are_merged(
         &stopped.with("unit", "dnsmasq.service"),
         [restart, "stopped_process_continue"]
     ));
     let stale = "the cache answers NXDOMAIN for a name that exists";
     let stale = failed_check("unbound", "names", stale);
-    assert!(are_joined(&stale, [restart, "dns_cache_flush"]));
+    assert!(are_merged(&stale, [restart, "dns_cache_flush"]));
 }
 
 #[test]
-fn the_general_restart_is_no_rival_of_a_restart_for_a_reason_and_is_one_of_other_remedies() {
+fn the_generic_restart_is_merged_only_with_other_restarts() {
     let timeout = common::health_timeout("claims", "tcp");
-    let is_joined = |other| are_joined(&timeout, ["service_restart", other]);
-    assert!(is_joined("memory_leak_restart"));
-    assert!(!is_joined("conntrack_table_expand"));
+    let is_merged = |other| are_merged(&timeout, ["service_restart", other]);
+    assert!(is_merged("memory_leak_restart"));
+    assert!(!is_merged("conntrack_table_expand"));
 }
 
 #[test]
-fn two_reasons_to_restart_a_service_are_no_rivals_and_one_to_restart_another_is() {
+fn restarts_are_merged_only_if_they_target_the_same_service() {
     let output = "the queue has 40 messages and 0 consumers";
     let check = failed_check("mailer", "mail_queue", output);
-    let is_joined = |other| are_joined(&check, ["subscriber_restart", other]);
-    assert!(is_joined("worker_stands_still_restart"));
-    assert!(!is_joined("web_upstream_recycle"));
+    let is_merged = |other| are_merged(&check, ["subscriber_restart", other]);
+    assert!(is_merged("worker_stands_still_restart"));
+    assert!(!is_merged("web_upstream_recycle"));
 }
