@@ -57,8 +57,14 @@ const HOMES: &[(&str, &[&str])] = &[
     ("procfs", &["actors/host/"]),
     ("tonic", &["actors/telemetry/src/receivers/http/"]),
     ("syslog_loose", &["actors/telemetry/src/sources/syslog/"]),
-    ("instant_distance", &["actors/decision/src/index.rs"]),
-    ("regex_syntax", &["actors/decision/src/log_pattern.rs"]),
+    (
+        "instant_distance",
+        &["actors/decision/src/ranking/index.rs"],
+    ),
+    (
+        "regex_syntax",
+        &["actors/decision/src/catalogue/log_pattern.rs"],
+    ),
     ("pulp", &["actors/decision/src/embed/avx2.rs"]),
     ("wide", &["actors/decision/src/embed/"]),
     ("rustc_hash", &["actors/decision/src/"]),

@@ -4,7 +4,7 @@
 #![allow(clippy::print_stdout, reason = "a measurement is printed")]
 
 use hale_decision::embed::{DIMENSIONS, Embedding};
-use hale_decision::index::Index;
+use hale_decision::ranking::index::Index;
 use std::time::Instant;
 
 /// Returns seeded random vectors that form clusters, as descriptions do.

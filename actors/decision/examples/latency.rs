@@ -5,8 +5,8 @@
 
 use hale_decision::catalogue::Entry;
 use hale_decision::embed::Embedder;
-use hale_decision::query::Query;
-use hale_decision::rank::Ranker;
+use hale_decision::ranking::Ranker;
+use hale_decision::ranking::query::Query;
 use std::time::Instant;
 
 fn median_us(rounds: usize, mut f: impl FnMut()) -> f64 {

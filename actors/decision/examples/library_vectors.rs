@@ -5,7 +5,7 @@
 #![allow(clippy::print_stdout, reason = "the result is printed")]
 
 use hale_decision::embed::Embedder;
-use hale_decision::rank::Ranker;
+use hale_decision::ranking::Ranker;
 use std::error::Error;
 use std::path::Path;
 

@@ -8,10 +8,10 @@
 
 use hale_decision::catalogue::Entry;
 use hale_decision::embed::Embedder;
-use hale_decision::features::{NAMES, index_of};
-use hale_decision::query::Query;
+use hale_decision::ranking::features::{NAMES, index_of};
+use hale_decision::ranking::query::Query;
 use hale_decision::replay::{self, Replay};
-use hale_decision::words;
+use hale_decision::text::words;
 use hale_model::Route;
 use serde_json::json;
 use std::error::Error;

@@ -13,7 +13,7 @@ use crate::catalogue::Entry;
 use crate::confidence::Policy;
 use crate::embed::Embedder;
 use crate::incident::{Change, Settings};
-use crate::rank::Ranker;
+use crate::ranking::Ranker;
 use crate::schedule::{Attempts, Effect, Event, Scheduler};
 use evaluation::Evaluation;
 use hale_model::ledger::{History, Window};

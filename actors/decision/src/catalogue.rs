@@ -1,9 +1,11 @@
 //! The entries to rank: playbooks and escalation classes. They come from parsed playbooks or, in a
 //! replay, from a catalogue file.
 
-use crate::log_pattern::LogPattern;
+pub mod log_pattern;
+
 use hale_model::{Direction, PlaybookName, Route};
 use hale_playbooks::{EventPattern, Header, Playbook, Remedy, SeriesPattern};
+use log_pattern::LogPattern;
 use serde::Deserialize;
 
 /// A playbook or an escalation class.
@@ -154,7 +156,7 @@ impl Entry {
         }
         for series in &self.series {
             text.push(' ');
-            text.push_str(&crate::words::humanise(&series.metric));
+            text.push_str(&crate::text::words::humanise(&series.metric));
         }
         text
     }
@@ -166,6 +168,14 @@ impl Entry {
             _ => true,
         }
     }
+}
+
+/// Returns the sentences of a description that are long enough to be meaningful.
+pub(crate) fn sentences(text: &str) -> impl Iterator<Item = &str> {
+    text.split(['.', ';', ':'])
+        .map(str::trim)
+        .filter(|s| s.len() >= 24)
+        .take(6)
 }
 
 /// Classes of incident that no playbook should handle. Each competes with the playbooks, so such an

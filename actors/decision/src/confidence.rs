@@ -6,33 +6,13 @@ mod gates;
 pub(crate) use gates::readings;
 
 use crate::catalogue::Entry;
-use crate::coefficients::Support;
-use crate::features;
-use crate::rank::{Candidate, Ranking, Stage};
+use crate::ranking::{Candidate, Ranking, features};
 use hale_model::decision::format_confidence;
 use hale_model::ledger::History;
 use hale_model::{Confidence, Decision, Incident, Match, Route, SeriesKey, Share};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Confidence cap for a playbook written for another product. It needs approval.
-const MAX_OTHER_PRODUCT: f64 = 0.85;
-/// The same cap if neither the closest description nor a log line supports the playbook. It
-/// escalates, because generic probe results are not enough to request approval.
-const MAX_UNNAMED_PRODUCT: f64 = 0.65;
-/// Cap for an incident that a run could make worse. It needs approval.
-const MAX_DANGEROUS: f64 = 0.80;
-/// Cap for a live incident with too few kinds of evidence. It needs approval.
-const MAX_THIN_EVIDENCE: f64 = 0.89;
-/// Cap for a live or first-stage match that rests on text alone while another playbook's
-/// description is closer. It needs approval.
-const MAX_NOT_NEAREST: f64 = 0.89;
-/// Caps for a first candidate that a probe contradicts: disputed if another strong probe supports
-/// it, which needs approval, and refuted if none does.
-const MAX_DISPUTED: f64 = 0.75;
-const MAX_REFUTED: f64 = 0.30;
-/// Kinds of evidence that a match needs to run unattended.
-pub const KINDS_NEEDED: u32 = 2;
 /// Prior for a playbook that has never run: 9 of 10 runs verified.
 const PRIOR: (f64, f64) = (9.0, 1.0);
 /// Weight of the run history in the confidence.
@@ -90,51 +70,6 @@ impl Default for Policy {
             checks_pass: false,
         }
     }
-}
-
-/// Returns the calibrated probability that the first playbook is the right one.
-pub fn similarity_of_first(ranking: &Ranking, is_live: bool) -> f64 {
-    let Some(first) = ranking.playbooks.first() else {
-        return 0.0;
-    };
-    let support = match first.evidence.kinds() >= KINDS_NEEDED {
-        true => Support::Observations,
-        false => Support::Words,
-    };
-    let coefficients = ranking.stage.coefficients();
-    let mut p = coefficients.calibrate(&ranking.calibration_inputs, support);
-    if ranking.is_other_product {
-        let is_named = ranking.is_nearest_by_sentence || first.evidence.logs > 0;
-        p = p.min(if is_named || !is_live {
-            MAX_OTHER_PRODUCT
-        } else {
-            MAX_UNNAMED_PRODUCT
-        });
-    }
-    if first.evidence.is_refuted {
-        p = p.min(if first.has_strong_match() {
-            MAX_DISPUTED
-        } else {
-            MAX_REFUTED
-        });
-    }
-    if ranking.danger.is_some() {
-        p = p.min(MAX_DANGEROUS);
-    }
-    if (is_live || ranking.stage == Stage::Fast) && !is_distinguished(ranking) {
-        p = p.min(MAX_NOT_NEAREST);
-    }
-    if is_live && first.evidence.kinds() < KINDS_NEEDED {
-        p = p.min(MAX_THIN_EVIDENCE);
-    }
-    p
-}
-
-/// Returns whether the first playbook has the closest description, a matching log line, or a
-/// confirming strong probe.
-pub(crate) fn is_distinguished(ranking: &Ranking) -> bool {
-    let has_evidence = |first: &Candidate| first.evidence.logs > 0 || first.has_strong_match();
-    ranking.is_nearest_by_sentence || ranking.playbooks.first().is_some_and(has_evidence)
 }
 
 /// Estimates how many successes the playbook caused, by discounting the rate at which the fault
@@ -216,7 +151,7 @@ pub struct GateInput<'a> {
 
 /// Builds the decision: matches, confidence, gates and the resulting route.
 pub fn route(input: &GateInput<'_>) -> Decision {
-    let similarity = similarity_of_first(input.ranking, true);
+    let similarity = input.ranking.similarity_of_first(true);
     let confidence = confidence(
         similarity,
         input.history,

@@ -12,7 +12,7 @@ mod terms;
 mod tokenizer;
 mod weights;
 
-use crate::words::Words;
+use crate::text::words::Words;
 use bert::Bert;
 pub use relation::{Projection, Projections, Relation};
 use std::sync::OnceLock;

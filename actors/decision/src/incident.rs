@@ -1,6 +1,7 @@
 //! Correlates anomalies and events into one incident per service or host resource. It is pure: it
 //! takes a collection cycle and returns changes.
 
+pub mod describe;
 mod memory;
 mod recovery;
 mod subject;
@@ -454,7 +455,7 @@ impl Correlator {
             .unwrap_or(now)
             .min(now)
             .max(now.minus(self.settings.window));
-        open.incident.title = crate::describe::title(&open.incident);
+        open.incident.title = describe::title(&open.incident);
         traces::attach(&mut open.incident, &observed.snapshot);
         open
     }

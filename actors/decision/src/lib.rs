@@ -1,30 +1,27 @@
 //! Turns anomalies and events into incidents, and incidents into decisions.
 //!
-//! [`incident::Correlator`] groups a host's signals, [`describe`] renders them as text, [`embed`]
-//! turns the text into a vector, and [`rank`] scores the playbooks against it. [`confidence`]
-//! chooses the route, and [`schedule`] decides when to evaluate and when to publish. All of these
-//! are pure; only [`actor`] performs I/O.
+//! The modules are layers. Each imports only those listed below it, and only `actor` performs I/O.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `actor` | drives the scheduler and runs evaluations |
+//! | `replay` | ranks recorded incidents offline |
+//! | `schedule` | decides when to evaluate and when to publish |
+//! | `autonomy` | the level that a playbook has earned |
+//! | `confidence` | applies history and gates to a ranking, and chooses the route |
+//! | `ranking` | scores the playbooks against an incident |
+//! | `incident` | groups a host's signals and describes them |
+//! | `catalogue` | the playbooks and escalation classes to choose from |
+//! | `embed` | turns text into vectors |
+//! | `text` | words, stems and product names |
 
 pub mod actor;
 pub mod autonomy;
 pub mod catalogue;
-pub mod coefficients;
 pub mod confidence;
-pub mod describe;
-pub mod early_stop;
 pub mod embed;
-mod equivalence;
-pub mod evidence;
-pub mod external;
-pub mod features;
 pub mod incident;
-pub mod index;
-pub mod lexical;
-pub mod log_pattern;
-pub mod products;
-pub mod profiles;
-pub mod query;
-pub mod rank;
+pub mod ranking;
 pub mod replay;
 pub mod schedule;
-pub mod words;
+pub mod text;

@@ -2,11 +2,10 @@
 
 use crate::catalogue::{CatalogueLine, Entry};
 use crate::confidence::{self, GateInput, Policy, ProbeStatus};
-use crate::describe;
 use crate::embed::{BadModel, Embedder};
-use crate::external::Cosines;
-use crate::query::{Moved, Query};
-use crate::rank::{Ranker, Ranking, Stage};
+use crate::ranking::external::Cosines;
+use crate::ranking::query::{Moved, Query};
+use crate::ranking::{Ranker, Ranking, Stage};
 use hale_model::ledger::History;
 use hale_model::{Decision, Direction, Incident, Severity};
 use serde::{Deserialize, Serialize};
@@ -87,9 +86,9 @@ const MAX_RANKED: usize = 10;
 impl From<&IncidentLine> for Query {
     fn from(line: &IncidentLine) -> Self {
         let metric = line.metric.as_deref().filter(|m| !m.starts_with("__"));
-        let mut text = crate::words::without_variables(&line.text);
+        let mut text = crate::text::words::without_variables(&line.text);
         if let Some(metric) = metric {
-            text = format!("{text} {}", crate::words::humanise(metric));
+            text = format!("{text} {}", crate::text::words::humanise(metric));
         }
         let anomaly = line.anomaly.as_ref();
         let moved = metric.map(|metric| Moved {
@@ -180,7 +179,7 @@ impl Replay {
 
     /// Returns the decision that a host without run history would make.
     pub fn decision(&self, incident: &Incident, policy: &Policy) -> Decision {
-        let query = describe::query(incident);
+        let query = Query::from(incident);
         let ranking = self.0.search(&query);
         confidence::route(&GateInput {
             incident,
@@ -194,7 +193,7 @@ impl Replay {
     }
 
     fn output_line(&self, incident: &IncidentLine, ranking: &Ranking) -> RankedLine {
-        let similarity = confidence::similarity_of_first(ranking, false);
+        let similarity = ranking.similarity_of_first(false);
         let ranked = ranking
             .playbooks
             .iter()

@@ -6,7 +6,7 @@
 use crate::cluster::backup;
 use crate::config::Config;
 use crate::storage::store::{HostStore, Part};
-use hale_decision::external::Vectors;
+use hale_decision::ranking::external::Vectors;
 use hale_hostile::Parser;
 use std::collections::BTreeMap;
 use std::fs;

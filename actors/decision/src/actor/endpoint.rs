@@ -1,8 +1,8 @@
 //! Queries an embeddings endpoint: in the background for the library, and with a timeout for an
 //! incident. If it fails, the embedded model is used and the decision records the reason.
 
-use crate::external::{Cosines, Unusable, Vectors};
-use crate::rank::Ranker;
+use crate::ranking::Ranker;
+use crate::ranking::external::{Cosines, Unusable, Vectors};
 use hale_model::port::Port;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

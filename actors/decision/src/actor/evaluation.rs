@@ -3,10 +3,10 @@
 
 use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, endpoint};
 use crate::confidence::{self, GateInput, Policy, ProbeStatus};
-use crate::describe;
-use crate::early_stop;
-use crate::query::Query;
-use crate::rank::{Ranker, Ranking, Stage};
+use crate::incident::describe;
+use crate::ranking::early_stop;
+use crate::ranking::query::Query;
+use crate::ranking::{Ranker, Ranking, Stage};
 use crate::schedule::attempts::Findings;
 use crate::schedule::search::{Next, Search};
 use crate::schedule::{Attempts, RecheckState};
@@ -42,7 +42,7 @@ impl Evaluation {
     pub(super) async fn run(mut self) -> Result<(Decided, RecheckState), JoinError> {
         let start = Instant::now();
         self.incident.top_consumers = consumers(&self.incident, &self.ports).await;
-        let query = describe::query(&describe::by_software(&self.incident, &self.software));
+        let query = Query::from(&*describe::by_software(&self.incident, &self.software));
         let exclusions = self.attempts.exclusions(self.ranker.entries());
         let fallback = match exclusions.is_empty() {
             true => None,

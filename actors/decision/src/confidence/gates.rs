@@ -1,8 +1,9 @@
 //! The gates, in evaluation order. Each one passes or lowers the route, and states what would
 //! change its result. A gate's value is shown to operators on its own, so it names its subject.
 
-use super::{GateInput, KINDS_NEEDED, ProbeStatus};
-use crate::evidence::is_measured_by;
+use super::{GateInput, ProbeStatus};
+use crate::ranking::KINDS_NEEDED;
+use crate::ranking::evidence::is_measured_by;
 use hale_model::{
     Anomaly, Confidence, Event, EventKind, EventSource, Finding, Gate, Incident, IncidentState,
     Level, Route, SeriesKey, Timestamp,
@@ -353,7 +354,7 @@ fn danger(g: &GateInput<'_>) -> (Route, Gate) {
 }
 
 fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
-    let is_distinguished = super::is_distinguished(g.ranking);
+    let is_distinguished = g.ranking.is_distinguished();
     let value = match (g.ranking.is_nearest_by_sentence, is_distinguished) {
         (true, _) => "the playbook's description is the closest match",
         (false, true) => {
@@ -374,7 +375,7 @@ fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
 /// Returns whether a feature that counts against the first candidate is set.
 fn is_set(g: &GateInput<'_>, feature: &str) -> bool {
     let first = g.ranking.playbooks.first();
-    first.is_some_and(|first| first.features[crate::features::index_of(feature)] > 0.0)
+    first.is_some_and(|first| first.features[crate::ranking::features::index_of(feature)] > 0.0)
 }
 
 fn not_when(g: &GateInput<'_>) -> (Route, Gate) {

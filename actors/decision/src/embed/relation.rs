@@ -143,7 +143,7 @@ mod tests {
         let relation = embedder.fast_relation();
         let playbooks = ["restarts redis", "frees the disk", "renews a certificate"];
         let exact = || playbooks.iter().map(|t| relation.to(&embedder.embed(t)));
-        let incident = embedder.word_sum(&crate::words::split("the disk is full"));
+        let incident = embedder.word_sum(&crate::text::words::split("the disk is full"));
         let rounded = exact().collect::<super::Projections>();
         for (exact, found) in exact().zip(rounded.scores(&[0, 1, 2], &incident)) {
             // The quantization step is proportional to the norm. Allow 3 steps.

@@ -6,7 +6,7 @@
 
 use super::weights::{Cursor, Matrix};
 use super::{BadModel, DIMENSIONS, Projection};
-use crate::words::Words;
+use crate::text::words::Words;
 use rustc_hash::FxHashMap;
 
 static NAMES: &str = include_str!("../../model/terms.txt");
@@ -45,7 +45,7 @@ impl Terms {
 mod tests {
     use super::*;
     use crate::embed::Embedder;
-    use crate::words::terms;
+    use crate::text::words::terms;
 
     #[test]
     fn a_term_counts_once_and_an_unknown_one_not_at_all() {

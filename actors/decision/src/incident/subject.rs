@@ -1,6 +1,6 @@
 //! Assigns each signal to a service or to a resource of the host.
 
-use crate::words;
+use crate::text::words;
 use hale_model::{Event, EventSource, Incident, Reading, ServiceName};
 use serde::{Deserialize, Serialize};
 

@@ -448,7 +448,7 @@ fn an_incident_has_a_title_an_embedding_text_and_a_narrative() {
         db-01: system.disk_usage_percent{mount="/var"} is 94.8 (4.7σ above)
         system disk usage percent /var high
         Warning for db-01 (production) since 2026-02-12T11:26:00.000Z. system.disk_usage_percent{mount="/var"} is 94.8, 4.7σ above its usual 72.3 (warning), changing by 3.2 an hour, at its limit in 98 min. Not seen before in 30 days.
-    "#]].assert_eq(&format!("{}\n{}\n{}\n", incident.title, crate::describe::describe(incident), crate::describe::narrative(incident)));
+    "#]].assert_eq(&format!("{}\n{}\n{}\n", incident.title, describe::describe(incident), describe::narrative(incident)));
     assert_eq!(incident.tags["n"], "3");
 }
 
@@ -503,7 +503,7 @@ proptest! {
             for change in correlator.on(observed.at, &observed) {
                 let incident = change.incident();
                 prop_assert!(incident.anomalies.len() <= MAX_EVIDENCE && incident.events.len() <= MAX_EVIDENCE);
-                let _ = (crate::describe::query(incident), crate::describe::narrative(incident));
+                let _ = (crate::ranking::query::Query::from(incident), describe::narrative(incident));
             }
             prop_assert!(correlator.open.len() <= MAX_OPEN && correlator.recent.len() <= MAX_RECENT);
         }

@@ -18,7 +18,7 @@ pub(super) fn attach(incident: &mut Incident, snapshot: &Value) -> bool {
         incident.traces = Some(new);
     }
     if is_changed {
-        incident.title = crate::describe::title(incident);
+        incident.title = super::describe::title(incident);
     }
     is_changed
 }

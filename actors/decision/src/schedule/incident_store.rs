@@ -382,7 +382,7 @@ impl IncidentStore {
             .map(|r| r.decisions.iter().chain(&r.held).cloned().collect())
             .unwrap_or_default();
         Why {
-            narrative: crate::describe::narrative(&incident),
+            narrative: crate::incident::describe::narrative(&incident),
             incident,
             decisions,
         }

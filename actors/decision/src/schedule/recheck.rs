@@ -9,7 +9,7 @@
 
 use super::delays::{MAX_RECHECK_INTERVAL, MIN_RECHECK_INTERVAL};
 use crate::catalogue::Entry;
-use crate::rank::Ranking;
+use crate::ranking::Ranking;
 use hale_model::{Finding, PlaybookName};
 use std::collections::BTreeSet;
 use std::time::Instant;

@@ -3,8 +3,8 @@
 //! When probes refute the top-ranked candidates, others move up and are probed in the next round.
 
 use super::attempts::{Findings, exclusion};
-use crate::query::Query;
-use crate::rank::{Ranker, Ranking, Stage};
+use crate::ranking::query::Query;
+use crate::ranking::{Ranker, Ranking, Stage};
 use std::collections::BTreeSet;
 
 const MAX_PROBE_ROUNDS: usize = 3;

@@ -322,7 +322,7 @@ pub(crate) fn library() -> Vec<Entry> {
         logs: s
             .logs
             .iter()
-            .map(|l| hale_decision::log_pattern::LogPattern::new(l))
+            .map(|l| hale_decision::catalogue::log_pattern::LogPattern::new(l))
             .collect(),
         idempotent: true,
         max_route: Route::Execute,

@@ -9,11 +9,12 @@ use crate::common::{
 };
 use hale_decision::catalogue::Entry;
 use hale_decision::confidence::{self, GateInput, Policy, ProbeStatus};
-use hale_decision::describe;
-use hale_decision::early_stop;
 use hale_decision::embed::Embedder;
+use hale_decision::incident::describe;
 use hale_decision::incident::{Change, Correlator, Settings};
-use hale_decision::rank::{Ranker, Ranking, Stage};
+use hale_decision::ranking::early_stop;
+use hale_decision::ranking::query::{Moved, Query};
+use hale_decision::ranking::{Ranker, Ranking, Stage};
 use hale_model::ledger::History;
 use hale_model::{
     Anomaly, Consumer, Decision, Direction, Event, EventSource, Fence, Finding, Incident,
@@ -84,7 +85,7 @@ fn finding(found: bool) -> Finding {
 }
 
 fn ranking_after(ranker: &Ranker, incident: &Incident, probes: &[(&str, bool)]) -> Ranking {
-    let query = describe::query(incident);
+    let query = Query::from(incident);
     let ranking = ranker.rank(&query, &ranker.embedding(&query));
     let entry = |name: &str| {
         let mut entries = ranker.entries().iter();
@@ -105,7 +106,7 @@ fn decide_on(
 ) -> Decision {
     confidence::route(&GateInput {
         incident,
-        text: &describe::query(incident).text,
+        text: &Query::from(incident).text,
         ranking,
         probe_status,
         entries: ranker.entries(),
@@ -149,13 +150,13 @@ fn a_service_is_matched_by_its_software() {
     let (anomalies, events) = exhausted_pool();
     let mut incident = incident_of(anomalies, events, vec![]);
     let named = |name: &str| ServiceName::new(name).unwrap();
-    let usual = describe::query(&incident);
+    let usual = Query::from(&incident);
     incident.service = Some(named("orders-db"));
     for anomaly in &mut incident.anomalies {
         anomaly.reading.service = Some(named("orders-db"));
     }
     let software = [(named("orders-db"), "postgresql".to_owned())].into();
-    let known = describe::query(&describe::by_software(&incident, &software));
+    let known = Query::from(&*describe::by_software(&incident, &software));
     assert_eq!(known, usual);
     let unknown = describe::by_software(&incident, &BTreeMap::new());
     assert!(matches!(unknown, Cow::Borrowed(_)));
@@ -187,7 +188,7 @@ fn probes_distinguish_similar_playbooks() {
 fn probes_that_cannot_change_the_result_are_skipped() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
-    let query = describe::query(&incident);
+    let query = Query::from(&incident);
     let unprobed = ranking_after(ranker(), &incident, &[]);
     let reset = "postgres_connection_pool_reset";
     let named = |name: &str| PlaybookName::new(name).unwrap();
@@ -302,10 +303,10 @@ fn text_alone_runs_nothing_if_another_description_is_closer() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
     let mut ranking = ranking_after(ranker(), &incident, &[]);
-    let certain = confidence::similarity_of_first(&ranking, true);
+    let certain = ranking.similarity_of_first(true);
     assert!(certain > 0.90, "{certain}");
     ranking.is_nearest_by_sentence = false;
-    let with_a_log_line = confidence::similarity_of_first(&ranking, true);
+    let with_a_log_line = ranking.similarity_of_first(true);
     assert_eq!(with_a_log_line, certain);
     // Keep enough kinds of evidence, but remove the log line.
     let evidence = &mut ranking.playbooks[0].evidence;
@@ -315,17 +316,17 @@ fn text_alone_runs_nothing_if_another_description_is_closer() {
         evidence.service,
         evidence.consumer,
     ) = (0, 1, true, true);
-    assert!(confidence::similarity_of_first(&ranking, true) < 0.90);
+    assert!(ranking.similarity_of_first(true) < 0.90);
     ranking.is_nearest_by_sentence = true;
-    assert_eq!(confidence::similarity_of_first(&ranking, true), certain);
+    assert_eq!(ranking.similarity_of_first(true), certain);
 }
 
 #[test]
 fn the_first_stage_is_used_only_if_it_is_conclusive() {
-    let query = |text: &str, metric: &str| hale_decision::query::Query {
-        text: format!("{text} {}", hale_decision::words::humanise(metric)),
+    let query = |text: &str, metric: &str| Query {
+        text: format!("{text} {}", hale_decision::text::words::humanise(metric)),
         service: Some("host".into()),
-        moved: vec![hale_decision::query::Moved {
+        moved: vec![Moved {
             metric: metric.into(),
             direction: Some(Direction::Above),
             severity: Severity::Critical,
@@ -353,7 +354,7 @@ fn the_first_stage_is_used_only_if_it_is_conclusive() {
 fn a_refuted_playbook_does_not_count_as_closer() {
     let (anomalies, events) = unhealthy_service();
     let incident = incident_of(anomalies, events, vec![]);
-    let index = hale_decision::features::index_of("dense_sentence");
+    let index = hale_decision::ranking::features::index_of("dense_sentence");
     let ranking = ranking_after(shipped(), &incident, &[]);
     let own = ranking.playbooks[0].features[index];
     let others = ranking.playbooks.iter().skip(1);
@@ -390,13 +391,13 @@ fn a_recurring_fault_needs_approval() {
 #[test]
 fn a_compatible_product_matches_with_capped_confidence() {
     let ranked = |text: &str| {
-        let query = hale_decision::query::Query {
+        let query = Query {
             text: text.into(),
             ..Default::default()
         };
         ranker().rank(&query, &ranker().embedding(&query))
     };
-    let first = |ranking: &hale_decision::rank::Ranking| {
+    let first = |ranking: &Ranking| {
         let entry = ranking.playbooks[0].entry;
         ranker().entries()[entry].name.as_str().to_owned()
     };
@@ -406,14 +407,14 @@ fn a_compatible_product_matches_with_capped_confidence() {
     assert_eq!(first(&compatible), first(&own));
     assert!(compatible.is_other_product && !own.is_other_product);
     // In the built-in library, PostgreSQL's playbook must beat that of its pooler.
-    let bare = hale_decision::query::Query {
+    let bare = Query {
         text: "CockroachDB connection pool".into(),
         ..Default::default()
     };
     let found = shipped().search(&bare);
     let name = &shipped().entries()[found.playbooks[0].entry].name;
     assert_eq!(name.as_str(), first(&own));
-    let certain = confidence::similarity_of_first(&found, false);
+    let certain = found.similarity_of_first(false);
     assert!((0.70..0.90).contains(&certain), "{certain}");
 }
 
@@ -654,7 +655,7 @@ fn a_specific_restart_overtakes_a_narrowly_leading_generic_one() {
     let of = Some("nats");
     let down = anomaly("health.up{check=\"nats-http\"}", of, 0.0, 1.0, -20.0);
     let incident = incident_of(vec![down], vec![], vec![]);
-    let query = describe::query(&incident);
+    let query = Query::from(&incident);
     let both = [("nats_server_restart", true), ("service_restart", true)];
     let name = |entry: usize| shipped().entries()[entry].name.as_str();
     let first = |lead: f64| {

@@ -1,7 +1,7 @@
 //! The precomputed vectors match the built-in library.
 
 use hale_decision::embed::Embedder;
-use hale_decision::rank::Ranker;
+use hale_decision::ranking::Ranker;
 
 const AGAIN: &str = "run `cargo run --release -p hale-decision --example library_vectors` again";
 

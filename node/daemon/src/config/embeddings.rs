@@ -7,7 +7,7 @@ pub(crate) use client::vectors;
 
 use client::{Client, is_local};
 use hale_decision::actor::Endpoint;
-use hale_decision::external::MAX_DIMENSIONS;
+use hale_decision::ranking::external::MAX_DIMENSIONS;
 use hale_model::ConfigDuration;
 use hale_model::port::port;
 use reqwest::Url;

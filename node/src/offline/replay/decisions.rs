@@ -2,9 +2,9 @@
 
 use crate::offline::recorded::{RecordedError, io_error};
 use hale_decision::actor::{BATCH, Endpoint};
-use hale_decision::external::{Cosines, Unusable, Vectors};
-use hale_decision::query::Query;
-use hale_decision::rank::{Ranker, Stage};
+use hale_decision::ranking::external::{Cosines, Unusable, Vectors};
+use hale_decision::ranking::query::Query;
+use hale_decision::ranking::{Ranker, Stage};
 use hale_decision::replay::{self, IncidentLine, Replay};
 use hale_node::config::embeddings::{EmbeddingsConfig, EmbeddingsError};
 use hale_node::config::{Config, ConfigError};

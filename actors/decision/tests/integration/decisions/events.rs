@@ -1,8 +1,8 @@
 //! An event pattern is the same evidence as a log pattern, but log text cannot satisfy it.
 
-use super::{Entry, Event, EventSource, Level, describe, event, incident_of, library};
-use hale_decision::evidence;
-use hale_decision::log_pattern::LogPattern;
+use super::{Entry, Event, EventSource, Level, Query, event, incident_of, library};
+use hale_decision::catalogue::log_pattern::LogPattern;
+use hale_decision::ranking::evidence;
 use hale_model::EventKind;
 use hale_playbooks::EventPattern;
 
@@ -28,7 +28,7 @@ fn an_event_counts_as_a_log_pattern_does_unless_a_log_line_imitates_it() {
         ..by_text.clone()
     };
     let evidence = |event: &Event, entry: &Entry| {
-        let query = describe::query(&incident_of(vec![], vec![event.clone()], vec![]));
+        let query = Query::from(&incident_of(vec![], vec![event.clone()], vec![]));
         evidence::of(&query)(entry)
     };
     assert_eq!(evidence(&reported, &by_kind).logs, 1);

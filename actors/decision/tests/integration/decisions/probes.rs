@@ -7,7 +7,7 @@ use hale_model::EventKind;
 fn a_decisive_probe_outweighs_text_and_is_never_skipped() {
     let (anomalies, events) = exhausted_pool();
     let incident = incident_of(anomalies, events, vec![]);
-    let query = describe::query(&incident);
+    let query = Query::from(&incident);
     let (reset, scale) = (
         "postgres_connection_pool_reset",
         "postgres_connection_pool_scale",
@@ -42,7 +42,7 @@ fn a_probe_timeout_needs_approval_unless_another_probe_matches() {
     let route_after = |findings: Vec<Finding>| {
         let ranking = ranking_after(ranker(), &incident, &[]);
         let found = [(ranking.playbooks[0].entry, findings)].into();
-        let ranking = ranker().diagnosed(&describe::query(&incident), ranking, found);
+        let ranking = ranker().diagnosed(&Query::from(&incident), ranking, found);
         decide_on(
             ranker(),
             &incident,

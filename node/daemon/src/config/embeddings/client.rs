@@ -4,7 +4,7 @@
 //! the key that they reject.
 
 use hale_decision::actor::{Answer, BATCH};
-use hale_decision::external::MAX_DIMENSIONS;
+use hale_decision::ranking::external::MAX_DIMENSIONS;
 use reqwest::header::HeaderMap;
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;

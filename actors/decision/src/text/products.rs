@@ -3,7 +3,6 @@
 //! A playbook for one product does not apply to another, however similar the wording. A service
 //! tag alone is a weak hint, because it often describes the host rather than the fault.
 
-use crate::words::Words;
 use hale_model::products::{self as table, PRODUCTS};
 use std::borrow::Cow;
 
@@ -173,9 +172,9 @@ fn may_be_name(first: &str, last: &str, length: usize) -> bool {
 
 /// Returns the products that the words mention, alone or within metric names (`mysql_up`,
 /// `KubePodNotReady`).
-pub fn named_among(words: &Words) -> Products {
-    let mut found: Products = words.iter().filter_map(named).collect();
-    for (one, other) in words.iter().zip(words.iter().skip(1)) {
+pub fn named_among<'w>(words: impl Iterator<Item = &'w str> + Clone) -> Products {
+    let mut found: Products = words.clone().filter_map(named).collect();
+    for (one, other) in words.clone().zip(words.skip(1)) {
         for between in ["", " "] {
             if may_be_name(one, other, one.len() + between.len() + other.len()) {
                 found.extend(named(&[one, between, other].concat()));
@@ -237,12 +236,12 @@ pub fn is_generic(service: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::words;
+    use crate::text::words;
 
     #[test]
     fn products_are_found_in_metric_names_and_in_prose() {
         let check = |text, expected: &[&str]| {
-            let mut found: Vec<_> = named_among(&words::split(text))
+            let mut found: Vec<_> = named_among(words::split(text).iter())
                 .iter()
                 .map(Product::name)
                 .collect();

@@ -1,13 +1,10 @@
-//! Ranks with the vectors of an external embedding model.
-//!
-//! The coefficients are fitted to the embedded model's cosines, and every model has its own scale.
-//! The external model therefore only orders the playbooks, which receive the embedded model's values
-//! in that order. This quantile normalisation (Bolstad et al., Bioinformatics 19(2), 2003) keeps
-//! every cosine within the calibrated range.
+//! Validates and stores the vectors of an external embedding model.
 
+pub use super::cosines::Cosines;
+
+use super::ranker::Ranker;
+use crate::catalogue::sentences;
 use crate::embed::Embedding;
-use crate::features::Similar;
-use crate::rank::{Ranker, sentences};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Limit on a vector's length. The library's vectors take about 9 kB per dimension.
@@ -43,10 +40,6 @@ pub enum Unusable {
 /// An external model's vectors of the library's texts, all of equal length.
 #[derive(Debug, Default)]
 pub struct Vectors(BTreeMap<String, Embedding>);
-
-/// An external model's similarity of one text to each entry's description and closest sentence.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Cosines(Vec<(f32, f32)>);
 
 impl Vectors {
     /// Returns the distinct texts of a library that have no vector yet.
@@ -100,30 +93,6 @@ impl Vectors {
     }
 }
 
-impl Cosines {
-    /// Redistributes the candidates' cosines in the external model's order.
-    pub(crate) fn reorder(&self, similar: &mut [(usize, Similar)]) {
-        redistribute(similar, |entry| self.0[entry].0, |s| &mut s.dense);
-        redistribute(similar, |entry| self.0[entry].1, |s| &mut s.sentence);
-    }
-}
-
-/// Ties keep the embedded model's order.
-fn redistribute(
-    similar: &mut [(usize, Similar)],
-    other: impl Fn(usize) -> f32,
-    own: impl Fn(&mut Similar) -> &mut f64,
-) {
-    let slots = similar.iter_mut().map(|(e, s)| (other(*e), own(s)));
-    let mut slots: Vec<(f32, &mut f64)> = slots.collect();
-    let mut values: Vec<f64> = slots.iter().map(|(_, own)| **own).collect();
-    values.sort_by(f64::total_cmp);
-    slots.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.total_cmp(b.1)));
-    for ((_, own), value) in slots.into_iter().zip(values) {
-        *own = value;
-    }
-}
-
 fn check_count(texts: usize, vectors: &[Vec<f32>]) -> Result<(), Unusable> {
     let vectors = vectors.len();
     let count = Unusable::Count { texts, vectors };
@@ -139,8 +108,8 @@ fn texts(ranker: &Ranker) -> BTreeSet<&str> {
 mod tests {
     use super::*;
     use crate::embed::Embedder;
-    use crate::query::Query;
-    use crate::rank::Ranking;
+    use crate::ranking::query::Query;
+    use crate::ranking::{Ranking, features::Similar};
     use proptest::prelude::*;
 
     fn ranker(descriptions: &[&str]) -> Ranker {

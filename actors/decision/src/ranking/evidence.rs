@@ -1,11 +1,11 @@
 //! Scores the observations that support a playbook: its signature's series and log lines, the
 //! service, the top consumers and its probes.
 
+use super::query::{Moved, Query};
 use crate::catalogue::Entry;
-use crate::log_pattern::Lines;
-use crate::products;
-use crate::query::{Moved, Query};
-use crate::words;
+use crate::catalogue::log_pattern::Lines;
+use crate::text::products;
+use crate::text::words;
 use hale_model::{Finding, SeriesKey, Severity};
 use hale_playbooks::SeriesPattern;
 

@@ -1,7 +1,8 @@
 //! The input of ranking: the text to embed and, separately, the exact signals.
 
-use crate::words::{self, Words};
-use hale_model::{Anomaly, Direction, Event, Severity};
+use crate::incident::describe::describe;
+use crate::text::words::{self, Words};
+use hale_model::{Anomaly, Direction, Event, EventSource, Incident, Severity};
 
 /// An anomalous series.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,6 +46,57 @@ pub struct Query {
     pub is_live: bool,
     /// Whether an alerting rule fires for it.
     pub is_alerted: bool,
+}
+
+impl From<&Incident> for Query {
+    fn from(incident: &Incident) -> Self {
+        let mut moved: Vec<Moved> = incident.anomalies.iter().map(Moved::from).collect();
+        // A failing check stands in for its series, which may not have a baseline yet.
+        let failing = incident
+            .events
+            .iter()
+            .filter(|e| e.source == EventSource::Health);
+        for event in failing {
+            let (metric, side) = match event.message.starts_with("health check ") {
+                true => ("health.up", Direction::Below),
+                false => ("check.state", Direction::Above),
+            };
+            if !moved.iter().any(|m| m.metric == metric) {
+                moved.push(Moved {
+                    metric: metric.to_owned(),
+                    direction: Some(side),
+                    severity: incident.severity,
+                });
+            }
+        }
+        let logs = incident
+            .events
+            .iter()
+            .flat_map(|e| [e.template.clone(), e.message.clone()]);
+        let structured = incident.events.iter().filter(|e| e.kind.is_structured());
+        Self {
+            text: describe(incident),
+            service: incident
+                .service
+                .as_ref()
+                .map(|s| s.as_str().to_owned())
+                .or_else(|| incident.tags.get("service").cloned()),
+            is_own_service: incident.service.is_some(),
+            moved,
+            events: structured.cloned().collect(),
+            logs: logs.filter(|l| !l.is_empty()).collect(),
+            consumers: incident
+                .top_consumers
+                .iter()
+                .map(|c| c.text.clone())
+                .collect(),
+            is_live: true,
+            is_alerted: incident
+                .events
+                .iter()
+                .any(|e| e.source == EventSource::Alert),
+        }
+    }
 }
 
 impl Query {

@@ -1,7 +1,7 @@
 //! BM25 over the words of playbooks: finds the exact terms that vectors blur (Robertson and
 //! Zaragoza, "The Probabilistic Relevance Framework: BM25 and Beyond", 2009).
 
-use crate::words::{self, Words};
+use crate::text::words::{self, Words};
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 /// Term frequency saturation.

@@ -1,22 +1,21 @@
 //! Ranks a library: retrieves dense and lexical candidates, scores their features with a conditional
 //! logit, and applies a softmax.
 
-use crate::catalogue::Entry;
-use crate::coefficients::{Coefficients, Support};
-use crate::confidence;
+use super::candidates::{Candidate, MIN_FAST_CONFIDENCE, Ranking, Stage};
+use super::coefficients::{CALIBRATION, Support};
+use super::cosines::Cosines;
+use super::equivalence;
+use super::evidence::{self, Evidence};
+use super::features::{self, PreparedQuery, Similar};
+use super::index::Index;
+use super::lexical::Lexical;
+use super::profiles::Profiles;
+use super::query::Query;
+use crate::catalogue::{Entry, sentences};
 use crate::embed::{Embedder, Embedding, Projections};
-use crate::equivalence;
-use crate::evidence::{self, Evidence};
-use crate::external::Cosines;
-use crate::features::{self, Features, PreparedQuery, Similar};
-use crate::index::Index;
-use crate::lexical::Lexical;
-use crate::products::{self, Product, Products};
-use crate::profiles::Profiles;
-use crate::query::Query;
-use crate::words;
+use crate::text::products::{self, Product, Products};
+use crate::text::words;
 use hale_model::Finding;
-use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,47 +35,6 @@ const MAX_UNPROBED_SHARE: f64 = 0.12;
 /// The number of candidates that each search adds to the shortlist.
 const SHORTLIST: usize = 64;
 
-/// Confidence above which first-stage ranking is enough. Measured to be as accurate there as the
-/// embedding model is for unattended runs.
-const MIN_FAST_CONFIDENCE: f64 = 0.995;
-
-/// The ranker that produced a ranking.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Stage {
-    /// First-stage ranking by single words and non-text features: tens of microseconds.
-    #[serde(rename = "glance")]
-    Fast,
-    /// Ranking of the whole text by the embedding model: a few milliseconds.
-    Embedding,
-}
-
-impl Stage {
-    /// Returns the coefficients that were fitted for this stage.
-    pub fn coefficients(self) -> &'static Coefficients {
-        match self {
-            Self::Fast => Coefficients::first_stage(),
-            Self::Embedding => Coefficients::embedded(),
-        }
-    }
-
-    /// Returns the name of the model, for operators.
-    pub const fn reader(self) -> &'static str {
-        match self {
-            Self::Fast => "first-stage ranking (keywords)",
-            Self::Embedding => crate::embed::MODEL_NAME,
-        }
-    }
-
-    /// Returns the feature that determines the closest description.
-    const fn closeness_feature(self) -> &'static str {
-        match self {
-            Self::Fast => "learned",
-            Self::Embedding => "dense_sentence",
-        }
-    }
-}
-
 /// An indexed library.
 #[derive(Debug)]
 pub struct Ranker {
@@ -90,64 +48,6 @@ pub struct Ranker {
     products: Products,
     index: Index,
     lexical: Lexical,
-}
-
-/// An entry with its features and evidence.
-#[derive(Debug, Clone, Default)]
-pub struct Candidate {
-    /// The entry's index.
-    pub entry: usize,
-    /// How well it matches the text.
-    pub features: Features,
-    /// How well it matches the host's signals.
-    pub evidence: Evidence,
-    /// What its probes found.
-    pub findings: Vec<Finding>,
-    /// Its share of the softmax over all candidates.
-    pub probability: f64,
-}
-
-impl Candidate {
-    /// Returns whether a strong probe supports it.
-    pub(crate) fn has_strong_match(&self) -> bool {
-        self.findings
-            .iter()
-            .any(|f| f.is_strong && f.found == Some(true))
-    }
-
-    /// Returns whether it lacks a program and might otherwise have been chosen instead of `first`.
-    pub(crate) fn lacks_only_programs(&self, first: &Self, stage: Stage) -> bool {
-        let before_probes = |k: &Self| k.score(stage) - k.evidence.probes;
-        let mut others = self.findings.iter().filter(|f| !f.is_unmet_requirement());
-        let is_refuted = others.any(|f| f.is_strong && f.found == Some(false));
-        self.findings.iter().any(Finding::is_unmet_requirement)
-            && !is_refuted
-            && (self.has_strong_match() || before_probes(self) >= before_probes(first))
-    }
-
-    /// Returns its score in log-odds.
-    fn score(&self, stage: Stage) -> f64 {
-        stage.coefficients().score(&self.features) + self.evidence.score()
-    }
-}
-
-/// The ordered candidates and the inputs of the first playbook's confidence.
-#[derive(Debug, Clone)]
-pub struct Ranking {
-    /// The stage that produced it.
-    pub stage: Stage,
-    /// The playbooks, best first.
-    pub playbooks: Vec<Candidate>,
-    /// The escalation classes, best first.
-    pub escalations: Vec<Candidate>,
-    /// The calibration's inputs, in the order of [`crate::coefficients::CALIBRATION`].
-    pub calibration_inputs: [f64; crate::coefficients::CALIBRATION.len()],
-    /// Whether no other unrefuted playbook has a closer sentence or, in the first stage, description.
-    pub is_nearest_by_sentence: bool,
-    /// Whether the first playbook is for another product than the incident's.
-    pub is_other_product: bool,
-    /// A phrase that reports damage which a run could make worse.
-    pub danger: Option<&'static str>,
 }
 
 impl Ranker {
@@ -495,20 +395,6 @@ impl Ranker {
     }
 }
 
-impl Ranking {
-    /// Returns whether the confidence is high enough to skip the embedding model.
-    pub fn is_conclusive(&self) -> bool {
-        confidence::similarity_of_first(self, false) >= MIN_FAST_CONFIDENCE
-    }
-
-    /// Returns whether probes confirm a first-stage ranking.
-    pub fn is_confirmed(&self) -> bool {
-        let first = self.playbooks.first();
-        self.is_conclusive()
-            && first.is_some_and(|f| f.evidence.found > 0 && !f.evidence.is_refuted)
-    }
-}
-
 /// Scores the candidates. If a log line and a probe support the best one, the lines are explained
 /// away (Pearl, Probabilistic Reasoning in Intelligent Systems, 1988, section 2.2.4) and no longer
 /// support refuted candidates. This never changes which candidate is best.
@@ -542,14 +428,6 @@ fn best_first(candidates: &mut [Candidate]) -> Vec<Candidate> {
         .collect()
 }
 
-/// Returns the sentences of a description that are long enough to be meaningful.
-pub(crate) fn sentences(text: &str) -> impl Iterator<Item = &str> {
-    text.split(['.', ';', ':'])
-        .map(str::trim)
-        .filter(|s| s.len() >= 24)
-        .take(6)
-}
-
 /// Returns whether no candidate that `counts` has a higher value of a feature than the first.
 fn leads(playbooks: &[Candidate], name: &str, counts: impl Fn(&Candidate) -> bool) -> bool {
     let of = |k: &Candidate| k.features[features::index_of(name)];
@@ -574,7 +452,7 @@ fn calibration_inputs(
     danger: Option<&str>,
     playbooks: &[f64],
     escalations: &[f64],
-) -> [f64; crate::coefficients::CALIBRATION.len()] {
+) -> [f64; CALIBRATION.len()] {
     if playbooks.is_empty() {
         return Default::default();
     }

@@ -1,9 +1,9 @@
 //! The features that `hale why` shows. Each is from 0 to 1, except `learned`, which is in log-odds.
 
-use crate::products::{self, Product, Products};
-use crate::profiles::{Profile, Profiles, Shared};
-use crate::query::Query;
-use crate::words::{self, Words};
+use super::profiles::{Profile, Profiles, Shared};
+use super::query::Query;
+use crate::text::products::{self, Product, Products};
+use crate::text::words::{self, Words};
 
 /// The names of the features, in the order of the coefficients.
 pub const NAMES: [&str; 15] = [
@@ -58,7 +58,7 @@ impl PreparedQuery {
         let moved = query.moved.iter().map(|m| words::split(&m.metric));
         let moved: Vec<Words> = moved.collect();
         let named = std::iter::once(&words).chain(&moved);
-        let named = named.map(products::named_among);
+        let named = named.map(|words| products::named_among(words.iter()));
         let products: Products = named.flat_map(Products::iter).collect();
         let search_terms = if search_text == query.text {
             words.terms()

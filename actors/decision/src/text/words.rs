@@ -1,6 +1,6 @@
 //! Normalizes text for comparison: splits metric names, stems words and drops stop words.
 
-use crate::products;
+use crate::text::products;
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::cell::LazyCell;
 

@@ -1,10 +1,10 @@
 //! Decides when outstanding probes can be skipped: if no result of theirs could change the chosen
 //! playbook, or lower the confidence by more than 0.01.
 
+use super::candidates::Ranking;
+use super::query::Query;
+use super::ranker::Ranker;
 use crate::catalogue::Entry;
-use crate::confidence::similarity_of_first;
-use crate::query::Query;
-use crate::rank::{Ranker, Ranking};
 use hale_model::{EarlyStop, Finding, PlaybookName};
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -48,7 +48,7 @@ where
         };
         let is_supported = first.evidence.found > 0 && !first.evidence.is_refuted;
         let lead = worst_first.probability - others.first().map_or(0.0, |k| k.probability);
-        let [confidence, worst_confidence] = [&now, &worst].map(|r| similarity_of_first(r, true));
+        let [confidence, worst_confidence] = [&now, &worst].map(|r| r.similarity_of_first(true));
         is_supported
             && !open.contains(&first.entry)
             && worst_first.entry == first.entry

@@ -1,10 +1,10 @@
 //! Inverted indexes from terms, services and metrics to entries. Unrelated entries cost little.
 
+use super::lexical::Lexical;
+use super::query::Moved;
 use crate::catalogue::Entry;
-use crate::lexical::Lexical;
-use crate::products::{self, Products};
-use crate::query::Moved;
-use crate::words;
+use crate::text::products::{self, Products};
+use crate::text::words;
 use hale_playbooks::SeriesPattern;
 use rustc_hash::FxHashMap;
 

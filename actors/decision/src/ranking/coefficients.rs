@@ -1,7 +1,7 @@
 //! The weights of the conditional logit and of the calibration. `model/fit.py` writes them, with a
 //! version and a reliability table.
 
-use crate::features::{self, Features};
+use super::features::{self, Features};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -94,13 +94,13 @@ impl Coefficients {
     /// Returns the coefficients for ranking with the embedding model.
     pub fn embedded() -> &'static Self {
         static FITTED: OnceLock<Coefficients> = OnceLock::new();
-        FITTED.get_or_init(|| Self::read(include_str!("../model/coefficients.json")))
+        FITTED.get_or_init(|| Self::read(include_str!("../../model/coefficients.json")))
     }
 
     /// Returns the coefficients for first-stage ranking.
     pub fn first_stage() -> &'static Self {
         static FITTED: OnceLock<Coefficients> = OnceLock::new();
-        FITTED.get_or_init(|| Self::read(include_str!("../model/glance.json")))
+        FITTED.get_or_init(|| Self::read(include_str!("../../model/glance.json")))
     }
 
     fn read(text: &str) -> Self {
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn the_committed_coefficients_cover_every_feature() {
-        let text = include_str!("../model/coefficients.json");
+        let text = include_str!("../../model/coefficients.json");
         let file: CoefficientsFile = serde_json::from_str(text).unwrap();
         assert!(
             features::NAMES

@@ -2,9 +2,8 @@
 //! describes only the fault: hosts, tags, sigma and trend make all incidents look alike, which was
 //! measured to cost a tenth of the correct matches.
 
-use crate::query::{Moved, Query};
-use crate::words;
-use hale_model::{Anomaly, Direction, Event, EventSource, Incident, ServiceName, Severity};
+use crate::text::words;
+use hale_model::{Anomaly, Direction, Event, Incident, ServiceName, Severity};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -109,56 +108,6 @@ fn event_in_words(event: &Event) -> String {
     };
     let cut = text.floor_char_boundary(MAX_EVENT_BYTES);
     words::without_variables(&text[..cut])
-}
-
-/// Builds the ranking query for an incident.
-pub fn query(incident: &Incident) -> Query {
-    let mut moved: Vec<Moved> = incident.anomalies.iter().map(Moved::from).collect();
-    // A failing check stands in for its series, which may not have a baseline yet.
-    let failing = incident
-        .events
-        .iter()
-        .filter(|e| e.source == EventSource::Health);
-    for event in failing {
-        let (metric, side) = match event.message.starts_with("health check ") {
-            true => ("health.up", Direction::Below),
-            false => ("check.state", Direction::Above),
-        };
-        if !moved.iter().any(|m| m.metric == metric) {
-            moved.push(Moved {
-                metric: metric.to_owned(),
-                direction: Some(side),
-                severity: incident.severity,
-            });
-        }
-    }
-    let logs = incident
-        .events
-        .iter()
-        .flat_map(|e| [e.template.clone(), e.message.clone()]);
-    let structured = incident.events.iter().filter(|e| e.kind.is_structured());
-    Query {
-        text: describe(incident),
-        service: incident
-            .service
-            .as_ref()
-            .map(|s| s.as_str().to_owned())
-            .or_else(|| incident.tags.get("service").cloned()),
-        is_own_service: incident.service.is_some(),
-        moved,
-        events: structured.cloned().collect(),
-        logs: logs.filter(|l| !l.is_empty()).collect(),
-        consumers: incident
-            .top_consumers
-            .iter()
-            .map(|c| c.text.clone())
-            .collect(),
-        is_live: true,
-        is_alerted: incident
-            .events
-            .iter()
-            .any(|e| e.source == EventSource::Alert),
-    }
 }
 
 /// Returns an incident's title: its failing downstream, if known, and its most severe signal.

@@ -3,8 +3,8 @@
 //! Confidence is the probability that the remedy is right. If several playbooks would restart the
 //! same service, it does not matter which diagnosis is correct, so the first gets their shares.
 
+use super::candidates::Candidate;
 use crate::catalogue::Entry;
-use crate::rank::Candidate;
 use hale_playbooks::Remedy;
 
 /// A competitor with this fraction of a playbook's share keeps it from running unattended.

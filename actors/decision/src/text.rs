@@ -1,0 +1,4 @@
+//! Text analysis that correlation, embedding and ranking share.
+
+pub mod products;
+pub mod words;
