@@ -2,8 +2,8 @@
 //! change its result. A gate's value is shown to operators on its own, so it names its subject.
 
 use super::{GateInput, ProbeStatus};
-use crate::ranking::KINDS_NEEDED;
 use crate::ranking::evidence::is_measured_by;
+use crate::ranking::{Candidate, KINDS_NEEDED};
 use hale_model::{
     Anomaly, Confidence, Event, EventKind, EventSource, Finding, Gate, Incident, IncidentState,
     Level, Route, SeriesKey, Timestamp,
@@ -51,20 +51,24 @@ fn gate(
     on_failure: Route,
     name: &str,
     passed: bool,
-    value: String,
-    needed: String,
-    flip: String,
+    value: impl Into<String>,
+    needed: impl Into<String>,
+    flip: impl Into<String>,
 ) -> (Route, Gate) {
-    (
-        on_failure,
-        Gate {
-            name: name.into(),
-            passed,
-            value,
-            needed,
-            flip,
-        },
-    )
+    let gate = Gate {
+        name: name.into(),
+        passed,
+        value: value.into(),
+        needed: needed.into(),
+        flip: flip.into(),
+    };
+    (on_failure, gate)
+}
+
+impl GateInput<'_> {
+    fn first(&self) -> Option<&Candidate> {
+        self.ranking.playbooks.first()
+    }
 }
 
 fn open(g: &GateInput<'_>) -> (Route, Gate) {
@@ -75,14 +79,7 @@ fn open(g: &GateInput<'_>) -> (Route, Gate) {
         "the incident is resolved"
     };
     let flip = "a recurrence opens a new incident";
-    gate(
-        Route::Escalate,
-        "open",
-        passed,
-        value.into(),
-        "open".into(),
-        flip.into(),
-    )
+    gate(Route::Escalate, "open", passed, value, "open", flip)
 }
 
 fn library(g: &GateInput<'_>) -> (Route, Gate) {
@@ -93,8 +90,8 @@ fn library(g: &GateInput<'_>) -> (Route, Gate) {
         "library",
         n > 0,
         format!("{n} playbooks are candidates"),
-        "at least 1".into(),
-        flip.into(),
+        "at least 1",
+        flip,
     )
 }
 
@@ -133,7 +130,7 @@ fn confidence_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
 }
 
 fn person(g: &GateInput<'_>) -> (Route, Gate) {
-    let first = g.ranking.playbooks.first().map_or(0.0, |c| c.probability);
+    let first = g.first().map_or(0.0, |c| c.probability);
     let person = g.ranking.escalations.first();
     let passed = person.is_none_or(|p| p.probability < first);
     let value = person.map_or_else(
@@ -152,17 +149,12 @@ fn person(g: &GateInput<'_>) -> (Route, Gate) {
         passed,
         value,
         format!("below the playbook's score of {first:.2}"),
-        flip.into(),
+        flip,
     )
 }
 
 fn evidence(g: &GateInput<'_>) -> (Route, Gate) {
-    let e = g
-        .ranking
-        .playbooks
-        .first()
-        .map(|c| c.evidence)
-        .unwrap_or_default();
+    let e = g.first().map(|c| c.evidence).unwrap_or_default();
     let value = format!(
         "{} of 5 kinds of evidence (series: {}, events and log lines: {}, service: {}, top consumer: {}, probes: {})",
         e.kinds(),
@@ -179,7 +171,7 @@ fn evidence(g: &GateInput<'_>) -> (Route, Gate) {
         e.kinds() >= KINDS_NEEDED,
         value,
         format!("at least {KINDS_NEEDED} kinds"),
-        flip.into(),
+        flip,
     )
 }
 
@@ -203,7 +195,7 @@ pub(crate) fn readings(incident: &Incident) -> Vec<(SeriesKey, Timestamp)> {
 
 /// Describes how the first playbook's fault was measured, if it was.
 pub(super) fn measurement(g: &GateInput<'_>) -> Option<String> {
-    let first = g.ranking.playbooks.first()?;
+    let first = g.first()?;
     let entry = &g.entries[first.entry];
     let mut events = g.incident.events.iter().filter(|e| e.level >= Level::Error);
     let of_events = events.find_map(|event| match event.source {
@@ -261,14 +253,14 @@ fn measured(g: &GateInput<'_>) -> (Route, Gate) {
             || none.into(),
             |how| format!("the fault was measured by {how}"),
         ),
-        "a failing check, a unit's state, a metric or a probe".into(),
-        flip.into(),
+        "a failing check, a unit's state, a metric or a probe",
+        flip,
     )
 }
 
 /// A strong probe outweighs any text similarity.
 fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
-    let first = g.ranking.playbooks.first();
+    let first = g.first();
     let findings = first.map_or(&[][..], |c| c.findings.as_slice());
     let against = findings
         .iter()
@@ -316,8 +308,8 @@ fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
         DIAGNOSIS,
         is_open,
         value,
-        "no probe timeout and no contradicting strong probe".into(),
-        flip.into(),
+        "no probe timeout and no contradicting strong probe",
+        flip,
     )
 }
 
@@ -332,9 +324,9 @@ fn product(g: &GateInput<'_>) -> (Route, Gate) {
         Route::Ask,
         "product",
         !g.ranking.is_other_product,
-        value.into(),
-        "a playbook for this product".into(),
-        flip.into(),
+        value,
+        "a playbook for this product",
+        flip,
     )
 }
 
@@ -348,8 +340,8 @@ fn danger(g: &GateInput<'_>) -> (Route, Gate) {
             || "no damage is mentioned".to_owned(),
             |words| format!("the incident mentions \"{words}…\", which a run could make worse"),
         ),
-        "no mention of damage that a run could make worse".into(),
-        "an incident that does not mention it".into(),
+        "no mention of damage that a run could make worse",
+        "an incident that does not mention it",
     )
 }
 
@@ -366,15 +358,15 @@ fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
         Route::Ask,
         "nearest",
         is_distinguished,
-        value.to_owned(),
-        "the closest description, or a supporting log line or strong probe".into(),
-        "a more specific description, or a probe that distinguishes the playbooks".into(),
+        value,
+        "the closest description, or a supporting log line or strong probe",
+        "a more specific description, or a probe that distinguishes the playbooks",
     )
 }
 
 /// Returns whether a feature that counts against the first candidate is set.
 fn is_set(g: &GateInput<'_>, feature: &str) -> bool {
-    let first = g.ranking.playbooks.first();
+    let first = g.first();
     first.is_some_and(|first| first.features[crate::ranking::features::index_of(feature)] > 0.0)
 }
 
@@ -390,9 +382,9 @@ fn not_when(g: &GateInput<'_>) -> (Route, Gate) {
         Route::Escalate,
         "not_when",
         !hit,
-        value.into(),
-        "no `not_when` match".into(),
-        flip.into(),
+        value,
+        "no `not_when` match",
+        flip,
     )
 }
 
@@ -408,9 +400,9 @@ fn direction(g: &GateInput<'_>) -> (Route, Gate) {
         Route::Escalate,
         "direction",
         !against,
-        value.into(),
-        "the signature's direction".into(),
-        flip.into(),
+        value,
+        "the signature's direction",
+        flip,
     )
 }
 
@@ -433,7 +425,7 @@ fn runner_up(g: &GateInput<'_>) -> (Route, Gate) {
         lead >= g.policy.lead,
         value,
         format!("a lead of {:.2}", g.policy.lead),
-        flip.into(),
+        flip,
     )
 }
 
@@ -459,30 +451,19 @@ fn known_long_enough(g: &GateInput<'_>) -> (Route, Gate) {
             incident.events.len()
         ),
         format!("{needed} s of history, an event, or a value at its limit"),
-        "wait, or lower `learn_first` under `[decision]`".into(),
+        "wait, or lower `learn_first` under `[decision]`",
     )
 }
 
 fn idempotent(g: &GateInput<'_>) -> (Route, Gate) {
-    let yes = g
-        .ranking
-        .playbooks
-        .first()
-        .is_none_or(|c| g.entries[c.entry].idempotent);
+    let yes = g.first().is_none_or(|c| g.entries[c.entry].idempotent);
     let value = if yes {
         "the playbook is idempotent"
     } else {
         "the playbook is not idempotent"
     };
     let flip = "a playbook that is safe to run twice";
-    gate(
-        Route::Ask,
-        "idempotent",
-        yes,
-        value.into(),
-        "idempotent".into(),
-        flip.into(),
-    )
+    gate(Route::Ask, "idempotent", yes, value, "idempotent", flip)
 }
 
 /// A fault that keeps recurring has a cause that no playbook fixes. The operator is asked to find
@@ -491,19 +472,16 @@ fn root_cause(g: &GateInput<'_>) -> (Route, Gate) {
     let (times, limit) = (g.incident.recurrence_30d, g.policy.root_cause_after);
     gate(
         Route::Ask,
-ROOT_CAUSE,
+        ROOT_CAUSE,
         limit == 0 || times < limit,
         format!("{times} similar incidents in the previous 30 days"),
         format!("fewer than {limit}"),
-        "fix the cause and run `hale note close`, or raise `root_cause_after` under `[decision.autonomy]`"
-            .into(),
+        "fix the cause and run `hale note close`, or raise `root_cause_after` under `[decision.autonomy]`",
     )
 }
 
 fn level(g: &GateInput<'_>) -> (Route, Gate) {
     let of_playbook = g
-        .ranking
-        .playbooks
         .first()
         .map_or(Route::Execute, |c| g.entries[c.entry].max_route);
     let allowed = of_playbook.min(g.policy.max_route);
@@ -519,8 +497,8 @@ fn level(g: &GateInput<'_>) -> (Route, Gate) {
         LEVEL,
         allowed == Route::Execute,
         describe_level(allowed, why),
-        "execute".into(),
-        flip.into(),
+        "execute",
+        flip,
     )
 }
 
@@ -547,7 +525,7 @@ fn frozen(g: &GateInput<'_>) -> (Route, Gate) {
         "frozen",
         g.policy.frozen.is_none(),
         value,
-        "not frozen".into(),
-        "`hale thaw`".into(),
+        "not frozen",
+        "`hale thaw`",
     )
 }

@@ -66,7 +66,7 @@ pub struct Reliability {
 }
 
 /// The file format. Values are keyed by name, so that a version mismatch can be detected.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct CoefficientsFile {
     /// The version of the fit.
     pub version: String,
@@ -103,37 +103,9 @@ impl Coefficients {
         FITTED.get_or_init(|| Self::read(include_str!("../../model/glance.json")))
     }
 
+    /// Parses a file. An invalid one counts as empty, which escalates everything.
     fn read(text: &str) -> Self {
-        serde_json::from_str(text).map_or_else(
-            |_| Self::zero_confidence(),
-            |file: CoefficientsFile| Self::from(&file),
-        )
-    }
-
-    /// Takes weights in the order of [`features::NAMES`] and slopes in that of [`CALIBRATION`].
-    pub fn new(
-        version: String,
-        weights: Features,
-        intercept: f64,
-        slopes: [f64; CALIBRATION.len()],
-    ) -> Self {
-        Self {
-            version,
-            weights,
-            intercept,
-            slopes,
-            reliability: vec![],
-        }
-    }
-
-    /// Returns coefficients that escalate everything. They replace an unreadable file.
-    fn zero_confidence() -> Self {
-        Self::new(
-            "none".into(),
-            [0.0; features::NAMES.len()],
-            -10.0,
-            [0.0; CALIBRATION.len()],
-        )
+        Self::from(&serde_json::from_str::<CoefficientsFile>(text).unwrap_or_default())
     }
 
     /// Returns the score of the conditional logit.
@@ -186,7 +158,11 @@ mod tests {
     fn the_discount_lowers_borderline_confidence_and_preserves_order() {
         let mut slopes = [0.0; CALIBRATION.len()];
         slopes[0] = 1.0;
-        let plain = Coefficients::new(String::new(), [0.0; features::NAMES.len()], 0.0, slopes);
+        let plain = Coefficients {
+            intercept: 0.0,
+            slopes,
+            ..Coefficients::read("")
+        };
         let reported = |z: f64, support| {
             let mut calibration_inputs = [0.0; CALIBRATION.len()];
             calibration_inputs[0] = z;
@@ -240,8 +216,7 @@ mod tests {
     fn unreadable_coefficients_give_no_confidence() {
         let calibration_inputs = [6.0; CALIBRATION.len()];
         assert!(
-            Coefficients::zero_confidence().calibrate(&calibration_inputs, Support::Observations)
-                < 0.01
+            Coefficients::read("{").calibrate(&calibration_inputs, Support::Observations) < 0.01
         );
     }
 }

@@ -43,8 +43,6 @@ pub struct Evidence {
     pub consumer: bool,
     /// How many of its probes matched.
     pub found: u32,
-    /// How many did not.
-    pub missed: u32,
     /// The log-likelihood ratio of the probe results.
     pub probes: f64,
     /// Whether a strong probe contradicts it.
@@ -82,7 +80,7 @@ impl Evidence {
 
     /// Replaces the probe results.
     pub fn diagnosed(&mut self, entry: &Entry, findings: &[Finding]) {
-        (self.found, self.missed, self.probes, self.is_refuted) = (0, 0, 0.0, false);
+        (self.found, self.probes, self.is_refuted) = (0, 0.0, false);
         for finding in findings {
             let (fits, mismatch) = if finding.is_strong { STRONG } else { WEAK };
             match finding.found {
@@ -91,7 +89,6 @@ impl Evidence {
                     self.probes += fits;
                 }
                 Some(false) => {
-                    self.missed += 1;
                     self.probes += mismatch;
                     self.is_refuted |= finding.is_strong;
                 }

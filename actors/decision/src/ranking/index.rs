@@ -57,16 +57,6 @@ impl Index {
         Self { entries, graph }
     }
 
-    /// How many entries there are.
-    pub fn len(&self) -> usize {
-        self.entries.len()
-    }
-
-    /// Whether there are none.
-    pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
-    }
-
     /// Returns the `k` nearest entries with their exact cosines, nearest first. Ties keep their
     /// order.
     pub fn nearest(&self, query: &Embedding, k: usize) -> Vec<(usize, f32)> {
