@@ -1,90 +1,69 @@
-//! The actor with real tasks: rounds in, decisions out, and a restart in between.
+//! The actor with real tasks and paused time. Tokio advances that time only when no task can run,
+//! including those on the blocking pool, so every sleep first lets all pending work finish.
 
-use crate::common::{cycle, exhausted_pool, unhealthy_service};
+use crate::common::{
+    anomaly, consumer, cycle, event, exhausted_pool, library, runaway_log, unhealthy_service,
+};
 use hale_decision::actor::{
     Arguments, Decided, DecisionActor, DiagnosisAsked, Kept, Message, Ports,
 };
+use hale_decision::catalogue::Entry;
 use hale_decision::confidence::Policy;
 use hale_decision::incident::{Change, Settings};
+use hale_decision::schedule::Why;
 use hale_model::ledger::History;
 use hale_model::port::port;
 use hale_model::{
-    Diagnosis, Digest, EventSource, Finding, Incident, IncidentState, Level, Observed,
+    Anomaly, Diagnosis, Event, EventSource, Finding, IncidentId, IncidentState, Level, Observed,
     PlaybookName, Route,
 };
-use hale_playbooks::{Playbook, Proof, ScopeKind, Signature};
-use ractor::{Actor, ActorRef, call_t};
+use ractor::{Actor, ActorRef, call};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
-const WITHIN_MS: u64 = 20_000;
+const POOL_RESET: &str = "postgres_connection_pool_reset";
 
-fn playbooks() -> Vec<Playbook> {
-    let playbook = |entry: hale_decision::catalogue::Entry| Playbook {
-        name: entry.name,
-        version: entry.version,
-        description: entry.description,
-        tags: vec![],
-        summary: None,
-        alias_of: None,
-        obsolete_parameters: vec![],
-        requires: vec![],
-        impact: hale_playbooks::Impact::Routine,
-        remedy: entry.remedy,
-        idempotent: true,
-        services: entry.services,
-        aliases: entry.aliases,
-        not_when: entry.not_when,
-        signature: Signature {
-            series: entry.series,
-            events: entry.events,
-            logs: entry.logs.iter().map(|r| r.as_str().to_owned()).collect(),
-        },
-        max_route: Route::Execute,
-        scope: ScopeKind::Service,
-        max_duration: Duration::from_secs(60),
-        proof: Proof::Proven,
-        target: vec![],
-        diagnose: vec![],
-        parameters: vec![],
-        pre_execution_checks: vec![],
-        steps: vec![],
-        verification: vec![],
-        rollback: vec![],
-        no_rollback_reason: None,
-        references: vec![],
-        digest: Digest::ZERO,
-    };
-    crate::common::library().into_iter().map(playbook).collect()
+#[derive(Clone, Default)]
+struct Setup {
+    disk: Arc<Mutex<BTreeMap<String, Vec<u8>>>>,
+    policy: Policy,
+    /// If set, each ledger query waits for a permit.
+    ledger: Option<Arc<Semaphore>>,
+    /// The playbooks whose strong probe matches.
+    matching: &'static [&'static str],
 }
 
-type Disk = Arc<Mutex<BTreeMap<String, Vec<u8>>>>;
-
-struct House {
+struct Node {
     actor: ActorRef<Message>,
     decided: mpsc::Receiver<Decided>,
     changed: mpsc::Receiver<Change>,
 }
 
-async fn house(disk: Disk, policy: Policy) -> House {
-    house_behind(disk, policy, Arc::new(Semaphore::new(1 << 20))).await
+async fn advance(seconds: u64) {
+    tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
 
-/// One whose ledger answers a question for each permit.
-async fn house_behind(disk: Disk, policy: Policy, door: Arc<Semaphore>) -> House {
-    house_that_shows(disk, policy, door, &[]).await
+/// Waits until the actor and its evaluations are idle.
+async fn settle() {
+    tokio::time::sleep(Duration::from_millis(1)).await;
 }
 
-/// One where a probe of each of these playbooks finds what it is for.
-async fn house_that_shows(
-    disk: Disk,
-    policy: Policy,
-    door: Arc<Semaphore>,
-    shown: &'static [&'static str],
-) -> House {
-    let find = move |asked: DiagnosisAsked| {
+async fn start(setup: Setup) -> Node {
+    let Setup {
+        disk,
+        policy,
+        ledger,
+        matching,
+    } = setup;
+    let ledger = ledger.unwrap_or_else(|| Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)));
+    let with_probes = |entry| Entry {
+        has_probes: true,
+        ..entry
+    };
+    let find = move |request: DiagnosisAsked| {
         let finding = Finding {
             probe: "its_state".into(),
             found: Some(true),
@@ -95,8 +74,8 @@ async fn house_that_shows(
             facts: Default::default(),
             took_ms: 1,
         };
-        let found = asked.playbooks.into_iter();
-        let found = found.filter(|name| shown.contains(&name.as_str()));
+        let found = request.playbooks.into_iter();
+        let found = found.filter(|name| matching.contains(&name.as_str()));
         Diagnosis {
             found: found.map(|name| (name, vec![finding.clone()])).collect(),
             share: None,
@@ -118,18 +97,18 @@ async fn house_that_shows(
         }),
         history: port(|_: (PlaybookName, _)| async { History::default() }),
         policy: port(move |_| {
-            let (policy, door) = (policy.clone(), Arc::clone(&door));
+            let (policy, ledger) = (policy.clone(), Arc::clone(&ledger));
             async move {
-                door.acquire().await.unwrap().forget();
+                ledger.acquire().await.unwrap().forget();
                 policy
             }
         }),
-        diagnose: port(move |asked| {
-            let found = find(asked);
+        diagnose: port(move |request| {
+            let found = find(request);
             async { Some(found) }
         }),
         consumers: port(|_| async {
-            vec![crate::common::consumer(
+            vec![consumer(
                 "connections",
                 "application checkout 89 connections",
             )]
@@ -152,463 +131,323 @@ async fn house_that_shows(
     let arguments = Arguments {
         settings: Settings::default(),
         software: BTreeMap::new(),
-        playbooks: playbooks().iter().map(Into::into).collect(),
+        playbooks: library().into_iter().map(with_probes).collect(),
         endpoint: None,
         ports,
     };
     let (actor, _) = Actor::spawn(None, DecisionActor, arguments).await.unwrap();
-    House {
+    Node {
         actor,
         decided,
         changed,
     }
 }
 
-impl House {
-    async fn observe(&self, observed: Observed) {
-        call_t!(
-            self.actor,
-            |reply| Message::Observe(Box::new(observed), reply),
-            WITHIN_MS
-        )
-        .unwrap();
+impl Node {
+    async fn send(&self, message: Message) {
+        self.actor.cast(message).unwrap();
+        settle().await;
     }
 
-    async fn next_decision(&mut self) -> Decided {
-        tokio::time::timeout(Duration::from_millis(WITHIN_MS), self.decided.recv())
-            .await
+    async fn observe(&self, observed: Observed) {
+        call!(self.actor, Message::Observe, Box::new(observed)).unwrap();
+        settle().await;
+    }
+
+    async fn cycles(&self, seconds: Range<i64>, anomalies: &[Anomaly], events: &[Event]) {
+        for second in seconds {
+            let observed = cycle(second, anomalies.to_vec(), events.to_vec());
+            self.observe(observed).await;
+        }
+    }
+
+    async fn why(&self, id: &IncidentId) -> Why {
+        call!(self.actor, Message::Why, id.clone())
             .unwrap()
             .unwrap()
+    }
+
+    /// Returns the next decision, which must already be published.
+    #[track_caller]
+    fn expect(&mut self, route: Route) -> Decided {
+        let decided = self.decided.try_recv().unwrap();
+        let decision = &decided.decision;
+        assert_eq!(decision.route, route, "{}", decision.rationale);
+        decided
+    }
+
+    #[track_caller]
+    fn expect_run(&mut self, playbook: &str) -> IncidentId {
+        let Decided { incident, decision } = self.expect(Route::Execute);
+        assert_eq!(decision.chosen().unwrap().playbook.as_str(), playbook);
+        incident.id
+    }
+
+    #[track_caller]
+    fn expect_nothing(&mut self) {
+        assert_eq!(self.decided.try_recv().ok(), None);
+    }
+
+    /// Reports an exhausted connection pool, and expects its reset to run.
+    async fn exhaust_pool(&mut self) -> IncidentId {
+        let (anomalies, events) = exhausted_pool();
+        self.cycles(0..2, &anomalies, &events).await;
+        self.expect_run(POOL_RESET)
     }
 }
 
-#[tokio::test]
-async fn signals_become_one_decision_that_can_be_asked_for() {
-    let mut house = house(Disk::default(), Policy::default()).await;
+fn add_series(anomalies: &mut Vec<Anomaly>, metric: &str) {
+    let mut another = anomalies[0].clone();
+    another.reading.series.metric = metric.into();
+    anomalies.push(another);
+}
+
+#[tokio::test(start_paused = true)]
+async fn signals_become_one_decision_that_can_be_queried() {
+    let mut node = start(Setup::default()).await;
     let (anomalies, events) = exhausted_pool();
-    for second in 0..4 {
-        house
-            .observe(cycle(second, anomalies.clone(), events.clone()))
-            .await;
-    }
-    let decided = house.next_decision().await;
-    assert_eq!(
-        decided.decision.route,
-        Route::Execute,
-        "{}",
-        decided.decision.rationale
-    );
-    assert_eq!(
-        decided.decision.chosen().unwrap().playbook.as_str(),
-        "postgres_connection_pool_reset"
-    );
-    assert!(decided.decision.took_us > 0 && !decided.incident.top_consumers.is_empty());
-    assert!(matches!(
-        house.changed.recv().await.unwrap(),
-        Change::Opened(_)
-    ));
+    node.cycles(0..4, &anomalies, &events).await;
+    let Decided { incident, decision } = node.expect(Route::Execute);
+    assert_eq!(decision.chosen().unwrap().playbook.as_str(), POOL_RESET);
+    assert!(decision.took_us > 0 && !incident.top_consumers.is_empty());
+    assert!(matches!(node.changed.try_recv(), Ok(Change::Opened(_))));
 
-    let id = decided.incident.id.clone();
-    let listed: Vec<Incident> = call_t!(house.actor, Message::ListIncidents, WITHIN_MS).unwrap();
+    let id = incident.id;
+    let listed = call!(node.actor, Message::ListIncidents).unwrap();
     assert_eq!(listed.iter().map(|i| &i.id).collect::<Vec<_>>(), [&id]);
-    let why = call_t!(house.actor, |r| Message::Why(id.clone(), r), WITHIN_MS)
-        .unwrap()
-        .unwrap();
+    let why = node.why(&id).await;
     assert!(why.narrative.contains("too many clients already"));
-    assert_eq!(
-        why.decisions
-            .last()
-            .unwrap()
-            .gates
-            .iter()
-            .filter(|g| !g.passed)
-            .count(),
-        0
-    );
+    assert!(why.decisions.last().unwrap().gates.iter().all(|g| g.passed));
 
-    house.actor.cast(Message::Verified(id.clone())).unwrap();
-    for second in 4..10 {
-        house.observe(cycle(second, vec![], vec![])).await;
-    }
+    node.send(Message::Verified(id.clone())).await;
+    node.cycles(4..10, &[], &[]).await;
     let ended = loop {
-        if let Change::Resolved(incident) = house.changed.recv().await.unwrap() {
+        if let Change::Resolved(incident) = node.changed.try_recv().unwrap() {
             break incident;
         }
     };
     assert_eq!((ended.id, ended.state), (id, IncidentState::Resolved));
-    // Rounds that bring nothing new are not decided on again.
-    assert!(house.decided.try_recv().is_err());
-    house.actor.stop(None);
+    node.expect_nothing();
 }
 
-#[tokio::test]
-async fn a_playbook_that_declined_is_chosen_again_only_when_more_goes_wrong() {
-    let mut house = house(Disk::default(), Policy::default()).await;
+#[tokio::test(start_paused = true)]
+async fn a_declined_playbook_is_chosen_again_when_the_incident_grows() {
+    let mut node = start(Setup::default()).await;
+    let id = node.exhaust_pool().await;
+    node.send(Message::Declined(id.clone())).await;
+    let decisions = node.why(&id).await.decisions;
+    assert_eq!(decisions[1].chosen().unwrap().playbook.as_str(), POOL_RESET);
+    node.expect_nothing();
+
+    let (mut anomalies, events) = exhausted_pool();
+    add_series(&mut anomalies, "database.locks_waiting");
+    node.observe(cycle(9, anomalies, events)).await;
+    node.expect_run(POOL_RESET);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_declined_playbook_is_retried_after_20_seconds() {
+    let mut node = start(Setup::default()).await;
+    let id = node.exhaust_pool().await;
+    node.send(Message::Declined(id)).await;
+    advance(19).await;
+    node.expect_nothing();
+    advance(2).await;
+    node.expect_run(POOL_RESET);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_declined_playbook_is_chosen_again_after_another_incident_is_fixed() {
+    let mut node = start(Setup::default()).await;
+    let id = node.exhaust_pool().await;
     let (anomalies, events) = exhausted_pool();
-    for second in 0..2 {
-        house
-            .observe(cycle(second, anomalies.clone(), events.clone()))
-            .await;
-    }
-    let first = house.next_decision().await;
-    assert_eq!(first.decision.route, Route::Execute);
-    let id = first.incident.id;
-    house.actor.cast(Message::Declined(id.clone())).unwrap();
-    let decisions = loop {
-        let why = call_t!(house.actor, |r| Message::Why(id.clone(), r), WITHIN_MS).unwrap();
-        let decisions = why.unwrap().decisions;
-        if decisions.len() > 1 {
-            break decisions;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
-    let chosen = |n: usize| decisions[n].chosen().unwrap().playbook.clone();
-    assert_eq!(chosen(0), chosen(1));
-    assert!(house.decided.try_recv().is_err());
+    let (mut all_anomalies, mut all_events) = unhealthy_service();
+    all_anomalies.extend(anomalies.clone());
+    all_events.extend(events.clone());
+    node.cycles(2..4, &all_anomalies, &all_events).await;
+    let other = node.expect_run("service_restart");
+    node.send(Message::Declined(id.clone())).await;
+    node.send(Message::Verified(other)).await;
+    node.expect_nothing();
 
-    // More has gone wrong since: now it may be the right one.
-    let mut worse = anomalies;
-    let mut another = worse[0].clone();
-    another.reading.series.metric = "database.locks_waiting".into();
-    worse.push(another);
-    house.observe(cycle(9, worse, events)).await;
-    let again = house.next_decision().await;
-    assert_eq!(again.decision.chosen().unwrap().playbook, chosen(0));
-    house.actor.stop(None);
+    // By now the other service's events have left the correlation window.
+    node.cycles(90..95, &anomalies, &events).await;
+    assert_eq!(node.expect_run(POOL_RESET), id);
 }
 
-#[tokio::test]
-async fn a_playbook_that_declined_looks_again_once_what_it_saw_may_have_passed() {
-    let mut house = house(Disk::default(), Policy::default()).await;
-    let (anomalies, events) = exhausted_pool();
-    for second in 0..2 {
-        house
-            .observe(cycle(second, anomalies.clone(), events.clone()))
-            .await;
-    }
-    let first = house.next_decision().await;
-    let id = first.incident.id.clone();
-    house.actor.cast(Message::Declined(id.clone())).unwrap();
-    tokio::time::sleep(Duration::from_secs(15)).await;
-    assert!(house.decided.try_recv().is_err());
-    let again = house.next_decision().await;
-    let chosen = |d: &Decided| d.decision.chosen().unwrap().playbook.clone();
-    assert_eq!(
-        (chosen(&again), again.decision.route),
-        (chosen(&first), Route::Execute)
-    );
-    house.actor.stop(None);
+#[tokio::test(start_paused = true)]
+async fn a_playbook_that_gave_up_causes_an_evaluation_but_no_second_run() {
+    let mut node = start(Setup::default()).await;
+    let id = node.exhaust_pool().await;
+    node.send(Message::GaveUp(id.clone())).await;
+    advance(7).await;
+    assert_eq!(node.why(&id).await.decisions.len(), 2);
+    node.expect_nothing();
 }
 
-#[tokio::test]
-async fn a_playbook_that_declined_is_chosen_again_when_something_else_was_mended() {
-    let mut house = house(Disk::default(), Policy::default()).await;
-    let (anomalies, events) = exhausted_pool();
-    let (others, its_events) = unhealthy_service();
-    let all = (
-        [anomalies.clone(), others].concat(),
-        [events.clone(), its_events].concat(),
-    );
-    for second in 0..2 {
-        house
-            .observe(cycle(second, all.0.clone(), all.1.clone()))
-            .await;
+#[tokio::test(start_paused = true)]
+async fn a_fallback_runs_only_if_a_probe_supports_it_and_nothing_runs_twice() {
+    const BOTH: &[&str] = &[POOL_RESET, "postgres_idle_in_transaction_kill"];
+    let (mut anomalies, events) = exhausted_pool();
+    for (series, value) in [
+        ("database.connections_idle_in_transaction", 40.0),
+        ("database.longest_transaction_seconds", 900.0),
+    ] {
+        anomalies.push(anomaly(series, Some("postgresql"), value, 0.1, 9.0));
     }
-    let both = [house.next_decision().await, house.next_decision().await];
-    let is_of_the_pool = |d: &&Decided| d.incident.service == anomalies[0].reading.service;
-    let pool = both.iter().find(is_of_the_pool).unwrap();
-    let id = pool.incident.id.clone();
-    house.actor.cast(Message::Declined(id.clone())).unwrap();
-    let fixed = both.iter().find(|d| !is_of_the_pool(d)).unwrap();
-    let verified = Message::Verified(fixed.incident.id.clone());
-    house.actor.cast(verified).unwrap();
-    // The other service is well again; its last words are older than what ends an incident.
-    for second in 90..95 {
-        house
-            .observe(cycle(second, anomalies.clone(), events.clone()))
-            .await;
-    }
-    let again = house.next_decision().await;
-    assert_eq!(again.incident.id, id);
-    assert_eq!(again.decision.route, Route::Execute);
-    house.actor.stop(None);
-}
-
-#[tokio::test]
-async fn after_a_playbook_gave_up_another_is_looked_for_once_more() {
-    let mut house = house(Disk::default(), Policy::default()).await;
-    let (anomalies, events) = exhausted_pool();
-    for second in 0..2 {
-        house
-            .observe(cycle(second, anomalies.clone(), events.clone()))
-            .await;
-    }
-    let id = house.next_decision().await.incident.id;
-    house.actor.cast(Message::GaveUp(id.clone())).unwrap();
-    let began = std::time::Instant::now();
-    loop {
-        let why = call_t!(house.actor, |r| Message::Why(id.clone(), r), WITHIN_MS).unwrap();
-        if why.unwrap().decisions.len() > 1 {
-            break;
+    for matching in [BOTH, &BOTH[..1]] {
+        let setup = Setup {
+            matching,
+            ..Setup::default()
+        };
+        let mut node = start(setup).await;
+        node.cycles(0..2, &anomalies, &events).await;
+        for (earlier_runs, playbook) in matching.iter().enumerate() {
+            let id = node.expect_run(playbook);
+            node.send(Message::Ineffective(id.clone())).await;
+            assert_eq!(node.why(&id).await.decisions.len(), earlier_runs + 2);
         }
-        assert!(began.elapsed() < Duration::from_millis(WITHIN_MS));
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    // The same again is no news to anybody.
-    assert!(house.decided.try_recv().is_err());
-    house.actor.stop(None);
-}
-
-#[tokio::test]
-async fn after_a_run_in_vain_another_runs_only_if_the_host_speaks_for_it() {
-    const SHOWN: &[&str] = &[
-        "postgres_connection_pool_reset",
-        "postgres_idle_in_transaction_kill",
-    ];
-    for (shown, another) in [(SHOWN, Some(SHOWN[1])), (&SHOWN[..1], None)] {
-        let door = Arc::new(Semaphore::new(1 << 20));
-        let mut house = house_that_shows(Disk::default(), Policy::default(), door, shown).await;
-        let (mut anomalies, events) = exhausted_pool();
-        for (series, value) in [
-            ("database.connections_idle_in_transaction", 40.0),
-            ("database.longest_transaction_seconds", 900.0),
-        ] {
-            anomalies.push(crate::common::anomaly(
-                series,
-                Some("postgresql"),
-                value,
-                0.1,
-                9.0,
-            ));
-        }
-        for second in 0..2 {
-            house
-                .observe(cycle(second, anomalies.clone(), events.clone()))
-                .await;
-        }
-        let first = house.next_decision().await;
-        let chosen = |d: &Decided| d.decision.chosen().unwrap().playbook.to_string();
-        assert_eq!(
-            (chosen(&first).as_str(), first.decision.route),
-            (SHOWN[0], Route::Execute)
-        );
-        let id = first.incident.id.clone();
-        house.actor.cast(Message::Ineffective(id.clone())).unwrap();
-        if let Some(another) = another {
-            let next = house.next_decision().await;
-            assert_eq!(
-                (chosen(&next).as_str(), next.decision.route),
-                (another, Route::Execute)
-            );
-            // That did not help either: nothing is left, and nothing is tried twice.
-            house.actor.cast(Message::Ineffective(id.clone())).unwrap();
-        }
-        let decisions = 2 + usize::from(another.is_some());
-        loop {
-            let why = call_t!(house.actor, |r| Message::Why(id.clone(), r), WITHIN_MS).unwrap();
-            if why.unwrap().decisions.len() == decisions {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        assert!(house.decided.try_recv().is_err());
-        house.actor.stop(None);
+        node.expect_nothing();
     }
 }
 
-#[tokio::test]
-async fn where_a_check_fails_after_a_success_people_are_told() {
-    let mut house = house(Disk::default(), Policy::default()).await;
+#[tokio::test(start_paused = true)]
+async fn a_check_that_still_fails_after_a_success_is_reported_once() {
+    let mut node = start(Setup::default()).await;
     let (anomalies, events) = unhealthy_service();
     let check = events[0].origin.clone();
-    let failing = |second| {
-        let mut cycle = cycle(second, anomalies.clone(), vec![]);
-        cycle.snapshot = serde_json::json!({"metrics": {"health": {"up": {&check: 0.0}}}});
-        cycle
+    let failing = |second| Observed {
+        snapshot: serde_json::json!({"metrics": {"health": {"up": {&check: 0.0}}}}),
+        ..cycle(second, anomalies.clone(), vec![])
     };
-    house.observe(cycle(0, anomalies.clone(), events)).await;
-    house.observe(failing(1)).await;
-    let first = house.next_decision().await;
-    assert_eq!(first.decision.route, Route::Execute);
-    let id = first.incident.id.clone();
-    house.actor.cast(Message::Succeeded(id.clone())).unwrap();
+    node.observe(cycle(0, anomalies.clone(), events)).await;
+    node.observe(failing(1)).await;
+    let id = node.expect_run("service_restart");
+    node.send(Message::Succeeded(id.clone())).await;
     for second in 2..8 {
-        house.observe(failing(second)).await;
+        node.observe(failing(second)).await;
     }
-    assert!(
-        house.decided.try_recv().is_err(),
-        "it may need its time to come up"
-    );
-    tokio::time::sleep(Duration::from_secs(15)).await;
-    house.observe(failing(23)).await;
-    let next = house.next_decision().await;
+    // The service may still be starting.
+    node.expect_nothing();
+
+    advance(15).await;
+    node.observe(failing(23)).await;
+    let next = node.decided.try_recv().unwrap();
     assert_eq!(next.incident.id, id);
     assert_ne!(next.decision.route, Route::Execute);
-    house.observe(failing(24)).await;
-    assert!(house.decided.try_recv().is_err(), "told once");
-    // More goes wrong: what was in vain is not tried again.
+    node.observe(failing(24)).await;
+
+    // The ineffective playbook is not repeated, even if the incident grows.
     let mut worse = failing(25);
-    let mut another = worse.anomalies[0].clone();
-    another.reading.series.metric = "health.latency_seconds".into();
-    worse.anomalies.push(another);
-    house.observe(worse).await;
-    let again = tokio::time::timeout(Duration::from_secs(3), house.decided.recv()).await;
-    assert!(again.is_err(), "{again:?}");
-    house.actor.stop(None);
+    add_series(&mut worse.anomalies, "health.latency_seconds");
+    node.observe(worse).await;
+    advance(60).await;
+    node.expect_nothing();
 }
 
-#[tokio::test]
-async fn what_already_runs_for_another_incident_of_the_host_is_waited_for() {
-    const SHOWN: &[&str] = &["disk_log_cleanup"];
-    let door = Arc::new(Semaphore::new(1 << 20));
-    let mut house = house_that_shows(Disk::default(), Policy::default(), door, SHOWN).await;
-    let full = |mount: &str| {
-        let (mut anomalies, _) = crate::common::runaway_log();
-        for anomaly in &mut anomalies {
-            let labels = &mut anomaly.reading.series.labels;
-            labels.insert("mount".into(), mount.into());
+#[tokio::test(start_paused = true)]
+async fn a_playbook_waits_for_its_run_on_another_incident_of_the_host() {
+    let setup = Setup {
+        matching: &["disk_log_cleanup"],
+        ..Setup::default()
+    };
+    let mut node = start(setup).await;
+    let full = ["/srv", "/home"].map(|mount| {
+        let mut anomaly = runaway_log().0.remove(0);
+        let labels = &mut anomaly.reading.series.labels;
+        labels.insert("mount".into(), mount.into());
+        anomaly
+    });
+    node.cycles(0..2, &full[..1], &[]).await;
+    let first = node.expect_run("disk_log_cleanup");
+    node.cycles(2..4, &full, &[]).await;
+    advance(10).await;
+    node.expect_nothing();
+    assert_eq!(call!(node.actor, Message::ListIncidents).unwrap().len(), 2);
+
+    node.send(Message::Ineffective(first.clone())).await;
+    advance(10).await;
+    assert_ne!(node.expect_run("disk_log_cleanup"), first);
+}
+
+#[tokio::test(start_paused = true)]
+async fn signals_that_arrive_during_an_evaluation_are_part_of_the_decision() {
+    let ledger = Arc::new(Semaphore::new(0));
+    let setup = Setup {
+        ledger: Some(Arc::clone(&ledger)),
+        ..Setup::default()
+    };
+    let mut node = start(setup).await;
+    let (anomalies, events) = exhausted_pool();
+    node.cycles(0..1, &[], &events[..1]).await;
+    // The first evaluation is now waiting for the ledger.
+    node.cycles(1..2, &anomalies, &events).await;
+    ledger.add_permits(8);
+    settle().await;
+    let incident = node.expect(Route::Execute).incident;
+    assert_eq!(incident.anomalies.len(), anomalies.len());
+    node.expect_nothing();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_approval_request_waits_for_signals_that_may_follow() {
+    let (anomalies, events) = exhausted_pool();
+    for later in [&anomalies[..], &[]] {
+        let mut setup = Setup::default();
+        setup.policy.max_route = Route::Ask;
+        let mut node = start(setup).await;
+        node.cycles(0..1, &[], &events[..1]).await;
+        advance(3).await;
+        if !later.is_empty() {
+            node.cycles(3..4, later, &events).await;
         }
-        anomalies
-    };
-    let both = [full("/srv"), full("/home")].concat();
-    house.observe(cycle(0, full("/srv"), vec![])).await;
-    house.observe(cycle(1, full("/srv"), vec![])).await;
-    let first = house.next_decision().await;
-    assert_eq!(first.decision.route, Route::Execute);
-    for second in 2..4 {
-        house.observe(cycle(second, both.clone(), vec![])).await;
+        node.expect_nothing();
+        advance(4).await;
+        let incident = node.expect(Route::Ask).incident;
+        assert_eq!(incident.anomalies.len(), later.len());
+        node.expect_nothing();
     }
-    let early = tokio::time::timeout(Duration::from_secs(2), house.decided.recv()).await;
-    assert!(early.is_err(), "{early:?}");
-    let listed: Vec<Incident> = call_t!(house.actor, Message::ListIncidents, WITHIN_MS).unwrap();
-    assert_eq!(listed.len(), 2);
-    // Once the first has ended, what is left of the other is acted on.
-    house
-        .actor
-        .cast(Message::Ineffective(first.incident.id.clone()))
-        .unwrap();
-    let next = house.next_decision().await;
-    assert_ne!(next.incident.id, first.incident.id);
-    assert_eq!(next.decision.route, Route::Execute);
-    house.actor.stop(None);
 }
 
-#[tokio::test]
-async fn what_comes_while_it_is_decided_is_part_of_what_is_decided_on() {
-    let door = Arc::new(Semaphore::new(0));
-    let mut house = house_behind(Disk::default(), Policy::default(), Arc::clone(&door)).await;
-    let (anomalies, events) = exhausted_pool();
-    house.observe(cycle(0, vec![], events[..1].to_vec())).await;
-    house.changed.recv().await.unwrap();
-    // Now it is being decided on, and waits for the ledger.
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    house.observe(cycle(1, anomalies.clone(), events)).await;
-    door.add_permits(8);
-    let decided = house.next_decision().await;
-    assert_eq!(decided.incident.anomalies.len(), anomalies.len());
-    assert_eq!(decided.decision.route, Route::Execute);
-    assert!(house.decided.try_recv().is_err());
-    house.actor.stop(None);
+#[tokio::test(start_paused = true)]
+async fn an_unmatched_deviation_is_deferred_but_a_logged_error_is_escalated() {
+    let mut node = start(Setup::default()).await;
+    let odd = [anomaly("custom.basket_size", None, 900.0, 12.0, 9.0)];
+    node.cycles(0..4, &odd, &[]).await;
+    assert!(matches!(node.changed.try_recv(), Ok(Change::Opened(_))));
+    advance(60).await;
+    node.expect_nothing();
+
+    let message = "the basket of the shop can not be saved";
+    let logged = event(EventSource::Log, None, Level::Error, message);
+    node.cycles(8..9, &odd, &[logged]).await;
+    advance(7).await;
+    node.expect(Route::Escalate);
 }
 
-#[tokio::test]
-async fn a_human_is_asked_only_after_what_comes_a_moment_later() {
-    let policy = Policy {
-        max_route: Route::Ask,
-        ..Policy::default()
-    };
-    let mut house = house(Disk::default(), policy.clone()).await;
-    let (anomalies, events) = exhausted_pool();
-    house.observe(cycle(0, vec![], events[..1].to_vec())).await;
-    house.changed.recv().await.unwrap();
-    tokio::time::sleep(Duration::from_millis(1500)).await;
-    assert!(house.decided.try_recv().is_err());
-    house
-        .observe(cycle(1, anomalies.clone(), events.clone()))
-        .await;
-    let decided = house.next_decision().await;
-    assert_eq!(decided.decision.route, Route::Ask);
-    assert_eq!(decided.incident.anomalies.len(), anomalies.len());
-    assert!(house.decided.try_recv().is_err());
-    house.actor.stop(None);
-    // Where nothing more comes a human is asked all the same.
-    let mut alone = self::house(Disk::default(), policy).await;
-    let began = std::time::Instant::now();
-    alone.observe(cycle(0, vec![], events[..1].to_vec())).await;
-    let decided = alone.next_decision().await;
-    assert_eq!(decided.decision.route, Route::Ask);
-    assert!(began.elapsed() >= Duration::from_secs(2));
-    alone.actor.stop(None);
-}
-
-#[tokio::test]
-async fn a_value_out_of_the_ordinary_that_fits_nothing_is_told_to_nobody_at_once() {
-    let mut house = house(Disk::default(), Policy::default()).await;
-    let odd = crate::common::anomaly("custom.basket_size", None, 900.0, 12.0, 9.0);
-    for second in 0..4 {
-        house
-            .observe(cycle(second, vec![odd.clone()], vec![]))
-            .await;
-    }
-    house.changed.recv().await.unwrap();
-    let told = tokio::time::timeout(Duration::from_secs(4), house.decided.recv()).await;
-    assert!(told.is_err(), "{told:?}");
-    // What is logged makes it news.
-    let event = crate::common::event(
-        EventSource::Log,
-        None,
-        Level::Error,
-        "the basket of the shop can not be saved",
-    );
-    house.observe(cycle(8, vec![odd], vec![event])).await;
-    assert_eq!(house.next_decision().await.decision.route, Route::Escalate);
-    house.actor.stop(None);
-}
-
-#[tokio::test]
-async fn a_restart_remembers_what_is_open_and_does_not_decide_it_again() {
-    let disk = Disk::default();
-    let (anomalies, events) = exhausted_pool();
-    let mut before = house(Arc::clone(&disk), Policy::default()).await;
-    for second in 0..3 {
-        before
-            .observe(cycle(second, anomalies.clone(), events.clone()))
-            .await;
-    }
-    let id = before.next_decision().await.incident.id;
+#[tokio::test(start_paused = true)]
+async fn a_restart_keeps_an_open_incident_and_does_not_decide_it_again() {
+    let setup = Setup::default();
+    let mut before = start(setup.clone()).await;
+    let id = before.exhaust_pool().await;
     before.actor.stop_and_wait(None, None).await.unwrap();
 
-    let mut after = house(disk, Policy::default()).await;
+    let mut after = start(setup).await;
+    let (anomalies, events) = exhausted_pool();
     after.observe(cycle(5, anomalies, events)).await;
-    let incident = call_t!(after.actor, |r| Message::Incident(id.clone(), r), WITHIN_MS)
-        .unwrap()
-        .unwrap();
-    assert_eq!(incident.state, IncidentState::Open);
-    let why = call_t!(after.actor, |r| Message::Why(id, r), WITHIN_MS)
-        .unwrap()
-        .unwrap();
-    assert_eq!(why.decisions.len(), 1);
-    assert!(after.decided.try_recv().is_err());
-    after.actor.stop(None);
+    let incident = call!(after.actor, Message::Incident, id.clone()).unwrap();
+    assert_eq!(incident.unwrap().state, IncidentState::Open);
+    assert_eq!(after.why(&id).await.decisions.len(), 1);
+    after.expect_nothing();
 }
 
-#[tokio::test]
-async fn with_no_playbook_everything_goes_to_a_person_until_some_are_loaded() {
-    let mut house = house(Disk::default(), Policy::default()).await;
-    house.actor.cast(Message::Reload(vec![])).unwrap();
-    while call_t!(house.actor, Message::Indexed, WITHIN_MS).unwrap() != Some(0) {
-        tokio::task::yield_now().await;
-    }
+#[tokio::test(start_paused = true)]
+async fn without_playbooks_an_incident_is_escalated() {
+    let mut node = start(Setup::default()).await;
+    node.send(Message::Reload(vec![])).await;
+    assert_eq!(call!(node.actor, Message::Indexed).unwrap(), Some(0));
     let (anomalies, events) = exhausted_pool();
-    for second in 0..2 {
-        house
-            .observe(cycle(second, anomalies.clone(), events.clone()))
-            .await;
-    }
-    let decided = house.next_decision().await;
-    assert_eq!(
-        (decided.decision.route, decided.decision.chosen()),
-        (Route::Escalate, None)
-    );
-    house.actor.stop(None);
+    node.cycles(0..2, &anomalies, &events).await;
+    advance(7).await;
+    assert_eq!(node.expect(Route::Escalate).decision.chosen(), None);
 }
