@@ -207,6 +207,8 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         port: port.cloned(),
         owns_port: target.number("port").is_some()
             && port.is_some_and(|p| p.covers(target.text("host"))),
+        is_declared_daemon: target.text("software").is_some()
+            || target.settings.get("keep_running") == Some(&true.into()),
         dependencies: dependencies?.cloned().unwrap_or_default(),
         lines: log?.all,
         was_oom_killed: reports(target, "process_oom_killed", None),

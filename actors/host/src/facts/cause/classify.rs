@@ -8,7 +8,7 @@ use crate::facts::health::Health;
 use crate::facts::log::{Author, Line};
 use crate::facts::port::Port;
 use crate::facts::service::Service;
-use crate::facts::text::{Pattern, excerpt};
+use crate::facts::text::excerpt;
 use crate::facts::unit::Unit;
 use crate::health::FailureKind;
 use crate::startup::Startup;
@@ -34,10 +34,6 @@ const NOT_WORK: [Meaning; 3] = [
     Meaning::MentionsTimeout,
     Meaning::Continuation,
 ];
-/// The unit type does not tell a daemon from a batch job, which must not run twice. Its name often does.
-static BATCH_NAME: Pattern = Pattern::new(
-    "import|export([^e]|$)|migrat|backup|batch|report|render|transcod|encod|training|index|convert|simulat|crawl|nightly|daily|cleanup|install|setup|job|task",
-);
 
 /// Everything that the rules may consider.
 #[derive(Debug, Clone, Default)]
@@ -52,6 +48,8 @@ pub(super) struct Evidence {
     pub(super) port: Option<Port>,
     /// Whether the port is open on the service's own configured address. A health check's may be a proxy's.
     pub(super) owns_port: bool,
+    /// Whether its settings show that it is meant to keep running.
+    pub(super) is_declared_daemon: bool,
     pub(super) dependencies: Dependencies,
     /// A server that has not responded to the service, or a database that has a fault.
     pub(super) blocked_by: Option<Cause>,
@@ -204,15 +202,35 @@ fn of_stopped_unit(unit: &Unit, evidence: &Evidence) -> Cause {
     {
         return cause;
     }
-    let is_checked = evidence.health.is_some() || evidence.port.is_some();
     match has_failed {
         true if unit.is_job => Cause::suspected(Kind::Unknown).because("the job failed"),
         true => Cause::measured(Kind::Crashed).because(ending(unit)),
-        false if unit.is_job => Cause::measured(Kind::Finished),
-        false if !is_checked && BATCH_NAME.matches(&unit.name) => Cause::suspected(Kind::Finished),
-        // A socket starts it on demand, or another process serves in its place.
-        false if evidence.health.as_ref().is_some_and(|h| h.is_up) => Cause::measured(Kind::None),
-        false => Cause::measured(Kind::Stopped),
+        false => of_clean_exit(unit, evidence),
+    }
+}
+
+/// Distinguishes a daemon, which may be started again, from a job, which must not run twice.
+fn of_clean_exit(unit: &Unit, evidence: &Evidence) -> Cause {
+    let has_trigger = |kind| unit.triggered_by.iter().any(|name| name.ends_with(kind));
+    let is_checked = evidence.health.is_some() || evidence.port.is_some();
+    if unit.is_job || !is_checked && (has_trigger(".timer") || has_trigger(".path")) {
+        return Cause::measured(Kind::Finished);
+    }
+    // A socket starts it on demand, or another process serves in its place.
+    if evidence.health.as_ref().is_some_and(|health| health.is_up) {
+        return Cause::measured(Kind::None);
+    }
+    let is_daemon = is_checked
+        || evidence.is_declared_daemon
+        || has_trigger(".socket")
+        || matches!(unit.shown.get("Restart"), "always" | "on-success")
+        || !matches!(unit.r#type.as_str(), "simple" | "exec" | "idle");
+    // systemd forgets how a unit ended once it unloads it.
+    let has_run = unit.shown.number("ExecMainCode") > Some(0) || !unit.history.ends.is_empty();
+    match is_daemon || !has_run || unit.signal != 0 {
+        true => Cause::measured(Kind::Stopped),
+        false => Cause::suspected(Kind::Finished)
+            .because("if it is a daemon, set its `port`, a health check or `keep_running`"),
     }
 }
 

@@ -93,14 +93,39 @@ fn a_job_never_counts_as_crashed_or_stopped() {
     assert_eq!(kind(&format!("{KILLED} Type=oneshot")), Kind::Unknown);
     let done = "ActiveState=inactive Result=success";
     assert_eq!(kind(&format!("{done} Type=oneshot")), Kind::Finished);
-    assert_eq!(
-        kind(&format!("{done} Id=price-import.service")),
-        Kind::Finished
-    );
-    assert_eq!(
-        kind(&format!("{done} Id=node-exporter.service")),
-        Kind::Stopped
-    );
+}
+
+#[test]
+fn a_clean_exit_is_a_finished_job_unless_something_shows_a_daemon() {
+    let exited = |shown: &str| {
+        unit(&format!(
+            "{shown} ActiveState=inactive Result=success Type=simple ExecMainCode=1"
+        ))
+    };
+    for name in ["shop", "price-import", "node-exporter"] {
+        for (shown, expected) in [
+            ("Restart=on-failure", (Kind::Finished, false)),
+            ("Type=exec", (Kind::Finished, false)),
+            ("Type=notify TriggeredBy=a.timer", (Kind::Finished, true)),
+            ("TriggeredBy=a.path", (Kind::Finished, true)),
+            ("TriggeredBy=a.socket", (Kind::Stopped, true)),
+            ("Type=forking", (Kind::Stopped, true)),
+            ("Restart=always", (Kind::Stopped, true)),
+            ("ExecMainCode=0", (Kind::Stopped, true)),
+            ("ExecMainCode=2 ExecMainStatus=15", (Kind::Stopped, true)),
+        ] {
+            let cause = classify(&exited(&format!("Id={name}.service {shown}")));
+            assert_eq!((cause.kind, cause.is_confirmed), expected, "{name} {shown}");
+        }
+    }
+    let [mut declared, mut listening] = ["Restart=no"; 2].map(exited);
+    declared.is_declared_daemon = true;
+    listening.port = Some(Port::default());
+    assert_eq!(classify(&declared).kind, Kind::Stopped);
+    assert_eq!(classify(&listening).kind, Kind::Stopped);
+    let mut unloaded = exited("ExecMainCode=0");
+    unloaded.unit.as_mut().unwrap().history.ends = vec![(now(), false)];
+    assert_eq!(classify(&unloaded).kind, Kind::Finished);
 }
 
 #[test]
