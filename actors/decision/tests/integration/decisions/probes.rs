@@ -1,6 +1,7 @@
 //! How probe results and timeouts affect a decision.
 
 use super::*;
+use crate::common;
 use hale_model::EventKind;
 
 #[test]
