@@ -225,3 +225,12 @@ fn root_runs_no_file_utility_on_a_computed_path() {
     }
     assert!(wrong.is_empty(), "use the `file` step: {wrong:#?}");
 }
+
+/// A changed digest resets a playbook's earned autonomy, so only an edit of the playbook may cause
+/// one. After such an edit, `UPDATE_EXPECT=1 cargo test -p hale-playbooks` rewrites the list.
+#[test]
+fn the_digests_of_the_built_in_playbooks_are_pinned() {
+    let line = |playbook: Playbook| format!("{} {}\n", playbook.name, playbook.digest);
+    let lines: String = hale_playbooks::built_in_playbooks().map(line).collect();
+    expect_test::expect_file!["../digests.txt"].assert_eq(&lines);
+}
