@@ -6,6 +6,7 @@ use crate::finding::{Findings, Place, nearest};
 use crate::node::{Kind, Node};
 use crate::quantity;
 use crate::shape::{self, Field, Want};
+use crate::steps::{DEFINITIONS, TYPES};
 use std::collections::BTreeMap;
 
 /// What every expression sees. `anomaly_sigma` is the incident's sigma under the name that
@@ -244,16 +245,12 @@ impl Checked {
         for step in node.items() {
             let kind = step.get("type").and_then(Node::text);
             let what = match kind {
-                Some(kind) if shape::TYPES.contains(&kind) => format!("a step of type `{kind}`"),
+                Some(kind) if TYPES.contains(&kind) => format!("a step of type `{kind}`"),
                 _ => "a step".into(),
             };
-            if kind.is_some_and(|k| !shape::TYPES.contains(&k)) {
+            if kind.is_some_and(|k| !TYPES.contains(&k)) {
                 // Its fields can't be judged before its type is known.
-                self.value(
-                    "type",
-                    Want::OneOf(shape::TYPES),
-                    step.get("type").unwrap_or(step),
-                );
+                self.value("type", Want::OneOf(TYPES), step.get("type").unwrap_or(step));
             } else {
                 self.object(step, &what, shape::step_fields(kind));
             }
@@ -491,8 +488,8 @@ pub(crate) fn bytes_of(node: &Node) -> Option<u64> {
 /// Which part of the language a field belongs to, if it is known elsewhere.
 fn other_home(name: &str) -> Option<String> {
     let has = |fields: &'static [Field]| shape::field_named(fields, name).is_some();
-    if let Some(action) = shape::ACTIONS.iter().find(|a| has(a.fields)) {
-        return Some(format!("`type: {}`", action.kind));
+    if let Some((kind, _)) = DEFINITIONS.iter().find(|(_, own)| has(own.fields)) {
+        return Some(format!("`type: {kind}`"));
     }
     if has(shape::COMMON) {
         return Some("a check or step".into());

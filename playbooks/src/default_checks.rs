@@ -2,11 +2,13 @@
 //! digest is computed, under names that a playbook cannot use.
 
 use crate::language::{Action, FailAction, Playbook, ScopeKind, Step};
+use crate::steps::concurrency_check::ConcurrencyStep;
+use crate::steps::facts::FactsStep;
+use crate::steps::tag_check::TagStep;
 use std::time::Duration;
 
 const MAINTENANCE_TAG: &str = "maintenance_mode";
 const PREFIX: &str = "default:";
-const TIMEOUT: Duration = Duration::from_secs(30);
 const CONCURRENCY_WAIT: Duration = Duration::from_secs(60);
 
 impl Step {
@@ -31,44 +33,28 @@ pub(crate) fn add(playbook: &mut Playbook) {
         Some(_) => (ScopeKind::Host, 0),
         None => (playbook.scope.clone(), checks.len()),
     };
-    if !has(checks, |a| matches!(a, Action::ConcurrencyCheck { .. })) {
-        let action = Action::ConcurrencyCheck { scope, max: 0 };
+    if !has(checks, |a| matches!(a, Action::ConcurrencyCheck(_))) {
+        let action = Action::ConcurrencyCheck(ConcurrencyStep { scope, max: 0 });
         let mut check = check("concurrency", action, FailAction::Wait);
         check.max_wait = CONCURRENCY_WAIT;
         checks.insert(at, check);
     }
-    let reads_tag =
-        |a: &Action| matches!(a, Action::TagCheck { tag, .. } if tag == MAINTENANCE_TAG);
+    let reads_tag = |a: &Action| matches!(a, Action::TagCheck(step) if step.tag == MAINTENANCE_TAG);
     if !has(checks, reads_tag) {
-        let action = Action::TagCheck {
+        let action = Action::TagCheck(TagStep {
             tag: MAINTENANCE_TAG.into(),
             expect_value: false.into(),
-        };
+        });
         checks.insert(at, check("maintenance", action, FailAction::Abort));
     }
     let first_use = checks.iter().position(|check| !check.facts().is_empty());
     let at = first_use.unwrap_or(checks.len());
-    if reads_facts && !has(&checks[..at], |action| *action == Action::Facts) {
-        checks.insert(at, check("facts", Action::Facts, FailAction::Escalate));
+    if reads_facts && !has(&checks[..at], |a| matches!(a, Action::Facts(_))) {
+        let action = Action::Facts(FactsStep {});
+        checks.insert(at, check("facts", action, FailAction::Escalate));
     }
 }
 
 fn check(name: &str, action: Action, fail_action: FailAction) -> Step {
-    Step {
-        name: format!("{PREFIX}{name}"),
-        action,
-        reason: None,
-        when: None,
-        expect: None,
-        timeout: TIMEOUT,
-        fail_action,
-        max_wait: Duration::ZERO,
-        retries: 0,
-        retry_delay: Duration::from_secs(1),
-        hold: Duration::ZERO,
-        undoes: None,
-        impact: None,
-        reverses: None,
-        chosen_paths: vec![],
-    }
+    Step::new(format!("{PREFIX}{name}"), action, fail_action)
 }

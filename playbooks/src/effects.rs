@@ -1,18 +1,14 @@
 //! What a step does to the host, as far as its type and arguments show. The executor's guards and
 //! the lint's check of `impact` are based on this, so they hold for every playbook.
 
-mod commands;
-mod database;
-mod host;
-pub mod reloads;
+pub(crate) mod commands;
 #[cfg(test)]
 mod tests;
 
 use crate::expr::{Env, Template};
-use crate::language::host::{Control, ServiceOperation};
-use crate::language::{
-    Action, FileOperation, Impact, Playbook, ProcessMatch, ProcessOperation, Step, UnitOperation,
-};
+use crate::language::{Impact, Playbook, Step};
+use crate::steps::Subject;
+use crate::steps::process::ProcessMatch;
 use serde_json::Value;
 
 /// What a step acts on.
@@ -71,7 +67,7 @@ pub struct Withdrawal {
 impl Step {
     /// Returns the step's effects. An argument without a value in `env` makes its target unknown.
     pub fn effects(&self, env: &Env) -> Vec<Effect> {
-        let mut effects = of_action(&self.action, env);
+        let mut effects = self.action.effects(env);
         effects.extend(self.reverses.iter().map(|state| {
             Effect::Reverse(Withdrawal {
                 state: state.clone(),
@@ -82,20 +78,9 @@ impl Step {
         effects
     }
 
-    /// Returns whether the step runs a script, which may have any effect.
-    pub fn runs_a_script(&self, env: &Env) -> bool {
-        let line = match &self.action {
-            Action::Script(_) => return true,
-            Action::Command { argv, .. } => argv.iter().flat_map(|a| words(a, env)).collect(),
-            Action::Service(step) if step.operation != ServiceOperation::TestConfig => {
-                match step.control(env) {
-                    Ok(Control::Command(argv)) => argv,
-                    _ => vec![],
-                }
-            }
-            _ => vec![],
-        };
-        line.first().is_some_and(|path| commands::is_opaque(path))
+    /// Returns whether the step may change anything. A command always may.
+    pub fn may_change(&self) -> bool {
+        self.action.subject() != Subject::Nothing
     }
 
     /// Returns whether the step is a change, by its own declaration or by its effects.
@@ -123,59 +108,8 @@ impl Playbook {
     }
 }
 
-fn of_action(action: &Action, env: &Env) -> Vec<Effect> {
-    match action {
-        Action::SystemdUnit {
-            unit, operation, ..
-        } => {
-            let unit = words(unit, env).concat();
-            match operation {
-                UnitOperation::Start => commands::on_unit("start", &unit),
-                UnitOperation::Restart => commands::on_unit("restart", &unit),
-                UnitOperation::Stop => commands::on_unit("stop", &unit),
-                _ => vec![],
-            }
-        }
-        Action::Process {
-            matching,
-            operation:
-                ProcessOperation::Signal {
-                    signal, kill_after, ..
-                },
-        } => {
-            let signal = if *kill_after { "KILL" } else { signal };
-            commands::on_signal(signal, Target::Matching(Box::new(matching.clone())))
-        }
-        Action::File {
-            path,
-            operation: FileOperation::Delete | FileOperation::Sweep { .. },
-            ..
-        } => commands::effects(&["rm".to_owned(), words(path, env).concat()]),
-        Action::Command { argv, stdin, .. } => of_command(argv, stdin.as_ref(), env),
-        Action::MysqlQuery(step) => database::of_mysql(step),
-        Action::RedisCommand(step) => database::of_redis(step),
-        _ => host::of_action(action, env),
-    }
-}
-
-fn of_command(argv: &[Template], stdin: Option<&Template>, env: &Env) -> Vec<Effect> {
-    let mut line: Vec<String> = argv.iter().flat_map(|a| words(a, env)).collect();
-    if line.first().is_some_and(|program| program == "xargs") {
-        let input = stdin.map(|stdin| words(stdin, env)).unwrap_or_default();
-        line.extend(input.iter().flat_map(|text| commands::split(text)));
-    }
-    let mut effects = commands::effects(&line);
-    let reads = |fact: &str| argv.iter().any(|a| a.as_str().contains(fact));
-    if reads("service.restart_command") {
-        effects.push(Effect::Restart(Target::Service));
-    } else if reads("_restart_command") && effects.is_empty() {
-        effects.push(Effect::Restart(Target::Unknown));
-    }
-    effects
-}
-
 /// Renders a template to arguments. One without a value stays as it is written.
-fn words(template: &Template, env: &Env) -> Vec<String> {
+pub(crate) fn words(template: &Template, env: &Env) -> Vec<String> {
     let word = |value: Value| match value {
         Value::String(text) => text,
         other => other.to_string(),

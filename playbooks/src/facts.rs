@@ -8,6 +8,7 @@ pub(crate) use lint::{check_expression, check_sections};
 
 use crate::expr::{Env, Expr, Template};
 use crate::language::{Action, Playbook, Step};
+use crate::shape::is_expression;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
@@ -15,9 +16,6 @@ use std::collections::BTreeSet;
 pub const FACTS: &str = "facts";
 /// The variable that holds the settings that facts and typed actions use.
 const TARGET: &str = "target";
-
-/// The keys of a serialized action that hold an expression instead of a template.
-const EXPRESSION_KEYS: [&str; 6] = ["condition", "expression", "skip", "where", "sort", "select"];
 
 /// Paths below `facts`, such as `["cause", "kind"]`.
 pub type FactPaths = BTreeSet<Vec<String>>;
@@ -35,7 +33,7 @@ fn paths_in_value(key: &str, value: &Value) -> FactPaths {
     let of_source = |text: &str| Expr::parse(text).iter().flat_map(paths_in).collect();
     match value {
         Value::String(text) if !text.contains(FACTS) => FactPaths::new(),
-        Value::String(text) if EXPRESSION_KEYS.contains(&key) => of_source(text),
+        Value::String(text) if key == "expression" || is_expression(key) => of_source(text),
         Value::String(text) => Template::parse(text)
             .iter()
             .flat_map(Template::expressions)
@@ -84,7 +82,7 @@ impl Playbook {
     /// Returns the facts to read for an attempt at a pre-execution check or step.
     pub fn facts_to_read(&self, step: &Step, is_repeated_check: bool) -> Option<Vec<String>> {
         let is_stale = is_repeated_check && !step.facts_in_action().is_empty();
-        (step.action == Action::Facts || is_stale).then(|| self.facts())
+        (matches!(step.action, Action::Facts(_)) || is_stale).then(|| self.facts())
     }
 
     /// Sets the variable `target` to `service`, overlaid with the playbook's `target` section.

@@ -3,8 +3,8 @@
 //! The binary's build script packs the headers of the built-in playbooks, so a node starts without
 //! parsing them.
 
-use crate::language::UnitOperation;
-use crate::language::host::{ServiceOperation, ServiceStep};
+use crate::steps::service::ServiceOperation;
+use crate::steps::systemd_unit::UnitOperation;
 use crate::{Action, Impact, Playbook, Probe, Proof, Remedy, Signature, Step, Weight};
 use flate2::Compression;
 use flate2::bufread::{DeflateDecoder, DeflateEncoder};
@@ -106,16 +106,9 @@ impl From<&Playbook> for Header {
 }
 
 fn restarts_its_service(step: &Step) -> bool {
-    matches!(
-        &step.action,
-        Action::SystemdUnit { unit, operation: UnitOperation::Restart, .. }
-            if unit.as_str() == "${service.unit}"
-    ) || matches!(
-        &step.action,
-        Action::Service(ServiceStep {
-            unit: None,
-            operation: ServiceOperation::Restart,
-            ..
-        })
-    )
+    if let Action::SystemdUnit(step) = &step.action {
+        return step.operation == UnitOperation::Restart && step.unit.as_str() == "${service.unit}";
+    }
+    matches!(&step.action, Action::Service(step)
+        if step.operation == ServiceOperation::Restart && step.unit.is_none())
 }

@@ -1,11 +1,10 @@
 //! A playbook as it runs: every field settled and valid. Parsing and linting make these.
 
-pub mod database;
-pub mod host;
-pub mod inspect;
-pub mod mode;
+pub use crate::steps::Action;
 
 use crate::expr::{Expr, Template};
+use crate::fields::keywords;
+use crate::steps::condition::ConditionStep;
 use hale_model::{Digest, Direction, PlaybookName, Route};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -92,7 +91,7 @@ impl Playbook {
     pub fn standing_conditions(&self) -> impl Iterator<Item = (&Step, &Expr)> {
         const STANDING: [&str; 4] = ["service", "target", "params", "tags"];
         self.pre_execution_checks.iter().filter_map(|step| {
-            let Action::Condition { condition } = &step.action else {
+            let Action::Condition(ConditionStep { condition }) = &step.action else {
                 return None;
             };
             let paths = condition.paths();
@@ -125,15 +124,16 @@ pub struct SeriesPattern {
     pub direction: Option<Direction>,
 }
 
-/// How far a playbook is proven.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Proof {
-    /// Its text was checked, no more: it asks until it has earned more.
-    #[default]
-    Linted,
-    /// A test caused the real fault on the real part and saw it resolved.
-    Proven,
+keywords! {
+    /// How far a playbook is proven.
+    #[derive(Default, PartialOrd, Ord, Deserialize)]
+    pub enum Proof {
+        /// Its text was checked, no more: it asks until it has earned more.
+        #[default]
+        Linted = "linted",
+        /// A test caused the real fault on the real part and saw it resolved.
+        Proven = "proven",
+    }
 }
 
 impl Proof {
@@ -183,17 +183,18 @@ pub enum Remedy {
     Other,
 }
 
-/// How much a probe's finding says.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Weight {
-    /// It is likelier one way than the other.
-    Weak,
-    /// It all but settles it.
-    #[default]
-    Strong,
-    /// As strong, and what it finds is the fault itself: no healthy host shows it, nor one with another fault.
-    Decisive,
+keywords! {
+    /// How much a probe's finding says.
+    #[derive(Default, PartialOrd, Ord)]
+    pub enum Weight {
+        /// It is likelier one way than the other.
+        Weak = "weak",
+        /// It all but settles it.
+        #[default]
+        Strong = "strong",
+        /// As strong, and what it finds is the fault itself: no healthy host shows it, nor one with another fault.
+        Decisive = "decisive",
+    }
 }
 
 /// A look at the host that tells whether a playbook fits: it changes nothing.
@@ -225,22 +226,22 @@ pub enum ScopeKind {
     Custom(String),
 }
 
-/// The type of a parameter.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ParameterType {
-    /// A whole number.
-    Integer,
-    /// A number.
-    Number,
-    /// True or false.
-    Boolean,
-    /// A text.
-    Text,
-    /// A text like `90s`, `1h`; as a value: seconds.
-    Duration,
-    /// A list of texts.
-    TextList,
+keywords! {
+    /// The type of a parameter.
+    pub enum ParameterType {
+        /// A whole number.
+        Integer = "integer",
+        /// A number.
+        Number = "number",
+        /// True or false.
+        Boolean = "boolean",
+        /// A text.
+        Text = "text",
+        /// A text like `90s`, `1h`; as a value: seconds.
+        Duration = "duration",
+        /// A list of texts.
+        TextList = "text_list",
+    }
 }
 
 /// A typed parameter of a playbook.
@@ -267,20 +268,20 @@ pub struct Parameter {
     pub pattern: Option<String>,
 }
 
-/// What happens when a check or step fails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum FailAction {
-    /// Stop; what was done stays as it is (in a pre-check: nothing was).
-    Abort,
-    /// Try again until `max_wait` has passed, then abort.
-    Wait,
-    /// Undo what was done.
-    Rollback,
-    /// Stop and hand over to a human.
-    Escalate,
-    /// Note it and go on.
-    Warn,
+keywords! {
+    /// What happens when a check or step fails.
+    pub enum FailAction {
+        /// Stop; what was done stays as it is (in a pre-check: nothing was).
+        Abort = "abort",
+        /// Try again until `max_wait` has passed, then abort.
+        Wait = "wait",
+        /// Undo what was done.
+        Rollback = "rollback",
+        /// Stop and hand over to a human.
+        Escalate = "escalate",
+        /// Note it and go on.
+        Warn = "warn",
+    }
 }
 
 /// One check or step.
@@ -320,295 +321,28 @@ pub struct Step {
     pub reverses: Option<String>,
     /// The paths that it takes from log text or from files.
     #[serde(skip)]
-    pub chosen_paths: Vec<crate::origin::ChosenPath>,
+    pub chosen_paths: Vec<crate::flow::origin::ChosenPath>,
 }
 
-/// What a unit is told.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum UnitOperation {
-    /// Only looks: `expect_state`.
-    Check,
-    /// Only looks: whether it runs, or nobody keeps it down.
-    MayStart,
-    /// Only looks: whether a restart would lose nothing and may help.
-    MayRestart,
-    /// Starts it.
-    Start,
-    /// Stops it.
-    Stop,
-    /// Restarts it.
-    Restart,
-    /// Reloads its configuration.
-    Reload,
-    /// Forgets its failures.
-    ResetFailed,
-}
-
-impl UnitOperation {
-    /// Whether it does more than look.
-    pub fn changes(self) -> bool {
-        !matches!(self, Self::Check | Self::MayStart | Self::MayRestart)
-    }
-}
-
-/// What is done with processes.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "snake_case", tag = "operation")]
-pub enum ProcessOperation {
-    /// Counts them: result `{count, pids}`.
-    Count,
-    /// Sends a signal (`TERM`, `HUP`, …); after `grace`, if any are left, `KILL` where `kill_after`.
-    Signal {
-        /// Its name without SIG.
-        signal: String,
-        /// How long they have to end.
-        grace: Duration,
-        /// Whether `KILL` follows.
-        kill_after: bool,
-    },
-    /// Sets the nice value (0..=19).
-    Renice {
-        /// The value.
-        nice: i32,
-    },
-}
-
-/// Which processes. All that is given must hold; at least one of name, pid_file, pid, cmdline.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct ProcessMatch {
-    /// The process name (comm).
-    pub name: Option<Template>,
-    /// A file holding the pid.
-    pub pid_file: Option<Template>,
-    /// The pid.
-    pub pid: Option<Template>,
-    /// A regular expression over the command line.
-    pub cmdline: Option<Template>,
-    /// The state letter of /proc: `Z`, `D`, `R`.
-    pub state: Option<String>,
-    /// At least this much of one CPU, in percent, measured over a second.
-    pub min_cpu_percent: Option<f64>,
-    /// Running for at least this long.
-    pub min_age: Option<Duration>,
-    /// Signal the parent of the match instead (how zombies are reaped).
-    pub parent: bool,
-    /// At most so many; more is an error and nothing is touched.
-    pub limit: u32,
-}
-
-/// What is done with files.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "snake_case", tag = "operation")]
-pub enum FileOperation {
-    /// Looks: result `{exists, size_bytes, age_seconds, count, free_bytes, used_percent}`.
-    Stat,
-    /// Cuts matching files to their last `keep_bytes`, in place (writers keep their handle).
-    Truncate {
-        /// What is kept of the end.
-        keep_bytes: u64,
-        /// The size of a binary file's records. Without it, the kept part starts with a whole line.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        record_bytes: Option<u64>,
-    },
-    /// Empties deleted logs through descriptors that are still open, given as `/proc/PID/fd/N`.
-    Release,
-    /// Deletes matching files.
-    Delete,
-    /// Compresses matching files with gzip and deletes the originals.
-    Compress,
-    /// Deletes any number of entries below a directory.
-    Sweep {
-        /// The condition on `item` that selects an entry.
-        #[serde(rename = "where")]
-        filter: Expr,
-        /// The condition that spares an entry and everything below it.
-        skip: Option<Expr>,
-        /// The number of levels to descend.
-        depth: Option<u32>,
-    },
-}
-
-/// What a check or step does.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(rename_all = "snake_case", tag = "type")]
-pub enum Action {
-    /// A CEL condition over `incident`, `params`, `tags`, `steps`.
-    Condition {
-        /// It must be true.
-        condition: Expr,
-    },
-    /// A query on a configured database; values only as bound parameters.
-    SqlQuery {
-        /// Which configured database; none means the incident's.
-        database: Option<Template>,
-        /// The text, with `$1`, `$2`, … and no templates in it.
-        query: String,
-        /// The values, typed.
-        bind: Vec<Template>,
-        /// Exactly so many rows.
-        expect_rows: Option<u64>,
-        /// Whether it may change anything; if not, it runs in a read-only transaction.
-        writes: bool,
-        /// On a connection of its own, to prove that a new one can be had.
-        new_connection: bool,
-    },
-    /// Reads the facts that the run uses.
-    Facts,
-    /// A statement on the target's MySQL server.
-    MysqlQuery(database::MysqlStep),
-    /// A command on the target's Redis server.
-    RedisCommand(database::RedisStep),
-    /// A tag of the host.
-    TagCheck {
-        /// Its name.
-        tag: String,
-        /// The value it must have; a missing tag counts as `false`.
-        expect_value: Value,
-    },
-    /// No other execution on the scope, and on a host nobody who installs packages.
-    ConcurrencyCheck {
-        /// Where.
-        scope: ScopeKind,
-        /// How many others there may be.
-        max: u32,
-    },
-    /// A program with its arguments; never a shell.
-    Command {
-        /// The program and its arguments, each one argument, whatever is in it.
-        argv: Vec<Template>,
-        /// Exit codes that mean success.
-        expect_exit: Vec<i32>,
-        /// Where it runs.
-        cwd: Option<Template>,
-        /// Further environment; nothing is inherited but PATH, LANG and HOME.
-        env: Vec<(String, Template)>,
-        /// What it reads from its standard input; nothing where it is none.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        stdin: Option<Template>,
-    },
-    /// An HTTP request.
-    HttpCheck {
-        /// Where to.
-        url: Template,
-        /// `GET`, `HEAD` or `POST`.
-        method: String,
-        /// Status codes that mean success; none: all from 200 to 399, as for a health check.
-        expect_status: Vec<u16>,
-        /// What the body must hold.
-        expect_body: Option<String>,
-    },
-    /// A systemd unit.
-    SystemdUnit {
-        /// Its name.
-        unit: Template,
-        /// What it is told.
-        operation: UnitOperation,
-        /// The ActiveState it must have afterwards.
-        expect_state: Option<String>,
-    },
-    /// Processes of this host.
-    Process {
-        /// Which.
-        #[serde(rename = "match")]
-        matching: ProcessMatch,
-        /// What is done with them.
-        #[serde(flatten)]
-        operation: ProcessOperation,
-    },
-    /// Files of this host.
-    File {
-        /// A path or glob. Absolute; symbolic links are not followed out of its directory.
-        path: Template,
-        /// What is done with them.
-        #[serde(flatten)]
-        operation: FileOperation,
-        /// Only files at least this old.
-        older_than: Option<Duration>,
-        /// Only files at least this large.
-        min_bytes: Option<u64>,
-        /// At most so many files are touched; more is an error before any is.
-        limit: u32,
-    },
-    /// Named values.
-    Value(inspect::ValueStep),
-    /// A read-only listing.
-    Inspect(inspect::InspectStep),
-    /// A change to paths that rolls itself back.
-    #[serde(rename = "file")]
-    Path(host::PathStep),
-    /// The target service.
-    Service(host::ServiceStep),
-    /// A query of the systemd journal.
-    Journal(host::JournalStep),
-    /// A built-in script.
-    Script(host::ScriptStep),
-    /// A kernel parameter.
-    Sysctl(host::SysctlStep),
-    /// A network interface.
-    Link(host::LinkStep),
-    /// A mount.
-    Mount(host::MountStep),
-    /// The rollback of a step that rolls itself back. The parser adds it; playbooks cannot.
-    Undo {
-        /// What it restores, for plans.
-        restores: Template,
-    },
-    /// Lets time pass.
-    Wait {
-        /// How much.
-        duration: Duration,
-    },
-    /// Counts log lines that match, from when the execution began.
-    LogCheck {
-        /// The file; none means the logs watched for the incident's service.
-        path: Option<Template>,
-        /// A regular expression.
-        pattern: String,
-        /// How many there may be at most.
-        max_count: u64,
-        /// How many there must be at least.
-        min_count: u64,
-    },
-    /// A series' latest value.
-    MetricCheck {
-        /// The series: a metric path with labels, or a glob over it.
-        series: Template,
-        /// A condition over `value`, `sigma`, `baseline`.
-        condition: Expr,
-        /// How old the value may be.
-        max_age: Duration,
-    },
-}
-
-impl Action {
-    /// Its type as it stands in YAML.
-    pub fn kind(&self) -> &'static str {
-        match self {
-            Self::Condition { .. } => "condition",
-            Self::SqlQuery { .. } => "sql_query",
-            Self::MysqlQuery(_) => "mysql_query",
-            Self::RedisCommand(_) => "redis_command",
-            Self::Facts => "facts",
-            Self::TagCheck { .. } => "tag_check",
-            Self::ConcurrencyCheck { .. } => "concurrency_check",
-            Self::Command { .. } => "command",
-            Self::HttpCheck { .. } => "http_check",
-            Self::SystemdUnit { .. } => "systemd_unit",
-            Self::Process { .. } => "process",
-            Self::File { .. } | Self::Path(_) => "file",
-            Self::Value(_) => "value",
-            Self::Inspect(_) => "inspect",
-            Self::Service(_) => "service",
-            Self::Journal(_) => "journal",
-            Self::Script(_) => "script",
-            Self::Sysctl(_) => "sysctl",
-            Self::Link(_) => "link",
-            Self::Mount(_) => "mount",
-            Self::Undo { .. } => "undo",
-            Self::Wait { .. } => "wait",
-            Self::LogCheck { .. } => "log_check",
-            Self::MetricCheck { .. } => "metric_check",
+impl Step {
+    /// Returns an unconditional step with the default timeout and no retries.
+    pub(crate) fn new(name: String, action: Action, fail_action: FailAction) -> Self {
+        Self {
+            name,
+            action,
+            reason: None,
+            when: None,
+            expect: None,
+            timeout: Duration::from_secs(30),
+            fail_action,
+            max_wait: Duration::ZERO,
+            retries: 0,
+            retry_delay: Duration::from_secs(1),
+            hold: Duration::ZERO,
+            undoes: None,
+            impact: None,
+            reverses: None,
+            chosen_paths: vec![],
         }
     }
 }

@@ -14,7 +14,9 @@ mod events;
 mod expand;
 pub mod expr;
 pub mod facts;
+mod fields;
 mod finding;
+pub mod flow;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod header;
@@ -23,7 +25,6 @@ mod lazy;
 mod library;
 mod lint;
 mod node;
-pub mod origin;
 mod quantity;
 mod relations;
 mod requirements;
@@ -33,6 +34,7 @@ mod schema;
 pub mod scripts;
 mod settle;
 mod shape;
+pub mod steps;
 pub mod testing;
 mod typed;
 

@@ -186,6 +186,22 @@ impl Node {
             .map(|(_, v)| v)
     }
 
+    /// Returns the value under a key, or under its form with `_seconds`.
+    pub(crate) fn get_or_seconds(&self, name: &str) -> Option<&Node> {
+        self.get(name)
+            .or_else(|| self.get(&format!("{name}_seconds")))
+    }
+
+    /// Returns the string under a key, or else an empty one.
+    pub(crate) fn word(&self, name: &str) -> &str {
+        self.get(name).and_then(Self::text).unwrap_or_default()
+    }
+
+    /// Returns the items of the list under a key, if there is one.
+    pub(crate) fn list(&self, name: &str) -> &[Node] {
+        self.get(name).map_or(&[], Self::items)
+    }
+
     /// The entries of a map; none of anything else.
     pub(crate) fn entries(&self) -> &[(Key, Node)] {
         match &self.kind {

@@ -1,7 +1,6 @@
 //! What must hold between the parts of a playbook: names that are there, checks that belong
 //! there, and the habits that keep a run safe.
 
-mod actions;
 mod results;
 mod secrets;
 
@@ -9,6 +8,7 @@ use crate::check::{Checked, Reading, is_name};
 use crate::finding::{Findings, Place, nearest};
 use crate::node::Node;
 use crate::settle;
+use crate::steps::{Definition, Probing, rules};
 use crate::typed::parameter;
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ pub(crate) fn check(root: &Node, checked: &mut Checked) {
     let steps: Vec<Placed<'_>> = SECTIONS
         .into_iter()
         .flat_map(|section| {
-            let items = root.get(section).map_or(&[][..], Node::items);
+            let items = root.list(section);
             items.iter().map(move |node| Placed {
                 section,
                 name: node.get("name").and_then(Node::text).unwrap_or_default(),
@@ -60,7 +60,7 @@ pub(crate) fn check(root: &Node, checked: &mut Checked) {
     probes(root, &steps, findings);
     for step in &steps {
         belongs(step, &steps, findings);
-        actions::check(step.section, step.node, root, findings);
+        rules::check(step.section, step.node, root, findings);
     }
     results::check(&steps, readings, findings);
     secrets::check(&steps, findings);
@@ -189,7 +189,7 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
         }
     }
     match (has("rollback"), root.get("no_rollback_reason")) {
-        (false, None) if actions::host::needs_no_rollback(root) => {}
+        (false, None) if rules::needs_no_rollback(root) => {}
         (false, None) => findings.error(
             root.at,
             "the playbook has no rollback",
@@ -230,7 +230,7 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
             findings.error(node.at, message, "remove it");
         }
     }
-    let all = root.get(DIAGNOSE).map_or(&[][..], Node::items);
+    let all = root.list(DIAGNOSE);
     if all.len() > MAX_PROBES {
         let message = format!(
             "the playbook has {} probes; the limit is {MAX_PROBES}",
@@ -250,11 +250,8 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
                 findings.error(node.at, message, instead);
             }
         }
-        let kind = probe.get("type").and_then(Node::text).unwrap_or_default();
-        if matches!(
-            kind,
-            "wait" | "concurrency_check" | "tag_check" | "log_check" | "facts"
-        ) {
+        let kind = probe.word("type");
+        if Definition::named(kind).is_some_and(|own| own.probing == Probing::Forbidden) {
             let instead =
                 "move it to `pre_execution_checks`; put identifying log lines in `signature.logs`";
             findings.error(
@@ -263,13 +260,7 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
                 instead,
             );
         }
-        if matches!(kind, "sql_query" | "file" | "process") && probe.get("expect").is_none() {
-            let instead = "add `expect:` with a condition on `result`";
-            findings.error(probe.at, "the probe has no expected result", instead);
-        }
-        let slow = ["timeout", "timeout_seconds"]
-            .iter()
-            .find_map(|n| probe.get(n));
+        let slow = probe.get_or_seconds("timeout");
         let seconds = slow.and_then(|n| match n.text() {
             Some(text) => hale_model::duration::parse(text).map(|d| d.as_secs_f64()),
             None => n.json().as_f64(),
@@ -387,11 +378,8 @@ fn belongs(step: &Placed<'_>, all: &[Placed<'_>], findings: &mut Findings) {
     let fails = node
         .get("fail_action")
         .and_then(|n| n.text().map(|t| (n.at, t)));
-    let waits = ["max_wait", "max_wait_seconds"]
-        .iter()
-        .find_map(|n| node.get(n));
-    let is_rollback =
-        |s: &Placed<'_>| s.section == "rollback" || actions::host::rolls_itself_back(s.node);
+    let waits = node.get_or_seconds("max_wait");
+    let is_rollback = |s: &Placed<'_>| s.section == "rollback" || rules::rolls_itself_back(s.node);
     match fails {
         Some((at, "wait")) if waits.is_none() => {
             findings.error(
@@ -441,7 +429,7 @@ fn belongs(step: &Placed<'_>, all: &[Placed<'_>], findings: &mut Findings) {
             "add `fail_action: wait`, or remove it",
         );
     }
-    let hold = ["hold", "hold_seconds"].iter().find_map(|n| node.get(n));
+    let hold = node.get_or_seconds("hold");
     if let Some(hold) = hold
         && section != "verification"
     {

@@ -3,8 +3,8 @@
 
 use crate::expr::{Env, Expr, Template};
 use crate::finding::Findings;
-use crate::language::host::{Control, ServiceOperation};
-use crate::language::{Action, FailAction, Playbook, Step};
+use crate::flow::Output;
+use crate::language::{FailAction, Playbook, Step};
 use crate::node::Node;
 use serde_json::Value;
 use std::fmt;
@@ -66,7 +66,7 @@ impl fmt::Display for Requirement {
 }
 
 fn entries(metadata: &Node) -> &[Node] {
-    metadata.get("requires").map_or(&[][..], Node::items)
+    metadata.list("requires")
 }
 
 /// Reads `metadata.requires`.
@@ -109,44 +109,23 @@ impl Playbook {
 }
 
 fn may_install(step: &Step, env: &Env) -> bool {
-    let installs = match &step.action {
-        Action::Command { argv, .. } => argv.iter().any(|word| word.as_str() == "install"),
-        _ => false,
-    };
-    installs || step.is_change(env) || step.runs_a_script(env)
+    let installs = matches!(step.action.flow().output, Output::Program(argv)
+        if argv.iter().any(|word| word.as_str() == "install"));
+    installs || step.is_change(env) || step.action.runs_a_script(env)
 }
 
 /// Returns the programs of a step that every successful run completes.
 fn of_step(step: &Step, env: &Env) -> impl Iterator<Item = Requirement> {
     let is_optional = step.when.is_some() || step.fail_action == FailAction::Warn;
-    let programs = match &step.action {
-        _ if is_optional => vec![],
-        Action::Command {
-            argv,
-            expect_exit,
-            env: variables,
-            ..
-        } if variables.iter().all(|(name, _)| name != "PATH") => {
-            let words: Vec<Option<String>> = argv.iter().flat_map(|a| words(a, env)).collect();
-            programs(&words, expect_exit)
-        }
-        Action::Journal(_) => vec!["journalctl".to_owned()],
-        Action::SystemdUnit { operation, .. } if operation.changes() => {
-            vec!["systemctl".to_owned()]
-        }
-        Action::Service(service) if service.argv.len() > 1 => {
-            let words: Vec<_> = service.argv.iter().flat_map(|a| words(a, env)).collect();
-            programs(&words, &[0])
-        }
-        // A reload falls back to `reload_command`, and a service need not have a test.
-        Action::Service(service) => match (service.operation, service.control(env)) {
-            (ServiceOperation::Reload | ServiceOperation::TestConfig, _) | (_, Err(_)) => vec![],
-            (_, Ok(Control::Unit(_))) => vec!["systemctl".to_owned()],
-            (_, Ok(Control::Command(argv))) => argv.into_iter().take(1).collect(),
-        },
-        _ => vec![],
-    };
-    programs.into_iter().filter_map(|p| Requirement::any(&p))
+    let programs = (!is_optional).then(|| step.action.programs(env));
+    let programs = programs.into_iter().flatten();
+    programs.filter_map(|program| Requirement::any(&program))
+}
+
+/// Returns the programs that a command line needs.
+pub(crate) fn of_command(argv: &[Template], expect_exit: &[i32], env: &Env) -> Vec<String> {
+    let words = Vec::from_iter(argv.iter().flat_map(|a| words(a, env)));
+    programs(&words, expect_exit)
 }
 
 /// Returns the program of a command line, and the one that it wraps if the step needs that to start.

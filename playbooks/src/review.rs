@@ -36,7 +36,7 @@ pub(crate) fn check(text: &str, root: &Node, findings: &mut Findings) {
         expressions(target, findings);
     }
     for section in SECTIONS {
-        for step in root.get(section).map_or(&[][..], Node::items) {
+        for step in root.list(section) {
             expressions(step, findings);
             programs::check(step, findings);
             privileges::check(step, findings);
@@ -51,10 +51,7 @@ pub(crate) fn check(text: &str, root: &Node, findings: &mut Findings) {
 fn expressions(node: &Node, findings: &mut Findings) {
     for (key, value) in node.entries() {
         match (key.name.as_str(), value.text()) {
-            (
-                "condition" | "expect" | "when" | "from" | "skip" | "where" | "sort" | "select",
-                Some(text),
-            ) => {
+            (key, Some(text)) if key == "from" || crate::shape::is_expression(key) => {
                 length(text, value.at, findings);
             }
             ("values", None) => {

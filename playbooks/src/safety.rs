@@ -2,9 +2,10 @@
 
 use crate::expr::Env;
 use crate::finding::Findings;
-use crate::language::inspect::Source;
-use crate::language::{Action, Impact, Playbook, Probe};
+use crate::flow::Output;
+use crate::language::{Impact, Playbook, Probe};
 use crate::node::Node;
+use crate::steps::inspect::Source;
 use hale_model::{Route, SeriesKey};
 
 /// Programs and paths by which a probe reads log text.
@@ -18,7 +19,7 @@ const LOG_READERS: [&str; 6] = [
 ];
 
 pub(crate) fn check(playbook: &Playbook, root: &Node, findings: &mut Findings) {
-    let nodes = root.get("steps").map_or(&[][..], Node::items);
+    let nodes = root.list("steps");
     for (step, node) in playbook.steps.iter().zip(nodes) {
         let is_change = step.is_change(&Env::new());
         let is_declared = step.impact == Some(Impact::Change) && step.when.is_some();
@@ -55,19 +56,19 @@ fn rests_on_log_text(playbook: &Playbook) -> bool {
 
 fn examines_the_system(probe: &Probe) -> bool {
     let reads_logs = |text: &str| LOG_READERS.iter().any(|reader| text.contains(reader));
-    match &probe.step.action {
+    match probe.step.action.flow().output {
         _ if probe.measures => true,
-        Action::Inspect(step) if step.source == Source::Lines => {
+        Output::Listing(step) if step.source == Source::Lines => {
             step.tail.is_none() && !step.path.iter().any(|path| reads_logs(path.as_str()))
         }
-        Action::Condition { .. } | Action::Value(_) => probe
+        Output::Computed | Output::Values(_) => probe
             .step
             .facts()
             .iter()
             .any(|p| p.first().is_some_and(|f| f != "log")),
-        Action::Journal(_) => false,
-        Action::MetricCheck { series, .. } => !SeriesKey::is_derived_from_logs(series.as_str()),
-        Action::Command { argv, .. } => !argv.iter().any(|word| reads_logs(word.as_str())),
-        _ => true,
+        Output::LogText => false,
+        Output::Series(series) => !SeriesKey::is_derived_from_logs(series.as_str()),
+        Output::Program(argv) => !argv.iter().any(|word| reads_logs(word.as_str())),
+        Output::Measured | Output::Facts | Output::Listing(_) => true,
     }
 }

@@ -32,16 +32,19 @@ fn allow_aliases(metadata: &mut Value) {
 
 /// A check or step: the common fields, and those of its type.
 fn step() -> Value {
-    let mut each: Vec<Value> = shape::ACTIONS
+    let mut each: Vec<Value> = crate::steps::DEFINITIONS
         .iter()
-        .map(|action| {
+        .map(|(kind, action)| {
             let mut one = fields(shape::COMMON.iter().chain(action.fields));
-            one["properties"]["type"] = json!({ "const": action.kind });
-            one["title"] = json!(action.kind);
+            one["properties"]["type"] = json!({ "const": kind });
+            one["title"] = json!(kind);
             one["description"] = json!(action.about);
             one
         })
         .collect();
+    // The published schema lists these types first.
+    let first = ["condition", "sql_query", "facts"];
+    each.sort_by_key(|one| first.iter().all(|kind| one["title"] != *kind));
     let mut shared = fields(shape::use_fields());
     shared["title"] = json!("use");
     shared["description"] = json!("Includes shared steps.");

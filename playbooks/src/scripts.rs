@@ -22,11 +22,12 @@ pub fn text(name: &str) -> Option<&'static str> {
 impl Playbook {
     /// Returns the names of the scripts that it runs.
     pub fn scripts(&self) -> BTreeSet<&str> {
-        let steps = self.steps.iter().chain(&self.rollback);
-        let names = steps.filter_map(|step| match &step.action {
-            Action::Script(step) => Some(step.script.as_str()),
-            _ => None,
-        });
-        names.collect()
+        let mut names = BTreeSet::new();
+        for step in self.steps.iter().chain(&self.rollback) {
+            if let Action::Script(step) = &step.action {
+                names.insert(step.script.as_str());
+            }
+        }
+        names
     }
 }

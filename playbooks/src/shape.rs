@@ -1,11 +1,12 @@
 //! The language as tables: every field, what it wants, and what it is for. The check of a
 //! document, the JSON Schema and the suggestions of unknown names are all read from here.
 
-mod actions;
 mod reuse;
 
-pub(crate) use actions::ACTIONS;
 pub(crate) use reuse::{OBSOLETE_PARAMETER, SHARED, STEPS_ONLY, use_fields};
+
+use crate::language::{FailAction, ParameterType, Proof, Weight};
+use crate::steps::{DEFINITIONS, Definition, TYPES};
 
 /// What a field wants.
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +55,16 @@ pub(crate) enum Want {
     Steps,
 }
 
+impl Want {
+    /// Returns what each element of a list or map must be, or else the value itself.
+    pub(crate) fn element(self) -> Self {
+        match self {
+            Self::List(each) | Self::OneOrMore(each) | Self::Map(each) => *each,
+            other => other,
+        }
+    }
+}
+
 /// A field of the language.
 #[derive(Debug)]
 pub(crate) struct Field {
@@ -85,8 +96,9 @@ pub(crate) const fn may(name: &'static str, want: Want, about: &'static str) -> 
 pub(crate) const MAX_STEP_SECONDS: u64 = 3600;
 /// The longest a run may be: six hours, well below what a lease is renewed for.
 pub(crate) const MAX_RUN_SECONDS: u64 = 6 * 3600;
-const LINE: Want = Want::Text(500);
-const NAME: Want = Want::Text(100);
+pub(crate) const YEAR_SECONDS: u64 = 366 * 86_400;
+pub(crate) const LINE: Want = Want::Text(500);
+pub(crate) const NAME: Want = Want::Text(100);
 const NAMES: Want = Want::List(&NAME);
 
 /// A whole playbook.
@@ -210,7 +222,7 @@ const METADATA: &[Field] = &[
     ),
     may(
         "proof",
-        Want::OneOf(&["linted", "proven"]),
+        Proof::WANT,
         "`proven` if a test caused the real fault and saw it resolved. `linted`, the default, \
          needs approval until it has earned autonomy.",
     ),
@@ -270,19 +282,10 @@ const SERIES: &[Field] = &[
     ),
 ];
 
-pub(crate) const PARAMETER_TYPES: &[&str] = &[
-    "integer",
-    "number",
-    "boolean",
-    "text",
-    "duration",
-    "text_list",
-];
-
 pub(crate) const PARAMETER: &[Field] = &[
     must(
         "type",
-        Want::OneOf(PARAMETER_TYPES),
+        ParameterType::WANT,
         "The parameter's type. A duration evaluates to seconds.",
     ),
     must("description", LINE, "The parameter's purpose."),
@@ -315,8 +318,6 @@ pub(crate) const PARAMETER: &[Field] = &[
     ),
 ];
 
-pub(crate) const FAIL_ACTIONS: &[&str] = &["abort", "wait", "rollback", "escalate", "warn"];
-
 /// What every check and step has.
 pub(crate) const COMMON: &[Field] = &[
     must(
@@ -344,7 +345,7 @@ pub(crate) const COMMON: &[Field] = &[
     ),
     may(
         "fail_action",
-        Want::OneOf(FAIL_ACTIONS),
+        FailAction::WANT,
         "The action on failure. Default: `abort` in checks; `rollback` in steps and \
          verification, or `escalate` if there is no rollback; `escalate` in rollback.",
     ),
@@ -371,7 +372,7 @@ pub(crate) const COMMON: &[Field] = &[
     ),
     may(
         "weight",
-        Want::OneOf(&["weak", "strong", "decisive"]),
+        Weight::WANT,
         "In diagnose: the strength of the probe's evidence. Default `strong`.",
     ),
     may(
@@ -403,40 +404,22 @@ pub(crate) const COMMON: &[Field] = &[
     ),
 ];
 
-/// The types of check and step, in the order of [`ACTIONS`].
-pub(crate) const TYPES: &[&str] = &[
-    "condition",
-    "sql_query",
-    "mysql_query",
-    "redis_command",
-    "facts",
-    "tag_check",
-    "concurrency_check",
-    "command",
-    "http_check",
-    "systemd_unit",
-    "process",
-    "file",
-    "value",
-    "inspect",
-    "service",
-    "journal",
-    "script",
-    "sysctl",
-    "link",
-    "mount",
-    "wait",
-    "log_check",
-    "metric_check",
-];
-
 /// The fields of a type, the common ones first.
 pub(crate) fn step_fields(kind: Option<&str>) -> impl Iterator<Item = &'static Field> {
-    let own = ACTIONS
-        .iter()
-        .find(|a| Some(a.kind) == kind)
-        .map_or(&[][..], |a| a.fields);
-    COMMON.iter().chain(own)
+    let own = kind.and_then(Definition::named);
+    COMMON.iter().chain(own.map_or(&[][..], |own| own.fields))
+}
+
+/// Returns what a key accepts in each step type that has it.
+pub(crate) fn wants_of(key: &str) -> impl Iterator<Item = Want> {
+    let own = DEFINITIONS.iter().flat_map(|(_, own)| own.fields);
+    let all = COMMON.iter().chain(own);
+    all.filter(move |f| f.name == key).map(|f| f.want)
+}
+
+/// Returns whether a key of a step holds an expression.
+pub(crate) fn is_expression(key: &str) -> bool {
+    wants_of(key).any(|want| matches!(want, Want::Condition(_)))
 }
 
 /// Returns the name that version 0.5 used for a field. It is still accepted.

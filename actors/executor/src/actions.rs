@@ -6,6 +6,7 @@ mod chosen_paths;
 pub(crate) mod command;
 mod concurrency_check;
 mod condition;
+mod facts;
 mod file;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
@@ -30,6 +31,8 @@ mod systemd_unit;
 mod tag_check;
 pub(crate) mod targets;
 mod undo;
+mod value;
+mod wait;
 
 pub use command::transient::helper::serve as serve_step;
 pub use command::{Leftover, end_leftovers};
@@ -41,19 +44,18 @@ pub use undo::{Previous, UndoLog};
 
 use crate::config::ExecutorConfig;
 use crate::env::Secrets;
-use crate::guards::{self, operator_activity};
+use crate::guards;
 use crate::run::{ActionResult, Perform};
 use attempt::Attempt;
 use command::transient;
 use hale_host::Clients;
-use hale_host::clients::postgres::Query;
 use hale_model::ledger::Lease;
 use hale_model::port::Port;
 use hale_model::{ExecutionId, HostName, Reading, ServiceName, StepStatus, Timestamp};
 use hale_playbooks::facts::FACTS;
 use hale_playbooks::language::Action;
 use hale_playbooks::{Env, Template};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -61,10 +63,6 @@ use std::time::Duration;
 
 /// The limit for one captured output stream or response body, in bytes.
 pub const MAX_TEXT_BYTES: usize = 64 << 10;
-
-/// The Redis client, and the variable from which it reads the password.
-const REDIS_CLIENT: &str = "redis-cli";
-const REDIS_PASSWORD: &str = "REDISCLI_AUTH";
 
 /// The queries that actions send to the node.
 #[derive(Clone)]
@@ -199,7 +197,10 @@ impl Tools {
 
     /// Returns the environment with only the secrets that the action's templates name.
     async fn reveal(&self, context: &Context, perform: &Perform) -> Result<Env, String> {
-        let names: Vec<String> = templates(&perform.step.action)
+        let names: Vec<String> = perform
+            .step
+            .action
+            .templates()
             .iter()
             .flat_map(|t| t.secrets())
             .collect();
@@ -236,219 +237,47 @@ impl Tools {
             context,
             perform,
             env,
-            stop: stop.clone(),
+            stop,
         };
-        // Boxed, because the futures of all typed actions together are large.
-        if let Some(tried) = Box::pin(attempt.run()).await {
-            return tried;
-        }
-        match &step.action {
-            // These four handle stop requests themselves and clean up before they return.
-            Action::Command {
-                argv,
-                expect_exit,
-                cwd,
-                env: further,
-                stdin,
-            } => {
-                let mut wanted = command::Invocation::render(argv, cwd.as_ref(), further, env)?;
-                if let Some(stdin) = stdin {
-                    wanted.set_stdin(stdin, env)?;
-                }
-                if wanted.runs(REDIS_CLIENT)
-                    && let Some(name) = context.service.as_ref().and_then(|s| self.passwords.get(s))
-                {
-                    wanted.set_default_env(REDIS_PASSWORD, self.secret(context, name).await?);
-                }
-                Box::pin(wanted.confine(&attempt)).await?;
-                wanted.tag(&context.execution, perform.phase, &step.name);
-                let (runner, id) = (&self.commands, &context.execution);
-                Ok(runner.run(wanted, expect_exit, id, perform, stop).await)
-            }
-            Action::SqlQuery {
-                database,
-                query,
-                bind,
-                expect_rows,
-                writes,
-                new_connection,
-            } => {
-                let name = database.as_ref().map(|d| text(d, env)).transpose()?;
-                let bind = bind
-                    .iter()
-                    .map(|b| b.render(env))
-                    .collect::<Result<Vec<_>, _>>();
-                let query = Query {
-                    text: query,
-                    bind: bind.map_err(|e| e.to_string())?,
-                    writes: *writes,
-                    new_connection: *new_connection,
-                    timeout: perform.timeout,
-                };
-                let databases = &self.clients.postgres;
-                let name = databases.choose(name.as_deref(), context.service.as_ref())?;
-                sql_query::run(databases, name, &query, *expect_rows, stop).await
-            }
-            Action::File { .. } => {
-                let mut wanted = file::Wanted::render(&step.action, env)?;
-                wanted.approved = context.approved_matches(perform).cloned();
-                file::run(wanted, &self.protected, stop).await
-            }
-            Action::SystemdUnit {
-                unit,
-                operation,
-                expect_state,
-            } => {
-                let unit = text(unit, env)?;
-                let expect_state = expect_state.as_deref();
-                systemd_unit::run(&attempt, &unit, *operation, expect_state).await
-            }
-            // The others are safe to cancel at any point.
-            _ => {
-                let mut stop = stop;
-                tokio::select! {
-                    biased;
-                    result = self.act_cancellable(context, perform, env) => result,
-                    () = stop.requested() => Ok(ActionResult::interrupted()),
-                }
-            }
-        }
-    }
-
-    async fn act_cancellable(&self, context: &Context, perform: &Perform, env: &Env) -> Tried {
-        match &perform.step.action {
-            Action::Condition { condition } => condition::run(condition, env),
-            Action::Value(step) => {
-                let values = step.evaluate(env).map_err(|e| e.to_string())?;
-                Ok(ActionResult::success(values, "evaluated"))
-            }
-            Action::Facts => {
-                let names = perform.facts.iter().flatten().map(String::as_str);
-                let message = format!("read {}", Vec::from_iter(names).join(", "));
-                Ok(ActionResult::success(Value::Null, message))
-            }
-            Action::TagCheck { tag, expect_value } => Ok(tag_check::run(
-                &(self.lookups.tags)(()).await,
-                tag,
-                expect_value,
-            )),
-            Action::ConcurrencyCheck { scope, max } => {
-                let (_running, stop) = Stop::channel();
-                let work = operator_activity::on_run_units(env, &stop).await;
-                if let Ok(Some(found)) = work {
-                    return Ok(found);
-                }
-                let leases = (self.lookups.leases)(()).await;
-                let installed = hale_host::work::packages::being_installed();
-                let unreadable = work.err().or(installed.clone().err());
-                let mut done = concurrency_check::run(
-                    leases,
-                    installed.unwrap_or_default(),
-                    context,
-                    scope,
-                    *max,
-                );
-                if let Some(error) = unreadable {
-                    done.result[guards::UNREADABLE] = error.to_string().into();
-                }
-                Ok(done)
-            }
-            Action::HttpCheck {
-                url,
-                method,
-                expect_status,
-                expect_body,
-            } => {
-                let url = text(url, env)?;
-                let body = expect_body.as_deref();
-                http_check::run(&url, method, expect_status, body, perform.timeout, env).await
-            }
-            Action::Process {
-                matching,
-                operation,
-            } => process::run(matching, operation, env, context.approved_matches(perform)).await,
-            Action::Wait { duration } => {
-                tokio::time::sleep(*duration).await;
-                let seconds = duration.as_secs_f64();
-                Ok(ActionResult::success(
-                    json!({"seconds": seconds}),
-                    format!("{seconds} s"),
-                ))
-            }
-            Action::LogCheck {
-                path,
-                pattern,
-                max_count,
-                min_count,
-            } => {
-                let path = path.as_ref().map(|p| text(p, env)).transpose()?;
-                let path = log_check::path_of(path, env)?;
-                log_check::run(path, context, pattern, *min_count, *max_count).await
-            }
-            Action::MetricCheck {
-                series,
-                condition,
-                max_age,
-            } => {
-                let pattern = text(series, env)?;
-                let readings = (self.lookups.readings)(pattern.clone()).await;
-                Ok(metric_check::run(
-                    &pattern,
-                    &readings,
-                    condition,
-                    *max_age,
-                    now(),
-                    env,
-                ))
-            }
-            // Handled by `act`.
-            _ => Err("internal error: step type dispatched to the wrong handler".into()),
-        }
+        Box::pin(running_state::remember(&attempt)).await?;
+        // Boxed, because the futures of all actions together are large.
+        Box::pin(dispatch(&attempt)).await
     }
 }
 
-/// Returns every template that is rendered before the action runs.
-pub(crate) fn templates(action: &Action) -> Vec<&Template> {
-    match action {
-        Action::SqlQuery { database, bind, .. } => database.iter().chain(bind).collect(),
-        Action::Command {
-            argv,
-            cwd,
-            env,
-            stdin,
-            ..
-        } => argv
-            .iter()
-            .chain(cwd)
-            .chain(stdin)
-            .chain(env.iter().map(|(_, v)| v))
-            .collect(),
-        Action::HttpCheck { url, .. } => vec![url],
-        Action::SystemdUnit { unit, .. } => vec![unit],
-        Action::Process { matching: m, .. } => [&m.name, &m.pid_file, &m.pid, &m.cmdline]
-            .into_iter()
-            .flatten()
-            .collect(),
-        Action::File { path, .. } => vec![path],
-        Action::MysqlQuery(step) => step.templates(),
-        Action::RedisCommand(step) => step.argv.iter().collect(),
-        Action::Path(step) => step.templates(),
-        Action::Inspect(step) => step.templates(),
-        Action::Service(step) => step.unit.iter().chain(&step.argv).collect(),
-        Action::Journal(step) => step.unit.iter().collect(),
-        Action::Script(step) => step.args.iter().collect(),
-        Action::Sysctl(step) => [&step.key].into_iter().chain(&step.value).collect(),
-        Action::Link(step) => step.templates(),
-        Action::Mount(step) => vec![&step.path],
-        Action::Undo { restores } => vec![restores],
-        Action::LogCheck { path, .. } => path.iter().collect(),
-        Action::MetricCheck { series, .. } => vec![series],
-        Action::Condition { .. }
-        | Action::Value(_)
-        | Action::Facts
-        | Action::TagCheck { .. }
-        | Action::ConcurrencyCheck { .. }
-        | Action::Wait { .. } => vec![],
+/// Runs the action of a step. One that is not wrapped in `cancellable` handles stop requests
+/// itself and cleans up before it returns.
+async fn dispatch(attempt: &Attempt<'_>) -> Tried {
+    match &attempt.perform.step.action {
+        Action::Condition(step) => attempt.cancellable(condition::run(attempt, step)).await,
+        Action::SqlQuery(step) => sql_query::run(attempt, step).await,
+        Action::MysqlQuery(step) => mysql_query::run(attempt, step).await,
+        Action::RedisCommand(step) => redis_command::run(attempt, step).await,
+        Action::Facts(step) => attempt.cancellable(facts::run(attempt, step)).await,
+        Action::TagCheck(step) => attempt.cancellable(tag_check::run(attempt, step)).await,
+        Action::ConcurrencyCheck(step) => {
+            attempt
+                .cancellable(concurrency_check::run(attempt, step))
+                .await
+        }
+        Action::Command(step) => command::run(attempt, step).await,
+        Action::HttpCheck(step) => attempt.cancellable(http_check::run(attempt, step)).await,
+        Action::SystemdUnit(step) => systemd_unit::run(attempt, step).await,
+        Action::Process(step) => attempt.cancellable(process::run(attempt, step)).await,
+        Action::File(step) => file::run(attempt, step).await,
+        Action::Path(step) => path::run(attempt, step).await,
+        Action::Value(step) => attempt.cancellable(value::run(attempt, step)).await,
+        Action::Inspect(step) => inspect::run(attempt, step).await,
+        Action::Service(step) => service::run(attempt, step).await,
+        Action::Journal(step) => journal::run(attempt, step).await,
+        Action::Script(step) => script::run(attempt, step).await,
+        Action::Sysctl(step) => sysctl::run(attempt, step).await,
+        Action::Link(step) => link::run(attempt, step).await,
+        Action::Mount(step) => mount::run(attempt, step).await,
+        Action::Wait(step) => attempt.cancellable(wait::run(attempt, step)).await,
+        Action::LogCheck(step) => attempt.cancellable(log_check::run(attempt, step)).await,
+        Action::MetricCheck(step) => attempt.cancellable(metric_check::run(attempt, step)).await,
+        Action::Undo(step) => undo::run(attempt, &step.restores).await,
     }
 }
 

@@ -8,7 +8,6 @@ pub mod config;
 pub mod env;
 pub mod error;
 mod facts;
-mod flow;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod grants;

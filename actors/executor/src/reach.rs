@@ -7,17 +7,19 @@ mod parameters;
 #[cfg(test)]
 mod tests;
 
-pub use parameters::{Use, uses};
+pub use hale_playbooks::flow::Use;
+pub use parameters::uses;
 
-use crate::actions::templates;
 use crate::config::ExecutorConfig;
-use crate::flow;
 use hale_host::Clients;
 use hale_model::ServiceName;
 use hale_playbooks::effects::{Effect, Target};
 use hale_playbooks::facts::FACTS;
-use hale_playbooks::language::host::{Control, PathOperation};
-use hale_playbooks::language::inspect::Source;
+use hale_playbooks::flow;
+use hale_playbooks::steps::file::path::PathOperation;
+use hale_playbooks::steps::inspect::Source;
+use hale_playbooks::steps::service::Control;
+use hale_playbooks::steps::{Server, Subject};
 use hale_playbooks::{Action, Env, Playbook, ScopeKind, Step, Template, settle, target_settings};
 use ownership::Owner;
 use serde_json::Value;
@@ -183,17 +185,19 @@ impl<'a> Survey<'a> {
     /// Returns whether the database server of a step is the run's service, if that is known.
     fn is_own_server(&self, step: &Step) -> Option<bool> {
         let target = || crate::facts::target(self.env);
-        match &step.action {
-            Action::MysqlQuery(_) => Some(self.clients.mysql(&target())?.is_target),
-            Action::RedisCommand(_) => Some(self.clients.redis(&target())?.is_target),
-            Action::SqlQuery { database, .. } => {
-                let name = database.as_ref().map(|name| name.render_text(self.env));
+        let Subject::Database(server) = step.action.subject() else {
+            return None;
+        };
+        match server {
+            Server::Mysql => Some(self.clients.mysql(&target())?.is_target),
+            Server::Redis => Some(self.clients.redis(&target())?.is_target),
+            Server::Postgres(database) => {
+                let name = database.map(|name| name.render_text(self.env));
                 let name = name.transpose().ok()?;
                 let name = self.clients.postgres.choose(name.as_deref(), self.service);
                 let owner = self.config.databases.get(name.ok()?)?.service.as_ref()?;
                 Some(Some(owner) == self.service)
             }
-            _ => None,
         }
     }
 }
@@ -209,29 +213,26 @@ struct Boundary<'a> {
 impl Boundary<'_> {
     fn step(&self, step: &Step) -> Within {
         let env = self.survey.env;
-        match &step.action {
-            Action::SystemdUnit { unit, .. } => self.named_unit(unit),
+        match step.action.subject() {
+            Subject::Unit(unit) => self.named_unit(unit),
             // The target's unit has been checked, and its commands come from the configuration.
-            Action::Service(service) => service.unit.iter().try_for_each(|u| self.named_unit(u)),
-            Action::File { .. } | Action::Path(_) => paths(step)
+            Subject::Service(service) => service.unit.iter().try_for_each(|u| self.named_unit(u)),
+            Subject::Files(_) | Subject::Paths(_) => paths(step)
                 .into_iter()
                 .try_for_each(|path| self.named_path(path)),
-            Action::Process { matching, .. } => match (&matching.pid_file, &matching.pid) {
+            Subject::Processes(matching) => match (&matching.pid_file, &matching.pid) {
                 (Some(file), _) if !matching.parent => self.named_path(file),
                 (_, Some(pid)) if !matching.parent && is_about_the_target(pid) => Ok(()),
                 _ => self.unknown("processes that it selects on the host"),
             },
-            Action::SqlQuery { .. } | Action::MysqlQuery(_) | Action::RedisCommand(_) => {
-                match self.survey.is_own_server(step) {
-                    Some(true) if self.survey.playbook.services.is_empty() => Ok(()),
-                    Some(false) => Err("the database of another service".into()),
-                    _ => self.unknown("a database that may be another service's"),
-                }
-            }
-            Action::Sysctl(_) | Action::Link(_) | Action::Mount(_) => {
-                Err("the kernel, the network or a mount".into())
-            }
-            _ => {
+            Subject::Database(_) => match self.survey.is_own_server(step) {
+                Some(true) if self.survey.playbook.services.is_empty() => Ok(()),
+                Some(false) => Err("the database of another service".into()),
+                _ => self.unknown("a database that may be another service's"),
+            },
+            Subject::Host => Err("the kernel, the network or a mount".into()),
+            Subject::Nothing => Ok(()),
+            Subject::Unknown => {
                 units(step, env)
                     .iter()
                     .try_for_each(|unit| self.unit(unit))?;
@@ -243,7 +244,7 @@ impl Boundary<'_> {
     /// Checks a program or request. Where its arguments show no target, the scope that the
     /// playbook's author declared stands.
     fn command(&self, step: &Step) -> Within {
-        let mut arguments = templates(&step.action);
+        let mut arguments = step.action.templates();
         arguments.retain(|argument| !is_about_the_target(argument));
         let is_found = arguments.iter().any(|argument| is_measured(argument));
         for effect in step.effects(self.survey.env) {
@@ -324,15 +325,15 @@ impl Boundary<'_> {
                     .iter()
                     .any(|fact| flow::names(read, FACTS, fact));
                 let source = flow::all_steps(playbook).find(|step| flow::is_result_of(read, step));
-                match (source.map(|step| &step.action), directory) {
-                    (_, Some(directory)) if lists_logs => self.path(directory),
-                    (Some(Action::Inspect(listing)), _)
-                        if listing.source == Source::Files
-                            && !listing.path.iter().any(is_measured) =>
-                    {
-                        listing.path.iter().try_for_each(known)
-                    }
-                    _ => self.unknown("paths that its checks find"),
+                if lists_logs && let Some(directory) = directory {
+                    self.path(directory)
+                } else if let Some(Action::Inspect(listing)) = source.map(|step| &step.action)
+                    && listing.source == Source::Files
+                    && !listing.path.iter().any(is_measured)
+                {
+                    listing.path.iter().try_for_each(known)
+                } else {
+                    self.unknown("paths that its checks find")
                 }
             })
     }
@@ -340,9 +341,9 @@ impl Boundary<'_> {
 
 /// Returns the units that a step changes, as far as they are known in `env`.
 pub(crate) fn units(step: &Step, env: &Env) -> Vec<String> {
-    match &step.action {
-        Action::SystemdUnit { unit, .. } => return Vec::from_iter(unit.render_text(env)),
-        Action::Service(service) => {
+    match step.action.subject() {
+        Subject::Unit(unit) => return Vec::from_iter(unit.render_text(env)),
+        Subject::Service(service) => {
             if let Ok(Control::Unit(unit)) = service.control(env) {
                 return vec![unit];
             }
@@ -358,9 +359,9 @@ pub(crate) fn units(step: &Step, env: &Env) -> Vec<String> {
 
 /// Returns the paths that a `file` step changes or copies.
 fn paths(step: &Step) -> Vec<&Template> {
-    match &step.action {
-        Action::File { path, .. } => vec![path],
-        Action::Path(change) => match &change.operation {
+    match step.action.subject() {
+        Subject::Files(files) => vec![&files.path],
+        Subject::Paths(change) => match &change.operation {
             PathOperation::Copy { source, .. } => source.iter().chain([&change.path]).collect(),
             _ => vec![&change.path],
         },

@@ -1,16 +1,16 @@
 //! Builds what an approver is shown, with the templates of each step resolved.
 
 use crate::actions::targets::Rules;
-use crate::actions::templates;
+use crate::env;
 use crate::plan::cut;
 use crate::run::Setup;
-use crate::run::rollback::touches;
-use crate::{env, flow};
 use hale_model::review::{Review, ReviewStep};
 use hale_model::targets::{RuleKind, Targets};
 use hale_model::{Anomaly, Digest, Incident, redact};
-use hale_playbooks::language::host::{Control, unit_of};
+use hale_playbooks::flow;
 use hale_playbooks::language::{Action, Step};
+use hale_playbooks::steps::Subject;
+use hale_playbooks::steps::service::{Control, unit_of};
 use hale_playbooks::{Env, Expr, Playbook, Template};
 use regex::Regex;
 use serde_json::{Value, json};
@@ -69,25 +69,26 @@ pub(crate) fn is_skipped(playbook: &Playbook, step: &Step, env: &Env) -> bool {
 fn shown(playbook: &Playbook, step: &Step, env: &Env, targets: &Targets) -> Option<ReviewStep> {
     let is_bound = |name: &String| targets.contains_key(name);
     let mut shown = shortened(step, env);
-    match step.action {
-        Action::Undo { .. } => return step.undoes.iter().all(is_bound).then_some(shown),
-        _ if is_bound(&step.name) => {}
-        _ if is_skipped(playbook, step, env) => return None,
-        _ if touches(step) => {
-            shown.does = format!(
-                "{}, on targets that are not known yet; Hale asks again once they are",
-                step.action.kind()
-            );
-        }
-        _ => {}
+    if matches!(step.action, Action::Undo(_)) {
+        return step.undoes.iter().all(is_bound).then_some(shown);
     }
-    Some(shown)
+    if is_bound(&step.name) {
+        return Some(shown);
+    }
+    if step.may_change() {
+        shown.does = format!(
+            "{}, on targets that are not known yet; Hale asks again once they are",
+            step.action.kind()
+        );
+    }
+    (!is_skipped(playbook, step, env)).then_some(shown)
 }
 
 /// Limits the long lists and file contents that checks can put into a step. A command stays whole.
 fn shortened(step: &Step, env: &Env) -> ReviewStep {
     let mut shown = resolve(step, env);
-    if !matches!(step.action, Action::Command { .. } | Action::Script(_))
+    let mut paths = step.action.paths().into_iter();
+    if !paths.any(|(_, access)| access == flow::Access::Argument)
         && flow::of_result(step, None)
             .iter()
             .any(|read| flow::is_measured(read))
@@ -146,7 +147,9 @@ fn evidence(incident: &Incident) -> Vec<String> {
 /// Renders a step's templates with secrets masked.
 pub(crate) fn resolve(step: &Step, env: &Env) -> ReviewStep {
     let env = with_masked_secrets(step, env);
-    let rendered = templates(&step.action)
+    let rendered = step
+        .action
+        .templates()
         .into_iter()
         .map(|t| (t.as_str(), render(t, &env)));
     let mut action = json!(step.action);
@@ -168,7 +171,7 @@ pub(crate) fn resolve(step: &Step, env: &Env) -> ReviewStep {
 pub(crate) fn action_digest(step: &Step, env: &Env, rules: &Rules) -> Result<Digest, String> {
     let env = with_masked_secrets(step, env);
     let mut rendered = BTreeMap::new();
-    for template in templates(&step.action) {
+    for template in step.action.templates() {
         let value = || template.render(&env).map_err(|e| e.to_string());
         let value = match rules.get(template.as_str()).map(|rule| rule.kind) {
             None => value()?,
@@ -179,9 +182,9 @@ pub(crate) fn action_digest(step: &Step, env: &Env, rules: &Rules) -> Result<Dig
     }
     let mut action = json!(step.action);
     substitute(&mut action, &rendered);
-    match &step.action {
-        Action::File { .. } | Action::Path(_) => action["path"] = Value::Null,
-        Action::Service(service) if rules.is_empty() => {
+    match step.action.subject() {
+        Subject::Files(_) | Subject::Paths(_) => action["path"] = Value::Null,
+        Subject::Service(service) if rules.is_empty() => {
             action["unit"] = json!(unit_of(service.unit.as_ref(), &env)?);
             action["argv"] = json!(service.command(&env));
         }
@@ -208,7 +211,9 @@ pub(crate) fn without_numbers(value: &Value) -> Vec<String> {
 }
 
 pub(crate) fn with_masked_secrets(step: &Step, env: &Env) -> Env {
-    let secrets = templates(&step.action)
+    let secrets = step
+        .action
+        .templates()
         .into_iter()
         .flat_map(Template::secrets);
     let masked: BTreeMap<String, &str> = secrets.map(|name| (name, env::MASK)).collect();
@@ -219,8 +224,8 @@ pub(crate) fn with_masked_secrets(step: &Step, env: &Env) -> Env {
 
 /// Returns the unit or command by which a step changes a service.
 fn control(step: &Step, env: &Env) -> Option<Control> {
-    match &step.action {
-        Action::Service(service) if touches(step) => service.control(env).ok(),
+    match step.action.subject() {
+        Subject::Service(service) => service.control(env).ok(),
         _ => None,
     }
 }
@@ -262,6 +267,7 @@ fn substitute(value: &mut Value, rendered: &BTreeMap<&str, Value>) {
 mod tests {
     use super::*;
     use crate::tests::samples::step;
+    use hale_playbooks::steps::command::CommandStep;
 
     #[test]
     fn known_values_are_filled_in_and_secrets_are_not() {
@@ -272,13 +278,13 @@ mod tests {
             "${secret.key}",
             "--password=${params.word}",
         ];
-        let action = Action::Command {
+        let action = Action::Command(CommandStep {
             argv: argv.map(|text| Template::parse(text).unwrap()).to_vec(),
             expect_exit: vec![0],
             cwd: None,
             env: vec![],
             stdin: None,
-        };
+        });
         let mut env = Env::new();
         env.insert("params".into(), json!({"signal": 15, "word": "hunter2"}));
         env.insert("steps".into(), json!({}));

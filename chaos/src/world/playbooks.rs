@@ -6,6 +6,9 @@ use hale_executor::journal::Intent;
 use hale_executor::run::{Limits, Setup};
 use hale_model::{Digest, PlaybookName, Route};
 use hale_playbooks::language::{Action, FailAction, Playbook, Proof, ScopeKind, Signature, Step};
+use hale_playbooks::steps::command::CommandStep;
+use hale_playbooks::steps::condition::ConditionStep;
+use hale_playbooks::steps::wait::WaitStep;
 use hale_playbooks::{Expr, Template};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,15 +39,17 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         ..step(
             name,
             Template::parse(name).map_or(
-                Action::Wait {
+                Action::Wait(WaitStep {
                     duration: Duration::ZERO,
-                },
-                |t| Action::Command {
-                    argv: vec![t],
-                    expect_exit: vec![0],
-                    cwd: None,
-                    stdin: None,
-                    env: vec![],
+                }),
+                |t| {
+                    Action::Command(CommandStep {
+                        argv: vec![t],
+                        expect_exit: vec![0],
+                        cwd: None,
+                        stdin: None,
+                        env: vec![],
+                    })
                 },
             ),
         )
@@ -54,10 +59,10 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         step(
             name,
             condition.map_or(
-                Action::Wait {
+                Action::Wait(WaitStep {
                     duration: Duration::ZERO,
-                },
-                |condition| Action::Condition { condition },
+                }),
+                |condition| Action::Condition(ConditionStep { condition }),
             ),
         )
     };

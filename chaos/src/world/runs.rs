@@ -148,7 +148,7 @@ impl World {
 
     fn act(&mut self, host: usize, boot: u32, execution: ExecutionId, perform: &Perform) {
         let Perform { ticket, step, .. } = perform;
-        if let Action::Command { .. } = step.action {
+        if let Action::Command(_) = step.action {
             let run = self.hosts[host].runs.get(&execution);
             let idempotent = run.is_none_or(|r| r.playbook().idempotent);
             self.emit(What::Acted {

@@ -46,13 +46,13 @@ fn base_name(word: &str) -> &str {
     word.rsplit('/').next().unwrap_or(word)
 }
 
-pub(super) fn split(text: &str) -> Vec<String> {
+pub(crate) fn split(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
 /// Returns the effects of a command line, including those of the programs that it runs through a
 /// wrapper or `find -exec`.
-pub(super) fn effects(line: &[String]) -> Vec<Effect> {
+pub(crate) fn effects(line: &[String]) -> Vec<Effect> {
     let unpack = |word: &String| match word.strip_prefix("--split-string=") {
         Some(packed) => split(packed),
         None => vec![word.clone()],
@@ -76,6 +76,20 @@ pub(super) fn effects(line: &[String]) -> Vec<Effect> {
         is_wrapped = is_in(WRAPPERS, base_name(word))
             || is_wrapped && found.is_empty() && !finds && !matches!(*word, ";" | "+");
         effects.extend(found);
+    }
+    effects
+}
+
+/// Returns the effects of the command that would do the same as a typed step, so that the guards
+/// treat both alike.
+pub(crate) fn like(line: &[&str]) -> Vec<Effect> {
+    effects(&Vec::from_iter(line.iter().map(|w| (*w).into())))
+}
+
+/// Ensures that the effects include [`Effect::Reconfigure`].
+pub(crate) fn as_change(mut effects: Vec<Effect>) -> Vec<Effect> {
+    if !effects.contains(&Effect::Reconfigure) {
+        effects.push(Effect::Reconfigure);
     }
     effects
 }
@@ -156,7 +170,7 @@ fn shell(script: &str) -> Vec<Effect> {
 }
 
 /// Returns whether a program is a script or a local program, whose effects its arguments do not show.
-pub(super) fn is_opaque(path: &str) -> bool {
+pub(crate) fn is_opaque(path: &str) -> bool {
     let program = base_name(path).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     let mut system = ["/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/"].iter();
     is_in("sh bash dash python perl ruby", program)
@@ -185,11 +199,11 @@ fn unit_target(name: &str) -> Target {
     }
 }
 
-pub(super) fn on_unit(verb: &str, unit: &str) -> Vec<Effect> {
+pub(crate) fn on_unit(verb: &str, unit: &str) -> Vec<Effect> {
     on(verb, unit_target(unit)).into_iter().collect()
 }
 
-pub(super) fn on_signal(signal: &str, target: Target) -> Vec<Effect> {
+pub(crate) fn on_signal(signal: &str, target: Target) -> Vec<Effect> {
     let signal = signal.to_ascii_uppercase();
     match signal.strip_prefix("SIG").unwrap_or(&signal) {
         "CONT" | "18" => vec![Effect::Resume(target)],

@@ -1,4 +1,7 @@
 use super::Definitions;
+use crate::steps::command::CommandStep;
+use crate::steps::condition::ConditionStep;
+use crate::steps::log_check::LogStep;
 use crate::{Action, Env, FailAction, Playbook, Proof, Remedy, Step, look, node};
 use expect_test::expect;
 use proptest::prelude::*;
@@ -104,7 +107,7 @@ fn verifying(steps: &str) -> Result<Playbook, String> {
 }
 
 fn argv(step: &Step, env: &Env) -> Vec<Value> {
-    let Action::Command { argv, .. } = &step.action else {
+    let Action::Command(CommandStep { argv, .. }) = &step.action else {
         panic!("{step:?}")
     };
     argv.iter().map(|word| word.render(env).unwrap()).collect()
@@ -157,7 +160,7 @@ fn an_argument_may_be_an_expression() {
 #[test]
 fn an_argument_is_escaped_inside_a_regular_expression() {
     let playbook = verifying("- { use: logged, with: { word: 'a.*|b' } }").unwrap();
-    let Action::LogCheck { pattern, .. } = &playbook.verification[0].action else {
+    let Action::LogCheck(LogStep { pattern, .. }) = &playbook.verification[0].action else {
         panic!()
     };
     assert_eq!(pattern, r"^a\.\*\|b$");
@@ -175,7 +178,7 @@ proptest! {
         ]);
         let expected = json!(["echo", text, format!("<{text}{{x}}>"), format!("{text}!"), "a", "b"]);
         prop_assert_eq!(json!(argv(&steps[0], &env(""))), expected);
-        let Action::Condition { condition } = &steps[1].action else { panic!() };
+        let Action::Condition(ConditionStep { condition }) = &steps[1].action else { panic!() };
         prop_assert_eq!(condition.holds(&env(&text)), Ok(true));
         prop_assert_eq!(condition.holds(&env("other")), Ok(false));
     }

@@ -4,47 +4,28 @@ use super::Placed;
 use crate::expr::Template;
 use crate::finding::{Findings, Place};
 use crate::node::{Kind, Node};
+use crate::shape::{self, Want};
 
-/// Secrets may go only where they are not stored or shown: bound values, headers, a command's
-/// environment. Its arguments stand in the process list for all to read.
+/// The keys that may hold a secret. The values of all others are stored or shown, as the arguments
+/// of a command are in the process list.
+const PRIVATE_KEYS: [&str; 5] = ["bind", "database", "env", "for_each", "url"];
+
+fn is_exposed(key: &str) -> bool {
+    let is_evaluated = |want: Want| {
+        matches!(
+            want.element(),
+            Want::Template | Want::Bound | Want::Condition(_) | Want::Object(_)
+        )
+    };
+    !PRIVATE_KEYS.contains(&key) && shape::wants_of(key).any(is_evaluated)
+}
+
 pub(super) fn check(steps: &[Placed<'_>], findings: &mut Findings) {
     for step in steps {
         for (key, value) in step.node.entries() {
-            let open = matches!(
-                key.name.as_str(),
-                "condition"
-                    | "expect"
-                    | "when"
-                    | "argv"
-                    | "path"
-                    | "series"
-                    | "unit"
-                    | "match"
-                    | "cwd"
-                    | "stdin"
-                    | "args"
-                    | "validate"
-                    | "line"
-                    | "owner"
-                    | "mode"
-                    | "key"
-                    | "value"
-                    | "interface"
-                    | "mtu"
-                    | "values"
-                    | "items"
-                    | "pattern"
-                    | "skip"
-                    | "where"
-                    | "sort"
-                    | "select"
-                    | "replacement"
-                    | "content"
-                    | "source"
-                    | "target"
-                    | "to"
-            );
-            if open && let Some(at) = names_a_secret(value) {
+            if is_exposed(&key.name)
+                && let Some(at) = names_a_secret(value)
+            {
                 let instead = "pass it in a command's `env:` or a query's `bind:`";
                 findings.error(
                     at,

@@ -1,6 +1,6 @@
 //! The fields of shared steps, of their use, and of obsolete parameters.
 
-use super::{COMMON, Field, LINE, NAME, PARAMETER_TYPES, Want, may, must};
+use super::{COMMON, Field, LINE, NAME, ParameterType, Want, may, must};
 
 const VALUE: Want = Want::OneOrMore(&Want::Scalar);
 
@@ -40,7 +40,7 @@ pub(crate) const STEPS_ONLY: &[Field] = &[must("steps", Want::Steps, "The steps.
 const ANY_NUMBER: Want = Want::Decimal(f64::MIN, f64::MAX);
 
 const SHARED_PARAMETER: &[Field] = &[
-    must("type", Want::OneOf(PARAMETER_TYPES), "The type."),
+    must("type", ParameterType::WANT, "The type."),
     must("description", LINE, "The parameter's purpose."),
     may("default", VALUE, "The value used if no other is given."),
     may("min", ANY_NUMBER, "The minimum value."),

@@ -1,10 +1,12 @@
 //! Walks a playbook as diagnosis and a run would, with recorded facts in place of a host.
 
 use super::{Case, Line, Outcome, Report, Status};
-use crate::expr::{Env, Expr, Template, aliases};
+use crate::expr::{Env, EvalError, Expr, Template, aliases};
 use crate::facts::{FACTS, names, target_settings};
 use crate::language::{Action, FailAction, Playbook, Step, Weight};
 use crate::settle::{SettleError, settle};
+use crate::steps::Preview;
+use crate::steps::tag_check::TagStep;
 use hale_model::redact::{self, MASK};
 use hale_model::review::ReviewStep;
 use serde_json::{Value, json};
@@ -229,35 +231,15 @@ impl<'a> Run<'a> {
     /// Returns the verdict on a step's action and `expect`, and its result if that is known.
     fn perform(&self, step: &Step) -> (Verdict, Option<Value>) {
         let error = |why: String| (Verdict::Error(why), None);
-        let (succeeds, result) = match (self.case.results.get(&step.name), &step.action) {
-            (_, Action::Condition { condition }) if !self.needs_host(condition) => {
-                match condition.holds(&self.env) {
-                    Ok(holds) => (holds, json!({ "holds": holds })),
-                    Err(e) => return error(e.to_string()),
-                }
-            }
-            (_, Action::Value(step))
-                if !step.values.iter().any(|v| self.needs_host(&v.expression)) =>
-            {
-                match step.evaluate(&self.env) {
-                    Ok(result) => (true, result),
-                    Err(e) => return error(e.to_string()),
-                }
-            }
-            (_, Action::TagCheck { tag, expect_value }) => {
-                let value = self.env["tags"][tag].as_str().unwrap_or("false");
-                let wanted =
-                    (expect_value.as_str()).map_or(expect_value.to_string(), str::to_owned);
-                let result = json!({ "tag": tag, "value": value });
-                (value.trim().eq_ignore_ascii_case(&wanted), result)
-            }
-            (None, Action::Facts) if step.is_default() => {
-                return match self.unread(&self.playbook.facts()) {
-                    Some(why) => error(why),
-                    None => (Verdict::Holds(true), None),
-                };
-            }
-            (given, action) => match (self.render(action).1, given) {
+        let given = self.case.results.get(&step.name);
+        if given.is_none() && step.is_default() && matches!(step.action, Action::Facts(_)) {
+            let unread = self.unread(&self.playbook.facts());
+            return unread.map_or((Verdict::Holds(true), None), error);
+        }
+        let (succeeds, result) = match self.compute(&step.action) {
+            Ok(Some(computed)) => computed,
+            Err(e) => return error(e.to_string()),
+            Ok(None) => match (self.render(&step.action).1, given) {
                 (Some(why), _) => return error(why),
                 (None, Some(result)) => (true, with_stored_names(result)),
                 (None, None) => return (Verdict::NeedsHost, None),
@@ -268,6 +250,28 @@ impl<'a> Run<'a> {
             None => Verdict::Holds(succeeds),
         };
         (verdict, Some(result))
+    }
+
+    /// Returns whether an action succeeds, and its result, unless it needs a host.
+    fn compute(&self, action: &Action) -> Result<Option<(bool, Value)>, EvalError> {
+        if let Action::Condition(step) = action
+            && !self.needs_host(&step.condition)
+        {
+            let holds = step.condition.holds(&self.env)?;
+            return Ok(Some((holds, json!({ "holds": holds }))));
+        }
+        if let Action::Value(step) = action
+            && !step.values.iter().any(|v| self.needs_host(&v.expression))
+        {
+            return Ok(Some((true, step.evaluate(&self.env)?)));
+        }
+        let Action::TagCheck(TagStep { tag, expect_value }) = action else {
+            return Ok(None);
+        };
+        let value = self.env["tags"][tag].as_str().unwrap_or("false");
+        let wanted = (expect_value.as_str()).map_or(expect_value.to_string(), str::to_owned);
+        let result = json!({ "tag": tag, "value": value });
+        Ok(Some((value.trim().eq_ignore_ascii_case(&wanted), result)))
     }
 
     fn judge(&self, expect: &Expr, result: &Value) -> Verdict {
@@ -358,9 +362,9 @@ impl<'a> Run<'a> {
     }
 
     fn describe(&self, step: &Step) -> String {
-        let action = match &step.action {
-            Action::Condition { condition } => condition.as_str().to_owned(),
-            action => ReviewStep::new("", &redact::value(self.render(action).0), None).does,
+        let action = match step.action.preview() {
+            Preview::Condition(condition) => condition.to_owned(),
+            _ => ReviewStep::new("", &redact::value(self.render(&step.action).0), None).does,
         };
         match &step.expect {
             Some(expect) => format!("{action}; expects {}", expect.as_str()),

@@ -78,7 +78,7 @@ fn a_typed_action_has_the_effects_of_the_command_that_it_replaces() {
         let env = Env::from([("service".to_owned(), Value::clone(service))]);
         let seen = |step: String| {
             let step = playbook(&step).steps.remove(0);
-            (step.effects(&env), step.runs_a_script(&env))
+            (step.effects(&env), step.action.runs_a_script(&env))
         };
         let command = format!("type: command, argv: [{argv}]");
         assert_eq!(seen(format!("type: {typed}")), seen(command), "{typed}");

@@ -1,5 +1,6 @@
 //! Standard names and the names of version 0.5 parse to the same playbook and digest.
 
+use hale_playbooks::steps::command::CommandStep;
 use hale_playbooks::{Action, Env, Playbook, Remedy, lint, parse, parse_linted};
 use serde_json::json;
 
@@ -75,7 +76,7 @@ fn each_result_field_has_the_digest_and_value_of_its_old_name() {
         ]);
         let expect = new.diagnose[0].step.expect.as_ref().unwrap();
         assert_eq!(expect.holds(&env), Ok(true), "{standard}");
-        let Action::Command { argv, .. } = &new.steps[0].action else {
+        let Action::Command(CommandStep { argv, .. }) = &new.steps[0].action else {
             panic!("expected a command");
         };
         assert_eq!(argv[1].render_text(&env).unwrap(), "${x} 8/9");
@@ -126,7 +127,7 @@ fn literals_comments_and_user_defined_names_are_not_rewritten() {
     }
     let argument = "result.blocked_on $${result.blocked_on} ${steps.blocked_on.stdout}";
     let playbook = parsed(&source("", argument));
-    let Action::Command { argv, .. } = &playbook.steps[0].action else {
+    let Action::Command(CommandStep { argv, .. }) = &playbook.steps[0].action else {
         panic!("expected a command");
     };
     assert_eq!(argv[1].as_str(), argument);

@@ -1,6 +1,7 @@
 //! The library that comes with the binary, and the language's committed schema.
 
 use hale_model::Route;
+use hale_playbooks::steps::command::CommandStep;
 use hale_playbooks::{
     Action, Env, FailAction, Playbook, library, lint_for_library, load_all, parse_linted, schema,
 };
@@ -105,7 +106,7 @@ fn no_playbook_of_the_library_starts_a_shell() {
             .chain(&p.pre_execution_checks)
             .chain(p.diagnose.iter().map(|probe| &probe.step))
         {
-            if let Action::Command { argv, .. } = &step.action {
+            if let Action::Command(CommandStep { argv, .. }) = &step.action {
                 let program = argv[0].as_str().rsplit('/').next().unwrap_or_default();
                 let is_shell = ["sh", "bash", "dash", "zsh", "ksh"].contains(&program);
                 assert!(!is_shell, "{} {}", p.name, step.name);
@@ -172,9 +173,10 @@ fn no_expression_is_too_much_work_for_a_talkative_incident() {
         let parts = [&p.pre_execution_checks, &p.steps, &p.verification];
         let steps = probes.chain(parts.into_iter().flatten());
         let of_steps = steps.flat_map(|step| {
-            let condition = match &step.action {
-                Action::Condition { condition } => Some(condition),
-                _ => None,
+            let condition = if let Action::Condition(step) = &step.action {
+                Some(&step.condition)
+            } else {
+                None
             };
             [step.when.as_ref(), step.expect.as_ref(), condition]
         });
@@ -210,7 +212,7 @@ fn root_runs_no_file_utility_on_a_computed_path() {
             .chain(&playbook.verification)
             .chain(&playbook.rollback)
         {
-            let Action::Command { argv, .. } = &step.action else {
+            let Action::Command(CommandStep { argv, .. }) = &step.action else {
                 continue;
             };
             let words: Vec<&str> = argv.iter().map(|word| word.as_str()).collect();

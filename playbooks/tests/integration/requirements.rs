@@ -1,5 +1,6 @@
 //! The programs that a playbook declares, and those that follow from its steps.
 
+use hale_playbooks::steps::command::CommandStep;
 use hale_playbooks::{
     Action, Env, FailAction, Playbook, Step, built_in, library, parse, parse_linted,
 };
@@ -141,7 +142,7 @@ fn the_library_declares_the_versions_that_its_arguments_need() {
             .chain(&p.steps)
             .chain(&p.verification);
         for step in steps.filter(always) {
-            let Action::Command { argv, .. } = &step.action else {
+            let Action::Command(CommandStep { argv, .. }) = &step.action else {
                 continue;
             };
             let has = |word: &str| argv.iter().any(|argument| argument.as_str() == word);

@@ -1,15 +1,10 @@
-//! One attempt at a typed action: what it needs from the run, and how it runs programs.
+//! One attempt at an action: what it needs from the run, and how it runs programs.
 
 use super::command::{self, Invocation};
-use super::{
-    Context, Stop, Tools, Tried, inspect, journal, link, mount, mysql_query, path, redis_command,
-    running_state, script, service, sysctl, undo,
-};
+use super::{Context, Stop, Tools, Tried};
 use crate::run::{ActionResult, Perform};
 use hale_host::Output;
 use hale_model::StepStatus;
-use hale_playbooks::language::Action;
-use hale_playbooks::language::FileOperation;
 use hale_playbooks::{Env, Template};
 
 pub(super) struct Attempt<'a> {
@@ -21,30 +16,14 @@ pub(super) struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Performs the action, or returns `None` if it has another type. These actions handle stop
-    /// requests themselves.
-    pub(super) async fn run(&self) -> Option<Tried> {
-        if let Err(why) = running_state::remember(self).await {
-            return Some(Err(why));
+    /// Runs an action that is safe to cancel at any point, until a stop is requested.
+    pub(super) async fn cancellable(&self, action: impl Future<Output = Tried>) -> Tried {
+        let mut stop = self.stop.clone();
+        tokio::select! {
+            biased;
+            result = action => result,
+            () = stop.requested() => Ok(ActionResult::interrupted()),
         }
-        Some(match &self.perform.step.action {
-            Action::Service(step) => service::run(self, step).await,
-            Action::Inspect(step) => inspect::run(self, step).await,
-            Action::Journal(step) => journal::run(self, step).await,
-            Action::Script(step) => script::run(self, step).await,
-            Action::Path(step) => path::run(self, step).await,
-            Action::File {
-                operation: FileOperation::Sweep { .. },
-                ..
-            } => super::file::sweep::run(self).await,
-            Action::Sysctl(step) => sysctl::run(self, step).await,
-            Action::Link(step) => link::run(self, step).await,
-            Action::Mount(step) => mount::run(self, step).await,
-            Action::MysqlQuery(step) => mysql_query::run(self, step).await,
-            Action::RedisCommand(step) => redis_command::run(self, step).await,
-            Action::Undo { restores } => undo::run(self, restores).await,
-            _ => return None,
-        })
     }
 
     pub(super) fn text(&self, template: &Template) -> Result<String, String> {
@@ -57,12 +36,15 @@ impl Attempt<'_> {
 
     /// Runs a command as a `command` step does, outside the node's sandbox.
     pub(super) async fn command(&self, argv: Vec<String>) -> ActionResult {
+        self.invoke(Invocation::new(argv), &[0]).await
+    }
+
+    pub(super) async fn invoke(&self, mut wanted: Invocation, expect_exit: &[i32]) -> ActionResult {
         let (id, perform) = (&self.context.execution, self.perform);
-        let mut wanted = Invocation::new(argv);
         wanted.tag(id, perform.phase, &perform.step.name);
         let commands = &self.tools.commands;
         commands
-            .run(wanted, &[0], id, perform, self.stop.clone())
+            .run(wanted, expect_exit, id, perform, self.stop.clone())
             .await
     }
 

@@ -5,7 +5,7 @@ use hale_host::belonging::Places;
 use hale_host::facts::Target;
 use hale_host::files;
 use hale_host::path::{self, Access, Control, Last};
-use hale_playbooks::origin::ChosenPath;
+use hale_playbooks::flow::origin::ChosenPath;
 use hale_playbooks::{Env, Step, Template};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -4,13 +4,14 @@
 pub(super) mod transient;
 
 use super::service::config_test;
-use super::{Attempt, MAX_TEXT_BYTES, Stop, text};
+use super::{Attempt, MAX_TEXT_BYTES, Stop, Tried, text};
 use crate::journal::Phase;
 use crate::plan::cut;
 use crate::run::ActionResult;
 use hale_host::command::inherited_env;
 use hale_host::{Error, Output, Runner, proc};
 use hale_model::{ExecutionId, StepStatus};
+use hale_playbooks::steps::command::CommandStep;
 use hale_playbooks::{Env, Template};
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,9 @@ use std::collections::BTreeMap;
 
 const EXECUTION: &str = "HALE_EXECUTION";
 const STEP: &str = "HALE_STEP";
+/// The Redis client, and the variable from which it reads the password.
+const REDIS_CLIENT: &str = "redis-cli";
+const REDIS_PASSWORD: &str = "REDISCLI_AUTH";
 /// The longest excerpt of a program's output in a message.
 const MAX_EXCERPT_BYTES: usize = 300;
 
@@ -143,8 +147,28 @@ pub(crate) fn runner(stop: &Stop) -> Runner {
     runner.stop(stop.clone())
 }
 
+pub(super) async fn run(attempt: &Attempt<'_>, step: &CommandStep) -> Tried {
+    let (tools, context, env) = (attempt.tools, attempt.context, attempt.env);
+    let mut wanted = Invocation::render(&step.argv, step.cwd.as_ref(), &step.env, env)?;
+    if let Some(stdin) = &step.stdin {
+        wanted.set_stdin(stdin, env)?;
+    }
+    let service = context.service.as_ref();
+    if wanted.runs(REDIS_CLIENT)
+        && let Some(name) = service.and_then(|service| tools.passwords.get(service))
+    {
+        wanted.set_default_env(REDIS_PASSWORD, tools.secret(context, name).await?);
+    }
+    Box::pin(wanted.confine(attempt)).await?;
+    Ok(attempt.invoke(wanted, &step.expect_exit).await)
+}
+
 /// Runs the command. Unless it exited by itself, its process group is gone when this returns.
-pub(super) async fn run(invocation: Invocation, expect_exit: &[i32], stop: Stop) -> ActionResult {
+pub(super) async fn execute(
+    invocation: Invocation,
+    expect_exit: &[i32],
+    stop: Stop,
+) -> ActionResult {
     let runner = runner(&stop).env(invocation.env).cwd(&invocation.cwd);
     let runner = runner.max_output_bytes(invocation.max_output_bytes);
     let output = match &invocation.stdin {

@@ -2,16 +2,35 @@
 //! each other the one that was granted first goes on: later fences are not counted. On a host, and on a
 //! service of it, whoever installs packages is at work too.
 
-use super::Context;
+use super::{Attempt, Context, Tried};
+use crate::guards::{self, operator_activity};
 use crate::run::ActionResult;
 use hale_model::ledger::{Lease, Scope};
 use hale_playbooks::ScopeKind;
+use hale_playbooks::steps::concurrency_check::ConcurrencyStep;
 use serde_json::{Value, json};
 
 /// The longest command line in a message.
 const MAX_COMMAND_CHARS: usize = 200;
 
-pub(super) fn run(
+pub(super) async fn run(attempt: &Attempt<'_>, step: &ConcurrencyStep) -> Tried {
+    let (_running, stop) = super::Stop::channel();
+    let work = operator_activity::on_run_units(attempt.env, &stop).await;
+    if let Ok(Some(found)) = work {
+        return Ok(found);
+    }
+    let leases = (attempt.tools.lookups.leases)(()).await;
+    let installed = hale_host::work::packages::being_installed();
+    let unreadable = work.err().or(installed.clone().err());
+    let installed = installed.unwrap_or_default();
+    let mut done = check(leases, installed, attempt.context, &step.scope, step.max);
+    if let Some(error) = unreadable {
+        done.result[guards::UNREADABLE] = error.to_string().into();
+    }
+    Ok(done)
+}
+
+fn check(
     leases: Result<Vec<Lease>, String>,
     installed: Option<String>,
     context: &Context,

@@ -1,11 +1,12 @@
 //! `condition`: an expression over what the run knows.
 
-use super::Tried;
+use super::{Attempt, Tried};
 use crate::run::ActionResult;
-use hale_playbooks::{Env, Expr};
+use hale_playbooks::steps::condition::ConditionStep;
 use serde_json::json;
 
-pub(super) fn run(condition: &Expr, env: &Env) -> Tried {
+pub(super) async fn run(attempt: &Attempt<'_>, step: &ConditionStep) -> Tried {
+    let (condition, env) = (&step.condition, attempt.env);
     let holds = condition.holds(env).map_err(|e| e.to_string())?;
     let result = json!({ "holds": holds });
     let text = condition.as_str();

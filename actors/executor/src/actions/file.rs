@@ -9,14 +9,14 @@ mod walk;
 
 use super::attempt::blocking;
 use super::targets::{Allowance, Files, file_time, note_unapproved};
-use super::{Stop, Tried};
+use super::{Attempt, Stop, Tried};
 use crate::run::ActionResult;
 use hale_host::files::protection;
 use hale_host::path::Access;
 use hale_model::targets::StepTargets;
 use hale_model::{StepStatus, Timestamp};
-use hale_playbooks::language::FileOperation;
-use hale_playbooks::{Action, Env, Template};
+use hale_playbooks::steps::file::{FileOperation, FileStep};
+use hale_playbooks::{Env, Template};
 use rustix::fs::{
     AtFlags, Mode, OFlags, StatVfsMountFlags, fstat, fstatvfs, openat, statat, unlinkat,
 };
@@ -98,23 +98,13 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    pub(super) fn render(action: &Action, env: &Env) -> Result<Self, String> {
-        let Action::File {
-            path,
-            operation,
-            older_than,
-            min_bytes,
-            limit,
-        } = action
-        else {
-            return Err(format!("a `{}` step has no files", action.kind()));
-        };
+    pub(super) fn render(step: &FileStep, env: &Env) -> Result<Self, String> {
         Ok(Self {
-            path: Selection::render(path, env)?,
-            operation: operation.clone(),
-            older_than: *older_than,
-            min_bytes: *min_bytes,
-            limit: *limit,
+            path: Selection::render(&step.path, env)?,
+            operation: step.operation.clone(),
+            older_than: step.older_than,
+            min_bytes: step.min_bytes,
+            limit: step.limit,
             approved: None,
         })
     }
@@ -128,7 +118,13 @@ struct Done {
     failed: Vec<String>,
 }
 
-pub(super) async fn run(wanted: Wanted, protected: &[PathBuf], stop: Stop) -> Tried {
+pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
+    if matches!(step.operation, FileOperation::Sweep { .. }) {
+        return sweep::run(attempt, step).await;
+    }
+    let mut wanted = Wanted::render(step, attempt.env)?;
+    wanted.approved = attempt.context.approved_matches(attempt.perform).cloned();
+    let (protected, stop) = (attempt.tools.protected.as_slice(), attempt.stop.clone());
     if wanted.operation == FileOperation::Release {
         let protected = protected.to_vec();
         let done = tokio::task::spawn_blocking(move || listed::release(&wanted, &protected)).await;

@@ -1,27 +1,22 @@
 //! `http_check`: one request. It follows no redirects and uses no proxy.
 
-use super::{MAX_TEXT_BYTES, Tried};
+use super::{Attempt, MAX_TEXT_BYTES, Tried};
 use crate::plan::cut;
 use crate::run::ActionResult;
 use hale_host::http::{self, Trust};
-use hale_playbooks::Env;
+use hale_playbooks::steps::http_check::HttpStep;
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const MAX_ERROR_CHARS: usize = 500;
 
-pub(super) async fn run(
-    url: &str,
-    method: &str,
-    expect_status: &[u16],
-    expect_body: Option<&str>,
-    timeout: Duration,
-    env: &Env,
-) -> Tried {
-    let (method, parsed) = parse(method, url)?;
+pub(super) async fn run(attempt: &Attempt<'_>, step: &HttpStep) -> Tried {
+    let (url, timeout) = (&attempt.text(&step.url)?, attempt.perform.timeout);
+    let expect_body = step.expect_body.as_deref();
+    let (method, parsed) = parse(&step.method, url)?;
     // The service's own health URL is requested as its sensor requests it.
-    let settings = hale_playbooks::target_settings(env);
+    let settings = hale_playbooks::target_settings(attempt.env);
     let trust = match settings.get("health_url").is_some_and(|own| own == url) {
         true => Trust::unless_loopback(&parsed, Trust::Unexpired),
         false => Trust::unless_loopback(&parsed, Trust::Verified),
@@ -47,7 +42,7 @@ pub(super) async fn run(
     let missing = expect_body.filter(|wanted| !body.contains(wanted));
     let short = cut(&body, 200);
     let result = json!({"status": status, "body": body, "latency_ms": latency_ms});
-    let (is_expected, expected) = match expect_status {
+    let (is_expected, expected) = match step.expect_status.as_slice() {
         [] => ((200..400).contains(&status), "200 to 399".to_owned()),
         some => (some.contains(&status), format!("{some:?}")),
     };

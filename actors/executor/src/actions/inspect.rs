@@ -6,7 +6,7 @@ mod processes;
 use super::attempt::blocking;
 use super::{Attempt, Stop, Tried};
 use crate::run::ActionResult;
-use hale_playbooks::language::inspect::{InspectStep, Source};
+use hale_playbooks::steps::inspect::{InspectStep, Source};
 use hale_playbooks::{Env, Expr, Prepared};
 use regex::Regex;
 use serde_json::{Value, json};

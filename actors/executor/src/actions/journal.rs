@@ -4,7 +4,8 @@ use super::{Attempt, Tried, command, systemd_unit};
 use crate::plan::cut;
 use crate::run::ActionResult;
 use hale_host::journal::{Journal, Query};
-use hale_playbooks::language::host::{JournalStep, unit_of};
+use hale_playbooks::steps::journal::JournalStep;
+use hale_playbooks::steps::service::unit_of;
 use regex::Regex;
 use serde_json::{Value, json};
 

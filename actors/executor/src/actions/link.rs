@@ -2,7 +2,7 @@
 
 use super::{Attempt, Tried, undo};
 use crate::run::ActionResult;
-use hale_playbooks::language::host::{LinkOperation, LinkStep};
+use hale_playbooks::steps::link::{LinkOperation, LinkStep};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

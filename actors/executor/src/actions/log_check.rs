@@ -1,8 +1,9 @@
 //! `log_check`: counts the lines that match, of those written since the run began.
 
-use super::{Context, Tried, lock};
+use super::{Attempt, Tried, lock};
 use crate::run::ActionResult;
 use hale_playbooks::Env;
+use hale_playbooks::steps::log_check::LogStep;
 use regex::bytes::RegexBuilder;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -67,20 +68,17 @@ pub(super) fn path_of(named: Option<String>, env: &Env) -> Result<PathBuf, Strin
     }
 }
 
-pub(super) async fn run(
-    path: PathBuf,
-    context: &Context,
-    pattern: &str,
-    min: u64,
-    max: u64,
-) -> Tried {
+pub(super) async fn run(attempt: &Attempt<'_>, step: &LogStep) -> Tried {
+    let path = step.path.as_ref().map(|path| attempt.text(path));
+    let path = path_of(path.transpose()?, attempt.env)?;
+    let (pattern, min, max) = (&step.pattern, step.min_count, step.max_count);
     let pattern = RegexBuilder::new(pattern)
         .case_insensitive(true)
         .size_limit(MAX_REGEX_BYTES)
         .build()
         .map_err(|e| format!("invalid regular expression `{pattern}`: {e}"))?;
     let since = {
-        let mut offsets = lock(&context.offsets);
+        let mut offsets = lock(&attempt.context.offsets);
         offsets.remember(&path);
         offsets.0.get(&path).copied()
     };

@@ -1,7 +1,9 @@
 //! `metric_check`: a series' latest value against its baseline.
 
+use super::{Attempt, Tried};
 use crate::run::ActionResult;
 use hale_model::{Reading, SeriesKey, Timestamp};
+use hale_playbooks::steps::metric_check::MetricStep;
 use hale_playbooks::{Env, Expr};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -32,7 +34,14 @@ pub fn series_matches(pattern: &str, series: &SeriesKey) -> bool {
     glob_match::glob_match(metric, &series.metric) && labels.iter().flatten().all(has)
 }
 
-pub(super) fn run(
+pub(super) async fn run(attempt: &Attempt<'_>, step: &MetricStep) -> Tried {
+    let (pattern, env) = (attempt.text(&step.series)?, attempt.env);
+    let readings = (attempt.tools.lookups.readings)(pattern.clone()).await;
+    let (condition, max_age, now) = (&step.condition, step.max_age, super::now());
+    Ok(check(&pattern, &readings, condition, max_age, now, env))
+}
+
+fn check(
     pattern: &str,
     readings: &[Reading],
     condition: &Expr,
@@ -142,7 +151,7 @@ mod tests {
         let at = |seconds| {
             let now = samples::OPENED.plus(Duration::from_secs(seconds));
             let max_age = Duration::from_secs(60);
-            run("system.*", &readings, &condition, max_age, now, &Env::new()).status
+            check("system.*", &readings, &condition, max_age, now, &Env::new()).status
         };
         assert_eq!(at(59), StepStatus::Success);
         assert_eq!(at(61), StepStatus::Failed);

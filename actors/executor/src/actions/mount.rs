@@ -3,7 +3,7 @@
 use super::attempt::blocking;
 use super::{Attempt, Tried, path, undo};
 use crate::run::ActionResult;
-use hale_playbooks::language::host::{MountOperation, MountStep};
+use hale_playbooks::steps::mount::{MountOperation, MountStep};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -5,8 +5,9 @@ use super::{Attempt, Tried, undo};
 use crate::run::ActionResult;
 use hale_host::clients::mysql::{Batch, Server};
 use hale_host::clients::{Error, Rows};
-use hale_playbooks::language::database::MysqlStep;
-use hale_playbooks::language::database::statement::{Statement, literal};
+use hale_playbooks::steps::StepType;
+use hale_playbooks::steps::mysql_query::MysqlStep;
+use hale_playbooks::steps::mysql_query::statement::{Statement, literal};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -14,7 +14,7 @@ use entry::Entry;
 use hale_host::path::{Access, Last};
 use hale_model::{Digest, StepStatus};
 use hale_playbooks::Template;
-use hale_playbooks::language::host::{PathOperation, PathStep};
+use hale_playbooks::steps::file::path::{PathOperation, PathStep};
 use rustix::fs::{AtFlags, Mode, RenameFlags, mkdirat, renameat_with, unlinkat};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};

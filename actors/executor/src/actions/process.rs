@@ -2,14 +2,13 @@
 //! signalled, so that a reused PID is never hit.
 
 use super::targets::{identity, note_unapproved};
-use super::{Tried, text};
+use super::{Attempt, Tried, text};
 use crate::run::ActionResult;
 use hale_host::ReadError;
 use hale_host::belonging::{PidFile, PidFileError};
 use hale_host::proc::{self, Process, TICKS_PER_SECOND};
-use hale_model::targets::StepTargets;
 use hale_playbooks::Env;
-use hale_playbooks::language::{ProcessMatch, ProcessOperation};
+use hale_playbooks::steps::process::{ProcessMatch, ProcessOperation, ProcessStep};
 use regex::{Regex, RegexBuilder};
 use rustix::process::{
     Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal, setpriority_process,
@@ -40,12 +39,9 @@ struct Criteria {
     min_age: Option<Duration>,
 }
 
-pub(crate) async fn run(
-    matching: &ProcessMatch,
-    operation: &ProcessOperation,
-    env: &Env,
-    approved: Option<&StepTargets>,
-) -> Tried {
+pub(super) async fn run(attempt: &Attempt<'_>, step: &ProcessStep) -> Tried {
+    let (matching, operation, env) = (&step.matching, &step.operation, attempt.env);
+    let approved = attempt.context.approved_matches(attempt.perform);
     let is_approved = |p: &Process| approved.is_none_or(|a| a.processes.contains(&identity(p)));
     let (found, others): (Vec<_>, Vec<_>) = targets(matching, env)
         .await?
@@ -110,7 +106,7 @@ pub(crate) async fn targets(matching: &ProcessMatch, env: &Env) -> Result<Vec<Pr
         found = parents(&found);
     }
     if let Some(file) = &criteria.pid_file {
-        let unit = hale_playbooks::language::host::unit_of(None, env)?;
+        let unit = hale_playbooks::steps::service::unit_of(None, env)?;
         let check = |p: &Process| file.check(p.pid, unit.as_deref());
         // A process that has exited meanwhile has no account.
         let mut refused = found.iter().filter_map(|p| check(p).err().zip(read(p.pid)));

@@ -6,7 +6,7 @@ use crate::run::ActionResult;
 use hale_host::clients::Error;
 use hale_host::clients::redis::{classify, parse_info, typed};
 use hale_model::redact::MASK;
-use hale_playbooks::language::database::RedisStep;
+use hale_playbooks::steps::redis_command::RedisStep;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 

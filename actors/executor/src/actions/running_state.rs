@@ -16,8 +16,8 @@ use hale_host::{Properties, Systemd, proc};
 use hale_model::StepStatus;
 use hale_playbooks::Template;
 use hale_playbooks::effects::Target;
-use hale_playbooks::language::UnitOperation;
-use hale_playbooks::language::host::{ServiceOperation, ServiceStep};
+use hale_playbooks::steps::service::{ServiceOperation, ServiceStep};
+use hale_playbooks::steps::systemd_unit::UnitOperation;
 use serde::{Deserialize, Serialize};
 
 /// The state to which a rollback returns a service.
@@ -188,7 +188,7 @@ async fn show(attempt: &Attempt<'_>, unit: &str) -> Result<Properties, String> {
 
 async fn apply(attempt: &Attempt<'_>, unit: &str, operation: UnitOperation) -> Result<(), String> {
     let expected = (operation != UnitOperation::Stop).then_some("active");
-    let done = systemd_unit::run(attempt, unit, operation, expected).await?;
+    let done = systemd_unit::operate(attempt, unit, operation, expected).await?;
     match done.status {
         StepStatus::Success => Ok(()),
         _ => Err(done.message),

@@ -2,8 +2,8 @@
 //! another user could replace, and its own arguments are never parsed as code.
 
 use super::{Attempt, Tried};
-use hale_playbooks::language::host::ScriptStep;
 use hale_playbooks::scripts;
+use hale_playbooks::steps::script::ScriptStep;
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &ScriptStep) -> Tried {
     let name = &step.script;

@@ -7,8 +7,8 @@ mod product_test;
 use super::{Attempt, Tried, command, systemd_unit};
 use hale_host::Systemd;
 use hale_host::systemd::Operation;
-use hale_playbooks::language::UnitOperation;
-use hale_playbooks::language::host::{Control, ServiceOperation, ServiceStep};
+use hale_playbooks::steps::service::{Control, ServiceOperation, ServiceStep};
+use hale_playbooks::steps::systemd_unit::UnitOperation;
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
     let operation = match step.operation {
@@ -46,7 +46,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
     }
     let stays_up = operation != UnitOperation::Stop && shown.get("Type") != "oneshot";
     let mut done =
-        systemd_unit::run(attempt, &unit, operation, stays_up.then_some("active")).await?;
+        systemd_unit::operate(attempt, &unit, operation, stays_up.then_some("active")).await?;
     done.result["method"] = "unit".into();
     Ok(done)
 }

@@ -1,21 +1,28 @@
 //! `sql_query`: one statement on a configured PostgreSQL server.
 
-use super::{Stop, Tried};
+use super::{Attempt, Tried};
 use crate::run::ActionResult;
-use hale_host::clients::postgres::{Databases, Query};
+use hale_host::clients::postgres::Query;
 use hale_host::clients::{Error, MAX_RESULT_BYTES, MAX_ROWS, Rows};
+use hale_playbooks::steps::sql_query::SqlStep;
 use serde_json::{Value, json};
 
-pub(super) async fn run(
-    databases: &Databases,
-    name: &str,
-    query: &Query<'_>,
-    expect_rows: Option<u64>,
-    stop: Stop,
-) -> Tried {
-    let rows = Box::pin(databases.run(name, query, stop)).await;
+pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
+    let name = step.database.as_ref().map(|name| attempt.text(name));
+    let name = name.transpose()?;
+    let bind: Result<_, _> = step.bind.iter().map(|b| b.render(attempt.env)).collect();
+    let query = Query {
+        text: &step.query,
+        bind: bind.map_err(|e| e.to_string())?,
+        writes: step.writes,
+        new_connection: step.new_connection,
+        timeout: attempt.perform.timeout,
+    };
+    let databases = &attempt.tools.clients.postgres;
+    let name = databases.choose(name.as_deref(), attempt.context.service.as_ref())?;
+    let rows = Box::pin(databases.run(name, &query, attempt.stop.clone())).await;
     Ok(match rows {
-        Ok(rows) => judge(rows, expect_rows),
+        Ok(rows) => judge(rows, step.expect_rows),
         Err(error) => failure(&format!("database `{name}`"), error),
     })
 }

@@ -4,7 +4,7 @@ use super::attempt::blocking;
 use super::{Attempt, Tried, undo};
 use crate::run::ActionResult;
 use hale_host::proc::sysctl;
-use hale_playbooks::language::host::SysctlStep;
+use hale_playbooks::steps::sysctl::SysctlStep;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::fs;

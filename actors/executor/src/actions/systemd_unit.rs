@@ -7,7 +7,7 @@ use hale_host::systemd::{self, Operation};
 use hale_host::unit::{intentionally_stopped, last_run, settle_delay, start_blocker};
 use hale_host::work::hazard;
 use hale_host::{Clients, Error, Properties, ReadError, Systemd, proc};
-use hale_playbooks::language::UnitOperation;
+use hale_playbooks::steps::systemd_unit::{UnitOperation, UnitStep};
 use serde_json::{Map, Value};
 use std::future::ready;
 use std::time::Duration;
@@ -16,7 +16,12 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const PROPERTIES: &str = "ActiveState,SubState,Result,NRestarts,MainPID,LoadState";
 
-pub(super) async fn run(
+pub(super) async fn run(attempt: &Attempt<'_>, step: &UnitStep) -> Tried {
+    let (unit, expect_state) = (attempt.text(&step.unit)?, step.expect_state.as_deref());
+    operate(attempt, &unit, step.operation, expect_state).await
+}
+
+pub(super) async fn operate(
     attempt: &Attempt<'_>,
     unit: &str,
     operation: UnitOperation,
@@ -38,7 +43,7 @@ pub(super) async fn run(
              nothing was changed"
         ));
     }
-    let step = UnitStep {
+    let step = UnitJob {
         systemd: Systemd::new(command::runner(&attempt.stop)),
         clients: &attempt.tools.clients,
         unit,
@@ -72,7 +77,7 @@ pub(super) fn checked_name(unit: &str) -> Result<&str, String> {
     Ok(unit)
 }
 
-struct UnitStep<'a> {
+struct UnitJob<'a> {
     systemd: Systemd,
     clients: &'a Clients,
     unit: &'a str,
@@ -80,7 +85,7 @@ struct UnitStep<'a> {
     stop: Stop,
 }
 
-impl UnitStep<'_> {
+impl UnitJob<'_> {
     /// Applies an operation and waits for the expected state.
     async fn change(&self, operation: Operation) -> Result<ActionResult, Error> {
         let before = match operation {

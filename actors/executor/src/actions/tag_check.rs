@@ -1,10 +1,17 @@
 //! `tag_check`: a tag of the host, as it is now. One that is missing counts as `false`.
 
+use super::{Attempt, Tried};
 use crate::run::ActionResult;
+use hale_playbooks::steps::tag_check::TagStep;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(super) fn run(tags: &BTreeMap<String, String>, tag: &str, expected: &Value) -> ActionResult {
+pub(super) async fn run(attempt: &Attempt<'_>, step: &TagStep) -> Tried {
+    let tags = (attempt.tools.lookups.tags)(()).await;
+    Ok(compare(&tags, &step.tag, &step.expect_value))
+}
+
+fn compare(tags: &BTreeMap<String, String>, tag: &str, expected: &Value) -> ActionResult {
     let value = tags.get(tag).map_or("false", String::as_str);
     let wanted = match expected {
         Value::String(text) => text.clone(),
@@ -25,7 +32,7 @@ mod tests {
     #[test]
     fn a_missing_tag_counts_as_false() {
         let tags = [("maintenance_mode".to_owned(), "true".to_owned())].into();
-        let status = |tag, v| run(&tags, tag, &v).status;
+        let status = |tag, v| compare(&tags, tag, &v).status;
         assert_eq!(status("maintenance_mode", json!(false)), StepStatus::Failed);
         assert_eq!(
             status("maintenance_mode", json!("true")),

@@ -1,17 +1,18 @@
 //! Resolves what a step would act on, and keeps an approved run within what the approver saw.
 
 use super::attempt::blocking;
-use super::{Context, Stop, Tools, file, process, templates, text};
+use super::{Context, Stop, Tools, file, process, text};
 use crate::journal::Phase;
-use crate::run::{ActionResult, Perform, rollback};
+use crate::run::{ActionResult, Perform};
 use crate::{reach, review};
 use hale_host::path::{self, Last};
 use hale_model::targets::{FileSet, StepTargets, TargetProcess, TargetRule, Targets, path_label};
 use hale_model::{Plan, Timestamp, redact};
 use hale_playbooks::effects::Target;
-use hale_playbooks::language::FileOperation;
-use hale_playbooks::language::host::{PathOperation, PathStep};
-use hale_playbooks::{Action, Env, Step, Template};
+use hale_playbooks::steps::file::FileOperation;
+use hale_playbooks::steps::file::path::{PathOperation, PathStep};
+use hale_playbooks::steps::{Server, Subject};
+use hale_playbooks::{Env, Step, Template};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -169,7 +170,7 @@ impl Tools {
         stop: &Stop,
     ) -> Option<ActionResult> {
         let (step, env) = (&perform.step, &perform.env);
-        let is_bound = perform.phase == Phase::Steps && rollback::touches(step);
+        let is_bound = perform.phase == Phase::Steps && step.may_change();
         let approved = context.approved.as_ref().filter(|_| is_bound)?;
         let excess = match approved.targets.get(&step.name) {
             None => Some("had no known targets when it was approved".to_owned()),
@@ -211,24 +212,21 @@ impl Tools {
     ) -> Result<Resolved, String> {
         let mut resolved = self.resolve_values(context, step, env, rules)?;
         let mut pids = vec![];
-        match &step.action {
+        match step.action.subject() {
             _ if rules.contains_key(ANY_MATCH) => {}
-            Action::File {
-                operation: FileOperation::Sweep { .. },
-                ..
-            } => {
-                let job = file::sweep::Job::new(self, &step.action, env, stop)?;
+            Subject::Files(files) if matches!(files.operation, FileOperation::Sweep { .. }) => {
+                let job = file::sweep::Job::new(self, files, env, stop)?;
                 (resolved.files, resolved.targets.file_set) = job.survey().await?;
                 return Ok(resolved);
             }
-            Action::File { .. } => {
-                let wanted = file::Wanted::render(&step.action, env)?;
+            Subject::Files(files) => {
+                let wanted = file::Wanted::render(files, env)?;
                 resolved.files = file::targets(wanted, &self.protected, stop).await?;
             }
-            Action::Path(change) if !rules.contains_key(change.path.as_str()) => {
+            Subject::Paths(change) if !rules.contains_key(change.path.as_str()) => {
                 resolved.files = real_paths(change, env).await?;
             }
-            Action::Process { matching, .. } => pids = process::matching(matching, env).await,
+            Subject::Processes(matching) => pids = process::matching(matching, env).await,
             _ if rules.is_empty() => pids = signaled(step, env),
             _ => {}
         }
@@ -247,7 +245,7 @@ impl Tools {
         rules: &Rules,
     ) -> Result<Resolved, String> {
         let mut counts = rules.clone();
-        for template in templates(&step.action) {
+        for template in step.action.templates() {
             if let Some(count) = counts.get_mut(template.as_str()) {
                 count.limit = item_count(template, env);
             }
@@ -273,21 +271,23 @@ impl Tools {
 
     fn server(&self, context: &Context, step: &Step, env: &Env) -> Result<Option<String>, String> {
         let target = || crate::facts::target(env);
-        let words = match &step.action {
-            Action::SqlQuery { database, .. } => {
+        let Subject::Database(server) = step.action.subject() else {
+            return Ok(None);
+        };
+        let words = match server {
+            Server::Postgres(database) => {
                 let (databases, service) = (&self.clients.postgres, context.service.as_ref());
-                let name = database.as_ref().map(|d| text(d, env)).transpose()?;
+                let name = database.map(|d| text(d, env)).transpose()?;
                 let url = self
                     .database_urls
                     .get(databases.choose(name.as_deref(), service)?);
                 url.map(|url| vec![url.clone()])
             }
-            Action::MysqlQuery(_) => (self.clients.mysql(&target()))
+            Server::Mysql => (self.clients.mysql(&target()))
                 .map(|found| [vec![found.server.client], found.server.connect].concat()),
-            Action::RedisCommand(_) => {
+            Server::Redis => {
                 (self.clients.redis(&target())).map(|found| vec![found.server.address().to_owned()])
             }
-            _ => None,
         };
         let redacted = serde_json::from_value::<Vec<String>>(redact::value(json!(words)));
         Ok(redacted.ok().map(|words| words.join(" ")))
@@ -296,7 +296,10 @@ impl Tools {
 
 /// Returns whether a step searches for its files or processes itself.
 pub(crate) fn selects(step: &Step) -> bool {
-    matches!(step.action, Action::File { .. } | Action::Process { .. })
+    matches!(
+        step.action.subject(),
+        Subject::Files(_) | Subject::Processes(_)
+    )
 }
 
 /// Returns the number of items in a template's value, or 0 if it has none yet.

@@ -10,7 +10,7 @@ use super::State;
 use super::rehearsal::perform_check;
 use super::shared::{Shared, entropy, wall};
 use crate::actions::requirements::Checker;
-use crate::actions::{Context, Level, Stop, templates};
+use crate::actions::{Context, Level, Stop};
 use crate::journal::Phase;
 use crate::run::Perform;
 use crate::{env, facts};
@@ -269,13 +269,13 @@ fn ruled_out(by: &str, saw: String) -> Finding {
 fn missing_value(step: &Step, env: &Env) -> Option<String> {
     if let Action::Service(service) = &step.action
         && service.unit.is_none()
-        && crate::run::rollback::touches(step)
+        && step.may_change()
     {
         return service.control(env).err();
     }
     let is_known =
         |path: &Vec<String>| ["service", "target", "params", "tags"].contains(&path[0].as_str());
-    templates(&step.action).into_iter().find_map(|template| {
+    step.action.templates().into_iter().find_map(|template| {
         let is_standing = template.expressions().into_iter().all(|text| {
             hale_playbooks::Expr::parse(text).is_ok_and(|expr| expr.paths().iter().all(is_known))
         });

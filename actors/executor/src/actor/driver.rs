@@ -3,12 +3,10 @@
 use super::Message;
 use super::shared::{AbortOnDrop, Shared, monotonic, retry, wall};
 use super::succession::{self, InterventionQuery};
-use crate::actions::{Context, Level, Previous, Stop, UndoLog, end_leftovers, lock, templates};
+use crate::actions::{Context, Level, Previous, Stop, UndoLog, end_leftovers, lock};
 use crate::journal::{self, JournalWrite, Progressed};
 use crate::plan;
-use crate::run::{
-    ActionResult, Effect, Event, Guard, Perform, Point, Run, Running, Setup, rollback,
-};
+use crate::run::{ActionResult, Effect, Event, Guard, Perform, Point, Run, Running, Setup};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Acquire, Answer, Command, EntryKind, Lease, LedgerError, Refusal, Scope};
 use hale_model::{ExecutionId, IncidentId, IncidentState};
@@ -283,7 +281,7 @@ impl Driver {
 
     /// Reports the first change of a run. With a rollback, that keeps its incident open.
     async fn announce(&mut self, perform: &Perform) {
-        let is_change = perform.phase == journal::Phase::Steps && rollback::touches(&perform.step);
+        let is_change = perform.phase == journal::Phase::Steps && perform.step.may_change();
         if is_change && !std::mem::replace(&mut self.is_changing, true) {
             let incident = self.run.intent().plan.incident.clone();
             let _ = self.executor.cast(Message::Acting(incident.clone()));
@@ -414,12 +412,10 @@ impl Driver {
         let env = self.run.env();
         let mut offsets = lock(&self.context.offsets);
         for step in parts.into_iter().flatten() {
-            if let Action::LogCheck { path, .. } = &step.action {
+            if let Action::LogCheck(check) = &step.action {
                 let known = env.get("service").and_then(|s| s.get("log_path"));
-                let path = match path {
-                    Some(_) => templates(&step.action)
-                        .first()
-                        .and_then(|t| t.render_text(env).ok()),
+                let path = match &check.path {
+                    Some(path) => path.render_text(env).ok(),
                     None => known.and_then(|p| p.as_str()).map(str::to_owned),
                 };
                 if let Some(path) = path {

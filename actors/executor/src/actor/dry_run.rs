@@ -2,13 +2,12 @@
 
 use super::rehearsal::Rehearsal;
 use super::shared::Shared;
-use crate::actions::templates;
 use crate::error::Error;
 use crate::journal::Phase;
 use crate::run::Setup;
-use crate::run::rollback::touches;
 use hale_model::{Digest, LogLine, Plan};
 use hale_playbooks::language::{Action, Step};
+use hale_playbooks::steps::Preview;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -57,8 +56,8 @@ pub(super) async fn describe(
     let (mut checks, mut steps) = (vec![], vec![]);
     for check in &playbook.pre_execution_checks {
         let is_long =
-            matches!(check.action, Action::Wait { duration } if duration > MAX_DRY_RUN_WAIT);
-        match is_long || touches(check) || !may_run(check) {
+            matches!(check.action, Action::Wait(ref wait) if wait.duration > MAX_DRY_RUN_WAIT);
+        match is_long || check.may_change() || !may_run(check) {
             true => steps.push(describe_step(Phase::PreChecks, check, &rehearsal.env)),
             false => checks.push(rehearsal.perform(check, check.timeout, false).await),
         }
@@ -94,23 +93,15 @@ fn describe_step(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DrySte
         phase,
         name: step.name.clone(),
         kind: step.action.kind().into(),
-        texts: match &step.action {
-            Action::Condition { condition } => vec![format!("`{}` must hold", condition.as_str())],
-            // Their templates alone would not show the operation.
-            Action::Service(_)
-            | Action::Path(_)
-            | Action::Inspect(_)
-            | Action::Value(_)
-            | Action::Script(_)
-            | Action::Link(_)
-            | Action::Mount(_) => {
-                vec![crate::review::resolve(step, &env).does]
+        texts: match step.action.preview() {
+            Preview::Condition(condition) => vec![format!("`{condition}` must hold")],
+            Preview::Description => vec![crate::review::resolve(step, &env).does],
+            Preview::Templates | Preview::Query(_) => {
+                redacted(step.action.templates().into_iter().map(rendered).collect())
             }
-            _ => redacted(templates(&step.action).into_iter().map(rendered).collect()),
         },
-        query: match &step.action {
-            Action::SqlQuery { query, .. } => Some(query.clone()),
-            Action::MysqlQuery(step) => Some(step.query.clone()),
+        query: match step.action.preview() {
+            Preview::Query(query) => Some(query.to_owned()),
             _ => None,
         },
         when: step.when.as_ref().map(|w| w.as_str().to_owned()),

@@ -2,16 +2,18 @@
 
 use super::rehearsal::Rehearsal;
 use super::shared::Shared;
+use crate::actions::Stop;
 use crate::actions::targets::{ANY_MATCH, NewMatches, Resolved, Rules, item_count, selects};
-use crate::actions::{Stop, templates};
+use crate::review;
 use crate::run::Setup;
-use crate::{flow, review};
 use hale_model::Plan;
 use hale_model::ledger::Scope;
 use hale_model::review::Review;
 use hale_model::targets::{RuleKind, TargetRule, Targets};
 use hale_playbooks::effects::Effect;
-use hale_playbooks::{Action, Env, Playbook, Step, Template};
+use hale_playbooks::flow;
+use hale_playbooks::steps::{Server, Subject};
+use hale_playbooks::{Env, Playbook, Step, Template};
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -184,17 +186,7 @@ async fn sample<'a>(
 
 /// Returns the templates that take from checks or facts something other than a typed target.
 fn measured_values(step: &Step) -> Vec<&Template> {
-    let mut values = match &step.action {
-        Action::Command { .. }
-        | Action::Script(_)
-        | Action::MysqlQuery(_)
-        | Action::RedisCommand(_)
-        | Action::HttpCheck { .. } => templates(&step.action),
-        Action::SqlQuery { bind, .. } => bind.iter().collect(),
-        Action::Path(change) => change.templates().split_off(1),
-        Action::Sysctl(change) => change.value.iter().collect(),
-        _ => vec![],
-    };
+    let mut values = step.action.flow().payload;
     values.retain(|value| {
         flow::of_template(value)
             .iter()
@@ -239,12 +231,12 @@ fn deferred_values(playbook: &Playbook, step: &Step, env: &Env, premature: &[&St
         kind: RuleKind::Deferred,
         limit,
     };
-    let match_limit = match &step.action {
-        Action::File { limit, .. } => Some(*limit),
-        Action::Process { matching, .. } => Some(matching.limit),
+    let match_limit = match step.action.subject() {
+        Subject::Files(files) => Some(files.limit),
+        Subject::Processes(matching) => Some(matching.limit),
         _ => None,
     };
-    for template in templates(&step.action) {
+    for template in step.action.templates() {
         let sources = flow::sources(playbook, flow::of_template(template));
         let is_source = |step: &&Step| sources.iter().any(|path| flow::is_result_of(path, step));
         if premature.iter().any(is_source) || flow::awaits_a_change(playbook, sources) {
@@ -270,10 +262,12 @@ fn deferred_values(playbook: &Playbook, step: &Step, env: &Env, premature: &[&St
 /// Returns whether a statement gets a list of IDs or rows, as opposed to names.
 fn lists_sessions(step: &Step, value: &Value) -> bool {
     let is_id = |item: &Value| item.is_number() || item.is_object();
-    matches!(step.action, Action::SqlQuery { .. } | Action::MysqlQuery(_))
-        && value
-            .as_array()
-            .is_some_and(|items| !items.is_empty() && items.iter().all(is_id))
+    matches!(
+        step.action.subject(),
+        Subject::Database(Server::Postgres(_) | Server::Mysql)
+    ) && value
+        .as_array()
+        .is_some_and(|items| !items.is_empty() && items.iter().all(is_id))
 }
 
 /// Returns whether a value moves as a time, a counter or a list of IDs does.
@@ -285,6 +279,6 @@ fn only_numbers_differ(first: &Value, second: &Value) -> bool {
 fn signals_after_a_start(playbook: &Playbook, step: &Step, env: &Env) -> bool {
     let earlier = flow::changes(playbook).take_while(|other| other.name != step.name);
     let mut effects = earlier.flat_map(|other| other.effects(env));
-    matches!(step.action, Action::Process { .. })
+    matches!(step.action.subject(), Subject::Processes(_))
         && effects.any(|effect| matches!(effect, Effect::Start(_) | Effect::Restart(_)))
 }

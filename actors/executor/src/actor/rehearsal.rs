@@ -2,11 +2,11 @@
 
 use super::shared::{Shared, entropy, wall};
 use crate::actions::{Context, Stop};
+use crate::env;
 use crate::journal::Phase;
-use crate::run::rollback::touches;
 use crate::run::{ActionResult, Perform, Setup};
-use crate::{env, flow};
 use hale_model::{ExecutionId, LogLine, StepStatus};
+use hale_playbooks::flow;
 use hale_playbooks::{Action, Env, FailAction, Playbook, Step};
 use serde_json::Value;
 use std::sync::Arc;
@@ -64,7 +64,11 @@ impl<'a> Rehearsal<'a> {
         let sources = flow::sources(playbook, flow::changes(playbook).flat_map(reads).collect());
         let is_needed = |step: &Step| sources.iter().any(|path| flow::is_result_of(path, step));
         let checks = &playbook.pre_execution_checks;
-        let count = match playbook.steps.iter().any(|s| !touches(s) && is_needed(s)) {
+        let count = match playbook
+            .steps
+            .iter()
+            .any(|s| !s.may_change() && is_needed(s))
+        {
             true => checks.len(),
             false => checks
                 .iter()
@@ -74,17 +78,17 @@ impl<'a> Rehearsal<'a> {
         for check in &checks[..count] {
             // A command may rely on the checks before it, and some playbooks change the host in one.
             let is_safe = self.failure.is_none() && check.effects(&self.env).is_empty();
-            let may_run = match check.action {
-                Action::ConcurrencyCheck { .. } => false,
-                Action::Command { .. } | Action::Wait { .. } => is_safe,
-                _ => !touches(check),
+            let may_run = if matches!(check.action, Action::Command(_) | Action::Wait(_)) {
+                is_safe
+            } else {
+                !check.may_change() && !matches!(check.action, Action::ConcurrencyCheck(_))
             };
             if may_run {
                 self.perform_with_retries(check, deadline).await;
             }
         }
         for (at, step) in playbook.steps.iter().enumerate() {
-            if touches(step) || !is_needed(step) {
+            if step.may_change() || !is_needed(step) {
                 continue;
             }
             // Its condition may depend on a change, so it is taken to hold.
@@ -98,7 +102,10 @@ impl<'a> Rehearsal<'a> {
             );
             let has_failed =
                 self.perform(&unconditional, remaining, false).await.status == StepStatus::Failed;
-            if has_failed && self.failure.is_none() && playbook.steps[..at].iter().any(touches) {
+            if has_failed
+                && self.failure.is_none()
+                && playbook.steps[..at].iter().any(Step::may_change)
+            {
                 self.env = before;
                 self.premature.push(step);
             }
@@ -111,12 +118,13 @@ impl<'a> Rehearsal<'a> {
         let deadline = Instant::now() + limit;
         for check in &self.playbook.pre_execution_checks[first..] {
             let remaining = deadline.saturating_duration_since(Instant::now());
-            let is_long = matches!(check.action, Action::Wait { duration } if duration > remaining);
+            let is_long =
+                matches!(check.action, Action::Wait(ref wait) if wait.duration > remaining);
             // Later checks may need the result of this one.
-            if touches(check) || is_long || self.failure.is_some() {
+            if check.may_change() || is_long || self.failure.is_some() {
                 return;
             }
-            if !matches!(check.action, Action::ConcurrencyCheck { .. }) {
+            if !matches!(check.action, Action::ConcurrencyCheck(_)) {
                 match self.perform(check, remaining, false).await {
                     line if line.status == StepStatus::TimedOut => return,
                     line => self.record_failure(check, &line),
@@ -147,7 +155,7 @@ impl<'a> Rehearsal<'a> {
     fn record_failure(&mut self, check: &Step, line: &LogLine) {
         if !has_passed(line) && check.fail_action != FailAction::Warn && self.failure.is_none() {
             let is_expression =
-                check.expect.is_some() || matches!(check.action, Action::Condition { .. });
+                check.expect.is_some() || matches!(check.action, Action::Condition(_));
             let why = match (&check.reason, line.status) {
                 (Some(reason), StepStatus::Failed) => reason.trim(),
                 (None, StepStatus::Failed) if is_expression => "its condition does not hold",

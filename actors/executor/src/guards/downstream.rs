@@ -73,7 +73,10 @@ impl Guards<'_> {
         let mut subjects: Vec<Subject> = subjects.map(|(_, subject)| subject.clone()).collect();
         // Once a run has stopped or restarted something, it must be able to finish.
         let is_underway = |e: &Effect| matches!(e, Effect::Restart(_) | Effect::Stop(_));
-        let has_script = steps.certain.iter().any(|s| s.runs_a_script(self.env));
+        let has_script = steps
+            .certain
+            .iter()
+            .any(|s| s.action.runs_a_script(self.env));
         if has_script && !steps.done.iter().any(is_underway) {
             subjects.push(self.own());
         }

@@ -1,7 +1,7 @@
 use super::*;
 use crate::tests::samples;
 use crate::{env, review};
-use hale_playbooks::{Parameter, ParameterType};
+use hale_playbooks::{Parameter, ParameterType, built_in, parse_linted};
 use serde_json::json;
 
 /// A host with the caller's service and the service `pay`, which has the only databases.
@@ -70,16 +70,14 @@ fn foreign_values(parameter: &Parameter) -> Vec<Value> {
 fn handed_over(playbook: &Playbook, mut env: Env) -> String {
     let mut text = json!(target_settings(&env)).to_string();
     for step in flow::all_steps(playbook) {
-        match &step.action {
-            Action::Value(named) => {
-                let values = named.evaluate(&env).unwrap_or_default();
-                env::remember(&mut env, &step.name, true, &values);
-            }
-            Action::Condition { .. }
-            | Action::SqlQuery { database: None, .. }
-            | Action::MysqlQuery(_) => {}
-            Action::Inspect(listing) if listing.source == Source::List => {}
-            _ => text += &format!("\n{}", review::resolve(step, &env).does),
+        let stays_inside = matches!(step.action, Action::Condition(_) | Action::MysqlQuery(_))
+            || matches!(&step.action, Action::SqlQuery(sql) if sql.database.is_none())
+            || matches!(&step.action, Action::Inspect(listing) if listing.source == Source::List);
+        if let Action::Value(named) = &step.action {
+            let values = named.evaluate(&env).unwrap_or_default();
+            env::remember(&mut env, &step.name, true, &values);
+        } else if !stays_inside {
+            text += &format!("\n{}", review::resolve(step, &env).does);
         }
     }
     text
@@ -147,7 +145,6 @@ fn no_built_in_playbook_or_parameter_takes_a_scoped_caller_out_of_the_service() 
 
 #[test]
 fn a_scoped_caller_keeps_the_everyday_playbooks() {
-    let library = Vec::from_iter(hale_playbooks::built_in_playbooks());
     for (service, name, given, is_within) in [
         (
             "blog",
@@ -197,8 +194,8 @@ fn a_scoped_caller_keeps_the_everyday_playbooks() {
             false,
         ),
     ] {
-        let playbook = library.iter().find(|p| p.name.as_str() == name).unwrap();
-        let (reach, _) = Host::with(service).plan(playbook, given.clone());
+        let playbook = parse_linted(&built_in(name).unwrap()).unwrap();
+        let (reach, _) = Host::with(service).plan(&playbook, given.clone());
         assert_eq!(
             reach.beyond_service.is_none(),
             is_within,

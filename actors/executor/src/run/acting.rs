@@ -167,7 +167,7 @@ impl Run {
     }
 
     fn facts_to_read(&self, cursor: &Cursor, step: &Step) -> Option<Vec<String>> {
-        if cursor.phase == Phase::Verification && step.action != Action::Facts {
+        if cursor.phase == Phase::Verification && !matches!(step.action, Action::Facts(_)) {
             return Some(facts::names(step.facts_in_action())).filter(|names| !names.is_empty());
         }
         let is_repeated_check = cursor.phase == Phase::PreChecks && cursor.attempts > 1;
@@ -351,12 +351,14 @@ impl Run {
         let is_check = cursor.phase == Phase::Verification;
         // A slow check always waits for its full retry delay.
         let is_quick = self.now.saturating_sub(cursor.attempt_started) < delay;
-        let pause = match &step.action {
-            _ if !(is_check && is_quick) => delay,
+        let pause = if !(is_check && is_quick) {
+            delay
+        } else if matches!(step.action, Action::MetricCheck(_)) {
             // A metric check is local and cheap, so poll often enough to add at most 1/8 to the
             // wait.
-            Action::MetricCheck { .. } => (cursor.paused / 8).max(backoff(1)).min(delay),
-            _ => backoff(cursor.failures).min(delay),
+            (cursor.paused / 8).max(backoff(1)).min(delay)
+        } else {
+            backoff(cursor.failures).min(delay)
         };
         let allowed = delay * step.retries;
         // Without this limit, a target that times out would be retried for much longer than one

@@ -160,7 +160,7 @@ impl Run {
                 .ran
                 .iter()
                 .filter_map(|at| self.setup.playbook.steps.get(*at));
-            let changes = ran.filter(|step| rollback::touches(step));
+            let changes = ran.filter(|step| step.may_change());
             tasks.extend(changes.map(|step| format!("check the effect of `{}`", step.name)));
         }
         let mut seen = BTreeSet::new();

@@ -1,7 +1,7 @@
 //! The points at which a run asks the guards, and what their verdicts mean for it.
 
 use super::leasing::resolved_alone;
-use super::{Cursor, Effect, Guard, Point, Run, State, Verdict, rollback};
+use super::{Cursor, Effect, Guard, Point, Run, State, Verdict};
 use crate::journal::Phase;
 use hale_model::{OutcomeStatus, Route};
 use std::time::Duration;
@@ -17,7 +17,7 @@ impl Run {
         if cursor.is_cleared || cursor.attempts > 0 || cursor.phase == Phase::Rollback {
             return None;
         }
-        if cursor.phase == Phase::Steps && !self.has_touched() && rollback::touches(step) {
+        if cursor.phase == Phase::Steps && !self.has_touched() && step.may_change() {
             return Some(Point::FirstChange(cursor.at));
         }
         let env = &self.setup.env;

@@ -260,7 +260,7 @@ impl Run {
         // Restoring a journaled state twice does no harm.
         let is_undo = self
             .step_at(&cursor)
-            .is_some_and(|step| matches!(step.action, Action::Undo { .. }));
+            .is_some_and(|step| matches!(step.action, Action::Undo(_)));
         match cursor.phase {
             Phase::PreChecks if self.predecessor.is_some() => {
                 self.began = self.now;

@@ -3,8 +3,8 @@
 pub(crate) mod running_state;
 
 use hale_playbooks::Env;
-use hale_playbooks::language::host::ServiceOperation;
-use hale_playbooks::language::{Action, FileOperation, Playbook, ProcessOperation, Step};
+use hale_playbooks::language::{Action, Playbook, Step};
+use hale_playbooks::steps::undo::UndoStep;
 
 /// A step of a rollback.
 #[derive(Debug, Clone)]
@@ -17,7 +17,7 @@ pub(crate) struct Entry {
 impl Entry {
     /// Describes what is missing if the step does not succeed.
     pub(crate) fn purpose(&self, env: &Env) -> String {
-        let Action::Undo { restores } = &self.step.action else {
+        let Action::Undo(UndoStep { restores }) = &self.step.action else {
             return format!("run `{}`", self.step.name);
         };
         let what = restores.render_text(env);
@@ -50,33 +50,7 @@ pub(crate) fn order(playbook: &Playbook, ran: &[usize]) -> Vec<usize> {
 pub(crate) fn has_touched(playbook: &Playbook, ran: &[usize]) -> bool {
     ran.iter()
         .filter_map(|i| playbook.steps.get(*i))
-        .any(touches)
-}
-
-/// Whether a step may change anything. A command always may.
-pub(crate) fn touches(step: &Step) -> bool {
-    match &step.action {
-        Action::Command { .. } | Action::Script(_) | Action::Path(_) | Action::Undo { .. } => true,
-        Action::Service(step) => step.operation != ServiceOperation::TestConfig,
-        Action::Sysctl(_) | Action::Link(_) | Action::Mount(_) => step.action.restores().is_some(),
-        Action::SqlQuery { writes, .. } => *writes,
-        Action::MysqlQuery(step) => step.writes,
-        Action::RedisCommand(step) => step.writes,
-        Action::HttpCheck { method, .. } => !matches!(method.as_str(), "GET" | "HEAD"),
-        Action::SystemdUnit { operation, .. } => operation.changes(),
-        Action::Process { operation, .. } => *operation != ProcessOperation::Count,
-        Action::File { operation, .. } => *operation != FileOperation::Stat,
-        Action::Condition { .. }
-        | Action::Value(_)
-        | Action::Inspect(_)
-        | Action::Facts
-        | Action::TagCheck { .. }
-        | Action::ConcurrencyCheck { .. }
-        | Action::Wait { .. }
-        | Action::Journal(_)
-        | Action::LogCheck { .. }
-        | Action::MetricCheck { .. } => false,
-    }
+        .any(Step::may_change)
 }
 
 #[cfg(test)]
@@ -105,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_read_only_check_is_not_a_change() {
-        assert!(!touches(&samples::check("look")));
-        assert!(touches(&samples::command("act")));
+        assert!(!samples::check("look").may_change());
+        assert!(samples::command("act").may_change());
     }
 }

@@ -5,6 +5,8 @@ use hale_model::{
     PlaybookName, Reading, Route, SeriesKey, ServiceName, Severity, Timestamp,
 };
 use hale_playbooks::language::{Action, FailAction, Playbook, Proof, ScopeKind, Signature, Step};
+use hale_playbooks::steps::command::CommandStep;
+use hale_playbooks::steps::condition::ConditionStep;
 use hale_playbooks::{Expr, Template};
 use std::time::Duration;
 
@@ -52,20 +54,20 @@ pub(crate) fn incident() -> Incident {
 
 /// Returns a command step, which counts as a change.
 pub(crate) fn command(name: &str) -> Step {
-    let action = Action::Command {
+    let action = Action::Command(CommandStep {
         argv: vec![Template::parse(name).unwrap()],
         expect_exit: vec![0],
         cwd: None,
         stdin: None,
         env: vec![],
-    };
+    });
     step(name, action)
 }
 
 /// Returns a read-only check.
 pub(crate) fn check(name: &str) -> Step {
     let condition = Expr::parse("true").unwrap();
-    step(name, Action::Condition { condition })
+    step(name, Action::Condition(ConditionStep { condition }))
 }
 
 pub(crate) fn step(name: &str, action: Action) -> Step {

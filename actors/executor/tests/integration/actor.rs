@@ -14,13 +14,14 @@ use hale_model::{
 };
 use hale_playbooks::Expr;
 use hale_playbooks::language::{Action, FailAction, Probe, Step, Weight};
+use hale_playbooks::steps::condition::ConditionStep;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 fn condition(text: &str) -> Action {
     let condition = Expr::parse(text).unwrap();
-    Action::Condition { condition }
+    Action::Condition(ConditionStep { condition })
 }
 
 fn probe(name: &str, action: Action) -> Probe {

@@ -5,7 +5,10 @@ use hale_executor::actions::{Level, end_leftovers};
 use hale_executor::journal::Phase;
 use hale_executor::{ActionResult, ExecutorConfig};
 use hale_model::StepStatus;
-use hale_playbooks::language::{Action, ProcessMatch, ProcessOperation, UnitOperation};
+use hale_playbooks::language::Action;
+use hale_playbooks::steps::command::CommandStep;
+use hale_playbooks::steps::process::{ProcessMatch, ProcessOperation, ProcessStep};
+use hale_playbooks::steps::systemd_unit::{UnitOperation, UnitStep};
 use serde_json::json;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -60,7 +63,7 @@ async fn a_command_receives_only_the_configured_stdin() {
     let tools = tools(ExecutorConfig::default());
     let read = async |given: serde_json::Value| {
         let mut action = command(&["wc", "--bytes"]);
-        if let Action::Command { stdin, .. } = &mut action {
+        if let Action::Command(CommandStep { stdin, .. }) = &mut action {
             *stdin = (!given.is_null()).then(|| text("${params.given}"));
         }
         let mut env = env();
@@ -78,7 +81,7 @@ async fn a_command_receives_only_the_configured_stdin() {
 async fn a_command_inherits_nothing_but_path_home_and_language() {
     let tools = tools(ExecutorConfig::default());
     let mut action = command(&["env"]);
-    if let Action::Command { env, .. } = &mut action {
+    if let Action::Command(CommandStep { env, .. }) = &mut action {
         env.push(("MINE".to_owned(), text("yes")));
     }
     let done = act(&tools, action).await;
@@ -224,10 +227,12 @@ async fn a_secret_is_passed_to_the_command_and_masked_in_its_output() {
 #[tokio::test]
 async fn a_unit_that_cannot_be_restarted_is_a_clear_error() {
     let tools = tools(ExecutorConfig::default());
-    let action = |unit: &str| Action::SystemdUnit {
-        unit: text(unit),
-        operation: UnitOperation::Restart,
-        expect_state: Some("active".into()),
+    let action = |unit: &str| {
+        Action::SystemdUnit(UnitStep {
+            unit: text(unit),
+            operation: UnitOperation::Restart,
+            expect_state: Some("active".into()),
+        })
     };
     let unit = "hale-test-no-such-unit.service";
     let done = act(&tools, action(unit)).await;
@@ -248,10 +253,10 @@ fn signal(matching: ProcessMatch, kill_after: bool) -> Action {
         grace: Duration::from_millis(300),
         kill_after,
     };
-    Action::Process {
+    Action::Process(ProcessStep {
         matching,
         operation,
-    }
+    })
 }
 
 fn by_cmdline(pattern: &str, limit: u32) -> ProcessMatch {
@@ -347,9 +352,11 @@ async fn a_process_is_matched_by_its_pid_file() {
         limit,
         ..ProcessMatch::default()
     };
-    let count = || Action::Process {
-        matching: matching(1),
-        operation: ProcessOperation::Count,
+    let count = || {
+        Action::Process(ProcessStep {
+            matching: matching(1),
+            operation: ProcessOperation::Count,
+        })
     };
     assert_eq!(number(&act(&tools, count()).await, "count"), 0);
     std::fs::write(&file, format!("{}\n", victim.pid())).unwrap();
@@ -357,10 +364,10 @@ async fn a_process_is_matched_by_its_pid_file() {
     let operation = ProcessOperation::Renice { nice: 7 };
     let done = act(
         &tools,
-        Action::Process {
+        Action::Process(ProcessStep {
             matching: matching(1),
             operation,
-        },
+        }),
     )
     .await;
     assert_eq!(done.status, StepStatus::Success, "{done:?}");
@@ -389,10 +396,10 @@ async fn a_zombie_is_reaped_through_its_parent() {
     };
     let started = Instant::now();
     loop {
-        let action = Action::Process {
+        let action = Action::Process(ProcessStep {
             matching: zombies(),
             operation: ProcessOperation::Count,
-        };
+        });
         if number(&act(&tools, action).await, "count") == 1 {
             break;
         }
@@ -423,10 +430,10 @@ async fn the_cpu_threshold_distinguishes_busy_from_idle_processes() {
         min_cpu_percent: Some(0.5),
         ..by_cmdline(&mark, 1)
     };
-    let action = Action::Process {
+    let action = Action::Process(ProcessStep {
         matching,
         operation: ProcessOperation::Count,
-    };
+    });
     let done = act(&tools, action).await;
     assert_eq!(number(&done, "count"), 1, "{done:?}");
 }

@@ -5,6 +5,7 @@ use hale_executor::actions::{Context, Tools};
 use hale_executor::{ActionResult, ExecutorConfig, Perform};
 use hale_model::{ServiceName, StepStatus};
 use hale_playbooks::language::Action;
+use hale_playbooks::steps::facts::FactsStep;
 use hale_playbooks::{Playbook, Step};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -44,7 +45,7 @@ impl Server {
         let perform = Perform {
             step: step.clone(),
             facts,
-            ..perform(Action::Facts, env)
+            ..perform(Action::Facts(FactsStep {}), env)
         };
         let (_running, stop) = stop();
         self.tools.perform(&self.context, perform, stop).await
@@ -66,7 +67,7 @@ impl Server {
     }
 
     async fn fact(&self, name: &str) -> Value {
-        let step = step("read", Action::Facts);
+        let step = step("read", Action::Facts(FactsStep {}));
         let read = self.perform(&step, Some(vec![name.into()])).await;
         read.result["facts"][name].clone()
     }

@@ -3,7 +3,9 @@
 use crate::support::*;
 use hale_executor::{ActionResult, ExecutorConfig};
 use hale_model::StepStatus;
-use hale_playbooks::language::{Action, FileOperation};
+use hale_playbooks::language::Action;
+use hale_playbooks::steps::file::{FileOperation, FileStep};
+use hale_playbooks::steps::log_check::LogStep;
 use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::symlink;
@@ -12,13 +14,13 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 fn file(path: impl AsRef<Path>, operation: FileOperation) -> Action {
-    Action::File {
+    Action::File(FileStep {
         path: text(&path.as_ref().display().to_string()),
         operation,
         older_than: None,
         min_bytes: None,
         limit: 10,
-    }
+    })
 }
 
 async fn done(path: impl AsRef<Path>, operation: FileOperation) -> ActionResult {
@@ -101,13 +103,13 @@ async fn only_old_and_large_files_that_match_are_deleted() {
     for name in ["old.log", "old.txt", "small.log"] {
         age(&at(name), 7200);
     }
-    let action = Action::File {
+    let action = Action::File(FileStep {
         path: text(&at("*.log").display().to_string()),
         operation: FileOperation::Delete,
         older_than: Some(Duration::from_secs(3600)),
         min_bytes: Some(1000),
         limit: 10,
-    };
+    });
     let r = act(&tools(ExecutorConfig::default()), action).await;
     assert_eq!(
         (r.status, number(&r, "count"), number(&r, "freed_bytes")),
@@ -283,11 +285,13 @@ async fn only_lines_written_since_the_run_began_are_counted() {
     let tools = tools(ExecutorConfig::default());
     let context = context();
     context.offsets.lock().unwrap().remember(&path);
-    let check = |min_count, max_count| Action::LogCheck {
-        path: Some(text(&path.display().to_string())),
-        pattern: "error".into(),
-        max_count,
-        min_count,
+    let check = |min_count, max_count| {
+        Action::LogCheck(LogStep {
+            path: Some(text(&path.display().to_string())),
+            pattern: "error".into(),
+            max_count,
+            min_count,
+        })
     };
     let r = act_in(&tools, &context, check(0, 0), env()).await;
     assert_eq!(r.status, StepStatus::Success, "{r:?}");

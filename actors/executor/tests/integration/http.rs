@@ -5,6 +5,7 @@ use hale_executor::actions::Level;
 use hale_executor::{ActionResult, ExecutorConfig};
 use hale_model::StepStatus;
 use hale_playbooks::language::Action;
+use hale_playbooks::steps::http_check::HttpStep;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -46,12 +47,12 @@ async fn server() -> u16 {
 }
 
 fn check(url: &str, expect_body: Option<&str>) -> Action {
-    Action::HttpCheck {
+    Action::HttpCheck(HttpStep {
         url: text(url),
         method: "GET".into(),
         expect_status: vec![200],
         expect_body: expect_body.map(Into::into),
-    }
+    })
 }
 
 async fn get(url: &str, body: Option<&str>) -> ActionResult {

@@ -7,6 +7,7 @@ use hale_executor::{ActionResult, DatabaseConfig, ExecutorConfig};
 use hale_host::clients::postgres::Databases;
 use hale_model::StepStatus;
 use hale_playbooks::language::Action;
+use hale_playbooks::steps::sql_query::SqlStep;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -30,19 +31,19 @@ fn tools_for(cluster: &Cluster) -> Tools {
 }
 
 fn sql(query: &str, bind: &[&str]) -> Action {
-    Action::SqlQuery {
+    Action::SqlQuery(SqlStep {
         database: None,
         query: query.into(),
         bind: bind.iter().map(|b| text(b)).collect(),
         expect_rows: None,
         writes: false,
         new_connection: false,
-    }
+    })
 }
 
 fn writing(query: &str) -> Action {
     let mut action = sql(query, &[]);
-    if let Action::SqlQuery { writes, .. } = &mut action {
+    if let Action::SqlQuery(SqlStep { writes, .. }) = &mut action {
         *writes = true;
     }
     action
@@ -211,7 +212,7 @@ async fn the_standby_connection_works_when_new_ones_are_refused() {
     }
     let new = |query: &str| {
         let mut action = sql(query, &[]);
-        if let Action::SqlQuery { new_connection, .. } = &mut action {
+        if let Action::SqlQuery(SqlStep { new_connection, .. }) = &mut action {
             *new_connection = true;
         }
         action
@@ -239,7 +240,7 @@ async fn a_server_that_is_gone_or_not_configured_is_a_clear_error() {
     let tools = tools_for(&cluster);
     first(&act(&tools, sql("SELECT 1", &[])).await);
     let mut other = sql("SELECT 1", &[]);
-    if let Action::SqlQuery { database, .. } = &mut other {
+    if let Action::SqlQuery(SqlStep { database, .. }) = &mut other {
         *database = Some(text("other"));
     }
     let r = act(&tools, other).await;

@@ -6,6 +6,7 @@ use hale_executor::{ActionResult, ExecutorConfig, Perform};
 use hale_model::port::port;
 use hale_model::{ExecutionId, HostName, Timestamp};
 use hale_playbooks::language::{Action, FailAction, Step};
+use hale_playbooks::steps::command::CommandStep;
 use hale_playbooks::{Env, Template};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -77,13 +78,13 @@ pub(crate) fn step(name: &str, action: Action) -> Step {
 }
 
 pub(crate) fn command(argv: &[&str]) -> Action {
-    Action::Command {
+    Action::Command(CommandStep {
         argv: argv.iter().map(|a| text(a)).collect(),
         expect_exit: vec![0],
         cwd: None,
         env: vec![],
         stdin: None,
-    }
+    })
 }
 
 pub(crate) fn perform(action: Action, env: Env) -> Perform {
@@ -156,7 +157,7 @@ pub(crate) fn number(result: &ActionResult, name: &str) -> u64 {
 
 /// Returns an action that tests the configuration with a program.
 pub(crate) fn config_test(program: &str) -> Action {
-    use hale_playbooks::language::host::{ServiceOperation, ServiceStep};
+    use hale_playbooks::steps::service::{ServiceOperation, ServiceStep};
     Action::Service(ServiceStep {
         operation: ServiceOperation::TestConfig,
         unit: None,

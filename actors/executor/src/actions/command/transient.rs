@@ -43,7 +43,7 @@ impl Runner {
         Self { helper }
     }
 
-    /// Runs the command exactly once and returns the same result as [`command::run`].
+    /// Runs the command exactly once and returns the same result as [`command::execute`].
     pub(in crate::actions) async fn run(
         &self,
         wanted: Invocation,
@@ -54,7 +54,7 @@ impl Runner {
     ) -> ActionResult {
         let changes_host = matches!(perform.phase, Phase::Steps | Phase::Rollback);
         if self.helper.is_empty() || !changes_host || !unit::is_available() {
-            return command::run(wanted, expect_exit, stop).await;
+            return command::execute(wanted, expect_exit, stop).await;
         }
         let step = &perform.step.name;
         let unit = Unit::unique();
@@ -80,7 +80,7 @@ impl Runner {
                     %execution, %step, %error,
                     "failed to start a transient unit; running the command inside the node's sandbox"
                 );
-                command::run(wanted, expect_exit, stop).await
+                command::execute(wanted, expect_exit, stop).await
             }
         }
     }

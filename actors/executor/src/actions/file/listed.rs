@@ -6,7 +6,7 @@ use super::{Done, Selection, Wanted};
 use crate::actions::targets::{Allowance, Files};
 use hale_host::files::open::{self, Handle};
 use hale_model::Timestamp;
-use hale_playbooks::language::FileOperation;
+use hale_playbooks::steps::file::FileOperation;
 use rustix::fs::{Mode, OFlags, fstat, ftruncate};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;

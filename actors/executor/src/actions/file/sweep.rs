@@ -10,8 +10,8 @@ use hale_host::files::protection;
 use hale_host::path::{Access, Resolved};
 use hale_model::targets::{FileSet, path_label};
 use hale_model::{StepStatus, Timestamp};
-use hale_playbooks::language::FileOperation;
-use hale_playbooks::{Action, Env, Expr, Prepared};
+use hale_playbooks::steps::file::{FileOperation, FileStep};
+use hale_playbooks::{Env, Expr, Prepared};
 use rustix::fs::{AtFlags, unlinkat};
 use serde_json::json;
 use std::ffi::OsStr;
@@ -20,13 +20,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-pub(in crate::actions) async fn run(attempt: &Attempt<'_>) -> Tried {
-    let job = Job::new(
-        attempt.tools,
-        &attempt.perform.step.action,
-        attempt.env,
-        &attempt.stop,
-    )?;
+pub(in crate::actions) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
+    let job = Job::new(attempt.tools, step, attempt.env, &attempt.stop)?;
     let approved = attempt.context.approved_matches(attempt.perform).cloned();
     blocking(move || {
         let mut allowance = Allowance::new(approved.as_ref());
@@ -53,24 +48,19 @@ pub(in crate::actions) struct Job {
 impl Job {
     pub(in crate::actions) fn new(
         tools: &Tools,
-        action: &Action,
+        step: &FileStep,
         env: &Env,
         stop: &Stop,
     ) -> Result<Self, String> {
-        let Action::File {
-            path,
-            operation:
-                FileOperation::Sweep {
-                    filter,
-                    skip,
-                    depth,
-                },
-            ..
-        } = action
+        let FileOperation::Sweep {
+            filter,
+            skip,
+            depth,
+        } = &step.operation
         else {
             return Err("the step is not a sweep".into());
         };
-        let path = text(path, env)?;
+        let path = text(&step.path, env)?;
         walk::split(&path)?;
         Ok(Self {
             path: path.into(),

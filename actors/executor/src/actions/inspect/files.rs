@@ -6,7 +6,7 @@ use crate::actions::{MAX_TEXT_BYTES, now};
 use hale_host::account::Names;
 use hale_host::files::open::{self, Handle};
 use hale_host::path::{self, Last, Resolved};
-use hale_playbooks::language::inspect::{InspectStep, Source};
+use hale_playbooks::steps::inspect::{InspectStep, Source};
 use hale_playbooks::{Env, Expr, Prepared};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@ use super::entry::{Entry, kind, objection};
 use crate::actions::Attempt;
 use hale_host::path::{Access, Last};
 use hale_playbooks::Template;
-use hale_playbooks::language::mode::FileMode;
+use hale_playbooks::steps::file::mode::FileMode;
 use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid, chmod, chownat, openat};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;

@@ -11,7 +11,7 @@ use hale_host::config_test::{ConfigTest, Prepared};
 use hale_host::{Output, Properties, Systemd, systemd};
 use hale_model::StepStatus;
 use hale_model::config_test::KnownTest;
-use hale_playbooks::language::host::{ServiceStep, is_the_target, unit_of};
+use hale_playbooks::steps::service::{ServiceStep, is_the_target, unit_of};
 use hale_playbooks::{Template, target_settings};
 use serde::Deserialize;
 use serde_json::{Value, json};

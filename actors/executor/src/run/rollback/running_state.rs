@@ -4,10 +4,10 @@
 //! A unit that the run started is stopped before the earlier steps are undone. Starts, restarts and
 //! reloads come last, when the files are back.
 
-use super::{Entry, order, touches};
-use hale_playbooks::effects::reloads::{is_reload, is_repeatable};
+use super::{Entry, order};
 use hale_playbooks::effects::{Effect, Target};
 use hale_playbooks::language::{Action, Playbook, Step};
+use hale_playbooks::steps::undo::UndoStep;
 use hale_playbooks::{Env, FailAction, Template};
 use std::time::Duration;
 
@@ -64,11 +64,12 @@ pub(crate) fn plan(
         .filter_map(|at| Some((at, playbook.steps.get(*at)?)))
     {
         let index = playbook.rollback.len() + 2 * at;
-        let follows_a_change = earlier.iter().any(|s| touches(s)) || step.runs_a_script(env);
+        let follows_a_change =
+            earlier.iter().any(|s| s.may_change()) || step.action.runs_a_script(env);
         earlier.push(step);
         let mut controlled = controls(step, env);
         controlled.retain(|(verb, _)| follows_a_change || *verb != Verb::Restart);
-        let last = if is_repeatable(step, env) {
+        let last = if step.action.is_repeatable(env) {
             let is_due = follows_a_change && !has_failed(step) && !coverage.repeats(step);
             is_due.then(|| added(step, "repeat", step.action.clone(), None))
         } else {
@@ -103,11 +104,13 @@ impl<'a> Coverage<'a> {
         let applies = |step: &&Step| step.when.iter().all(|when| when.holds(env) != Ok(false));
         let steps = || declared.iter().map(|entry| &entry.step).filter(applies);
         let is_final = |step: &&Step| {
-            step.undoes.is_none() || is_repeatable(step, env) || !controls(step, env).is_empty()
+            step.undoes.is_none()
+                || step.action.is_repeatable(env)
+                || !controls(step, env).is_empty()
         };
         Self {
             last: steps().rev().take_while(is_final).collect(),
-            has_reload: steps().any(is_reload),
+            has_reload: steps().any(|step| step.action.is_reload()),
             env,
         }
     }
@@ -156,7 +159,7 @@ fn undo_of(controlled: &[(Verb, Target)]) -> Option<Action> {
     // A name that could not be rendered must not be read as a template.
     let text = format!("the running state of {}", names.join(" and ")).replace('$', "");
     let restores = Template::parse(&text).ok()?;
-    Some(Action::Undo { restores })
+    Some(Action::Undo(UndoStep { restores }))
 }
 
 /// Returns the name of a service for messages.

@@ -3,7 +3,6 @@
 use super::world::World;
 use super::{outcome, run};
 use crate::journal::Phase;
-use crate::run::rollback::touches;
 use hale_model::OutcomeStatus;
 use hale_playbooks::language::{FailAction, Playbook, Step};
 use std::time::Duration;
@@ -65,7 +64,7 @@ fn problem(playbook: &Playbook, failed: &Step, world: &World) -> Option<&'static
         }
         OutcomeStatus::Success => (!is_verified).then_some("nothing verifies the success"),
         OutcomeStatus::Aborted => started
-            .any(touches)
+            .any(Step::may_change)
             .then_some("a change is left unreported"),
         OutcomeStatus::RolledBack => due
             .any(|undo| !ran(world, Phase::Rollback, undo))

@@ -20,7 +20,7 @@ pub async fn serve(unit: &str) -> io::Result<()> {
     let request: Request = receiver.receive().await?;
     let (level, stop) = Stop::channel();
     let watcher = tokio::spawn(forward_stop_requests(receiver, level));
-    let done = command::run(request.wanted, &request.expect_exit, stop).await;
+    let done = command::execute(request.wanted, &request.expect_exit, stop).await;
     watcher.abort();
     if done.status == StepStatus::Interrupted {
         // This reaches the processes that left the command's process group.
