@@ -1,5 +1,5 @@
-//! Whether a document has the language's shape: known fields, values that fit them, expressions
-//! that parse and see what they read.
+//! Checks the shape of a document: its fields are known, their values are valid, and its
+//! expressions parse and read only available variables.
 
 use crate::expr::{EvalError, Expr, Template, aliases};
 use crate::finding::{Findings, Place, nearest};
@@ -9,8 +9,7 @@ use crate::shape::{self, Field, Want};
 use crate::steps::{DEFINITIONS, TYPES};
 use std::collections::BTreeMap;
 
-/// What every expression sees. `anomaly_sigma` is the incident's sigma under the name that
-/// operators know.
+/// The variables of every expression. `anomaly_sigma` is an alias of `incident.sigma`.
 pub(crate) const NAMES: [&str; 10] = [
     "incident",
     "facts",
@@ -24,7 +23,7 @@ pub(crate) const NAMES: [&str; 10] = [
     "anomaly_sigma",
 ];
 
-/// What `incident` has.
+/// The fields of `incident`.
 pub(crate) const INCIDENT_FIELDS: [&str; 21] = [
     "id",
     "host",
@@ -52,14 +51,14 @@ pub(crate) const INCIDENT_FIELDS: [&str; 21] = [
 /// The longest regular expression once compiled, in bytes.
 const MAX_REGEX_BYTES: usize = 1 << 20;
 
-/// One expression of a document: where it is and what it reads.
+/// The position of an expression and the variables that it reads.
 #[derive(Debug)]
 pub(crate) struct Reading {
     pub(crate) at: Place,
     pub(crate) paths: Vec<Vec<String>>,
 }
 
-/// What the check of a document leaves for the checks between its parts.
+/// The result of the shape check, which `relations` continues from.
 #[derive(Debug)]
 pub(crate) struct Checked {
     pub(crate) findings: Findings,
@@ -173,7 +172,7 @@ impl Checked {
         let names: Vec<_> = fields.iter().map(|f| f.name).collect();
         let here = names.join(", ");
         let near = nearest(&key.name, names.iter().copied());
-        let instead = match (other_home(&key.name), near) {
+        let instead = match (defined_in(&key.name), near) {
             (Some(home), _) => format!(
                 "`{}` belongs to {home}; valid fields here: {here}",
                 key.name
@@ -249,7 +248,7 @@ impl Checked {
                 _ => "a step".into(),
             };
             if kind.is_some_and(|k| !TYPES.contains(&k)) {
-                // Its fields can't be judged before its type is known.
+                // The valid fields depend on the type.
                 self.value("type", Want::OneOf(TYPES), step.get("type").unwrap_or(step));
             } else {
                 self.object(step, &what, shape::step_fields(kind));
@@ -463,13 +462,13 @@ fn is_type_name(name: &str) -> bool {
     .contains(&name)
 }
 
-/// Letters, digits, `-` and `_`.
+/// Returns whether a string is not empty and has only letters, digits, `-` and `_`.
 pub(crate) fn is_name(text: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     !text.is_empty() && text.chars().all(fits)
 }
 
-/// A duration's form in seconds: a number within the same bound.
+/// Returns what the `_seconds` form of a duration accepts: a number with the same limit.
 fn seconds(field: &Field) -> Want {
     match field.want {
         Want::Duration(max) => Want::Decimal(0.0, max as f64),
@@ -485,8 +484,8 @@ pub(crate) fn bytes_of(node: &Node) -> Option<u64> {
     }
 }
 
-/// Which part of the language a field belongs to, if it is known elsewhere.
-fn other_home(name: &str) -> Option<String> {
+/// Returns the part of the language that has a field of this name, if any.
+fn defined_in(name: &str) -> Option<String> {
     let has = |fields: &'static [Field]| shape::field_named(fields, name).is_some();
     if let Some((kind, _)) = DEFINITIONS.iter().find(|(_, own)| has(own.fields)) {
         return Some(format!("`type: {kind}`"));

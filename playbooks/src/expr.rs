@@ -1,4 +1,4 @@
-//! The one home of CEL: conditions, and texts with `${…}` in them.
+//! CEL expressions and templates. No other module uses the `cel` crate.
 
 pub(crate) mod aliases;
 mod cost;
@@ -22,48 +22,48 @@ use std::sync::{Arc, LazyLock};
 /// The longest expression, in bytes.
 pub const MAX_EXPR_BYTES: usize = 4096;
 
-/// The parser's own bound on depth, beyond the look that `nesting` takes before it.
+/// The parser's depth limit, in addition to the earlier check in `nesting`.
 const MAX_DEPTH: u16 = 64;
 
-/// The most nodes of a tree, macros expanded.
+/// The maximum number of nodes in a syntax tree, after macro expansion.
 const MAX_NODES: usize = 4096;
 
-/// The names that are always there, if only as an empty map, so that `has(service.unit)` is
-/// false rather than an error on a host without services.
-const ALWAYS_THERE: [&str; 9] = [
+/// The variables that default to an empty map, so that `has(service.unit)` is false rather than an
+/// error on a host without services.
+const ALWAYS_DEFINED: [&str; 9] = [
     "incident", "facts", "target", "params", "tags", "steps", "checks", "service", "secret",
 ];
 
-/// What expressions can see: names to JSON values (`incident`, `params`, `tags`, `steps`, …).
+/// The variables that expressions can read, such as `incident`, `params` and `steps`.
 pub type Env = BTreeMap<String, Value>;
 
-/// Why an expression can't be parsed or gives no value.
+/// Why an expression cannot be parsed or evaluated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EvalError {
-    /// It is not CEL.
+    /// It is not valid CEL.
     #[error("`{text}` is not a valid expression: {why}")]
     Syntax {
         /// The expression, cut to 200 characters.
         text: String,
-        /// What the parser said.
+        /// The parser's message.
         why: String,
     },
-    /// It has no value here.
+    /// It has no value in this environment.
     #[error("failed to evaluate `{text}`: {why}")]
     NoValue {
         /// The expression.
         text: String,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// It is a value of another type than the one wanted.
+    /// Its value has the wrong type.
     #[error("`{text}` must be {wanted}, found {found}")]
     Type {
         /// The expression.
         text: String,
-        /// What was wanted.
+        /// The expected type.
         wanted: &'static str,
-        /// What it is.
+        /// The actual type.
         found: String,
     },
 }
@@ -120,13 +120,13 @@ impl Expr {
         &self.0
     }
 
-    /// What it reads: `steps.count.rows` as `["steps", "count", "rows"]`, without the variables
-    /// that its own macros bind.
+    /// Returns the variables that it reads, except those that its own macros bind. For example,
+    /// `steps.count.rows` is `["steps", "count", "rows"]`.
     pub fn paths(&self) -> BTreeSet<Vec<String>> {
         tree(&self.0).map(|t| names::paths(&t)).unwrap_or_default()
     }
 
-    /// The regular expressions that are written out in it.
+    /// Returns its literal regular expressions.
     pub fn patterns(&self) -> Vec<String> {
         tree(&self.0)
             .map(|t| names::patterns(&t))
@@ -139,12 +139,12 @@ impl Expr {
         found.unwrap_or_default()
     }
 
-    /// Its value. Numbers compare across types (`3 >= 2.5`); arithmetic does not mix them
-    /// (`double(params.n) * 1.5`).
+    /// Evaluates it. Numbers of different types can be compared (`3 >= 2.5`), but arithmetic needs
+    /// a conversion (`double(params.n) * 1.5`).
     ///
     /// # Errors
-    /// [`EvalError::NoValue`] if it reads what is not there, if an operation does not fit its
-    /// operands, or if it could take too long.
+    /// [`EvalError::NoValue`] if it reads a missing value, if an operand has the wrong type, or if
+    /// it could take too long.
     pub fn evaluate(&self, env: &Env) -> Result<Value, EvalError> {
         self.prepare(env)?.evaluate(&[])
     }
@@ -157,7 +157,7 @@ impl Expr {
         let tree = tree(&self.0)?;
         let reads = tree.references();
         let mut context = Context::with_env(Arc::clone(&STDLIB));
-        for name in ALWAYS_THERE.iter().filter(|n| !env.contains_key(**n)) {
+        for name in ALWAYS_DEFINED.iter().filter(|n| !env.contains_key(**n)) {
             context.add_variable_from_value(*name, Cel::from(HashMap::<Key, Cel>::new()));
         }
         if let Some(sigma) = env.get("incident").and_then(|i| i.get("sigma")) {
@@ -175,7 +175,7 @@ impl Expr {
         })
     }
 
-    /// Whether it holds.
+    /// Returns whether it evaluates to true.
     ///
     /// # Errors
     /// As [`Expr::evaluate`], and [`EvalError::Type`] if it is neither true nor false.
@@ -222,7 +222,7 @@ impl Prepared<'_> {
 
 static STDLIB: LazyLock<Arc<cel::Env>> = LazyLock::new(|| Arc::new(cel::Env::stdlib()));
 
-/// The syntax tree of a text, if it keeps within every bound.
+/// Parses an expression within all limits.
 fn tree(text: &str) -> Result<IdedExpr, EvalError> {
     if text.len() > MAX_EXPR_BYTES {
         let why = format!("the expression is longer than {MAX_EXPR_BYTES} bytes");
@@ -234,18 +234,18 @@ fn tree(text: &str) -> Result<IdedExpr, EvalError> {
         .max_recursion_depth(MAX_DEPTH)
         .max_expression_node_count(MAX_NODES)
         .enable_optional_syntax(true);
-    // Parser and interpreter are foreign code on operators' texts: should one ever panic, it is
-    // an error of that text and not the end of an actor.
+    // The parser and interpreter are third-party code that handles user input. A panic must fail
+    // the expression, not the actor.
     let parsed = catch_unwind(AssertUnwindSafe(|| parser.parse(text)))
         .map_err(|_| syntax(text, "the parser panicked"))?;
-    let tree = parsed.map_err(|e| syntax(text, &first_complaint(&e)))?;
+    let tree = parsed.map_err(|e| syntax(text, &first_error(&e)))?;
     names::check(&tree).map_err(|why| syntax(text, why))?;
     functions::check(&tree).map_err(|why| syntax(text, &why))?;
     Ok(tree)
 }
 
-/// The parser's first complaint, in one line.
-fn first_complaint(errors: &cel::ParseErrors) -> String {
+/// Returns the parser's first error as one line.
+fn first_error(errors: &cel::ParseErrors) -> String {
     errors.errors.first().map_or_else(
         || "syntax error".into(),
         |e| format!("at character {}: {}", e.pos.1.max(0), cut(&e.msg)),

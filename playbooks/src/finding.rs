@@ -1,20 +1,20 @@
-//! What is wrong in a playbook: where, and what to write instead.
+//! Lint findings, each with a position and a suggested fix.
 
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Whether a playbook with it can be loaded.
+/// Whether the finding prevents the playbook from loading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingSeverity {
-    /// It can't.
+    /// The playbook cannot be loaded.
     Error,
-    /// It can, but should be better.
+    /// The playbook can be loaded, but should be improved.
     Warning,
 }
 
-/// A place in a text, both counted from 1.
+/// A position in a file. Lines and columns start at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct Place {
     /// The line.
@@ -24,11 +24,11 @@ pub struct Place {
 }
 
 impl Place {
-    /// The beginning of a text.
+    /// The start of a file.
     pub const START: Self = Self { line: 1, column: 1 };
 }
 
-/// One thing that is wrong in a playbook.
+/// One problem in a playbook.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The file, as it was named to the parser.
@@ -37,16 +37,16 @@ pub struct Finding {
     pub line: u32,
     /// The character in the line, from 1.
     pub column: u32,
-    /// Whether the playbook can be loaded all the same.
+    /// Whether the finding prevents the playbook from loading.
     pub severity: FindingSeverity,
-    /// What is wrong.
+    /// The problem.
     pub message: String,
-    /// What to write instead.
+    /// The suggested fix.
     pub instead: String,
 }
 
 impl Finding {
-    /// Whether the playbook can't be loaded because of it.
+    /// Returns whether it prevents the playbook from loading.
     pub fn is_error(&self) -> bool {
         self.severity == FindingSeverity::Error
     }
@@ -73,7 +73,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The findings of one file while it is looked through.
+/// Collects the findings of one file.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     file: String,
@@ -82,7 +82,7 @@ pub(crate) struct Findings {
     origins: BTreeMap<Place, String>,
 }
 
-/// More than this of one file is noise.
+/// The limit for one file. Further findings would be noise.
 const MAX_FINDINGS: usize = 100;
 
 impl Findings {
@@ -149,14 +149,14 @@ impl Findings {
         self.found.iter().any(Finding::is_error)
     }
 
-    /// All of them, in the order of the text.
+    /// Returns the findings in the order of their positions.
     pub(crate) fn sorted(mut self) -> Vec<Finding> {
         self.found.sort_by_key(|f| (f.line, f.column));
         self.found
     }
 }
 
-/// The name most like `name` among those known, if it is like enough to be a slip of the pen.
+/// Returns the most similar known name, if `name` could be a misspelling of it.
 pub(crate) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let close = |n: &str| distance(name, n) <= 1 + n.len().min(name.len()) / 4;
     let near = known.into_iter().filter(|n| close(n));

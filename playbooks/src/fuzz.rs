@@ -1,5 +1,4 @@
-//! What reads texts of operators here, to be held against hostile ones: playbooks, conditions,
-//! texts with conditions in them, parameters.
+//! Fuzz targets for the parsers of playbooks, conditions, templates and parameters.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -7,7 +6,7 @@ use crate::{Env, Expr, Template, lint, parse, quantity, settle};
 use hale_hostile::Parser;
 use serde_json::{Value, json};
 
-/// All of them.
+/// The targets.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "playbook",
@@ -32,7 +31,7 @@ fn playbooks() -> Vec<Vec<u8>> {
     some.map(|(_, text)| text.as_bytes().to_vec()).collect()
 }
 
-/// What is read can be shown and settled, and what is not is told with a place.
+/// Checks that an accepted playbook has no lint errors, and that a rejected one has at least one.
 fn playbook(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
@@ -109,17 +108,17 @@ mod tests {
     use hale_hostile::{hold, hold_for};
 
     #[test]
-    fn a_playbook_may_be_anything() {
+    fn arbitrary_playbooks_cause_no_panic() {
         hold_for(&PARSERS[0], 160);
     }
 
     #[test]
-    fn a_condition_may_be_anything() {
+    fn arbitrary_conditions_cause_no_panic() {
         hold(&PARSERS[1]);
     }
 
     #[test]
-    fn a_text_with_conditions_may_be_anything() {
+    fn arbitrary_templates_cause_no_panic() {
         hold(&PARSERS[2]);
     }
 }

@@ -1,4 +1,4 @@
-//! A playbook as it runs: every field settled and valid. Parsing and linting make these.
+//! The types of a parsed and validated playbook.
 
 pub use crate::steps::Action;
 
@@ -23,27 +23,27 @@ pub struct Playbook {
     /// The built-in playbook that it inherits from. The digest covers what is inherited.
     #[serde(skip)]
     pub alias_of: Option<String>,
-    /// What trouble it is for and what it does: this is embedded and searched.
+    /// The symptoms and the remediation. Ranking embeds and searches this text.
     pub description: String,
-    /// For people and for filters.
+    /// Labels for search and filtering.
     pub tags: Vec<String>,
-    /// Whether it may run again without harm. If not, it always asks.
+    /// Whether it is safe to run again. If not, it always needs approval.
     pub idempotent: bool,
     /// The services it is for; empty means the host itself or any service.
     pub services: Vec<String>,
-    /// Other products that speak the same language: found by it, but then it asks.
+    /// Compatible products. The playbook is matched for them but needs approval.
     pub aliases: Vec<String>,
-    /// Words of trouble that look alike and must not be treated with it.
+    /// Phrases that identify similar incidents for which it must not run.
     pub not_when: Vec<String>,
-    /// What an incident that it fits looks like.
+    /// The series, events and log lines of a matching incident.
     pub signature: Signature,
-    /// The most it may do unattended.
+    /// The highest automation level.
     pub max_route: Route,
-    /// What is leased while it runs.
+    /// The scope that is leased during a run.
     pub scope: ScopeKind,
-    /// The longest a whole run may take.
+    /// The timeout of the whole run.
     pub max_duration: Duration,
-    /// How far it is proven.
+    /// How thoroughly the playbook was tested.
     #[serde(skip_serializing_if = "Proof::is_linted")]
     pub proof: Proof,
     /// How much its steps can change. Like `reverses` and `measures`, this decides who may start a
@@ -65,29 +65,29 @@ pub struct Playbook {
     /// Names that are accepted as parameters and ignored. Not part of the digest.
     #[serde(skip)]
     pub obsolete_parameters: Vec<String>,
-    /// What is looked at on the host, before anything is decided, to tell whether it fits.
+    /// The probes that test, before a decision, whether it applies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub diagnose: Vec<Probe>,
-    /// What must hold before anything is touched.
+    /// The checks that must pass before the first step.
     pub pre_execution_checks: Vec<Step>,
-    /// What is done, in order.
+    /// The remediation steps, in order.
     pub steps: Vec<Step>,
-    /// What must hold afterwards.
+    /// The checks that must pass after the steps.
     pub verification: Vec<Step>,
-    /// What undoes the steps: each names the step it undoes; run in reverse order of what was done.
+    /// The rollback steps. They run in reverse order of the steps that they undo.
     pub rollback: Vec<Step>,
     /// Why nothing has to be undone, if `rollback` is empty.
     pub no_rollback_reason: Option<String>,
-    /// Where the procedure comes from.
+    /// The sources of the procedure.
     pub references: Vec<String>,
-    /// SHA-256 of the playbook's canonical JSON, without this field.
+    /// The SHA-256 of the canonical JSON of the other fields and of a stated language version.
     #[serde(skip)]
     pub digest: Digest,
 }
 
 impl Playbook {
-    /// Checks before the run that ask of the host, its service and the parameters alone: they hold or
-    /// fail before anything has happened, and where one fails the playbook can't run at all.
+    /// Returns the pre-execution checks that read only the host's settings and the parameters. Their
+    /// results do not depend on an incident, and a failure means that the playbook cannot run.
     pub fn standing_conditions(&self) -> impl Iterator<Item = (&Step, &Expr)> {
         const STANDING: [&str; 4] = ["service", "target", "params", "tags"];
         self.pre_execution_checks.iter().filter_map(|step| {
@@ -103,10 +103,10 @@ impl Playbook {
     }
 }
 
-/// What an incident that a playbook fits looks like.
+/// The series, events and log lines of a matching incident.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Signature {
-    /// Series that move, and which way.
+    /// The anomalous series.
     pub series: Vec<SeriesPattern>,
     /// Events that Hale reports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -115,29 +115,29 @@ pub struct Signature {
     pub logs: Vec<String>,
 }
 
-/// A series that moves.
+/// An anomalous series.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SeriesPattern {
     /// A glob over the metric's path: `database.connections_*`.
     pub metric: String,
-    /// Which way; none means either.
+    /// The direction of the anomaly. `None` matches either.
     pub direction: Option<Direction>,
 }
 
 keywords! {
-    /// How far a playbook is proven.
+    /// How thoroughly the playbook was tested.
     #[derive(Default, PartialOrd, Ord, Deserialize)]
     pub enum Proof {
-        /// Its text was checked, no more: it asks until it has earned more.
+        /// It was only checked statically, so it needs approval until it has earned autonomy.
         #[default]
         Linted = "linted",
-        /// A test caused the real fault on the real part and saw it resolved.
+        /// A test caused the real fault in the real product and saw it resolved.
         Proven = "proven",
     }
 }
 
 impl Proof {
-    /// Its name in a playbook and in answers.
+    /// Returns its name in playbooks and responses.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Linted => "linted",
@@ -184,26 +184,26 @@ pub enum Remedy {
 }
 
 keywords! {
-    /// How much a probe's finding says.
+    /// The strength of a probe's evidence.
     #[derive(Default, PartialOrd, Ord)]
     pub enum Weight {
-        /// It is likelier one way than the other.
+        /// The result makes the playbook more or less likely to apply.
         Weak = "weak",
-        /// It all but settles it.
+        /// The result is nearly conclusive.
         #[default]
         Strong = "strong",
-        /// As strong, and what it finds is the fault itself: no healthy host shows it, nor one with another fault.
+        /// Like `Strong`, and a match is the fault itself: no host without this fault matches.
         Decisive = "decisive",
     }
 }
 
-/// A look at the host that tells whether a playbook fits: it changes nothing.
+/// A read-only test of whether a playbook applies.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Probe {
-    /// What is looked at, and what is found if the playbook fits.
+    /// The check, which passes if the playbook applies.
     #[serde(flatten)]
     pub step: Step,
-    /// How much it says.
+    /// The strength of a probe's evidence.
     pub weight: Weight,
     /// The `recheck` key: whether the condition can become true over time, as with a session that
     /// has not been idle long enough. Digests use this field name, and omit it if it is false.
@@ -214,7 +214,7 @@ pub struct Probe {
     pub measures: bool,
 }
 
-/// What is leased while a playbook runs.
+/// The scope that is leased during a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ScopeKind {
@@ -229,17 +229,17 @@ pub enum ScopeKind {
 keywords! {
     /// The type of a parameter.
     pub enum ParameterType {
-        /// A whole number.
+        /// An integer.
         Integer = "integer",
         /// A number.
         Number = "number",
         /// True or false.
         Boolean = "boolean",
-        /// A text.
+        /// A string.
         Text = "text",
-        /// A text like `90s`, `1h`; as a value: seconds.
+        /// A duration such as `90s` or `1h`. It evaluates to seconds.
         Duration = "duration",
-        /// A list of texts.
+        /// A list of strings.
         TextList = "text_list",
     }
 }
@@ -251,35 +251,34 @@ pub struct Parameter {
     pub name: String,
     /// Its type.
     pub kind: ParameterType,
-    /// What it is for.
+    /// Its purpose.
     pub description: String,
     /// Its value unless something else is given.
     pub default: Option<Value>,
-    /// Where its value comes from in the incident's context, tried before the default:
-    /// `incident.labels.mount`, `service.log_path`.
+    /// An expression that supplies the value, such as `service.log_path`. It overrides the default.
     pub from: Option<Expr>,
-    /// The least it may be (numbers, seconds).
+    /// The minimum value; in seconds for a duration.
     pub min: Option<f64>,
-    /// The most it may be (numbers, seconds).
+    /// The maximum value; in seconds for a duration.
     pub max: Option<f64>,
-    /// The values it may have.
+    /// The allowed values.
     pub one_of: Vec<Value>,
-    /// A regular expression a text must match as a whole.
+    /// A regular expression that the whole string must match.
     pub pattern: Option<String>,
 }
 
 keywords! {
     /// What happens when a check or step fails.
     pub enum FailAction {
-        /// Stop; what was done stays as it is (in a pre-check: nothing was).
+        /// Stop without undoing earlier steps.
         Abort = "abort",
-        /// Try again until `max_wait` has passed, then abort.
+        /// Retry until `max_wait` has passed, then abort.
         Wait = "wait",
-        /// Undo what was done.
+        /// Undo the earlier steps.
         Rollback = "rollback",
-        /// Stop and hand over to a human.
+        /// Stop and escalate to an operator.
         Escalate = "escalate",
-        /// Note it and go on.
+        /// Record the failure and continue.
         Warn = "warn",
     }
 }
@@ -287,31 +286,31 @@ keywords! {
 /// One check or step.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Step {
-    /// Its name, unique within the playbook; its result is `steps.NAME` for what comes later.
+    /// Its name, unique within the playbook. Later steps read its result as `steps.NAME`.
     pub name: String,
     /// What it does or checks.
     pub action: Action,
-    /// Why it is there.
+    /// Its purpose.
     pub reason: Option<String>,
-    /// Skipped unless this holds.
+    /// A condition. The step is skipped unless it is true.
     pub when: Option<Expr>,
-    /// What must hold of its `result`, beyond what its type demands.
+    /// A condition on `result`, in addition to those of its type.
     pub expect: Option<Expr>,
-    /// The longest one attempt may take.
+    /// The timeout of one attempt.
     pub timeout: Duration,
     /// What happens when it fails.
     pub fail_action: FailAction,
-    /// How long `wait` tries at most.
+    /// The time limit for `fail_action: wait`.
     pub max_wait: Duration,
-    /// How often it is tried again after a failure, within its own bounds.
+    /// The number of retries after a failure.
     pub retries: u32,
-    /// The time between attempts. Verifications are looked at sooner at first, and more often: their pauses
-    /// together last as long as this, `retries` times, and all attempts three times as long at most.
+    /// The delay between attempts. A verification retries faster at first. Its delays add up to
+    /// `retries` times this, and all its attempts take at most 3 times that sum.
     pub retry_delay: Duration,
-    /// In verification: it must hold this long without a break. Verifications hold together: all
-    /// pass once, in their order, then they are looked at in turn.
+    /// In verification: how long the check must pass continuously. The periods overlap: all checks
+    /// pass once, in order, and are then polled in turn.
     pub hold: Duration,
-    /// In rollback: the step it undoes. None: it runs whenever anything is undone.
+    /// In rollback: the step that it undoes. Without one, it runs in every rollback.
     pub undoes: Option<String>,
     /// `change` marks a step of a `routine` playbook that is not routine.
     #[serde(skip)]

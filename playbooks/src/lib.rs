@@ -1,11 +1,9 @@
-//! The playbook language: what may be written in a playbook, checked before it can run.
+//! The playbook language: its parser, lint rules and built-in [`library`].
 //!
-//! Text becomes a tree that knows its lines (`node`), gets what it inherits and includes
-//! (`expand`), is held against the tables of the language
-//! (`shape`, `check`) and against itself (`relations`), and becomes a [`Playbook`] whose every
-//! field is valid. What is wrong is told by [`lint`]: file, line, and what to write instead.
-//! Conditions are CEL ([`expr`]), values are typed, and there are no shell strings. The library
-//! that comes with the binary is [`library`].
+//! YAML is parsed into a tree with positions (`node`), expanded (`expand`), checked against the
+//! language's tables (`shape`, `check`, [`steps`]) and for consistency (`relations`), and converted
+//! to a valid [`Playbook`]. [`lint`] reports each problem with its line and a fix. Conditions are
+//! CEL ([`expr`]), values are typed, and there are no shell strings.
 
 mod check;
 mod default_checks;
@@ -59,17 +57,17 @@ use expand::{Definitions, EMBEDDED};
 use finding::Findings;
 use std::collections::BTreeMap;
 
-/// Reads one playbook.
+/// Parses and checks one playbook.
 ///
 /// # Errors
-/// Every finding, warnings too, if one of them is an error.
+/// All findings, including warnings, if one of them is an error.
 pub fn parse(file_name: &str, text: &str) -> Result<Playbook, Vec<Finding>> {
-    let (playbook, findings) = look(file_name, text, &EMBEDDED);
+    let (playbook, findings) = parse_with(file_name, text, &EMBEDDED);
     playbook.ok_or(findings)
 }
 
-/// Reads one playbook that is known to have no findings, as those of [`library`] are: in a fraction of
-/// the time that [`parse`] takes, since nothing is checked. `None` if it is none after all.
+/// Parses a playbook that is known to be valid, such as a built-in one. This skips the checks, so
+/// it is much faster than [`parse`]. Returns `None` if the text cannot be converted.
 pub fn parse_linted(text: &str) -> Option<Playbook> {
     let mut root = node::read_placeless(text)?;
     let mut findings = Findings::default();
@@ -96,10 +94,10 @@ pub fn expanded(text: &str) -> Option<String> {
     Some(root.to_yaml())
 }
 
-/// Reads a whole library: pairs of a file's name and its text.
+/// Parses a library from pairs of a file's name and its text.
 ///
 /// # Errors
-/// Every finding of every file, if one of them is an error, or if two playbooks have one name.
+/// The findings of all files, if one is an error or two playbooks have the same name.
 pub fn load_all<F, T>(
     texts: impl IntoIterator<Item = (F, T)>,
 ) -> Result<Vec<Playbook>, Vec<Finding>>
@@ -111,7 +109,7 @@ where
     let mut findings = vec![];
     let mut files: BTreeMap<String, String> = BTreeMap::new();
     for (file, text) in texts {
-        let (playbook, found) = look(file.as_ref(), text.as_ref(), &EMBEDDED);
+        let (playbook, found) = parse_with(file.as_ref(), text.as_ref(), &EMBEDDED);
         findings.extend(found);
         let Some(playbook) = playbook else { continue };
         match files.insert(playbook.name.to_string(), file.as_ref().to_owned()) {
@@ -130,7 +128,11 @@ where
     Ok(playbooks)
 }
 
-fn look(file: &str, text: &str, definitions: &Definitions) -> (Option<Playbook>, Vec<Finding>) {
+fn parse_with(
+    file: &str,
+    text: &str,
+    definitions: &Definitions,
+) -> (Option<Playbook>, Vec<Finding>) {
     let mut findings = Findings::of(file);
     let mut root = match node::read(text) {
         Ok(root) => root,

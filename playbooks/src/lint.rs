@@ -3,13 +3,13 @@
 use crate::expand::{Definitions, EMBEDDED};
 use crate::finding::{Finding, FindingSeverity, Findings};
 use crate::node::{self, Node};
-use crate::{check, expand, library, look, review, shape};
+use crate::{check, expand, library, parse_with, review, shape};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Returns the errors in a playbook and what could be better, in the order of the text.
 pub fn lint(file_name: &str, text: &str) -> Vec<Finding> {
-    let mut findings = look(file_name, text, &EMBEDDED).1;
+    let mut findings = parse_with(file_name, text, &EMBEDDED).1;
     if let Ok(root) = node::read(text) {
         let mut reviewed = Findings::of(file_name);
         review::check(text, &root, &mut reviewed);

@@ -1,6 +1,6 @@
-//! A YAML text as a tree that knows its lines, read within strict bounds.
+//! Parses YAML, within strict limits, into a tree with positions.
 //!
-//! Anchors and aliases are refused altogether: no playbook needs them, and a bomb is made of them.
+//! Anchors and aliases are refused: no playbook needs them, and they allow exponential expansion.
 
 mod edit;
 mod print;
@@ -15,23 +15,24 @@ use std::marker::PhantomData;
 
 /// The longest playbook, in bytes.
 pub const MAX_PLAYBOOK_BYTES: usize = 256 << 10;
-/// The deepest nesting; the language itself needs seven.
+/// The maximum nesting depth. The language needs 7 levels.
 const MAX_DEPTH: usize = 16;
-/// The most values in one playbook.
+/// The maximum number of values in one playbook.
 const MAX_NODES: usize = 10_000;
 
-/// A value and where it stands.
+/// A value and its position.
 #[derive(Debug, Clone)]
 pub(crate) struct Node {
     pub(crate) at: Place,
     pub(crate) kind: Kind,
-    /// Where it begins in the text, in bytes.
+    /// Its byte offset in the source.
     offset: Option<usize>,
-    /// A number or truth value as it is written, where as a text it would be another: `+0` becomes `0`.
+    /// The source of a number or boolean, if converting it to a string changes it: `+0` becomes
+    /// `0`.
     pub(crate) written: Option<String>,
 }
 
-/// What a node is.
+/// The value of a node.
 #[derive(Debug, Clone)]
 pub(crate) enum Kind {
     Null,
@@ -42,17 +43,17 @@ pub(crate) enum Kind {
     Map(Vec<(Key, Node)>),
 }
 
-/// A key of a map and where it stands.
+/// A key of a map and its position.
 #[derive(Debug, Clone)]
 pub(crate) struct Key {
     pub(crate) at: Place,
     pub(crate) name: String,
 }
 
-/// Reads a text.
+/// Parses a document.
 ///
 /// # Errors
-/// Where and why it is not YAML within the bounds.
+/// The position and cause of a syntax error or an exceeded limit.
 pub(crate) fn read(text: &str) -> Result<Node, (Place, String)> {
     if text.len() > MAX_PLAYBOOK_BYTES {
         let why = format!(
@@ -64,13 +65,13 @@ pub(crate) fn read(text: &str) -> Result<Node, (Place, String)> {
     let root = serde_saphyr::from_str_with_options::<Spanned<Kind>>(text, options());
     let mut root = root.map(Node::from).map_err(|e| {
         let at = e.location().map_or(Place::START, place);
-        (at, in_words(&e.to_string()))
+        (at, error_message(&e.to_string()))
     })?;
-    root.compare(text);
+    root.record_spelling(text);
     Ok(root)
 }
 
-/// Reads a text whose places nobody will ask for, which takes half as long.
+/// Parses a document without positions, which takes half as long.
 pub(crate) fn read_placeless(text: &str) -> Option<Node> {
     let root = serde_saphyr::from_str_with_options::<Placeless>(text, options());
     root.ok().map(Item::node)
@@ -96,8 +97,8 @@ fn options() -> serde_saphyr::Options {
     }
 }
 
-/// The parser's complaint without the names of its own settings.
-fn in_words(why: &str) -> String {
+/// Returns the parser's error message without the names of its settings.
+fn error_message(why: &str) -> String {
     let first = why.lines().next().unwrap_or_default();
     let first = first
         .split(", set DuplicateKeyPolicy")
@@ -136,7 +137,7 @@ impl From<Spanned<Kind>> for Node {
 }
 
 impl Node {
-    /// One that stands in no text.
+    /// Creates a node that has no source text.
     pub(crate) fn new(at: Place, kind: Kind) -> Self {
         Self {
             at,
@@ -146,11 +147,17 @@ impl Node {
         }
     }
 
-    /// Keeps of each plain value how it is written, where that gets lost.
-    fn compare(&mut self, text: &str) {
-        let told = match &mut self.kind {
-            Kind::List(items) => return items.iter_mut().for_each(|item| item.compare(text)),
-            Kind::Map(entries) => return entries.iter_mut().for_each(|(_, v)| v.compare(text)),
+    /// Sets `written` for each scalar whose spelling differs from its value.
+    fn record_spelling(&mut self, text: &str) {
+        let printed = match &mut self.kind {
+            Kind::List(items) => {
+                return items.iter_mut().for_each(|item| item.record_spelling(text));
+            }
+            Kind::Map(entries) => {
+                return entries
+                    .iter_mut()
+                    .for_each(|(_, v)| v.record_spelling(text));
+            }
             Kind::Number(n) => n.to_string(),
             Kind::Bool(b) => b.to_string(),
             Kind::Null | Kind::Text(_) => return,
@@ -158,12 +165,12 @@ impl Node {
         let Some(rest) = self.offset.and_then(|at| text.get(at..)) else {
             return;
         };
-        let is_of_it = |c: &char| c.is_ascii_alphanumeric() || "+-._".contains(*c);
-        let written: String = rest.chars().take_while(is_of_it).collect();
-        self.written = (written != told).then_some(written);
+        let is_scalar_char = |c: &char| c.is_ascii_alphanumeric() || "+-._".contains(*c);
+        let written: String = rest.chars().take_while(is_scalar_char).collect();
+        self.written = (written != printed).then_some(written);
     }
 
-    /// Whether it is a map.
+    /// Returns whether it is a map.
     pub(crate) fn is_map(&self) -> bool {
         matches!(self.kind, Kind::Map(_))
     }
@@ -178,7 +185,7 @@ impl Node {
         self.get("obsolete").is_some_and(Self::is_true)
     }
 
-    /// The value under a key.
+    /// Returns the value under a key.
     pub(crate) fn get(&self, name: &str) -> Option<&Node> {
         self.entries()
             .iter()
@@ -202,7 +209,7 @@ impl Node {
         self.get(name).map_or(&[], Self::items)
     }
 
-    /// The entries of a map; none of anything else.
+    /// Returns the entries of a map. Other values have none.
     pub(crate) fn entries(&self) -> &[(Key, Node)] {
         match &self.kind {
             Kind::Map(entries) => entries,
@@ -210,7 +217,7 @@ impl Node {
         }
     }
 
-    /// The items of a list; none of anything else.
+    /// Returns the items of a list. Other values have none.
     pub(crate) fn items(&self) -> &[Node] {
         match &self.kind {
             Kind::List(items) => items,
@@ -218,7 +225,7 @@ impl Node {
         }
     }
 
-    /// It as a text, if it is one.
+    /// Returns the value if it is a string.
     pub(crate) fn text(&self) -> Option<&str> {
         match &self.kind {
             Kind::Text(text) => Some(text),
@@ -226,7 +233,7 @@ impl Node {
         }
     }
 
-    /// It as JSON.
+    /// Converts the value to JSON.
     pub(crate) fn json(&self) -> Value {
         match &self.kind {
             Kind::Null => Value::Null,
@@ -243,7 +250,7 @@ impl Node {
         }
     }
 
-    /// What it is, for a message.
+    /// Describes the value for an error message.
     pub(crate) fn describe(&self) -> String {
         match &self.kind {
             Kind::Null => "no value".into(),
@@ -256,7 +263,7 @@ impl Node {
     }
 }
 
-/// How what is below a node is read: with its place or without.
+/// A child node, deserialized with or without its position.
 trait Item: for<'de> Deserialize<'de> {
     /// A map's key.
     type Name: for<'de> Deserialize<'de>;

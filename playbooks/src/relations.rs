@@ -1,5 +1,5 @@
-//! What must hold between the parts of a playbook: names that are there, checks that belong
-//! there, and the habits that keep a run safe.
+//! Checks the relations between the parts of a playbook: references, the sections in which fields
+//! apply, and the sections that a safe run needs.
 
 mod results;
 mod secrets;
@@ -20,9 +20,9 @@ pub(crate) const SECTIONS: [&str; 5] = [
     "verification",
     "rollback",
 ];
-/// What runs before anything is decided, apart from the rest.
+/// The section of probes, which run before a decision and separately from a run.
 pub(crate) const DIAGNOSE: &str = "diagnose";
-/// A decision waits for its probes: they are few and quick.
+/// A decision waits for its probes, so their number and duration are limited.
 const MAX_PROBES: usize = 5;
 const MAX_PROBE_SECONDS: f64 = 7.0;
 
@@ -31,14 +31,14 @@ const MIN_DESCRIPTION: usize = 80;
 const MAX_DESCRIPTION: usize = 1200;
 const MAX_STEPS: usize = 100;
 
-/// A check or step with where it stands.
+/// A check or step with its section.
 struct Placed<'a> {
     section: &'static str,
     name: &'a str,
     node: &'a Node,
 }
 
-/// Looks between the parts of a document whose shape was checked.
+/// Checks a document whose shape has been checked.
 pub(crate) fn check(root: &Node, checked: &mut Checked) {
     let Checked { findings, readings } = checked;
     let steps: Vec<Placed<'_>> = SECTIONS
@@ -59,7 +59,7 @@ pub(crate) fn check(root: &Node, checked: &mut Checked) {
     crate::facts::check_sections(root, findings);
     probes(root, &steps, findings);
     for step in &steps {
-        belongs(step, &steps, findings);
+        section_rules(step, &steps, findings);
         rules::check(step.section, step.node, root, findings);
     }
     results::check(&steps, readings, findings);
@@ -153,8 +153,8 @@ fn is_semantic(version: &str) -> bool {
         && suffix.chars().all(clean)
 }
 
-/// Whether it only hands the incident to a person.
-pub(crate) fn hands_over(root: &Node) -> bool {
+/// Returns whether the playbook only escalates to an operator.
+pub(crate) fn only_escalates(root: &Node) -> bool {
     let route = root.get("metadata").and_then(|m| m.get("max_route"));
     route.and_then(Node::text) == Some("escalate")
 }
@@ -168,7 +168,7 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
         );
         findings.error(root.at, message, "split it into several playbooks");
     }
-    if hands_over(root) && !has("steps") {
+    if only_escalates(root) && !has("steps") {
         return;
     }
     for (section, message, instead) in [
@@ -204,7 +204,7 @@ fn sections(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     }
 }
 
-/// What a probe may be: a quick look, with something it finds.
+/// Checks the limits of probes, and the fields that apply in only one section.
 fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
     for step in steps.iter().filter(|s| s.section != DIAGNOSE) {
         for name in ["recheck", "ripens"] {
@@ -260,12 +260,12 @@ fn probes(root: &Node, steps: &[Placed<'_>], findings: &mut Findings) {
                 instead,
             );
         }
-        let slow = probe.get_or_seconds("timeout");
-        let seconds = slow.and_then(|n| match n.text() {
+        let timeout = probe.get_or_seconds("timeout");
+        let seconds = timeout.and_then(|n| match n.text() {
             Some(text) => hale_model::duration::parse(text).map(|d| d.as_secs_f64()),
             None => n.json().as_f64(),
         });
-        if let (Some(node), Some(true)) = (slow, seconds.map(|s| s > MAX_PROBE_SECONDS)) {
+        if let (Some(node), Some(true)) = (timeout, seconds.map(|s| s > MAX_PROBE_SECONDS)) {
             let instead =
                 format!("use at most `{MAX_PROBE_SECONDS}s`; the decision waits for the probe");
             findings.error(node.at, "the probe's time limit is too long", instead);
@@ -372,8 +372,8 @@ fn list(names: &[&str]) -> String {
     }
 }
 
-/// Whether what a step says of its failure, its hold and its undoing has a meaning in its section.
-fn belongs(step: &Placed<'_>, all: &[Placed<'_>], findings: &mut Findings) {
+/// Checks that `fail_action`, `max_wait`, `hold` and `undoes` are valid in the step's section.
+fn section_rules(step: &Placed<'_>, all: &[Placed<'_>], findings: &mut Findings) {
     let Placed { section, node, .. } = *step;
     let fails = node
         .get("fail_action")

@@ -4,7 +4,7 @@ use crate::relations::MAX_SUMMARY_CHARS;
 use crate::shape::{self, Field, Want};
 use serde_json::{Map, Value, json};
 
-/// The schema of a playbook, committed as `schema.json`.
+/// Returns the schema of a playbook, which is committed as `schema.json`.
 pub fn schema() -> Value {
     let mut whole = object(shape::PLAYBOOK);
     let about = json!({
@@ -30,7 +30,7 @@ fn allow_aliases(metadata: &mut Value) {
     metadata["properties"]["summary"]["maxLength"] = MAX_SUMMARY_CHARS.into();
 }
 
-/// A check or step: the common fields, and those of its type.
+/// Returns the schema of a check or step: the common fields, and those of its type.
 fn step() -> Value {
     let mut each: Vec<Value> = crate::steps::DEFINITIONS
         .iter()

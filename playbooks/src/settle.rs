@@ -1,4 +1,4 @@
-//! A playbook's parameters with their values for one incident, typed and checked.
+//! Resolves and validates a playbook's parameters for one incident.
 
 use crate::expr::{Env, EvalError};
 use crate::finding::nearest;
@@ -7,11 +7,11 @@ use crate::quantity;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The longest text, in bytes, and the longest list.
+/// The maximum lengths of a string and of a list.
 const MAX_TEXT_BYTES: usize = 4096;
 const MAX_ITEMS: usize = 256;
 
-/// Why a playbook's parameters can't be settled.
+/// Why a playbook's parameters cannot be resolved.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SettleError {
     /// The playbook has no such parameter.
@@ -19,46 +19,46 @@ pub enum SettleError {
     Unknown {
         /// The playbook.
         playbook: String,
-        /// What was given.
+        /// The unknown name.
         name: String,
-        /// What to write instead.
+        /// The suggested fix.
         hint: String,
     },
-    /// There is no value.
+    /// A parameter has no value.
     #[error("{playbook} requires parameter `{name}` ({about}); set it with `--param {name}=VALUE`")]
     Missing {
         /// The playbook.
         playbook: String,
         /// The parameter.
         name: String,
-        /// What it is for.
+        /// Its purpose.
         about: String,
     },
-    /// The value does not fit.
+    /// A value is invalid.
     #[error("`{name}` {why}; set another value with `--param {name}=VALUE`")]
     Unfit {
         /// The parameter.
         name: String,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// Where it comes from can't be evaluated.
+    /// A parameter's `from` cannot be evaluated.
     #[error("failed to derive parameter `{name}` from the incident")]
     From {
         /// The parameter.
         name: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: EvalError,
     },
 }
 
-/// The parameters of a playbook: what is given comes before where it comes `from`, and that before
-/// the default. Texts that are given are read as the parameter's type, as a command line has
-/// nothing else. A value for an obsolete parameter is ignored.
+/// Resolves the parameters of a playbook. A given value overrides `from`, which overrides the
+/// default. Given strings are parsed as the parameter's type, because a command line has only
+/// strings. A value for an obsolete parameter is ignored.
 ///
 /// # Errors
-/// If one is given that is not there, has no value, or has one that does not fit.
+/// If a given parameter is unknown, or a parameter has no value or an invalid one.
 pub fn settle(
     playbook: &Playbook,
     env: &Env,
@@ -129,7 +129,7 @@ fn value_of(
     Ok(found.or_else(|| parameter.default.clone()))
 }
 
-/// A text as the type it stands for; anything else as it is.
+/// Parses a string as the parameter's type. Other values are returned unchanged.
 fn read(kind: ParameterType, value: &Value) -> Value {
     let Value::String(text) = value else {
         return value.clone();
@@ -151,10 +151,10 @@ fn read(kind: ParameterType, value: &Value) -> Value {
     parsed.unwrap_or_else(|| value.clone())
 }
 
-/// The value in the form it is used in, if it fits the parameter.
+/// Validates a value and returns its evaluated form.
 ///
 /// # Errors
-/// Why it does not, as the end of a sentence about the parameter.
+/// Why it is invalid, as the end of a sentence about the parameter.
 pub(crate) fn admit(parameter: &Parameter, value: &Value) -> Result<Value, String> {
     let value = typed(parameter.kind, value)?;
     if let Some(number) = value.as_f64() {

@@ -1,5 +1,5 @@
-//! The language as tables: every field, what it wants, and what it is for. The check of a
-//! document, the JSON Schema and the suggestions of unknown names are all read from here.
+//! The fields of the language, with their types and descriptions. Validation, the JSON Schema and
+//! suggestions for unknown names all use these tables.
 
 mod reuse;
 
@@ -8,32 +8,32 @@ pub(crate) use reuse::{OBSOLETE_PARAMETER, SHARED, STEPS_ONLY, use_fields};
 use crate::language::{FailAction, ParameterType, Proof, Weight};
 use crate::steps::{DEFINITIONS, Definition, TYPES};
 
-/// What a field wants.
+/// The values that a field accepts.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Want {
-    /// A text of at most so many bytes.
+    /// A string with this maximum length in bytes.
     Text(usize),
     /// `true` or `false`.
     Bool,
-    /// A whole number within bounds.
+    /// An integer within bounds.
     Whole(i64, i64),
     /// A number within bounds.
     Decimal(f64, f64),
-    /// A number of bytes, or a text like `64KiB`.
+    /// A number of bytes, or a size such as `64KiB`.
     Bytes,
-    /// A text like `90s`, at most so many seconds. The same field with `_seconds` takes a number.
+    /// A duration such as `90s`, with this maximum in seconds. `NAME_seconds` takes a number.
     Duration(u64),
-    /// A CEL expression that sees these names beside the usual ones.
+    /// A CEL expression that can read these variables in addition to the usual ones.
     Condition(&'static [&'static str]),
-    /// A text with `${…}`.
+    /// A string that may contain `${…}`.
     Template,
-    /// A value to bind: a text with `${…}`, a number, a boolean.
+    /// A value to bind: a template, number or boolean.
     Bound,
     /// A regular expression.
     Regex,
-    /// A text, number or boolean.
+    /// A string, number or boolean.
     Scalar,
-    /// One of these texts.
+    /// One of these strings.
     OneOf(&'static [&'static str]),
     /// `host`, `service` or `custom:NAME`.
     Scope,
@@ -92,9 +92,9 @@ pub(crate) const fn may(name: &'static str, want: Want, about: &'static str) -> 
     }
 }
 
-/// The longest a single attempt, or waiting, may be: one hour.
+/// The limit for one attempt or wait.
 pub(crate) const MAX_STEP_SECONDS: u64 = 3600;
-/// The longest a run may be: six hours, well below what a lease is renewed for.
+/// The limit for a run. It is well below the time for which a lease can be renewed.
 pub(crate) const MAX_RUN_SECONDS: u64 = 6 * 3600;
 pub(crate) const YEAR_SECONDS: u64 = 366 * 86_400;
 pub(crate) const LINE: Want = Want::Text(500);
@@ -318,7 +318,7 @@ pub(crate) const PARAMETER: &[Field] = &[
     ),
 ];
 
-/// What every check and step has.
+/// The fields that all checks and steps have.
 pub(crate) const COMMON: &[Field] = &[
     must(
         "name",
@@ -404,7 +404,7 @@ pub(crate) const COMMON: &[Field] = &[
     ),
 ];
 
-/// The fields of a type, the common ones first.
+/// Returns the fields of a step type, the common ones first.
 pub(crate) fn step_fields(kind: Option<&str>) -> impl Iterator<Item = &'static Field> {
     let own = kind.and_then(Definition::named);
     COMMON.iter().chain(own.map_or(&[][..], |own| own.fields))
@@ -427,7 +427,7 @@ pub(crate) fn former_name(field: &Field) -> Option<&'static str> {
     (field.name == "recheck").then_some("ripens")
 }
 
-/// The field that a name stands for among these, and whether it is its form in seconds.
+/// Returns the field that a key sets, and whether the key is its form with `_seconds`.
 pub(crate) fn field_named<'a>(
     fields: impl IntoIterator<Item = &'a Field>,
     name: &str,

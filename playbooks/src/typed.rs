@@ -1,6 +1,6 @@
-//! A checked document as a [`Playbook`]: defaults filled in, every field settled.
+//! Converts a checked document to a [`Playbook`], and fills in the defaults.
 //!
-//! The document has passed every check, so what does not fit here is left at its default.
+//! The checks report invalid values, so this module treats them as absent.
 
 use crate::expr::Template;
 use crate::fields;
@@ -16,14 +16,14 @@ use std::time::Duration;
 
 /// How much longer than its duration a `wait` may take, on a busy host.
 const WAIT_MARGIN: Duration = Duration::from_secs(10);
-/// A decision waits for it.
+/// The default is short because a decision waits for its probes.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const DEFAULT_RUN: Duration = Duration::from_secs(600);
 
-/// The playbook that a checked document is.
+/// Converts a checked document.
 ///
 /// # Errors
-/// What the checks did not foresee.
+/// If the document has a defect that the checks do not cover.
 pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
     let empty = Node::new(root.at, Kind::Null);
     let meta = root.get("metadata").unwrap_or(&empty);
@@ -88,7 +88,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
     Ok(playbook)
 }
 
-/// The parameter that a node describes, if it has a known type.
+/// Parses a parameter. Returns `None` if its type is unknown.
 pub(crate) fn parameter(name: &str, node: &Node) -> Option<Parameter> {
     let mut parameter = Parameter {
         name: name.to_owned(),
@@ -101,7 +101,7 @@ pub(crate) fn parameter(name: &str, node: &Node) -> Option<Parameter> {
         one_of: node.field("one_of").unwrap_or_default(),
         pattern: node.field("pattern"),
     };
-    // A default is kept in the form it is used in: durations in seconds.
+    // A default is stored in its evaluated form, such as seconds for a duration.
     let default = node.get("default").map(Node::json);
     parameter.default = default.and_then(|d| crate::settle::admit(&parameter, &d).ok());
     Some(parameter)
@@ -206,7 +206,7 @@ fn impact(node: &Node) -> Option<Impact> {
     })
 }
 
-/// A description in one line, however it was folded.
+/// Joins the lines of a folded text.
 fn unfolded(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

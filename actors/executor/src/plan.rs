@@ -1,5 +1,4 @@
-//! From an incident and its playbook to a plan, and what is signed and shown of it before
-//! anything runs.
+//! Builds the plan of a run, and the entries that are signed and shown before it starts.
 
 use crate::error::Error;
 use hale_model::access::Actor;
@@ -17,12 +16,12 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The largest plan that the ledger keeps to show it to a human, in bytes.
+/// The size limit of a plan that the ledger stores for approvers.
 pub const MAX_PLAN_BYTES: usize = 64 << 10;
-/// The longest rationale put before a human, in bytes: the ledger's bound.
+/// The ledger's size limit for a rationale.
 pub(crate) const MAX_RATIONALE_BYTES: usize = 4096;
 
-/// What would be run. `params` are settled: typed, checked, complete. The plan holds them redacted.
+/// Returns the plan of a run. `params` must be resolved and valid. The plan holds them redacted.
 pub fn of(
     incident: &Incident,
     playbook: &Playbook,
@@ -50,7 +49,7 @@ pub(crate) fn redacted((name, value): (String, Value)) -> (String, Value) {
     (name, value)
 }
 
-/// What is leased for it.
+/// Returns the scope to lease for an incident.
 pub fn scope(incident: &Incident, kind: &ScopeKind) -> Scope {
     match (kind, &incident.service) {
         (ScopeKind::Custom(name), _) => Scope::Custom(name.clone()),
@@ -68,7 +67,7 @@ pub(crate) fn lease_host(plan: &mut Plan) {
     }
 }
 
-/// The digest that a grant and an approval are bound to.
+/// Returns the digest to which a grant and an approval are bound.
 ///
 /// # Errors
 /// If a parameter has no canonical form.
@@ -77,7 +76,7 @@ pub fn digest(plan: &Plan) -> Result<Digest, Error> {
         .map_err(|source| not_canonical(&plan.playbook, source))
 }
 
-/// What the chain tells before any command runs: the body of an [`hale_model::ledger::EntryKind::Intent`].
+/// Returns the body of the [`hale_model::ledger::EntryKind::Intent`] that precedes any command.
 ///
 /// # Errors
 /// If a parameter has no canonical form, or the plan is too large.
@@ -136,11 +135,11 @@ pub fn shown(
         .or_else(|_| bytes(&plan.playbook, essential, MAX_PLAN_BYTES))
 }
 
-/// The question to a human as an entry of the chain.
+/// Returns the audit entry for an approval request.
 ///
 /// # Errors
 /// As [`intent`].
-pub fn question(
+pub fn approval_request(
     id: &ApprovalId,
     plan: &Plan,
     (rationale, confidence_ppm): (&str, u32),
@@ -163,7 +162,7 @@ pub fn question(
     bytes(&plan.playbook, body, MAX_BODY_BYTES)
 }
 
-/// An approval that no longer waits, as an entry of the chain.
+/// Returns the audit entry for a superseded approval request.
 ///
 /// # Errors
 /// As [`intent`].
@@ -183,7 +182,7 @@ pub fn withdrawal(
     bytes(playbook, body, MAX_BODY_BYTES)
 }
 
-/// Why it is proposed and why it asks, within the ledger's bound.
+/// Explains why a run is proposed and why it needs approval, within the ledger's size limit.
 pub fn rationale(decision: &Decision) -> String {
     let mut text = with_cause(decision.rationale.clone(), decision);
     for gate in decision.gates.iter().filter(|g| !g.passed) {
@@ -203,13 +202,13 @@ pub fn with_cause(text: String, decision: &Decision) -> String {
     }
 }
 
-/// The confidence in parts per million: the ledger knows no floats.
+/// Returns the confidence in parts per million, because the ledger stores no floats.
 pub fn confidence_ppm(decision: &Decision) -> u32 {
     // A cast from a float saturates; NaN becomes zero.
     (decision.confidence.total.clamp(0.0, 1.0) * 1e6).round() as u32
 }
 
-/// The text, cut to a number of bytes at a character's boundary.
+/// Truncates a text to `max_bytes` at a character boundary.
 pub fn cut(text: &str, max_bytes: usize) -> String {
     if text.len() <= max_bytes {
         return text.to_owned();
@@ -222,8 +221,8 @@ pub fn cut(text: &str, max_bytes: usize) -> String {
     format!("{}{mark}", &text[..end])
 }
 
-/// The value as it is after having been written as JSON and read back until that no longer
-/// changes it: a float may lose its last bit on the way, and a digest must not change by it.
+/// Converts a value to JSON and back until it no longer changes. A float may lose its last bit in a
+/// round trip, which must not change a digest later.
 pub fn settled<T: Serialize + DeserializeOwned>(value: T) -> T {
     let mut value = value;
     for _ in 0..4 {
@@ -242,9 +241,8 @@ pub fn settled<T: Serialize + DeserializeOwned>(value: T) -> T {
     value
 }
 
-/// The incident with every number that JSON can't say (NaN, infinity) as zero: it has to pass
-/// through the journal.
-pub fn sayable(mut incident: Incident) -> Incident {
+/// Replaces NaN and infinity with zero, because the journal stores the incident as JSON.
+pub fn with_finite_numbers(mut incident: Incident) -> Incident {
     let fix = |v: &mut f64| {
         if !v.is_finite() {
             *v = 0.0;
@@ -294,7 +292,7 @@ fn steps(steps: &[Step]) -> Value {
         .collect()
 }
 
-/// Canonical bytes that stay canonical when they are read and written again.
+/// Returns canonical bytes that stay the same when they are parsed and serialized again.
 fn bytes(playbook: &PlaybookName, body: Value, limit: usize) -> Result<Vec<u8>, Error> {
     let write = |v: &Value| canonical::to_bytes(v).map_err(|e| not_canonical(playbook, e));
     let mut bytes = write(&body)?;
@@ -347,7 +345,7 @@ mod tests {
         }
 
         #[test]
-        fn an_intent_is_canonical_for_whoever_reads_it(n in any::<f64>(), text in ".{0,40}") {
+        fn an_intent_stays_canonical_after_parsing(n in any::<f64>(), text in ".{0,40}") {
             let plan = plan_with([("n".to_owned(), json!(n)), ("t".to_owned(), json!(text))].into());
             let mode = Mode::Autonomous;
             let body = intent(&plan, &samples::playbook(), None, &mode, Timestamp::from_secs(1), None, None).unwrap();
@@ -356,7 +354,7 @@ mod tests {
         }
 
         #[test]
-        fn a_text_is_cut_to_its_bound(text in ".{0,80}", max in 8usize..60) {
+        fn text_is_truncated_to_its_limit(text in ".{0,80}", max in 8usize..60) {
             let short = cut(&text, max);
             prop_assert!(short.len() <= max.max(text.len().min(max)));
         }

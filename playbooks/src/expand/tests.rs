@@ -2,7 +2,7 @@ use super::Definitions;
 use crate::steps::command::CommandStep;
 use crate::steps::condition::ConditionStep;
 use crate::steps::log_check::LogStep;
-use crate::{Action, Env, FailAction, Playbook, Proof, Remedy, Step, look, node};
+use crate::{Action, Env, FailAction, Playbook, Proof, Remedy, Step, node, parse_with};
 use expect_test::expect;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -96,7 +96,7 @@ fn load(text: &str) -> Result<Playbook, String> {
             _ => None,
         },
     };
-    let (playbook, findings) = look("p.yaml", text, &definitions);
+    let (playbook, findings) = parse_with("p.yaml", text, &definitions);
     let errors = findings.iter().filter(|finding| finding.is_error());
     playbook.ok_or_else(|| errors.map(|error| format!("{error}\n")).collect())
 }

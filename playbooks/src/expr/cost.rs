@@ -1,8 +1,8 @@
-//! How long an expression can take and how large its value can become, told before it runs.
+//! Estimates the cost of an expression and the size of its value before it is evaluated.
 //!
-//! CEL always ends, but `[x].map(y, y + y).map(y, y + y)…` grows without bound. So each part gets
-//! an upper bound of its work and its size; members of what is known are looked up, not guessed.
-//! If that bound is too high, the lists of its loops are evaluated and each turn is weighed alone.
+//! CEL always terminates, but `[x].map(y, y + y).map(y, y + y)…` grows exponentially. Each node
+//! therefore gets an upper bound on its work and size, using the actual sizes of known values. If
+//! the bound is too high, the lists of loops are evaluated and each iteration is estimated.
 
 use super::functions::WITH_PATTERN;
 use super::names::{children, path, paths};
@@ -13,24 +13,23 @@ use serde_json::Value;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-/// The most work, in values and bytes touched: some tens of milliseconds.
+/// The work limit, in values and bytes processed. It corresponds to tens of milliseconds.
 const MAX_WORK: f64 = 5e6;
 
-/// The most regular expressions in an expression. Each compiles a pattern at least once, which is not
-/// counted as work: it would leave the longer expression less for the texts that it looks at.
+/// The maximum number of regular expressions in an expression. Their first compilation does not
+/// count as work, because that would reduce the budget for the strings that they search.
 pub(super) const MAX_PATTERNS: usize = 32;
-/// What a regular expression costs to compile, milliseconds at most, where each turn of a loop may have
-/// another.
+/// The cost of compiling a pattern that may differ in each iteration: a few milliseconds at most.
 const PATTERN_WORK: f64 = 2e5;
-/// What it costs to look for one, for each byte: the worst of them, far more than usual.
+/// The worst-case cost of a search per byte, which is far above the typical cost.
 const MATCH_WORK: f64 = 10.0;
 
-/// How large a value is at most: one for each value in it, and one for each byte of text.
+/// An upper bound on a value's size: 1 for each nested value and for each byte of a string.
 #[derive(Clone, Copy)]
 enum Extent<'a> {
     Known(&'a Value),
     AtMost(f64),
-    /// A list: how many items, and how large each is.
+    /// A list's number of items, and the size of each.
     List(f64, f64),
 }
 
@@ -49,13 +48,13 @@ struct Scope<'a> {
     locals: Vec<(&'a str, &'a Value)>,
     /// The number of `locals` that no loop binds.
     given: usize,
-    /// The sizes of what macros bound, by name, where the value is not known.
+    /// The sizes of the macro variables whose values are not known.
     bound: BTreeMap<String, f64>,
     /// While loops are measured: how to evaluate their lists, and the work spent on measuring.
     measure: Option<(Resolve<'a>, &'a Cell<f64>)>,
 }
 
-/// Whether evaluating `tree` keeps within its bound.
+/// Checks that evaluating `tree` stays within the work limit.
 pub(super) fn check(
     tree: &IdedExpr,
     env: &Env,
@@ -71,7 +70,7 @@ pub(super) fn check(
             bound: BTreeMap::new(),
             measure,
         };
-        let bounded = weigh(tree, &mut scope);
+        let bounded = estimate(tree, &mut scope);
         bounded.work + bounded.extent.size() <= MAX_WORK
     };
     if fits(None) || fits(Some((resolve, &spent))) {
@@ -95,7 +94,7 @@ impl Extent<'_> {
         }
     }
 
-    /// How many turns a loop over it takes, and how large the largest item is.
+    /// Returns the number of items and the size of the largest.
     fn items(self) -> (f64, f64) {
         match self {
             Self::Known(Value::Array(items)) => (
@@ -121,7 +120,7 @@ fn size(value: &Value) -> f64 {
     }
 }
 
-fn weigh<'a>(tree: &IdedExpr, scope: &mut Scope<'a>) -> Bound<'a> {
+fn estimate<'a>(tree: &IdedExpr, scope: &mut Scope<'a>) -> Bound<'a> {
     if let Some(found) = path(tree) {
         let extent = scope.extent(&found);
         return Bound {
@@ -134,16 +133,18 @@ fn weigh<'a>(tree: &IdedExpr, scope: &mut Scope<'a>) -> Bound<'a> {
             work: 1.0,
             extent: Extent::AtMost(literal_size(literal)),
         },
-        Expr::Comprehension(c) => weigh_turns(c, scope).unwrap_or_else(|| weigh_loop(c, scope)),
-        // A member of something computed is no larger than that.
-        Expr::Select(select) => weigh(&select.operand, scope),
+        Expr::Comprehension(c) => {
+            estimate_iterations(c, scope).unwrap_or_else(|| estimate_loop(c, scope))
+        }
+        // A member is no larger than the value that contains it.
+        Expr::Select(select) => estimate(&select.operand, scope),
         Expr::Call(call) if WITH_PATTERN.contains(&&*call.func_name) => {
-            weigh_match(tree, call.func_name != "matches", scope)
+            estimate_match(tree, call.func_name != "matches", scope)
         }
         _ => {
             let (mut work, mut size, mut last) = (1.0, 32.0, 1.0);
             for part in children(tree) {
-                let part = weigh(part, scope);
+                let part = estimate(part, scope);
                 last = part.extent.size();
                 work += part.work + last;
                 size += last;
@@ -162,21 +163,21 @@ fn weigh<'a>(tree: &IdedExpr, scope: &mut Scope<'a>) -> Bound<'a> {
     }
 }
 
-fn weigh_match<'a>(tree: &IdedExpr, returns_text: bool, scope: &mut Scope<'a>) -> Bound<'a> {
+fn estimate_match<'a>(tree: &IdedExpr, returns_text: bool, scope: &mut Scope<'a>) -> Bound<'a> {
     let parts = children(tree);
     let (mut work, mut size) = (1.0, 0.0);
     for part in &parts {
-        let part = weigh(part, scope);
+        let part = estimate(part, scope);
         size += part.extent.size();
         work += part.work + MATCH_WORK * part.extent.size();
     }
-    let is_of_a_turn = |read: &Vec<String>| {
+    let is_loop_variable = |read: &Vec<String>| {
         let mut of_loops = scope.locals.iter().skip(scope.given);
         scope.bound.contains_key(&read[0]) || of_loops.any(|(name, _)| *name == read[0])
     };
     if parts
         .last()
-        .is_some_and(|pattern| paths(pattern).iter().any(is_of_a_turn))
+        .is_some_and(|pattern| paths(pattern).iter().any(is_loop_variable))
     {
         work += PATTERN_WORK;
     }
@@ -184,8 +185,8 @@ fn weigh_match<'a>(tree: &IdedExpr, returns_text: bool, scope: &mut Scope<'a>) -
     Bound { work, extent }
 }
 
-/// Weighs a loop with the actual items of its list. Returns `None` if they cannot be had cheaply.
-fn weigh_turns<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound<'a>> {
+/// Estimates a loop from its actual items. Returns `None` if they cannot be computed cheaply.
+fn estimate_iterations<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound<'a>> {
     let (resolve, spent) = scope.measure?;
     let is_unknown = |read: &Vec<String>| scope.bound.contains_key(&read[0]);
     if spent.get() > MAX_WORK
@@ -194,7 +195,7 @@ fn weigh_turns<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound
     {
         return None;
     }
-    let range = weigh(&c.iter_range, scope);
+    let range = estimate(&c.iter_range, scope);
     let (mut work, mut size) = (range.work + range.extent.size(), 1.0);
     let is_affordable = |more: f64| {
         spent.set(spent.get() + more);
@@ -210,21 +211,21 @@ fn weigh_turns<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound
     let items = match resolve(&c.iter_range, &scope.locals).map(|list| to_json(&list)) {
         Ok(Ok(Value::Array(items))) => items,
         Ok(Ok(Value::Object(fields))) => fields.into_iter().map(|(key, _)| key.into()).collect(),
-        // The loop has no turns then. With items of outer loops, the cause may be a lost type.
+        // The loop does not run then. Inside an outer loop, the cause may be a type lost in JSON.
         Err(_) if scope.locals.len() == scope.given => vec![],
         _ => return None,
     };
     for item in &items {
-        let mut turn = Scope {
+        let mut iteration = Scope {
             locals: [&scope.locals[..], &[(c.iter_var.as_str(), item)]].concat(),
             bound: scope.bound.clone(),
             ..*scope
         };
-        turn.bound.remove(&c.iter_var);
-        turn.bound.insert(c.accu_var.clone(), 1.0);
-        let step = weigh(&c.loop_step, &mut turn);
-        let more = weigh(&c.loop_cond, &mut turn).work + step.work;
-        // Inner loops have paid for themselves, and weighing is cheaper than evaluating.
+        iteration.bound.remove(&c.iter_var);
+        iteration.bound.insert(c.accu_var.clone(), 1.0);
+        let step = estimate(&c.loop_step, &mut iteration);
+        let more = estimate(&c.loop_cond, &mut iteration).work + step.work;
+        // Inner loops are already counted, and estimating is cheaper than evaluating.
         if !is_affordable(more / 8.0) {
             return Some(too_much);
         }
@@ -235,27 +236,27 @@ fn weigh_turns<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Option<Bound
     Some(Bound { work, extent })
 }
 
-fn weigh_loop<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Bound<'a> {
-    let range = weigh(&c.iter_range, scope);
-    let (turns, item) = range.extent.items();
+fn estimate_loop<'a>(c: &ComprehensionExpr, scope: &mut Scope<'a>) -> Bound<'a> {
+    let range = estimate(&c.iter_range, scope);
+    let (iterations, item) = range.extent.items();
     let shadowed = scope.bound.clone();
     scope.bound.insert(c.iter_var.clone(), item);
     if let Some(second) = &c.iter_var2 {
         scope.bound.insert(second.clone(), item);
     }
-    // What is collected grows by one step's value each turn.
+    // The accumulator grows by one step's value per iteration.
     scope.bound.insert(c.accu_var.clone(), 1.0);
-    let step = weigh(&c.loop_step, scope);
-    let turn = weigh(&c.loop_cond, scope).work + step.work;
+    let step = estimate(&c.loop_step, scope);
+    let iteration = estimate(&c.loop_cond, scope).work + step.work;
     scope.bound = shadowed;
     let each = step.extent.size();
-    // `filter` and `map` collect an item a turn.
+    // `filter` and `map` collect one item per iteration.
     let is_list = matches!(c.accu_init.expr, Expr::List(_));
     Bound {
-        work: range.work + range.extent.size() + turns * turn,
+        work: range.work + range.extent.size() + iterations * iteration,
         extent: match is_list {
-            true => Extent::List(turns, each),
-            false => Extent::AtMost(1.0 + turns * each),
+            true => Extent::List(iterations, each),
+            false => Extent::AtMost(1.0 + iterations * each),
         },
     }
 }

@@ -1,4 +1,4 @@
-//! The functions that there are: an expression that calls another has no value, ever.
+//! The functions that expressions can call.
 
 use super::{to_cel, to_json};
 use cel::extractors::This;
@@ -24,7 +24,8 @@ const MAX_CACHED_PATTERNS: usize = 64;
 /// The functions whose last argument is a regular expression.
 pub(super) const WITH_PATTERN: [&str; 3] = ["matches", "capture", "captures"];
 
-/// Beside the operators and the macros (`has`, `all`, `exists`, `exists_one`, `map`, `filter`).
+/// The functions, without operators and the macros `has`, `all`, `exists`, `exists_one`, `map` and
+/// `filter`.
 pub(super) const KNOWN: [&str; 41] = [
     "basename",
     "bool",
@@ -69,7 +70,7 @@ pub(super) const KNOWN: [&str; 41] = [
     "words",
 ];
 
-/// Whether all functions that are called exist.
+/// Checks that every called function exists.
 pub(super) fn check(tree: &IdedExpr) -> Result<(), String> {
     let references = tree.references();
     let is_operator = |name: &str| !name.starts_with(|c: char| c.is_ascii_alphabetic());

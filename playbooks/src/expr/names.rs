@@ -1,10 +1,10 @@
-//! What an expression reads, and the forms of CEL that playbooks don't have.
+//! Finds the variables that an expression reads, and rejects unsupported CEL syntax.
 
 use cel::IdedExpr;
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, LiteralValue, operators};
 use std::collections::BTreeSet;
 
-/// Refuses what has no meaning here: messages of a protocol, and trees the parser left unfinished.
+/// Rejects protobuf message literals and incomplete syntax trees.
 pub(super) fn check(tree: &IdedExpr) -> Result<(), &'static str> {
     match &tree.expr {
         Expr::Unspecified => return Err("the expression is incomplete"),
@@ -20,7 +20,7 @@ pub(super) fn check(tree: &IdedExpr) -> Result<(), &'static str> {
     children(tree).into_iter().try_for_each(check)
 }
 
-/// Every path that is read from outside, longest form only: `a.b["c"]` is `["a", "b", "c"]`.
+/// Returns the full path of each free variable: `a.b["c"]` is `["a", "b", "c"]`.
 pub(super) fn paths(tree: &IdedExpr) -> BTreeSet<Vec<String>> {
     let mut found = BTreeSet::new();
     collect(tree, &mut vec![], &mut found);
@@ -50,7 +50,7 @@ fn collect(tree: &IdedExpr, bound: &mut Vec<String>, found: &mut BTreeSet<Vec<St
     }
 }
 
-/// The path that a chain of members, and of indices by a constant text, spells.
+/// Returns the path of a chain of member accesses and constant string indices.
 pub(super) fn path(tree: &IdedExpr) -> Option<Vec<String>> {
     match &tree.expr {
         Expr::Ident(name) => Some(vec![name.trim_start_matches('.').to_owned()]),
@@ -112,7 +112,7 @@ fn body(c: &ComprehensionExpr) -> [&IdedExpr; 4] {
     [&c.accu_init, &c.loop_cond, &c.loop_step, &c.result]
 }
 
-/// The direct parts of an expression.
+/// Returns the direct subexpressions.
 pub(super) fn children(tree: &IdedExpr) -> Vec<&IdedExpr> {
     match &tree.expr {
         Expr::Call(call) => call

@@ -1,8 +1,8 @@
-//! A look at an expression before the recursive parser sees it: how deep its tree can become.
+//! Limits the depth of an expression before the recursive parser reads it.
 //!
-//! Brackets, and chains of operators and members, deepen the tree; `,`, `&&` and `||` begin a new
-//! branch beside the last. Texts are skipped exactly as CEL's lexer skips them, and where the two
-//! could disagree the expression is refused.
+//! Brackets and chains of operators or members deepen the tree; `,`, `&&` and `||` start a sibling
+//! branch. String literals are skipped exactly as CEL's lexer skips them. If the two could
+//! disagree, the expression is refused.
 
 /// The deepest tree that is parsed. Measured: parsing and evaluating this deep takes less than
 /// 512 KiB of the 2 MiB that a thread of the runtime has.
@@ -19,7 +19,7 @@ struct Level {
     choices: usize,
 }
 
-/// Whether the tree of `text` stays within its bound.
+/// Checks that the syntax tree of `text` stays within the depth limit.
 pub(super) fn check(text: &str) -> Result<(), String> {
     let bytes = text.as_bytes();
     let mut levels = vec![Level::default()];
@@ -81,7 +81,7 @@ pub(super) fn word_length(bytes: &[u8]) -> usize {
         .unwrap_or(bytes.len())
 }
 
-/// Whether the word before a quote makes the text raw.
+/// Returns whether the prefix before a quote marks a raw string.
 pub(super) fn is_raw(word: &str) -> Result<bool, String> {
     match word.to_ascii_lowercase().as_str() {
         "r" | "br" => Ok(true),
@@ -90,7 +90,7 @@ pub(super) fn is_raw(word: &str) -> Result<bool, String> {
     }
 }
 
-/// The position after the text whose opening quote is at `start`.
+/// Returns the position after the string literal whose opening quote is at `start`.
 pub(super) fn after_text(bytes: &[u8], start: usize, raw: bool) -> Result<usize, String> {
     let quote = bytes[start];
     let long = bytes.get(start + 1) == Some(&quote) && bytes.get(start + 2) == Some(&quote);

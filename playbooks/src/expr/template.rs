@@ -1,4 +1,4 @@
-//! Texts with `${expression}` in them.
+//! Templates: strings that contain `${expression}`.
 
 use super::{Env, EvalError, Expr, aliases, cut, syntax, type_name};
 use serde::{Serialize, Serializer};
@@ -6,12 +6,12 @@ use serde_json::Value;
 
 /// The longest template, in bytes.
 pub(super) const MAX_TEMPLATE_BYTES: usize = 16 << 10;
-/// The most expressions in one template.
+/// The maximum number of expressions in one template.
 const MAX_EXPRESSIONS: usize = 64;
 
-/// A text with `${expression}` in it; `$${` stands for `${` itself. One that is a single `${…}`
-/// keeps the value's type. `${secret.NAME}` is resolved on the executing host and masked in
-/// everything that is kept.
+/// A string that may contain `${expression}`; `$${` is a literal `${`. A template that is a single
+/// `${…}` keeps the value's type. `${secret.NAME}` is resolved on the executing host and masked in
+/// everything that is stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Template(String);
 
@@ -77,10 +77,10 @@ impl Template {
         &self.0
     }
 
-    /// Its value: typed if it is one `${…}` and nothing else, a text otherwise.
+    /// Renders it. The value is a string unless the template is a single `${…}`.
     ///
     /// # Errors
-    /// If an expression has no value, or one that can't stand in a text.
+    /// If an expression has no value, or one that cannot be part of a string.
     pub fn render(&self, env: &Env) -> Result<Value, EvalError> {
         match self.pieces().as_slice() {
             [Piece::Expression(e)] => Expr::parse(e)?.evaluate(env),
@@ -88,10 +88,10 @@ impl Template {
         }
     }
 
-    /// Its value as a text.
+    /// Renders it as a string.
     ///
     /// # Errors
-    /// If an expression has no value, or one that can't stand in a text: null, a list, a map.
+    /// If an expression has no value, or evaluates to null, a list or a map.
     pub fn render_text(&self, env: &Env) -> Result<String, EvalError> {
         let mut out = String::with_capacity(self.0.len());
         for piece in self.pieces() {
@@ -113,12 +113,12 @@ impl Template {
         Ok(out)
     }
 
-    /// The expressions in it, in order.
+    /// Returns its expressions, in order.
     pub fn expressions(&self) -> Vec<&str> {
         self.pieces().iter().filter_map(Piece::expression).collect()
     }
 
-    /// The names of the secrets it reads.
+    /// Returns the names of the secrets that it reads.
     pub fn secrets(&self) -> Vec<String> {
         let mut names: Vec<String> = self
             .expressions()
@@ -133,7 +133,7 @@ impl Template {
         names
     }
 
-    /// Whether it is one `${…}` and nothing else, so that its value may be other than a text.
+    /// Returns whether it is a single `${…}`, whose value need not be a string.
     pub fn is_single(&self) -> bool {
         matches!(self.pieces().as_slice(), [Piece::Expression(_)])
     }
@@ -176,7 +176,7 @@ pub(super) fn pieces(text: &str) -> Result<Vec<Piece<'_>>, &'static str> {
     Ok(out)
 }
 
-/// Where the `}` stands that closes an expression: not one in a text or of a map.
+/// Returns the position of the `}` that ends an expression, skipping string and map literals.
 fn closing(text: &str) -> Option<usize> {
     let (mut open, mut quote, mut escaped) = (0_usize, None, false);
     for (at, c) in text.char_indices() {

@@ -1,4 +1,4 @@
-//! What expressions mean, and that no text harms the parser.
+//! Tests the semantics of expressions and the robustness of the parser.
 
 use super::*;
 use proptest::prelude::*;
@@ -51,7 +51,7 @@ fn lists_maps_and_macros_work() {
 }
 
 #[test]
-fn what_is_missing_is_no_value_and_has_can_tell() {
+fn a_missing_field_has_no_value_and_has_detects_it() {
     assert!(holds(
         "!has(service.unit) && !has(params.nothing) && has(params.names)"
     ));
@@ -79,7 +79,7 @@ fn what_is_missing_is_no_value_and_has_can_tell() {
 }
 
 #[test]
-fn a_condition_that_is_no_condition_is_a_type_error() {
+fn a_non_boolean_condition_is_a_type_error() {
     let error = Expr::parse("params.names")
         .unwrap()
         .holds(&env())
@@ -91,7 +91,7 @@ fn a_condition_that_is_no_condition_is_a_type_error() {
 }
 
 #[test]
-fn an_expression_tells_what_it_reads() {
+fn an_expression_lists_its_variables() {
     let paths =
         Expr::parse("steps.count.rows.all(r, r.idle > params['idle_seconds']) && has(tags.x)")
             .unwrap()
@@ -140,7 +140,7 @@ fn secrets_are_named_or_refused() {
 }
 
 #[test]
-fn deep_texts_are_refused_before_the_parser_sees_them() {
+fn deep_expressions_are_refused_before_parsing() {
     let deep = [
         "(".repeat(2000),
         format!("{}1{}", "(".repeat(500), ")".repeat(500)),
@@ -162,7 +162,7 @@ fn deep_texts_are_refused_before_the_parser_sees_them() {
 }
 
 #[test]
-fn the_deepest_text_allowed_needs_little_stack() {
+fn the_deepest_allowed_expression_needs_little_stack() {
     let deepest = |make: &dyn Fn(usize) -> String| {
         (1..200)
             .map(make)
@@ -234,7 +234,7 @@ fn text_and_list_functions_work() {
 }
 
 #[test]
-fn a_loop_over_computed_items_is_weighed_by_what_they_are() {
+fn the_cost_of_a_loop_is_estimated_from_its_actual_items() {
     let mut env = env();
     env.insert(
         "out".into(),
@@ -258,13 +258,13 @@ fn a_loop_over_computed_items_is_weighed_by_what_they_are() {
 }
 
 #[test]
-fn what_could_take_too_long_is_refused() {
+fn expensive_expressions_are_refused() {
     let many: Vec<_> = (0..2000).collect();
     let mut env = env();
     env.insert("result".into(), json!({"rows": many}));
     let nested = "result.rows.all(a, result.rows.all(b, result.rows.all(c, a + b + c >= 0)))";
     let growing = format!("['aaaaaaaa']{}", ".map(x, x+x+x+x+x+x+x+x)".repeat(8));
-    // Compiling a pattern costs more than looking at most values.
+    // Compiling a pattern costs more than searching most values.
     let computed = r"result.rows.all(a, !'x'.matches('\\w{12}' + string(a)))";
     for text in [nested, &growing, computed] {
         let error = Expr::parse(text).unwrap().evaluate(&env).unwrap_err();
@@ -272,24 +272,24 @@ fn what_could_take_too_long_is_refused() {
     }
     let fine = "result.rows.all(a, a >= 0) && result.rows.exists(a, a == 1999)";
     assert_eq!(Expr::parse(fine).unwrap().holds(&env), Ok(true));
-    // Of what was chosen before each item is looked at once, not each of its letters.
+    // A loop over a filtered list counts its items, not their characters.
     env.insert(
         "params".into(),
         json!(vec!["a line of a log ".repeat(20); 50]),
     );
     let fine = "params.filter(a, a.contains('log')).map(a, a.trim())[0].startsWith('a line')";
     assert_eq!(Expr::parse(fine).unwrap().holds(&env), Ok(true));
-    // One that is written out is compiled once, however often the loop turns.
+    // A literal pattern is compiled once for all iterations.
     let fine = r"result.rows.all(a, !'x'.matches('\\w{12}'))";
     assert_eq!(Expr::parse(fine).unwrap().holds(&env), Ok(true));
-    // So is one that is the same at each turn.
+    // So is a computed pattern that does not depend on the loop variable.
     let fine = "result.rows.all(a, !'x'.matches('^' + params[0]))";
     env.insert("params".into(), json!(["y"]));
     assert_eq!(Expr::parse(fine).unwrap().holds(&env), Ok(true));
 }
 
 #[test]
-fn too_many_patterns_are_refused_as_it_is_read_and_not_as_it_runs() {
+fn too_many_patterns_are_refused_at_parse_time() {
     let of = |patterns: usize| vec!["result.matches('y')"; patterns].join(" || ");
     let env = Env::from([("result".into(), json!("x".repeat(4096)))]);
     assert_eq!(Expr::parse(&of(32)).unwrap().holds(&env), Ok(false));
@@ -298,7 +298,7 @@ fn too_many_patterns_are_refused_as_it_is_read_and_not_as_it_runs() {
 }
 
 #[test]
-fn every_function_that_is_said_to_be_there_is_and_no_other() {
+fn only_the_listed_functions_exist() {
     let env = env();
     for (call, wanted) in [
         ("bool('true')", json!(true)),
@@ -348,7 +348,7 @@ proptest! {
     }
 
     #[test]
-    fn no_heap_of_tokens_makes_the_parser_panic(
+    fn no_token_sequence_makes_the_parser_panic(
         tokens in proptest::collection::vec(
             prop::sample::select(vec![
                 "(", ")", "[", "]", "{", "}", ".", ",", "?", ":", "!", "-", "+", "&&", "||", "==", "in",

@@ -15,7 +15,7 @@ pub(super) fn check(steps: &[Placed<'_>], readings: &[Reading], findings: &mut F
             .filter(|p| p[0] == "steps")
             .filter_map(|p| p.get(1))
         {
-            // A probe runs apart from the run: nothing reads it, and it reads nothing.
+            // Probes run separately, so they and the steps cannot read each other's results.
             let of_run = |s: &&Placed<'_>| s.section != DIAGNOSE;
             let names = || steps.iter().filter(of_run).map(|s| s.name);
             let place = steps.iter().position(|s| of_run(&s) && s.name == name);

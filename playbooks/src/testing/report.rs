@@ -39,7 +39,7 @@ pub enum Status {
     Inconclusive,
     /// Its `when` is false.
     Skipped,
-    /// Only a host can tell.
+    /// The result depends on a host.
     NeedsHost,
     /// The check passes.
     Passes,

@@ -1,4 +1,4 @@
-//! The library that comes with the binary, and the language's committed schema.
+//! The built-in library and the committed schema.
 
 use hale_model::Route;
 use hale_playbooks::steps::command::CommandStep;
@@ -46,13 +46,13 @@ fn every_playbook_and_parameter_name_of_0_5_0_resolves() {
 }
 
 #[test]
-fn a_playbook_stands_in_the_file_of_its_name() {
+fn a_playbook_has_the_name_of_its_file() {
     let checked = load_all(library()).unwrap_or_else(|findings| {
         let errors = findings.iter().filter(|finding| finding.is_error());
         panic!("{:#?}", errors.map(ToString::to_string).collect::<Vec<_>>())
     });
     for ((file, text), playbook) in library().into_iter().zip(checked) {
-        // What a node does at its start, unchecked, has to give the same.
+        // A node parses built-in playbooks without checks, which must give the same result.
         assert_eq!(
             hale_playbooks::parse_linted(&text).as_ref(),
             Some(&playbook)
@@ -67,7 +67,7 @@ fn a_playbook_stands_in_the_file_of_its_name() {
 }
 
 #[test]
-fn whatever_acts_alone_looks_before_and_after() {
+fn unattended_playbooks_have_checks_and_verification() {
     for p in playbooks().iter().filter(|p| p.max_route == Route::Execute) {
         let kinds: BTreeSet<_> = p
             .pre_execution_checks
@@ -116,7 +116,7 @@ fn no_playbook_of_the_library_starts_a_shell() {
 }
 
 #[test]
-fn a_run_can_not_outlive_its_bound() {
+fn no_step_can_outlast_its_run() {
     for p in playbooks() {
         for step in p
             .steps
@@ -135,9 +135,9 @@ fn a_run_can_not_outlive_its_bound() {
     }
 }
 
-/// `UPDATE_EXPECT=1 cargo test -p hale-playbooks` writes it anew.
+/// `UPDATE_EXPECT=1 cargo test -p hale-playbooks` rewrites the file.
 #[test]
-fn the_committed_schema_is_in_step_with_the_language() {
+fn the_committed_schema_is_current() {
     let text = format!("{}\n", serde_json::to_string_pretty(&schema()).unwrap());
     expect_test::expect_file!["../../schema.json"].assert_eq(&text);
 }
@@ -160,7 +160,7 @@ fn the_playbooks_in_the_manual_are_without_findings() {
 }
 
 #[test]
-fn no_expression_is_too_much_work_for_a_talkative_incident() {
+fn no_expression_exceeds_the_work_limit_on_a_large_incident() {
     let line = "x".repeat(400);
     let event = json!({"message": line, "template": line, "origin": "unit", "level": "error"});
     let env = Env::from([

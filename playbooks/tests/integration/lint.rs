@@ -1,12 +1,12 @@
-//! What is told of playbooks that are wrong: file, line, and what to write instead.
+//! Lint reports each defect with its file, its line and a fix.
 
 use expect_test::{Expect, expect};
 use hale_playbooks::{MAX_PLAYBOOK_BYTES, lint, parse};
 use proptest::prelude::*;
 use std::time::{Duration, Instant};
 
-/// A playbook without findings, to spoil.
-const SOUND: &str = r#"metadata:
+/// A playbook without findings, which the tests edit.
+const VALID: &str = r#"metadata:
   name: example_restart
   version: "1.0.0"
   description: >
@@ -59,20 +59,20 @@ fn check(text: &str, expect: &Expect) {
     expect.assert_eq(&found.concat());
 }
 
-/// The sound playbook with one thing replaced.
-fn spoilt(from: &str, to: &str, expect: &Expect) {
-    assert!(SOUND.contains(from), "{from}");
-    check(&SOUND.replacen(from, to, 1), expect);
+/// Checks the findings of the valid playbook after one replacement.
+fn check_edited(from: &str, to: &str, expect: &Expect) {
+    assert!(VALID.contains(from), "{from}");
+    check(&VALID.replacen(from, to, 1), expect);
 }
 
 #[test]
-fn a_sound_playbook_has_no_findings() {
-    check(SOUND, &expect![[""]]);
+fn a_valid_playbook_has_no_findings() {
+    check(VALID, &expect![[""]]);
 }
 
 #[test]
-fn unknown_fields_and_values_are_told_with_the_nearest_known() {
-    spoilt(
+fn unknown_fields_and_values_get_a_suggestion() {
+    check_edited(
         "idempotent: true",
         "idempotant: true",
         &expect![[r#"
@@ -82,7 +82,7 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
                 did you mean `idempotent`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "    argv: [example, stop]",
         "    argv: [example, stop]\n    timout: 5s",
         &expect![[r#"
@@ -90,7 +90,7 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
                 did you mean `timeout`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    hold: 2s\n    expect_rows: 1",
         &expect![[r#"
@@ -98,7 +98,7 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
                 `expect_rows` belongs to `type: sql_query`; valid fields here: name, type, reason, when, expect, timeout, fail_action, max_wait, retries, retry_delay, hold, weight, recheck, measures, impact, reverses, undoes, url, method, expect_status, expect_body
         "#]],
     );
-    spoilt(
+    check_edited(
         "type: http_check",
         "type: htp_check",
         &expect![[r#"
@@ -106,7 +106,7 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
                 did you mean `http_check`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "fail_action: wait",
         "fail_action: wiat",
         &expect![[r#"
@@ -116,7 +116,7 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
                 add `fail_action: wait`, or remove it
         "#]],
     );
-    spoilt(
+    check_edited(
         "steps:",
         "stepps:",
         &expect![[r#"
@@ -135,8 +135,8 @@ fn unknown_fields_and_values_are_told_with_the_nearest_known() {
 }
 
 #[test]
-fn a_number_that_would_be_another_as_a_text_is_told() {
-    spoilt(
+fn a_number_that_changes_as_a_string_is_reported() {
+    check_edited(
         "argv: [example, stop]",
         "argv: [exämple, -5, 1.5, +5, 010]",
         &expect![[r#"
@@ -149,8 +149,8 @@ fn a_number_that_would_be_another_as_a_text_is_told() {
 }
 
 #[test]
-fn wrong_values_say_what_fits() {
-    spoilt(
+fn an_invalid_value_is_reported_with_the_valid_ones() {
+    check_edited(
         r#"version: "1.0.0""#,
         "version: 1.0",
         &expect![[r#"
@@ -158,7 +158,7 @@ fn wrong_values_say_what_fits() {
                 use a string, quoted if it looks like a number
         "#]],
     );
-    spoilt(
+    check_edited(
         r#"version: "1.0.0""#,
         r#"version: "1.0""#,
         &expect![[r#"
@@ -166,7 +166,7 @@ fn wrong_values_say_what_fits() {
                 use MAJOR.MINOR.PATCH in quotes: "1.0.0"
         "#]],
     );
-    spoilt(
+    check_edited(
         "hold: 2s",
         "hold: 2 parsecs",
         &expect![[r#"
@@ -174,7 +174,7 @@ fn wrong_values_say_what_fits() {
                 use a duration such as `90s` or `5m`, or `hold_seconds: 90`
         "#]],
     );
-    spoilt(
+    check_edited(
         "hold: 2s",
         "timeout: 2d",
         &expect![[r#"
@@ -182,7 +182,7 @@ fn wrong_values_say_what_fits() {
                 use a duration such as `90s` or `5m`, or `timeout_seconds: 90`
         "#]],
     );
-    spoilt(
+    check_edited(
         "hold: 2s",
         "timeout: 2s\n    timeout_seconds: 3",
         &expect![[r#"
@@ -190,7 +190,7 @@ fn wrong_values_say_what_fits() {
                 remove one of them
         "#]],
     );
-    spoilt(
+    check_edited(
         "default: 5s",
         "default: soon",
         &expect![[r#"
@@ -198,7 +198,7 @@ fn wrong_values_say_what_fits() {
                 use a valid default
         "#]],
     );
-    spoilt(
+    check_edited(
         "default: 5s",
         "default: 5s\n    max: 3",
         &expect![[r#"
@@ -206,7 +206,7 @@ fn wrong_values_say_what_fits() {
                 use a valid default
         "#]],
     );
-    spoilt(
+    check_edited(
         "series: [{ metric: health.up, direction: below }]",
         "logs: [\"(?=x)\"]",
         &expect![[r#"
@@ -214,7 +214,7 @@ fn wrong_values_say_what_fits() {
                 use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\(`
         "#]],
     );
-    spoilt(
+    check_edited(
         "name: example_restart",
         "name: Example Restart",
         &expect![[r#"
@@ -226,7 +226,7 @@ fn wrong_values_say_what_fits() {
 
 #[test]
 fn expressions_are_checked_for_what_they_read() {
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: params.grace >",
         &expect![[r#"
@@ -234,7 +234,7 @@ fn expressions_are_checked_for_what_they_read() {
                 use CEL, for example `incident.sigma >= 3.0`, `has(service.unit)` or `steps.count.rows[0].idle > 0`
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: \"${params.grace > 3}\"",
         &expect![[r#"
@@ -242,7 +242,7 @@ fn expressions_are_checked_for_what_they_read() {
                 remove `${` and `}`
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: \"'[a]'.matches('[[]')\"",
         &expect![[r#"
@@ -250,7 +250,7 @@ fn expressions_are_checked_for_what_they_read() {
                 use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\(`
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: params.graze > 3",
         &expect![[r#"
@@ -258,7 +258,7 @@ fn expressions_are_checked_for_what_they_read() {
                 did you mean `params.grace`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: incidnt.sigma > 3",
         &expect![[r#"
@@ -266,7 +266,7 @@ fn expressions_are_checked_for_what_they_read() {
                 did you mean `incident`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: incident.sigmma > 3",
         &expect![[r#"
@@ -274,7 +274,7 @@ fn expressions_are_checked_for_what_they_read() {
                 did you mean `incident.sigma`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: result.status == 200",
         &expect![[r#"
@@ -282,7 +282,7 @@ fn expressions_are_checked_for_what_they_read() {
                 available variables: incident, facts, target, params, tags, steps, checks, service, secret, anomaly_sigma
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: steps.restrat.exit == 0",
         &expect![[r#"
@@ -290,7 +290,7 @@ fn expressions_are_checked_for_what_they_read() {
                 did you mean `steps.restart`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: steps.it_answers.status == 200",
         &expect![[r#"
@@ -298,7 +298,7 @@ fn expressions_are_checked_for_what_they_read() {
                 use `result` in `expect`
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    when: steps.stop.exit == 0",
         &expect![[r#"
@@ -306,7 +306,7 @@ fn expressions_are_checked_for_what_they_read() {
                 move `stop` before this step
         "#]],
     );
-    spoilt(
+    check_edited(
         "    hold: 2s",
         "    expect: steps.restart.exit == 0 && result.status == 200",
         &expect![[""]],
@@ -314,13 +314,13 @@ fn expressions_are_checked_for_what_they_read() {
 }
 
 #[test]
-fn what_keeps_a_run_safe_is_asked_for() {
+fn verification_rollback_and_time_limits_are_required() {
     let without = |section: &str, next: &str| {
         let (from, to) = (
-            SOUND.find(section).unwrap(),
-            SOUND.find(next).unwrap_or(SOUND.len()),
+            VALID.find(section).unwrap(),
+            VALID.find(next).unwrap_or(VALID.len()),
         );
-        format!("{}{}", &SOUND[..from], &SOUND[to.max(from)..])
+        format!("{}{}", &VALID[..from], &VALID[to.max(from)..])
     };
     check(
         &without("verification:", "rollback:"),
@@ -337,7 +337,7 @@ fn what_keeps_a_run_safe_is_asked_for() {
         "#]],
     );
     check(&without("pre_execution_checks:", "steps:"), &expect![""]);
-    spoilt(
+    check_edited(
         ", max_wait_seconds: 60",
         "",
         &expect![[r#"
@@ -345,7 +345,7 @@ fn what_keeps_a_run_safe_is_asked_for() {
                 add `max_wait_seconds: 60`
         "#]],
     );
-    spoilt(
+    check_edited(
         "fail_action: wait, max_wait_seconds: 60",
         "fail_action: rollback",
         &expect![[r#"
@@ -353,7 +353,7 @@ fn what_keeps_a_run_safe_is_asked_for() {
                 use `abort` or `escalate`
         "#]],
     );
-    spoilt(
+    check_edited(
         "undoes: restart",
         "undoes: restrat",
         &expect![[r#"
@@ -361,7 +361,7 @@ fn what_keeps_a_run_safe_is_asked_for() {
                 did you mean `restart`?
         "#]],
     );
-    spoilt(
+    check_edited(
         "idempotent: true",
         "idempotent: false\n  max_route: execute",
         &expect![[r#"
@@ -369,7 +369,7 @@ fn what_keeps_a_run_safe_is_asked_for() {
                 set `max_route: ask`, or make every step safe to repeat
         "#]],
     );
-    spoilt(
+    check_edited(
         "name: it_answers",
         "name: restart",
         &expect![[r#"
@@ -380,9 +380,9 @@ fn what_keeps_a_run_safe_is_asked_for() {
 }
 
 #[test]
-fn a_probe_is_a_quick_look_that_finds_something() {
+fn a_probe_must_be_short_and_read_only_and_have_an_expectation() {
     let probe = "- { name: is_down, type: process, operation: count, match: { name: example }, expect: result.count == 0 }";
-    spoilt(
+    check_edited(
         probe,
         "- { name: is_down, type: process, operation: count, match: { name: example } }",
         &expect![[r#"
@@ -390,7 +390,7 @@ fn a_probe_is_a_quick_look_that_finds_something() {
                 add `expect:` with a condition on `result`
         "#]],
     );
-    spoilt(
+    check_edited(
         probe,
         "- { name: is_down, type: process, operation: signal, match: { name: example }, expect: result.count == 0 }",
         &expect![[r#"
@@ -398,7 +398,7 @@ fn a_probe_is_a_quick_look_that_finds_something() {
                 move it to `steps`; probes and pre-execution checks must be read-only
         "#]],
     );
-    spoilt(
+    check_edited(
         probe,
         "- { name: is_down, type: wait, duration: 1s }",
         &expect![[r#"
@@ -406,7 +406,7 @@ fn a_probe_is_a_quick_look_that_finds_something() {
                 move it to `pre_execution_checks`; put identifying log lines in `signature.logs`
         "#]],
     );
-    spoilt(
+    check_edited(
         probe,
         "- { name: is_down, type: http_check, url: \"http://127.0.0.1/\", method: POST, timeout: 9s, retries: 2 }",
         &expect![[r#"
@@ -418,7 +418,7 @@ fn a_probe_is_a_quick_look_that_finds_something() {
                 remove it; a probe without a result counts neither for nor against the playbook
         "#]],
     );
-    spoilt(
+    check_edited(
         "hold: 2s",
         "hold: 2s\n    weight: weak",
         &expect![[r#"
@@ -426,7 +426,7 @@ fn a_probe_is_a_quick_look_that_finds_something() {
                 move it to `diagnose`, or remove `weight`
         "#]],
     );
-    spoilt(
+    check_edited(
         "argv: [example, stop]",
         "argv: [example, stop, \"${steps.is_down.count}\"]",
         &expect![[r#"
@@ -437,9 +437,9 @@ fn a_probe_is_a_quick_look_that_finds_something() {
 }
 
 #[test]
-fn commands_are_no_shell_strings() {
+fn shell_strings_are_refused() {
     let argv = r#"argv: [example, "--grace=${params.grace}", "${params.names}"]"#;
-    spoilt(
+    check_edited(
         argv,
         r#"argv: [sh, -c, "example ${params.grace} ${params.names}"]"#,
         &expect![[r#"
@@ -451,7 +451,7 @@ fn commands_are_no_shell_strings() {
                 use `- ${params.names}` as a separate element
         "#]],
     );
-    spoilt(
+    check_edited(
         argv,
         r#"argv: [/usr/bin/env, bash, -ec, "example"]"#,
         &expect![[r#"
@@ -465,7 +465,7 @@ fn commands_are_no_shell_strings() {
                 put the program and each argument in its own element; for more, use several steps or the `file` and `process` types
         "#]],
     );
-    spoilt(
+    check_edited(
         argv,
         r#"argv: ["example ${params.grace}", "${params.names}"]"#,
         &expect![[r#"
@@ -473,7 +473,7 @@ fn commands_are_no_shell_strings() {
                 use a literal program name, or a configured one such as `${service.restart_command}`
         "#]],
     );
-    spoilt(
+    check_edited(
         argv,
         r#"argv: ["systemctl restart example"]"#,
         &expect![[r#"
@@ -485,7 +485,7 @@ fn commands_are_no_shell_strings() {
                 use `argv: [systemctl, restart, example]`
         "#]],
     );
-    spoilt(
+    check_edited(
         argv,
         r#"argv: ["${incident.title}"]"#,
         &expect![[r#"
@@ -499,7 +499,7 @@ fn commands_are_no_shell_strings() {
                 make it a parameter with `from:` and a `pattern:` or `one_of:`
         "#]],
     );
-    spoilt(
+    check_edited(
         argv,
         r#"argv: [example, "${secret.token}"]"#,
         &expect![[r#"
@@ -514,14 +514,14 @@ fn commands_are_no_shell_strings() {
 }
 
 #[test]
-fn queries_take_values_bound() {
+fn queries_take_only_bound_values() {
     let sql = |rest: &str| {
-        let from = SOUND.find("    type: http_check").unwrap();
-        let to = SOUND.find("rollback:").unwrap();
+        let from = VALID.find("    type: http_check").unwrap();
+        let to = VALID.find("rollback:").unwrap();
         format!(
             "{}    type: sql_query\n{rest}\n\n{}",
-            &SOUND[..from],
-            &SOUND[to..]
+            &VALID[..from],
+            &VALID[to..]
         )
     };
     check(
@@ -552,7 +552,7 @@ fn queries_take_values_bound() {
 }
 
 #[test]
-fn what_is_no_playbook_is_one_clear_error() {
+fn a_file_that_is_not_a_playbook_gets_one_error() {
     check(
         "",
         &expect![[r#"
@@ -646,7 +646,7 @@ proptest! {
         ]),
         instead in any::<bool>(),
     ) {
-        let mut lines: Vec<&str> = SOUND.lines().collect();
+        let mut lines: Vec<&str> = VALID.lines().collect();
         let at = line.min(lines.len() - 1);
         if instead { lines[at] = with } else { lines.insert(at, with) }
         let text = lines.join("\n");
@@ -659,8 +659,8 @@ proptest! {
 }
 
 #[test]
-fn a_long_wait_is_not_cut_off_by_a_timeout_that_nobody_wrote() {
-    let text = SOUND.replace(
+fn a_long_wait_extends_the_default_timeout() {
+    let text = VALID.replace(
         "steps:\n",
         "steps:\n  - { name: rest, type: wait, duration: 45s }\n",
     );

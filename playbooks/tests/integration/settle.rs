@@ -1,4 +1,4 @@
-//! Parameters: what is given comes before where they come from, and that before the default.
+//! The precedence, conversion and validation of parameter values.
 
 use hale_playbooks::{Env, Playbook, SettleError, parse, settle};
 use proptest::prelude::*;
@@ -46,7 +46,7 @@ fn settled(parameters: &str, env: &Value, given: Value) -> Result<Value, String>
 }
 
 #[test]
-fn given_comes_before_from_and_from_before_the_default() {
+fn a_given_value_overrides_from_which_overrides_the_default() {
     let p = "    type: text\n    from: service.log_dir\n    default: /var/log";
     let env = json!({"service": {"log_dir": "/srv/log"}});
     assert_eq!(settled(p, &env, json!("/x")), Ok(json!("/x")));
@@ -83,7 +83,7 @@ fn durations_become_seconds_whatever_they_were_written_as() {
 }
 
 #[test]
-fn texts_of_a_command_line_are_read_as_the_parameters_type() {
+fn strings_are_parsed_as_the_type_of_the_parameter() {
     let with = |kind: &str, default: &str| format!("    type: {kind}\n    default: {default}");
     let read = |kind: &str, default: &str, text: &str| {
         settled(&with(kind, default), &json!({}), json!(text))
@@ -98,7 +98,7 @@ fn texts_of_a_command_line_are_read_as_the_parameters_type() {
 }
 
 #[test]
-fn patterns_hold_for_the_whole_text_and_for_each_of_a_list() {
+fn a_pattern_must_match_the_whole_string_and_every_list_item() {
     let p = "    type: text\n    default: a\n    pattern: \"a|b+\"";
     assert!(settled(p, &json!({}), json!("bbb")).is_ok());
     for bad in ["ab", "xa", "a\n", "", "b;rm"] {
@@ -116,7 +116,7 @@ fn patterns_hold_for_the_whole_text_and_for_each_of_a_list() {
 }
 
 #[test]
-fn what_is_missing_or_unknown_says_what_to_type() {
+fn errors_for_missing_and_unknown_parameters_suggest_a_fix() {
     let p = playbook("    type: text\n    from: service.log_dir");
     let missing = settle(&p, &Env::new(), &BTreeMap::new()).unwrap_err();
     assert_eq!(
@@ -134,7 +134,7 @@ fn what_is_missing_or_unknown_says_what_to_type() {
 
 proptest! {
     #[test]
-    fn what_is_settled_keeps_within_its_bounds(value in any::<f64>(), text in ".{0,20}") {
+    fn resolved_values_stay_within_their_bounds(value in any::<f64>(), text in ".{0,20}") {
         let p = playbook("    type: number\n    default: 1\n    min: -2\n    max: 3");
         for given in [json!(value), json!(text), json!(value.to_string())] {
             let given: BTreeMap<_, _> = [("p".to_owned(), given)].into();

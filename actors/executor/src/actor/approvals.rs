@@ -203,7 +203,7 @@ pub(super) fn build_request(
         None => rationale,
     };
     let requester = setup.intent.actor.as_ref();
-    let entry = plan::question(&id, &plan, (&rationale, confidence_ppm), requester, at)?;
+    let entry = plan::approval_request(&id, &plan, (&rationale, confidence_ppm), requester, at)?;
     let approval = Approval {
         incident: plan.incident.clone(),
         host: plan.host.clone(),

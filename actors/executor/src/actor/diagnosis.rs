@@ -77,7 +77,7 @@ async fn diagnose(
     playbooks: &[Arc<Playbook>],
     early_stop: &EarlyStop,
 ) -> Diagnosis {
-    let incident = crate::plan::settled(crate::plan::sayable(incident.clone()));
+    let incident = crate::plan::settled(crate::plan::with_finite_numbers(incident.clone()));
     let context = Context {
         execution: ExecutionId::at(wall(), entropy()),
         host: incident.host.clone(),

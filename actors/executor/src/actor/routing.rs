@@ -166,7 +166,7 @@ impl State {
         if !self.is_first_escalation(&incident.id) {
             return;
         }
-        let incident = plan::sayable(incident);
+        let incident = plan::with_finite_numbers(incident);
         let why = plan::with_cause(why, &decision);
         let status = OutcomeStatus::Escalated;
         let mode = Mode::Autonomous;
@@ -186,7 +186,7 @@ impl State {
             return;
         }
         let (status, mode) = (OutcomeStatus::Escalated, Mode::Autonomous);
-        let incident = plan::sayable(incident);
+        let incident = plan::with_finite_numbers(incident);
         let finished = without_run(incident, None, None, mode, status, why, wall());
         self.shared.report(finished, vec![]);
     }

@@ -222,7 +222,7 @@ impl Shared {
         mode: Mode,
         approval: Option<ApprovalId>,
     ) -> Result<Setup, Error> {
-        let incident = plan::settled(plan::sayable(incident));
+        let incident = plan::settled(plan::with_finite_numbers(incident));
         let none = BTreeMap::new();
         let before = self.env(&incident, &none).await;
         let why = |e: &dyn std::error::Error| match e.source() {
