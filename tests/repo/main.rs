@@ -6,4 +6,5 @@ mod host_reading;
 mod language;
 mod modules;
 mod sources;
+mod step_types;
 mod tidy;
