@@ -158,23 +158,10 @@ impl Findings {
 
 /// Returns the most similar known name, if `name` could be a misspelling of it.
 pub(crate) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let close = |n: &str| distance(name, n) <= 1 + n.len().min(name.len()) / 4;
+    // The cost is quadratic, so only the start of a long name counts.
+    let start = |text: &str| String::from_iter(text.chars().take(128));
+    let distance = |n: &str| strsim::levenshtein(&start(name), &start(n));
+    let close = |n: &str| distance(n) <= 1 + n.len().min(name.len()) / 4;
     let near = known.into_iter().filter(|n| close(n));
-    near.min_by_key(|n| distance(name, n))
-}
-
-/// The Levenshtein distance, by characters.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().take(128).collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, ca) in a.chars().take(128).enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, cb) in b.iter().enumerate() {
-            let changed = diagonal + usize::from(ca != *cb);
-            diagonal = row[j + 1];
-            row[j + 1] = changed.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
+    near.min_by_key(|n| distance(n))
 }

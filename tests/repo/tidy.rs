@@ -52,6 +52,7 @@ const HOMES: &[(&str, &[&str])] = &[
         &["actors/model/src/crypto.rs", "actors/model/src/crypto/"],
     ),
     ("cel", &["playbooks/src/expr.rs", "playbooks/src/expr/"]),
+    ("strsim", &["playbooks/src/finding.rs"]),
     ("serde_saphyr", &["playbooks/src/"]),
     ("x509_cert", &["actors/host/src/tls/x509.rs"]),
     ("procfs", &["actors/host/"]),
