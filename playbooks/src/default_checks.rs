@@ -20,18 +20,18 @@ impl Step {
 
 /// Adds each default check that the playbook does not make itself.
 ///
-/// A playbook without a `summary` predates these checks. It waits only for runs in its own scope,
+/// Language version 1 predates these checks. Such a playbook waits only for runs in its own scope,
 /// and its own checks keep their positions in the audit record.
-pub(crate) fn add(playbook: &mut Playbook) {
+pub(crate) fn add(playbook: &mut Playbook, language: u32) {
     if playbook.steps.is_empty() {
         return;
     }
     let has = |checks: &[Step], is_it: fn(&Action) -> bool| checks.iter().any(|c| is_it(&c.action));
     let reads_facts = !playbook.facts().is_empty();
     let checks = &mut playbook.pre_execution_checks;
-    let (scope, at) = match playbook.summary {
-        Some(_) => (ScopeKind::Host, 0),
-        None => (playbook.scope.clone(), checks.len()),
+    let (scope, at) = match language {
+        1 => (playbook.scope.clone(), checks.len()),
+        _ => (ScopeKind::Host, 0),
     };
     if !has(checks, |a| matches!(a, Action::ConcurrencyCheck(_))) {
         let action = Action::ConcurrencyCheck(ConcurrencyStep { scope, max: 0 });

@@ -158,6 +158,12 @@ const METADATA: &[Field] = &[
         "The semantic version, as a string: \"1.4.2\".",
     ),
     may(
+        "language",
+        Want::Whole(1, 2),
+        "The version of the playbook language, which sets the order and scope of the default \
+         checks. Default 2, or 1 for a playbook without a `summary`.",
+    ),
+    may(
         "summary",
         LINE,
         "One line of at most 100 characters that says what the playbook does.",

@@ -20,6 +20,15 @@ const WAIT_MARGIN: Duration = Duration::from_secs(10);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const DEFAULT_RUN: Duration = Duration::from_secs(600);
 
+/// The content of a digest. A stated language version is part of it, because it changes a run.
+#[derive(serde::Serialize)]
+struct Digested<'a> {
+    #[serde(flatten)]
+    playbook: &'a Playbook,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    language: Option<u32>,
+}
+
 /// Converts a checked document.
 ///
 /// # Errors
@@ -82,9 +91,16 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
         references: texts("references"),
         digest: Digest::ZERO,
     };
-    playbook.digest = canonical::digest(&playbook).map_err(|e| e.to_string())?;
+    let language = meta.field("language");
+    let digested = Digested {
+        playbook: &playbook,
+        language,
+    };
+    playbook.digest = canonical::digest(&digested).map_err(|e| e.to_string())?;
     crate::flow::origin::trace(&mut playbook);
-    crate::default_checks::add(&mut playbook);
+    // Playbooks without the key keep the version that they were written for. `summary` came with 2.
+    let implied = if playbook.summary.is_some() { 2 } else { 1 };
+    crate::default_checks::add(&mut playbook, language.unwrap_or(implied));
     Ok(playbook)
 }
 

@@ -83,7 +83,24 @@ fn default_checks_fill_in_what_the_playbook_leaves_out() {
 }
 
 #[test]
-fn only_a_playbook_with_a_summary_waits_for_runs_on_other_services() {
+fn a_stated_language_version_decides_the_default_checks_and_is_digested() {
+    let own = "pre_execution_checks: [{ name: own, type: condition, condition: \"true\" }]";
+    let summary = "  summary: Fix it.\n";
+    let digests = [(1, ""), (2, summary)].map(|(version, implying)| {
+        let expected = playbook(implying, own).pre_execution_checks;
+        let [without, with] =
+            ["", summary].map(|rest| playbook(&format!("  language: {version}\n{rest}"), own));
+        assert_eq!(without.pre_execution_checks, expected);
+        assert_eq!(with.pre_execution_checks, expected);
+        assert_eq!(without.digest, with.digest);
+        with.digest
+    });
+    assert_ne!(digests[0], digests[1]);
+    assert!(parse("shop.yaml", &text("  language: 3\n", "")).is_err());
+}
+
+#[test]
+fn without_a_language_version_a_summary_implies_version_2() {
     let waits_for = |metadata| json!(playbook(metadata, "").pre_execution_checks[1].action);
     assert_eq!(waits_for("")["scope"], json!(ScopeKind::Service));
     assert_eq!(

@@ -2,6 +2,7 @@
 metadata:
   name: __NAME__
   version: "1.0.0"
+  language: 2
   summary: Restart __SERVICE__ when it crashed or stopped responding.
   # Incidents are matched against this text: use the words of your alerts and logs.
   description: >
