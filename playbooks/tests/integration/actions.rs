@@ -177,3 +177,21 @@ fn misuse_is_reported() {
         );
     }
 }
+
+#[test]
+fn logged_text_is_traced_through_computed_indices_and_rollback_results() {
+    let is_logged = |path: &str| {
+        let rest = format!(
+            "parameters: {{ p: {{ type: text, description: P., from: incident.title }} }}
+rollback:
+  - {{ name: log, type: journal }}
+  - {{ name: remove, type: file, operation: delete, path: \"${{{path}}}\" }}\n"
+        );
+        let playbook = parse("p.yaml", &text(&["type: wait, duration: 1s"], &rest)).unwrap();
+        let paths = &playbook.rollback[1].chosen_paths;
+        paths.iter().any(|path| path.is_logged)
+    };
+    assert!(is_logged("params.p") && is_logged("params['p' + '']"));
+    assert!(is_logged("steps.log.lines[0]"));
+    assert!(!is_logged("steps.log.count") && !is_logged("service.data_dir"));
+}

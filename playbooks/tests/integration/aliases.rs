@@ -168,8 +168,7 @@ fn remedy_is_not_part_of_the_digest_and_is_inherited_by_name() {
     assert_eq!(named("shop_repair").remedy, Remedy::Other);
     let overridden = named("service_restart\n  remedy: other");
     assert_eq!(overridden.remedy, Remedy::Other);
-    let library = hale_playbooks::library().into_iter();
-    let library = library.map(|(_, text)| parse_linted(&text).unwrap());
+    let library = hale_playbooks::built_in_playbooks();
     let marked: Vec<_> = library.filter(|p| p.remedy != Remedy::Other).collect();
     assert!(!marked.is_empty());
     for built_in in marked {

@@ -10,8 +10,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 fn playbooks() -> Vec<Playbook> {
-    let parse = |(file, text): (String, String)| parse_linted(&text).expect(&file);
-    library().into_iter().map(parse).collect()
+    let all = Vec::from_iter(hale_playbooks::built_in_playbooks());
+    assert_eq!(all.len(), hale_playbooks::built_in_names().count());
+    all
 }
 
 #[test]

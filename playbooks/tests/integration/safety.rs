@@ -62,11 +62,8 @@ fn every_built_in_playbook_states_its_impact() {
 
 #[test]
 fn service_restart_only_restarts() {
-    let mut library = hale_playbooks::library().into_iter();
-    let (file, text) = library
-        .find(|(file, _)| file.ends_with("/service_restart.yaml"))
-        .unwrap();
-    let playbook = parse(&file, &text).unwrap();
+    let text = hale_playbooks::built_in("service_restart").unwrap();
+    let playbook = parse("p.yaml", &text).unwrap();
     assert_eq!(playbook.effective_impact(), Impact::Routine);
     let [step] = &playbook.steps[..] else {
         panic!("{:?}", playbook.steps);
