@@ -14,6 +14,7 @@ pub mod config_test;
 pub mod crypto;
 pub mod decision;
 pub mod duration;
+pub mod error;
 pub mod event;
 pub mod execution;
 #[cfg(any(test, fuzzing))]
@@ -37,6 +38,7 @@ pub mod review;
 pub mod schema;
 pub mod sender;
 pub mod series;
+pub mod sessions;
 pub mod signal;
 pub mod source;
 pub mod stats;
