@@ -1,8 +1,8 @@
 summary: Find read-only MySQL statements that have run for too long, except dumps and waiting ones.
 parameters:
   seconds: { type: duration, description: The limit. }
-  oldest_seconds: { type: duration, description: A lower limit for the oldest statements that began before `since`. }
-  since: { type: text, description: A time in UTC. }
+  oldest_seconds: { type: duration, default: 1s, description: Accepted and ignored. }
+  since: { type: text, default: "", description: Accepted and ignored. }
   spare_users: { type: text, description: A regular expression for the users to leave alone. }
 steps:
   - name: mysql_runaway_reads
@@ -13,9 +13,7 @@ steps:
         AND info RLIKE '^[[:space:](]*(SELECT|WITH)[[:space:](]'
         AND info NOT RLIKE '(?s)SQL_NO_CACHE|WITH[[:space:]].*[)][[:space:]]*(UPDATE|DELETE)[[:space:]]'
         AND COALESCE(state, '') NOT LIKE 'Waiting for%lock%'
-        AND time > LEAST(?, (
-          SELECT GREATEST(?, TIMESTAMPDIFF(SECOND, LEFT(?, 19), UTC_TIMESTAMP()), FLOOR(0.9 * MAX(time)))
-          FROM information_schema.processlist WHERE command IN ('Query', 'Execute')))
-    bind: ["${with.spare_users}", "${with.seconds}", "${with.oldest_seconds}", "${with.since}"]
+        AND time > ?
+    bind: ["${with.spare_users}", "${with.seconds}"]
     expect: result.row_count > 0
     timeout: 3500ms

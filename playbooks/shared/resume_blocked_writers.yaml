@@ -11,7 +11,7 @@ steps:
     reason: The process may be another Erlang program, or run in a container.
   - name: retry_redis_snapshot
     type: command
-    when: incident.events.exists(e, e.message.matches('rdb_last_bgsave_status:err|Background saving error'))
+    when: incident.events.exists(e, e.kind == 'snapshot_failed')
     argv: [timeout, "3", redis-cli,
       "${has(service.redis_connect) ? service.redis_connect : ['-p', string(service.?port.orValue(6379))]}",
       --raw, BGSAVE]

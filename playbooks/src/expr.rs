@@ -7,6 +7,7 @@ mod names;
 mod nesting;
 pub(crate) mod rewrite;
 mod template;
+pub(crate) mod wording;
 
 pub use template::Template;
 

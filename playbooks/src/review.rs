@@ -4,6 +4,7 @@
 mod messages;
 mod privileges;
 mod programs;
+mod thresholds;
 
 use crate::expr::Template;
 use crate::finding::{Findings, Place};
@@ -32,6 +33,7 @@ pub(crate) fn check(text: &str, root: &Node, findings: &mut Findings) {
         }
     }
     messages::check(root, findings);
+    thresholds::check(root, findings);
     if let Some(target) = root.get("target") {
         expressions(target, findings);
     }

@@ -34,24 +34,14 @@ metadata:
     - https://man7.org/linux/man-pages/man5/proc_pid_status.5.html
 
 parameters:
-  least_digits:
+  limit_bytes:
     type: integer
-    description: >-
-      How many digits a process's resident memory in kB must have. 7 means 1 GB. If a check calls the service's
-      memory critical, its owner has set the limit, and 5 (10 MB) is enough.
-    from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && e.fields.state == 'critical'
-      && e.fields.?output.orValue('').matches('(?i)(^|[ _])(mem|memory|rss|resident)([^a-z]|$)')) ? 5 : 7
-    default: 7
-    min: 4
-    max: 10
-  is_own_memory:
-    type: boolean
-    description: False if the check is about the host's memory, or about data that the service has yet to deliver.
-    from: >-
-      !incident.events.exists(e, e.fields.?output.orValue('')
-      .matches('(?i)\\b(free|available|swap|host|system|shared|cannot|queued?|unsaved|pending|wait(s|ing)?)\\b'))
-    default: true
+    description: The resident memory from which a process is too large. With 0, `least_digits` applies.
+    default: 0
+    min: 0
+  least_digits:
+    { type: integer, default: 7, min: 4, max: 10, description: "The limit as a magnitude: 6 is 100 MB, 7 is 1 GB." }
+  is_own_memory: { type: boolean, default: true, description: Whether a limit below 1 GB may cause a restart. }
   use_their_memory:
     type: text_list
     description: Prefixes of the names of further stores, caches and container runtimes, which are left alone.
@@ -62,17 +52,17 @@ parameters:
 diagnose:
   - name: holds_too_much
     type: condition
-    when: params.least_digits >= 7
+    when: params.limit_bytes == 0 && params.least_digits >= 7
     condition: >-
-      has(facts.process) && (size(string(facts.process.max_rss_bytes / 1024)) >= params.least_digits
+      has(facts.process) && (facts.process.max_rss_bytes >= [1e9, 1e10, 1e11, 1e12][params.least_digits - 7]
       || facts.cause.kind == 'out_of_memory' && facts.process.memory_limit_percent >= 75)
   - name: exceeds_its_threshold
     type: condition
-    when: params.least_digits < 7
+    when: params.limit_bytes > 0 || params.least_digits < 7
     recheck: true
     condition: >-
-      params.is_own_memory && !facts.service.is_backend && has(facts.process)
-      && size(string(facts.process.max_rss_bytes / 1024)) >= params.least_digits
+      !facts.service.is_backend && has(facts.process) && facts.process.max_rss_bytes >=
+      (params.limit_bytes > 0 ? params.limit_bytes : [1e6, 1e7, 1e8][params.least_digits - 4])
   - name: memory_has_grown
     type: metric_check
     when: has(incident.labels.name)
@@ -92,18 +82,28 @@ pre_execution_checks:
     fail_action: escalate
     reason: These use the memory that they were given, and a restart would empty their caches or stop their guests.
   - { name: is_not_a_job, type: condition, condition: "!facts.?unit.?is_job.orValue(false)", fail_action: escalate }
+  - name: limit
+    type: value
+    values:
+      bytes: >-
+        params.limit_bytes > 0 ? params.limit_bytes : [1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12][params.least_digits - 4]
+      is_low: result.bytes < 1e9
   - name: check_is_about_its_own_memory
     type: condition
-    condition: params.least_digits >= 7 || params.is_own_memory
+    when: checks.limit.is_low
+    condition: >-
+      params.is_own_memory && !incident.events.exists(e, e.fields.?output.orValue('')
+      .matches('(?i)\\b(free|available|swap|host|system|shared|cannot|queued?|unsaved|pending|wait(s|ing)?)\\b'))
     fail_action: escalate
+    reason: The check may be about the host's memory, or about data that the service has yet to deliver.
   - name: still_holds_too_much
     type: condition
     condition: >-
-      has(facts.process) && (size(string(facts.process.max_rss_bytes / 1024)) >= params.least_digits
+      has(facts.process) && (facts.process.max_rss_bytes >= checks.limit.bytes
       || facts.cause.kind == 'out_of_memory' && facts.process.memory_limit_percent >= 75)
   - name: is_not_computing
     type: condition
-    when: params.least_digits < 7 && facts.cause.kind != 'out_of_memory'
+    when: checks.limit.is_low && facts.cause.kind != 'out_of_memory'
     condition: facts.activity.cpu_percent < 20 && facts.activity.running_threads == 0
     retries: 5
     fail_action: escalate

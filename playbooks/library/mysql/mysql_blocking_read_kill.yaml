@@ -37,8 +37,7 @@ parameters:
   spare_users:
     type: text
     description: A regular expression for the users to leave alone.
-    default: >-
-      ^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$
+    from: sparedSessions('mysql')
   connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
   reads: { obsolete: true }
   waited_for: { obsolete: true }

@@ -48,8 +48,7 @@ parameters:
   spare_users:
     type: text
     description: A regular expression for the users to leave alone.
-    default: >-
-      ^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$
+    from: sparedSessions('mysql')
   healthy_percent: { type: integer, default: 80, min: 10, max: 99, description: The utilization to get below. }
   connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
   of_one_user: { obsolete: true }

@@ -55,8 +55,7 @@ parameters:
   spare_users:
     type: text
     description: A regular expression for the users to leave alone.
-    default: >-
-      ^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$
+    from: sparedSessions('mysql')
   connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
   in_the_way: { obsolete: true }
 

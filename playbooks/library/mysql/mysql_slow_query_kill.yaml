@@ -35,25 +35,13 @@ metadata:
 
 parameters:
   query_seconds: { type: duration, default: 30m, min: 1, max: 604800, description: How long a read may run. }
-  reported:
-    type: boolean
-    description: Whether a check reports a query's age as critical. The oldest reads then get only `reported_seconds`.
-    from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && !e.message.contains('WARNING') &&
-      e.fields.output.matches('CRITICAL.*(?i)(quer|statement)[^|]* running for [1-9][0-9.]* ?(s|min|h)'))
-    default: false
-  reported_seconds: { type: duration, default: 1m, min: 1, max: 604800, description: How long a reported read may run. }
-  reported_at:
-    type: text
-    description: When the check first failed, in UTC. The shorter limit applies only to reads that began earlier.
-    from: incident.opened_at
-    default: "2000-01-01T00:00:00Z"
-    pattern: "[0-9T:.-]{19,}Z"
+  reported: { obsolete: true }
+  reported_seconds: { obsolete: true }
+  reported_at: { obsolete: true }
   spare_users:
     type: text
     description: A regular expression for the users to leave alone.
-    default: >-
-      ^(root|mysql|mariadb[.]sys|event_scheduler|system user|unauthenticated user|repl.*|.*backup.*|mysqldump|hale.*)$
+    from: sparedSessions('mysql')
   connect: { type: text_list, from: service.mysql_connect, default: [], description: The client's options. }
 
 target:
@@ -66,8 +54,6 @@ diagnose:
     recheck: true
     with:
       seconds: ${params.query_seconds}
-      oldest_seconds: "${params.reported ? params.reported_seconds : params.query_seconds}"
-      since: ${params.reported_at}
       spare_users: ${params.spare_users}
 
 pre_execution_checks:
@@ -77,8 +63,6 @@ pre_execution_checks:
     timeout: 10s
     with:
       seconds: ${params.query_seconds}
-      oldest_seconds: "${params.reported ? params.reported_seconds : params.query_seconds}"
-      since: ${params.reported_at}
       spare_users: ${params.spare_users}
 
 steps:

@@ -40,14 +40,11 @@ parameters:
     { type: duration, default: 30s, min: 1, max: 86400, description: The same while another session waits for it. }
   when_blocking_many_idle_seconds:
     { type: duration, default: 10s, min: 1, max: 86400, description: The same while 3 or more sessions wait. }
-  superusers_too:
-    type: boolean
-    description: Whether to end a superuser's local psql script that blocks others, if no client has a terminal.
-    default: true
+  superusers_too: { obsolete: true }
   spare_applications:
     type: text
     description: A regular expression for application names to leave alone. A parallel dump idles in a transaction.
-    default: "^(hale|pg_dump|pg_basebackup|pgbackrest|barman)"
+    from: sparedSessions('postgresql')
 
 diagnose:
   - name: transaction_is_abandoned
@@ -81,13 +78,12 @@ pre_execution_checks:
     query: >
       SELECT pid, has_state
       FROM jsonb_to_recordset($1)
-        AS (pid int, application text, idle_seconds float8, blocks int, has_state bool, is_superuser bool)
-      WHERE application !~* $2 AND ($3 OR NOT is_superuser)
-        AND (idle_seconds > $4 OR blocks > 0 AND idle_seconds > $5 OR blocks >= 3 AND idle_seconds > $6)
+        AS (pid int, application text, idle_seconds float8, blocks int, has_state bool)
+      WHERE application !~* $2
+        AND (idle_seconds > $3 OR blocks > 0 AND idle_seconds > $4 OR blocks >= 3 AND idle_seconds > $5)
     bind:
       - ${facts.postgres.idle_transactions}
       - ${params.spare_applications}
-      - ${params.superusers_too}
       - ${params.idle_seconds}
       - ${params.when_blocking_idle_seconds}
       - ${params.when_blocking_many_idle_seconds}

@@ -32,14 +32,12 @@ parameters:
   spare_applications:
     type: text
     description: A regular expression for application names to leave alone.
-    default: "^(hale|pg_dump|pg_basebackup|pgbackrest|barman|flyway|liquibase)"
+    from: sparedSessions('postgresql')
   writers_too: { type: boolean, default: false, description: Whether to cancel statements that have written. }
   clients_give_up:
     type: boolean
     description: Whether the waiting clients time out. If so, the age of the blocking statement counts instead.
-    from: >-
-      incident.events.exists(e, e.message.matches('due to (lock|statement) timeout') ||
-      e.kind == 'check_failed' && e.fields.cause == 'timeout')
+    from: incident.events.exists(e, e.kind == 'check_failed' && e.fields.cause == 'timeout')
     default: false
   sleeping_seconds: { obsolete: true }
   asleep: { obsolete: true }

@@ -38,28 +38,16 @@ parameters:
   spare_applications:
     type: text
     description: A regular expression for application names to leave alone.
-    default: "^(hale|pg_dump|pg_dumpall|pg_basebackup|pgbackrest|barman|psql)"
+    from: sparedSessions('postgresql')
   writers_too: { type: boolean, default: false, description: Whether to cancel transactions that have written. }
-  reported:
-    type: boolean
-    description: Whether a check reports the age of a query as critical.
-    from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && e.fields.state == 'critical' && e.fields.output.matches(
-      '(?i)(long|slow|oldest).*(quer|statement)[^|]*[ =(][1-9][0-9.]* ?(s\\b|sec|min|h)'))
-    default: false
-  reported_seconds:
-    type: duration
-    description: If a check reports them, how long the oldest queries from before the incident may run.
-    default: 1m
-    min: 1
-    max: 604800
+  reported: { obsolete: true }
+  reported_seconds: { obsolete: true }
 
 diagnose:
   - use: postgres_long_queries
     name: query_runs_too_long
     with:
       seconds: ${params.query_seconds}
-      oldest_seconds: "${params.reported ? params.reported_seconds : params.query_seconds}"
       spare: ${params.spare_applications}
       writers: ${params.writers_too}
     measures: true
@@ -79,7 +67,6 @@ pre_execution_checks:
     name: long_queries
     with:
       seconds: ${params.query_seconds}
-      oldest_seconds: "${params.reported ? params.reported_seconds : params.query_seconds}"
       spare: ${params.spare_applications}
       writers: ${params.writers_too}
 

@@ -45,9 +45,8 @@ parameters:
   slots: { type: text, default: ".", description: A regular expression for the slots that may be dropped. }
   pressing:
     type: boolean
-    description: Whether a check reports WAL or slots, or the disk fills. The oldest slot may then keep 2 segments.
+    description: Whether WAL is filling the disk. The oldest slot may then keep 2 segments.
     from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)slot|[^a-z]wal[^a-z]')) ||
       ['system.disk_', 'wal_size'].all(m, incident.anomalies.exists(a, a.metric.contains(m)))
     default: false
   user:

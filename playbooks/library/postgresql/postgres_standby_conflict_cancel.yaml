@@ -48,7 +48,7 @@ parameters:
   spare_applications:
     type: text
     description: A regular expression for application names to leave alone.
-    default: "^(hale|pg_dump|pg_dumpall|pg_basebackup|pgbackrest|barman)"
+    from: sparedSessions('postgresql')
 
 diagnose:
   - { use: postgres_replay_waits, name: replay_waits_for_a_session, measures: true }

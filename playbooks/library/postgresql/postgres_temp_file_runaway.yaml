@@ -44,7 +44,7 @@ parameters:
   spare_applications:
     type: text
     description: A regular expression for application names to leave alone.
-    default: "^(hale|pg_dump|pg_dumpall|pg_restore|pgbackrest|barman)"
+    from: sparedSessions('postgresql')
 
 diagnose:
   - use: postgres_temp_file_sessions

@@ -41,16 +41,9 @@ parameters:
     max: 1000000000000
   reported:
     type: boolean
-    description: Whether a check reports dead rows. They may be in another database than Hale's.
-    from: incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)dead.(row|tup)|bloat'))
+    description: Whether to vacuum the database with the most updates if Hale's own database has no bloat.
     default: false
-  freeze:
-    type: boolean
-    description: Whether a check reports the age of transaction IDs.
-    from: >-
-      incident.events.exists(e, e.kind == 'check_failed' &&
-      e.message.matches('(?i)wraparound|frozenxid|xid.age|transaction.id.age'))
-    default: false
+  freeze: { type: boolean, default: false, description: Whether to freeze rows before `autovacuum_freeze_max_age`. }
   user:
     type: text
     description: The system user that the server runs as.

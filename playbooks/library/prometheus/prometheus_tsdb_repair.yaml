@@ -53,12 +53,11 @@ parameters:
     pattern: /[A-Za-z0-9_.-]+/[A-Za-z0-9_./-]+
   damaged:
     type: text
-    description: The part to move aside. Of the blocks, only those whose index or metadata is missing or blank.
-    from: >-
-      incident.events.exists(e, e.message.matches('opening storage failed.*block')) ? 'blocks' :
-      incident.events.exists(e, e.message.contains('wal/')) ? 'wal' : 'chunks_head'
-    default: chunks_head
-    one_of: [chunks_head, wal, blocks]
+    description: >-
+      The part to move aside. `blocks` are those whose index or metadata is missing or blank. `auto` takes these if
+      there are any, and otherwise the head chunks.
+    default: auto
+    one_of: [auto, chunks_head, wal, blocks]
   torn: { obsolete: true }
 
 target:
@@ -112,10 +111,16 @@ pre_execution_checks:
     select: item.directory
   - name: damage
     type: value
-    verified: The log only chooses among fixed places in the data directory.
     values:
       blocks: (checks.incomplete.items + checks.blank.items).distinct()
-      paths: "params.damaged == 'blocks' ? result.blocks : [params.data + '/' + params.damaged]"
+      part: "params.damaged != 'auto' ? params.damaged : size(result.blocks) > 0 ? 'blocks' : 'chunks_head'"
+      paths: "result.part == 'blocks' ? result.blocks : [params.data + '/' + result.part]"
+  - name: log_blames_no_other_part
+    type: condition
+    when: params.damaged == 'auto' && checks.damage.part == 'chunks_head'
+    condition: "!incident.events.exists(e, e.message.matches('opening storage failed.*block|wal/'))"
+    fail_action: escalate
+    reason: Moving the WAL loses samples, so an operator must choose it with `damaged`.
   - name: damaged
     type: inspect
     source: files

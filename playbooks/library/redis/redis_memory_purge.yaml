@@ -39,11 +39,7 @@ parameters:
     default: volatile-ttl
     one_of: [keep, volatile-ttl, volatile-lru, volatile-lfu, allkeys-lru]
   expire_effort: { type: integer, default: 10, min: 1, max: 10, description: The temporary `active-expire-effort`. }
-  reported:
-    type: boolean
-    description: Whether a check or log reports a lack of memory.
-    from: incident.events.exists(e, e.message.matches('(?i)memory|OOM'))
-    default: false
+  reported: { type: boolean, default: false, description: Whether to purge a server that is not short of memory. }
   whose_memory_it_is: { obsolete: true }
 
 target: { redis_connect: "${params.connect}" }

@@ -27,9 +27,6 @@ parameters:
   silent_seconds:
     type: integer
     description: How long the link may be silent. An idle master sends a ping every 10 s by default.
-    from: >-
-      incident.events.exists(e, e.kind == 'check_failed' && e.message.matches('(?i)master|repl|link|lag|behind|stale'))
-      ? 3 : 30
     default: 30
     min: 1
 

@@ -27,27 +27,33 @@ metadata:
 
 parameters:
   connect: { type: text_list, from: service.redis_connect, default: [], description: The options of redis-cli. }
-  reported:
-    type: boolean
-    description: Whether a check reports that the saved data is outdated.
-    from: >-
-      incident.events.exists(e, e.kind == 'check_failed' &&
-      e.message.matches('(?i)snapshot|rdb|save|dump|persist|aof|rewrite'))
-    default: false
+  unsaved_changes: { type: integer, default: 10000, min: 1, description: The number of changes that needs a snapshot. }
+  unsaved_seconds: { type: duration, default: 1h, min: 1, description: The age at which a snapshot is outdated. }
+  reported: { type: boolean, default: false, description: Whether to save any change regardless of limits and checks. }
 
 target: { redis_connect: "${params.connect}" }
 diagnose:
+  - name: check_is_about_persistence
+    type: condition
+    condition: >-
+      params.reported || incident.events.exists(e,
+      e.kind == 'check_failed' && e.message.matches('(?i)snapshot|rdb|save|dump|persist|aof|rewrite')) ? null : false
   - name: save_is_overdue
     type: redis_command
     argv: [INFO, persistence]
     expect: >-
-      params.reported && result.info.rdb_last_bgsave_status == 'ok' &&
+      result.info.rdb_last_bgsave_status == 'ok' &&
       (result.info.rdb_changes_since_last_save > 0 || result.info.aof_last_bgrewrite_status == 'err')
   - use: redis_is_ready
 
 pre_execution_checks:
   - use: severity_warrants_action
-  - { name: save_is_requested, type: condition, condition: params.reported }
+  - name: save_is_requested
+    type: condition
+    condition: >-
+      params.reported || incident.events.exists(e,
+      e.kind == 'check_failed' && e.message.matches('(?i)snapshot|rdb|save|dump|persist|aof|rewrite'))
+    reason: A server whose snapshots no check watches may be a cache that is not meant to save.
   - { name: server, type: redis_command, argv: [INFO, all], fail_action: escalate }
   - name: state
     type: value
@@ -57,6 +63,16 @@ pre_execution_checks:
       is_healthy: checks.server.info.rdb_last_bgsave_status == 'ok' && checks.server.info.aof_last_write_status == 'ok'
       is_idle: "['loading', 'rdb_bgsave_in_progress', 'aof_rewrite_in_progress'].all(f, checks.server.info[f] == 0)"
     expect: result.is_due && result.is_healthy && result.is_idle
+  - name: limit_is_exceeded
+    type: value
+    values:
+      changes: checks.server.info.rdb_changes_since_last_save
+      age: checks.server.info.?server_time_usec.orValue(0) / 1000000 - checks.server.info.rdb_last_save_time
+    expect: >-
+      params.reported || checks.state.rewrite ||
+      result.changes >= params.unsaved_changes || result.age >= params.unsaved_seconds
+    fail_action: escalate
+    reason: The snapshot is within `unsaved_changes` and `unsaved_seconds`.
   - name: was_not_flushed
     type: condition
     condition: >-

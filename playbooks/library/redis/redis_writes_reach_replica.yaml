@@ -21,17 +21,13 @@ metadata:
 
 parameters:
   connect: { type: text_list, from: service.redis_connect, default: [], description: The options of redis-cli. }
-  refuses_writes:
-    type: boolean
-    description: Whether a check or log reports that writes are refused.
-    from: incident.events.exists(e, e.message.matches('(?i)read.?only'))
-    default: false
+  refuses_writes: { obsolete: true }
 
 target: { redis_connect: "${params.connect}" }
 diagnose:
   - name: fault_is_not_the_link
     type: redis_command
-    when: "!params.refuses_writes"
+    when: "!incident.events.exists(e, e.message.matches('(?i)read.?only'))"
     argv: [INFO, replication]
     expect: >-
       result.info.?master_link_status.orValue('') == 'down' || incident.events.exists(e,

@@ -95,12 +95,10 @@ pre_execution_checks:
     type: value
     values:
       path: checks.unmounted.items[0]
-      is_named: >-
-        incident.events.exists(e, e.message.matches('(^|[^\\w.@/-])' + result.path.quoteRegex() + '([^\\w@-]|$)'))
   - { name: mount_unit, type: command, argv: [systemd-escape, --path, --suffix=mount, "${checks.mount_point.path}"] }
   - name: was_just_unmounted
     type: journal
-    when: params.path == '' && !checks.mount_point.is_named
+    when: params.path == ''
     unit: ${checks.mount_unit.stdout}
     pattern: Deactivated successfully|Succeeded
     expect: result.count > 0

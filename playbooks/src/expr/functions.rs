@@ -3,6 +3,7 @@
 use super::{to_cel, to_json};
 use cel::extractors::This;
 use cel::{Context, DeclarationError, ExecutionError, IdedExpr, Value as Cel};
+use hale_model::sessions::{SPARED_MYSQL_USERS, SPARED_POSTGRESQL_APPLICATIONS};
 use regex::{Captures, Regex};
 use serde_json::Value;
 use std::cmp::Ordering;
@@ -26,7 +27,7 @@ pub(super) const WITH_PATTERN: [&str; 3] = ["matches", "capture", "captures"];
 
 /// The functions, without operators and the macros `has`, `all`, `exists`, `exists_one`, `map` and
 /// `filter`.
-pub(super) const KNOWN: [&str; 41] = [
+pub(super) const KNOWN: [&str; 42] = [
     "basename",
     "bool",
     "bytes",
@@ -59,6 +60,7 @@ pub(super) const KNOWN: [&str; 41] = [
     "quoteRegex",
     "replace",
     "size",
+    "sparedSessions",
     "split",
     "startsWith",
     "string",
@@ -121,6 +123,13 @@ pub(super) fn define(context: &mut Context<'_, '_>) -> Result<(), DeclarationErr
     context.add_function("json", |This(text): This<Text>| -> Outcome {
         let value = serde_json::from_str(&text).map_err(|e| error("json", e))?;
         Ok(to_cel(&value))
+    })?;
+    context.add_function("sparedSessions", |This(product): This<Text>| -> Outcome {
+        match product.as_str() {
+            "postgresql" => Ok(string(SPARED_POSTGRESQL_APPLICATIONS)),
+            "mysql" => Ok(string(SPARED_MYSQL_USERS)),
+            _ => Err(error("sparedSessions", "expected 'postgresql' or 'mysql'")),
+        }
     })?;
     context.add_function("join", join)?;
     context.add_function("distinct", distinct)?;

@@ -15,3 +15,4 @@ mod safety;
 mod scripts;
 mod settle;
 mod testing;
+mod thresholds;
