@@ -1,3 +1,4 @@
+# For custom playbooks only. Built-in ones use `sql_query` with `as_owner`.
 summary: Run a statement with `psql`, as the target's `user` and with its `psql_connect` options.
 parameters:
   sql: { type: text, description: The statement. Any name in it must be validated or quoted by the server. }

@@ -14,7 +14,7 @@ use std::pin::Pin;
 /// # Errors
 /// Fails if this process cannot change its user ID, or if an account's link leads to a socket that
 /// the account could not use.
-pub async fn as_owner<T: Send + 'static>(
+pub(crate) async fn as_owner<T: Send + 'static>(
     socket: &Path,
     connect: Pin<Box<dyn Future<Output = T> + Send>>,
 ) -> io::Result<T> {

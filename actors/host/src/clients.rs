@@ -4,6 +4,7 @@ pub mod mysql;
 pub mod postgres;
 pub mod redis;
 
+use crate::ReadError;
 use crate::facts::Target;
 use hale_model::port::{Port, port};
 use hale_model::{ServiceName, products};
@@ -18,7 +19,7 @@ pub const MAX_RESULT_BYTES: usize = 256 << 10;
 const MAX_MESSAGE_CHARS: usize = 500;
 
 /// Returns a secret's value by its name.
-pub type Secrets = Port<String, Result<String, String>>;
+pub type Secrets = Port<String, Result<String, ReadError>>;
 
 /// The configuration of a node's clients.
 #[derive(Debug, Clone, Default)]
@@ -54,7 +55,8 @@ pub struct Clients {
 
 impl Default for Clients {
     fn default() -> Self {
-        let none = port(|_: String| async { Err("no secrets are configured".to_owned()) });
+        let none =
+            port(|_: String| async { Err(ReadError::Absent("no secrets are configured".into())) });
         Self::new(Settings::default(), none)
     }
 }
@@ -132,6 +134,13 @@ pub enum Error {
     /// A stop request ended it.
     #[error("interrupted")]
     Interrupted,
+}
+
+/// A failure to read a setting or the host shows nothing about the server.
+impl From<ReadError> for Error {
+    fn from(error: ReadError) -> Self {
+        Self::Connect(Refusal::Unknown, error.to_string())
+    }
 }
 
 /// The result of an SQL statement.

@@ -34,7 +34,7 @@ parameters:
     pattern: "[a-z_][a-z0-9_-]*"
   connect:
     type: text_list
-    description: The options with which psql reaches the server as that user.
+    description: The local server's socket directory, port and role, as options of psql.
     from: "has(service.psql_connect) ? service.psql_connect : ['-p', string(service.port)]"
     default: []
   state: { obsolete: true }
@@ -44,11 +44,11 @@ target: { user: "${params.owner}", psql_connect: "${params.connect}" }
 
 # Only a superuser may read the rules and the times of the files.
 diagnose:
-  - use: postgres_psql
-    name: rules_changed_since_reload
-    with:
-      sql: SELECT modification > pg_conf_load_time() FROM pg_stat_file(current_setting('hba_file'))
-      prints: ^t$
+  - name: rules_changed_since_reload
+    type: sql_query
+    as_owner: true
+    query: SELECT 1 FROM pg_stat_file(current_setting('hba_file')) WHERE modification > pg_conf_load_time()
+    expect: result.row_count == 1
     measures: true
     timeout: 3500ms
 
@@ -62,52 +62,55 @@ pre_execution_checks:
       database: result.line.capture(' database "([A-Za-z0-9_-]+)"')
     expect: result.user != '' && result.database != ''
     fail_action: escalate
-  - use: postgres_psql
-    name: edit_is_finished
-    with:
-      sql: SELECT modification < now() - interval '10s' FROM pg_stat_file(current_setting('hba_file'))
-      prints: ^t$
+  - name: edit_is_finished
+    type: sql_query
+    as_owner: true
+    query: SELECT 1 FROM pg_stat_file(current_setting('hba_file')) WHERE modification < now() - interval '10s'
+    expect: result.row_count == 1
     fail_action: wait
     max_wait: 30s
-  - use: postgres_psql
-    name: rules_are_not_loaded
-    with:
-      sql: SELECT modification > pg_conf_load_time() FROM pg_stat_file(current_setting('hba_file'))
-      prints: ^t$
-  - use: postgres_psql
-    name: config_is_valid
-    with:
-      sql: SELECT count(error) FROM pg_hba_file_rules UNION SELECT count(error) FROM pg_file_settings
-      prints: ^0$
+  - name: rules_are_not_loaded
+    type: sql_query
+    as_owner: true
+    query: SELECT 1 FROM pg_stat_file(current_setting('hba_file')) WHERE modification > pg_conf_load_time()
+    expect: result.row_count == 1
+  - name: config_is_valid
+    type: sql_query
+    as_owner: true
+    query: SELECT count(error) AS errors FROM pg_hba_file_rules UNION SELECT count(error) FROM pg_file_settings
+    expect: result.rows.all(r, r.errors == 0)
     fail_action: escalate
-  - use: postgres_psql
-    name: settings_are_unchanged
-    with:
-      sql: SELECT count(*) FROM pg_file_settings, pg_stat_file(sourcefile) WHERE modification > pg_conf_load_time()
-      prints: ^0$
+  - name: settings_are_unchanged
+    type: sql_query
+    as_owner: true
+    query: SELECT 1 FROM pg_file_settings, pg_stat_file(sourcefile) WHERE modification > pg_conf_load_time()
+    expect: result.row_count == 0
     fail_action: escalate
     reason: A reload would also apply settings that may be meant for later.
   - name: rules_admit_the_client
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, psql, -XqAtw, "${params.connect}", --dbname=postgres,
-      "--set=users={all,${checks.refused.user}}", "--set=databases={all,${checks.refused.database}}"]
-    env: { PGOPTIONS: -c search_path=pg_catalog }
-    stdin: >-
+    type: sql_query
+    as_owner: true
+    query: >
       SELECT line_number FROM pg_hba_file_rules
-      WHERE type <> 'local' AND auth_method <> 'reject' AND user_name && :'users' AND database && :'databases'
-    expect: result.stdout.trim() != ''
+      WHERE type <> 'local' AND auth_method <> 'reject' AND user_name && $1 AND database && $2
+    bind: ["${['all', checks.refused.user]}", "${['all', checks.refused.database]}"]
+    expect: result.row_count > 0
     fail_action: escalate
     reason: A reload does not help a client that the new rules refuse too.
 
 steps:
-  - { use: postgres_psql, name: reload, with: { sql: SELECT pg_reload_conf(), prints: ^t$ } }
+  - name: reload
+    type: sql_query
+    as_owner: true
+    query: SELECT 1 WHERE pg_reload_conf()
+    expect: result.row_count == 1
 
 verification:
-  - use: postgres_psql
-    name: rules_are_loaded
-    with:
-      sql: SELECT modification <= pg_conf_load_time() FROM pg_stat_file(current_setting('hba_file'))
-      prints: ^t$
+  - name: rules_are_loaded
+    type: sql_query
+    as_owner: true
+    query: SELECT 1 FROM pg_stat_file(current_setting('hba_file')) WHERE modification <= pg_conf_load_time()
+    expect: result.row_count == 1
     retries: 10
   - use: check_passes
 

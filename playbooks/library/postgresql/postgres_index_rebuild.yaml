@@ -34,7 +34,7 @@ parameters:
     pattern: "[a-z_][a-z0-9_-]*"
   connect:
     type: text_list
-    description: The options with which psql reaches the server as that user.
+    description: The local server's socket directory, port and role, as options of psql.
     from: "has(service.psql_connect) ? service.psql_connect : ['-p', string(service.port)]"
     default: []
   told:
@@ -49,10 +49,12 @@ target: { user: "${params.owner}", psql_connect: "${params.connect}" }
 
 diagnose:
   - { name: index_is_named, type: condition, when: "params.told == ''", condition: "params.told != ''" }
-  - use: postgres_psql
-    name: is_primary
+  - name: is_primary
+    type: sql_query
     when: params.told != ''
-    with: { sql: SELECT pg_is_in_recovery(), prints: ^f$ }
+    as_owner: true
+    query: SELECT 1 WHERE NOT pg_is_in_recovery()
+    expect: result.row_count == 1
     timeout: 3500ms
     reason: A standby gets its indexes from its primary.
 
@@ -71,25 +73,28 @@ pre_execution_checks:
       index: params.told.capture('index "([A-Za-z0-9_]+)" contains ')
     expect: result.index != ''
     fail_action: escalate
-  - use: postgres_psql
-    name: database
-    with:
-      sql: SELECT datname FROM pg_stat_database WHERE datname ~ '^[\w-]+$' ORDER BY xact_rollback DESC LIMIT 1
+  - name: database
+    type: sql_query
+    as_owner: true
+    query: SELECT datname FROM pg_stat_database WHERE datid <> 0 ORDER BY xact_rollback DESC LIMIT 1
     fail_action: escalate
     reason: The failing statements are most likely in the database with the most rollbacks.
-  - use: postgres_psql
-    name: lookup
-    with:
-      database: ${checks.database.stdout}
-      sql: SELECT oid::regclass, pg_relation_size(oid) FROM pg_class WHERE relname = '${checks.reported.index}'
-      prints: '^[\w"]+\.[\w"]+\|\d+$'
+  - name: lookup
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.database.rows[0].datname}
+    query: >
+      SELECT format('%s.%I', relnamespace::regnamespace, relname) AS name, pg_relation_size(oid) AS bytes
+      FROM pg_class WHERE relname = $1
+    bind: ["${checks.reported.index}"]
+    expect: result.row_count == 1
     fail_action: escalate
     reason: The name must be unique in the database.
   - name: index
     type: value
     values:
-      name: checks.lookup.stdout.split('|')[0]
-      bytes: int(checks.lookup.stdout.split('|')[1])
+      name: checks.lookup.rows[0].name
+      bytes: checks.lookup.rows[0].bytes
     expect: "!result.name.matches('^(pg_|information_schema)')"
     fail_action: escalate
     reason: System and temporary indexes are left to an operator.
@@ -100,18 +105,24 @@ pre_execution_checks:
     fail_action: escalate
 
 steps:
-  - use: postgres_psql
-    name: rebuild_index
-    with: { database: "${checks.database.stdout}", sql: "REINDEX INDEX CONCURRENTLY ${checks.index.name}" }
+  - name: rebuild_index
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.database.rows[0].datname}
+    writes: true
+    generates: true
+    query: SELECT format('REINDEX INDEX CONCURRENTLY %s', $1::regclass) AS statement
+    bind: ["${checks.index.name}"]
     timeout: 1h
     reason: If this fails, the old index remains, and an invalid one with the suffix `_ccnew` may have to be dropped.
 
 verification:
-  - use: postgres_psql
-    name: index_is_valid
-    with:
-      database: ${checks.database.stdout}
-      sql: SELECT indisvalid FROM pg_index WHERE indexrelid = '${checks.index.name}'::regclass
-      prints: ^t$
+  - name: index_is_valid
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.database.rows[0].datname}
+    query: SELECT 1 FROM pg_index WHERE indexrelid = $1::regclass AND indisvalid
+    bind: ["${checks.index.name}"]
+    expect: result.row_count == 1
 
 no_rollback_reason: The new index is built from the table, and the damaged one is of no use.

@@ -30,9 +30,9 @@ metadata:
 parameters:
   client:
     type: text_list
-    description: The options with which psql reaches the server as a superuser or the transaction's owner.
+    description: Options of psql for another login than that of the local server's account.
     from: service.psql_connect
-    default: [-d, postgres]
+    default: []
   older_than: { type: duration, default: 1h, min: 10, max: 31536000, description: The age of an orphaned transaction. }
 
 diagnose:
@@ -52,11 +52,23 @@ pre_execution_checks:
       WHERE prepared < now() - make_interval(secs => $1) ORDER BY prepared LIMIT 1
     bind: ["${params.older_than}"]
     expect: result.row_count == 1 && result.rows[0].database.matches('^[A-Za-z0-9_.-]+$')
+  - { use: postgres_psql_reaches_server, when: "params.client == []" }
 
+# The statement takes no parameters and must run in the transaction's database.
 steps:
-  # The statement takes no parameters and must run in the transaction's database, so it needs psql.
+  - name: roll_back_as_superuser
+    type: sql_query
+    when: params.client == []
+    as_owner: true
+    port: ${checks.server.rows[0].port}
+    dbname: ${checks.oldest.rows[0].database}
+    writes: true
+    generates: true
+    query: SELECT format('ROLLBACK PREPARED %L', $1::text) AS statement
+    bind: ["${checks.oldest.rows[0].gid}"]
   - name: roll_back_transaction
     type: command
+    when: params.client != []
     argv: [psql, -Xw, "${params.client}", "--dbname=${checks.oldest.rows[0].database}",
       -c, "ROLLBACK PREPARED ${checks.oldest.rows[0].literal}"]
 

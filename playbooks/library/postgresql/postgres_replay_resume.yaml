@@ -103,11 +103,13 @@ steps:
     when: checks.pause.rows[0].may_resume
     reverses: WAL replay was paused
     query: SELECT pg_wal_replay_resume()
-  - use: postgres_psql
-    name: resume_as_superuser
+  - name: resume_as_superuser
+    type: sql_query
     when: "!checks.pause.rows[0].may_resume"
     reverses: WAL replay was paused
-    with: { sql: SELECT pg_wal_replay_resume(), options: ["--port=${checks.server.rows[0].port}"] }
+    as_owner: true
+    port: ${checks.server.rows[0].port}
+    query: SELECT pg_wal_replay_resume()
 
 verification:
   - { name: replay_runs, type: sql_query, query: SELECT 1 WHERE pg_is_wal_replay_paused(), expect_rows: 0, hold: 2s }
@@ -121,8 +123,10 @@ rollback:
     when: checks.pause.rows[0].may_resume
     undoes: resume_replay
     query: SELECT pg_wal_replay_pause()
-  - use: postgres_psql
-    name: pause_as_superuser
+  - name: pause_as_superuser
+    type: sql_query
     when: "!checks.pause.rows[0].may_resume"
     undoes: resume_as_superuser
-    with: { sql: SELECT pg_wal_replay_pause(), options: ["--port=${checks.server.rows[0].port}"] }
+    as_owner: true
+    port: ${checks.server.rows[0].port}
+    query: SELECT pg_wal_replay_pause()

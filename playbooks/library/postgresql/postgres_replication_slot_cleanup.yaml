@@ -98,12 +98,20 @@ steps:
     timeout: 4m
     fail_action: warn
     reason: Without the privilege, the next scheduled checkpoint removes the files.
-  - use: postgres_psql
-    name: drop_slots_as_superuser
+  # Neither statement needs `writes`, which a standby would refuse.
+  - name: drop_slots_as_superuser
+    type: sql_query
     when: "!checks.role.rows[0].may_drop"
-    with:
-      sql: SELECT pg_drop_replication_slot(name) FROM unnest(string_to_array(:'slots', ',')) AS name; CHECKPOINT
-      options: ["--port=${checks.server.rows[0].port}", "--set=slots=${checks.slots.names.join(',')}"]
+    as_owner: true
+    port: ${checks.server.rows[0].port}
+    query: SELECT pg_drop_replication_slot(name) FROM unnest($1::text[]) AS name
+    bind: ["${checks.slots.names}"]
+  - name: checkpoint_as_superuser
+    type: sql_query
+    when: "!checks.role.rows[0].may_drop"
+    as_owner: true
+    port: ${checks.server.rows[0].port}
+    query: CHECKPOINT
     timeout: 4m
 
 verification:

@@ -32,7 +32,7 @@ parameters:
     pattern: "[a-z_][a-z0-9_-]*"
   connect:
     type: text_list
-    description: The options with which psql reaches the server as that user.
+    description: The local server's socket directory, port and role, as options of psql.
     from: "has(service.psql_connect) ? service.psql_connect : ['-p', string(service.port)]"
     default: []
   behind: { obsolete: true }
@@ -54,80 +54,70 @@ pre_execution_checks:
       lines: incident.events.map(e, e.message).filter(m, m.contains('violates unique constraint'))
       key: result.lines[0].capture('violates unique constraint "([A-Za-z0-9_]+)"')
     expect: result.key != ''
-  - use: postgres_psql
-    name: database
-    with:
-      sql: SELECT datname FROM pg_stat_database WHERE datname ~ '^[\w-]+$' ORDER BY xact_rollback DESC LIMIT 1
+  - name: database
+    type: sql_query
+    as_owner: true
+    query: SELECT datname FROM pg_stat_database WHERE datid <> 0 ORDER BY xact_rollback DESC LIMIT 1
     fail_action: escalate
     reason: The failing statements are most likely in the database with the most rollbacks.
   - name: key
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, psql, -XqAtw, "${params.connect}",
-      "--dbname=${checks.database.stdout}", "--set=key=${checks.reported.key}"]
-    env: { PGOPTIONS: -c search_path=pg_catalog }
-    stdin: >-
-      SELECT conrelid::regclass, attname FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid
-      WHERE conname = :'key' AND conkey = ARRAY[attnum] AND atttypid IN (20, 21, 23)
-    expect: result.stdout.matches('^[\\w."]+[|]\\w+$')
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.database.rows[0].datname}
+    query: >
+      SELECT conrelid::regclass::text AS table, attname AS column, seqrelid::regclass::text AS sequence, seqmax::text
+      FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND conkey = ARRAY[attnum]
+      LEFT JOIN pg_sequence ON seqrelid = pg_get_serial_sequence(conrelid::regclass::text, attname)::regclass
+        AND seqincrement = 1 AND NOT seqcycle
+      WHERE conname = $1 AND atttypid IN (20, 21, 23)
+    bind: ["${checks.reported.key}"]
+    expect: result.row_count == 1 && result.rows[0].sequence != null
     fail_action: escalate
-    reason: The key must be one column of the type bigint, smallint or integer.
-  - name: column
-    type: value
-    values: { table: "checks.key.stdout.split('|')[0]", name: "checks.key.stdout.split('|')[1]" }
-  - name: owned
-    type: command
-    argv: [runuser, -u, "${params.owner}", --, psql, -XqAtw, "${params.connect}", "--dbname=${checks.database.stdout}",
-      "--set=table=${checks.column.table}", "--set=column=${checks.column.name}"]
-    env: { PGOPTIONS: -c search_path=pg_catalog }
-    stdin: >-
-      SELECT seqrelid::regclass, seqmax FROM pg_sequence
-      WHERE seqrelid = pg_get_serial_sequence(:'table', :'column')::regclass AND seqincrement = 1 AND NOT seqcycle
-    expect: result.stdout.matches('^[\\w."]+[|]\\d+$')
-    fail_action: escalate
-    reason: Without a plain ascending sequence, the application chooses the keys.
-  - name: sequence
-    type: value
-    values: { name: "checks.owned.stdout.split('|')[0]", limit: "int(checks.owned.stdout.split('|')[1])" }
-  - use: postgres_psql
-    name: next
-    with:
-      database: ${checks.database.stdout}
-      sql: SELECT last_value + is_called::int FROM ${checks.sequence.name}
-    fail_action: escalate
-  - use: postgres_psql
-    name: rows_ahead
-    with:
-      database: ${checks.database.stdout}
-      options: ["--set=c=${checks.column.name}", "--set=next=${checks.next.stdout}"]
-      sql: SELECT min(:"c"), max(:"c"), count(*) FROM ${checks.column.table} WHERE :"c" >= :next
-      prints: ^\d+\|\d+\|\d+$
+    reason: Unless the key is one integer column with a plain ascending sequence, the application chooses it.
+  - name: rows_ahead
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.database.rows[0].datname}
+    generates: true
+    query: >
+      SELECT format('SELECT s.next, min(t.%I) AS lowest, max(t.%1$I) AS highest, count(*) AS taken
+        FROM %s t, (SELECT last_value + is_called::int AS next FROM %s) s WHERE t.%1$I >= s.next GROUP BY s.next',
+        $1::text, $2::regclass, $3::regclass) AS statement
+    bind: ["${checks.key.rows[0].column}", "${checks.key.rows[0].table}", "${checks.key.rows[0].sequence}"]
+    expect: result.row_count == 1
     reason: If no row is ahead of the sequence, the duplicates have another cause.
   - name: taken
     type: value
     values:
-      numbers: checks.rows_ahead.stdout.split('|').map(n, int(n))
-      highest: result.numbers[1]
-      includes_next: result.numbers[0] == int(checks.next.stdout)
-      is_dense: result.numbers[2] * 2 > result.highest - result.numbers[0]
-    expect: result.includes_next && result.is_dense && result.highest < checks.sequence.limit / 10 * 9
+      ahead: checks.rows_ahead.rows[0]
+      highest: result.ahead.highest
+      includes_next: result.ahead.lowest == result.ahead.next
+      is_dense: result.ahead.taken * 2 > result.highest - result.ahead.lowest
+    expect: result.includes_next && result.is_dense && result.highest < int(checks.key.rows[0].seqmax) / 10 * 9
     fail_action: escalate
     reason: A few rows with very high numbers would use up the sequence.
 
 steps:
-  - use: postgres_psql
-    name: advance_sequence
-    with:
-      database: ${checks.database.stdout}
-      options: ["--set=sequence=${checks.sequence.name}"]
-      sql: SELECT setval(:'sequence', greatest(last_value, ${checks.taken.highest})) FROM :sequence
+  - name: advance_sequence
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.database.rows[0].datname}
+    writes: true
+    generates: true
+    query: >
+      SELECT format('SELECT setval(%L, greatest(last_value, %s)) FROM %1$s', $1::regclass, $2::bigint) AS statement
+    bind: ["${checks.key.rows[0].sequence}", "${checks.taken.highest}"]
 
 verification:
-  - use: postgres_psql
-    name: sequence_is_ahead
-    with:
-      database: ${checks.database.stdout}
-      options: ["--set=c=${checks.column.name}", "--set=sequence=${checks.sequence.name}"]
-      sql: SELECT max(:"c") <= (SELECT last_value FROM :sequence) FROM ${checks.column.table}
-      prints: ^t$
+  - name: sequence_is_ahead
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.database.rows[0].datname}
+    generates: true
+    query: >
+      SELECT format('SELECT max(%I) <= (SELECT last_value FROM %3$s) AS is_ahead FROM %2$s',
+        $1::text, $2::regclass, $3::regclass) AS statement
+    bind: ["${checks.key.rows[0].column}", "${checks.key.rows[0].table}", "${checks.key.rows[0].sequence}"]
+    expect: result.rows[0].is_ahead
 
 no_rollback_reason: A sequence that was set back would issue numbers that are already taken.

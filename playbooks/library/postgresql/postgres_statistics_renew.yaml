@@ -35,7 +35,7 @@ metadata:
 parameters:
   connect:
     type: text_list
-    description: The options with which psql reaches the server.
+    description: The local server's socket directory, port and role, as options of psql.
     from: "['-p', string(service.port)]"
     default: [-p, "5432"]
   user:
@@ -50,14 +50,11 @@ target: { user: "${params.user}", psql_connect: "${params.connect}" }
 # A table counts as changed if 1,000 rows and a fifth of its size were modified since it was analyzed.
 diagnose:
   - name: busiest_database_has_a_changed_table
-    type: command
-    argv: [runuser, -u, "${params.user}", --, psql, -XqAtw, --set=ON_ERROR_STOP=1, "${params.connect}"]
-    env: { PGOPTIONS: -c search_path=pg_catalog }
-    stdin: |-
-      SELECT datname FROM pg_stat_database WHERE datname ~ '^\w+$' ORDER BY tup_inserted+tup_updated DESC LIMIT 1 \gset
-      \c :datname
-      SELECT max(n_mod_since_analyze - n_live_tup/5) FROM pg_stat_user_tables
-    expect: result.stdout != '' && int(result.stdout) > 1000
+    type: sql_query
+    as_owner: true
+    dbname: ${facts.postgres.busiest_database}
+    query: SELECT relid FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5
+    expect: result.row_count > 0
     timeout: 3500ms
   - name: slowness_is_observed
     type: condition
@@ -81,27 +78,32 @@ pre_execution_checks:
     type: condition
     condition: incident.events.exists(e, e.kind == 'check_failed') || has(service.health_url)
     fail_action: escalate
-  - use: postgres_psql
-    name: busiest
-    with:
-      sql: SELECT datname FROM pg_stat_database WHERE datname ~ '^\w+$' ORDER BY tup_inserted + tup_updated DESC LIMIT 1
-      prints: ^\w+$
+  - name: busiest
+    type: sql_query
+    as_owner: true
+    query: >
+      SELECT datname FROM pg_stat_database WHERE datname !~ '^template[01]$'
+      ORDER BY tup_inserted + tup_updated DESC LIMIT 1
     fail_action: escalate
-  - use: postgres_psql
-    name: tables
-    with:
-      database: ${checks.busiest.stdout}
-      sql: SELECT relid::regclass FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5
-      prints: \S
+  - name: tables
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.busiest.rows[0].datname}
+    query: >
+      SELECT relid::regclass::text AS name FROM pg_stat_user_tables WHERE n_mod_since_analyze > 1000 + n_live_tup / 5
+    expect: result.row_count > 0
     fail_action: escalate
     reason: If the statistics are current, something else is slow.
 
 steps:
-  - use: postgres_psql
-    name: analyze_tables
-    with:
-      database: ${checks.busiest.stdout}
-      sql: ANALYZE (SKIP_LOCKED) ${checks.tables.stdout.lines().join(',')}
+  - name: analyze_tables
+    type: sql_query
+    as_owner: true
+    dbname: ${checks.busiest.rows[0].datname}
+    writes: true
+    generates: true
+    query: SELECT format('ANALYZE (SKIP_LOCKED) %s', unnest($1::regclass[])) AS statement
+    bind: ["${checks.tables.rows.map(t, t.name)}"]
     timeout: 15m
 
 verification:

@@ -83,7 +83,6 @@ pre_execution_checks:
       state: checks.before.rows[0]
       freeze: params.freeze || result.state.is_old
       as_superuser: "!result.state.may_vacuum || params.freeze"
-    expect: result.state.database.matches('^[A-Za-z0-9_.-]+$')
   - { use: postgres_psql_reaches_server, when: checks.plan.as_superuser }
 
 # A plain VACUUM takes no lock that readers or writers wait for.
@@ -94,15 +93,18 @@ steps:
     writes: true
     query: VACUUM (ANALYZE, SKIP_LOCKED)
     timeout: 1h
-  - use: postgres_psql
-    name: vacuum_as_superuser
+  - name: vacuum_as_superuser
+    type: sql_query
     when: checks.plan.as_superuser
-    with:
-      database: ${checks.plan.state.database}
-      options: ["--port=${checks.server.rows[0].port}", "--set=n=${params.dead_rows}"]
-      sql: >-
-        SELECT 'VACUUM (ANALYZE, SKIP_LOCKED) ' || relid::regclass
-        FROM pg_stat_user_tables WHERE n_dead_tup >= :n \gexec
+    as_owner: true
+    port: ${checks.server.rows[0].port}
+    dbname: ${checks.plan.state.database}
+    writes: true
+    generates: true
+    query: >
+      SELECT format('VACUUM (ANALYZE, SKIP_LOCKED) %s', relid::regclass) AS statement
+      FROM pg_stat_user_tables WHERE n_dead_tup >= $1 ORDER BY n_dead_tup DESC LIMIT 1000
+    bind: ["${params.dead_rows}"]
     timeout: 1h
   - name: freeze_old_rows
     type: command

@@ -81,10 +81,10 @@ pre_execution_checks:
     fail_action: escalate
     reason: A directory that is not declared as open to other users may be closed on purpose.
   - name: postgres_socket_mode
-    type: command
+    type: sql_query
     when: params.name == 'postgresql'
-    argv: [runuser, -u, "${service.?user.orValue('postgres')}", --, psql, --no-psqlrc, -qAt,
-      -p, "${string(service.?port.orValue(5432))}", -d, postgres, --command=SHOW unix_socket_permissions]
+    as_owner: true
+    query: SELECT 1 WHERE current_setting('unix_socket_permissions') = '0777'
     fail_action: warn
     reason: Without an answer, the socket keeps its mode.
   - name: sockets
@@ -94,7 +94,7 @@ pre_execution_checks:
     # MySQL always opens its socket to all users. PostgreSQL does so by default.
     where: >-
       item.type == 'socket' && item.mode.matches('[0145]$') &&
-      (params.name == 'mysqld' || checks.?postgres_socket_mode.?stdout.orValue('').trim() == '0777')
+      (params.name == 'mysqld' || checks.?postgres_socket_mode.?row_count.orValue(0) == 1)
     select: item.path
   - name: still_closed
     type: inspect

@@ -104,7 +104,11 @@ impl Flow<'_> {
     /// Records a member of a step's result.
     fn define(&mut self, step: &Node, member: &str, found: Wording) {
         let name = text(step, "name");
-        for result in ["result", &format!("checks.{name}"), &format!("steps.{name}")] {
+        for result in [
+            "result",
+            &format!("checks.{name}"),
+            &format!("steps.{name}"),
+        ] {
             self.known.insert(format!("{result}.{member}"), found);
         }
     }

@@ -73,16 +73,11 @@ fn default_options(target: &Target) -> Vec<String> {
 }
 
 impl Server {
-    /// Runs the client with further options and standard input.
+    /// Runs the client once. [`parse`] reads its output.
     ///
     /// # Errors
     /// If it cannot be started or times out.
-    pub async fn run(
-        &self,
-        options: &[&str],
-        input: &str,
-        timeout: Duration,
-    ) -> Result<Output, command::Error> {
+    pub async fn run(&self, input: &str, timeout: Duration) -> Result<Output, command::Error> {
         let mut env = command::inherited_env();
         let mut argv = vec![self.client.as_str()];
         for option in &self.connect {
@@ -97,7 +92,7 @@ impl Server {
                 None => argv.push(option),
             }
         }
-        argv.extend(options);
+        argv.extend(OPTIONS);
         let runner = Runner::isolated().env(env).timeout(timeout);
         let runner = runner.max_output_bytes(MAX_OUTPUT_BYTES);
         runner.run_with_input(&argv, input.as_bytes()).await
@@ -126,8 +121,8 @@ impl Server {
     pub async fn write(&self, statements: &str, timeout: Duration) -> Result<Batch, Error> {
         let mut retries = 0;
         loop {
-            let output = self.run(&OPTIONS, statements, timeout).await;
-            match output.map_err(not_run).and_then(|output| batch(&output)) {
+            let output = self.run(statements, timeout).await;
+            match output.map_err(not_run).and_then(|output| parse(&output)) {
                 Err(Error::Connect(Refusal::Full, _)) if retries < FULL_RETRIES => retries += 1,
                 result => return result,
             }
@@ -144,7 +139,11 @@ fn not_run(error: command::Error) -> Error {
     Error::Connect(refusal, error.to_string())
 }
 
-fn batch(output: &Output) -> Result<Batch, Error> {
+/// Parses the output of [`Server::run`].
+///
+/// # Errors
+/// If there was no connection, or it was lost.
+pub fn parse(output: &Output) -> Result<Batch, Error> {
     let mut errors = vec![];
     for line in output.stderr.lines() {
         let Some((number, is_of_statement)) = error_number(line) else {

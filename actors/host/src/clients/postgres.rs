@@ -2,19 +2,23 @@
 //! refuses new ones.
 
 mod address;
+mod failure;
 mod instance;
 mod locks;
 mod query;
+mod session;
 mod values;
 
-pub use address::{Address, ConnectError, Driver};
+pub use address::Address;
+pub use failure::Failure;
 pub use instance::{DEFAULT_NAME, Instance};
 pub use query::Query;
+pub use session::{Session, TextRow};
 pub use values::read as read_value;
 
 use super::{Error, Located, Refusal, Rows, Secrets, lock};
-use crate::Stop;
 use crate::facts::Target;
+use crate::{ReadError, Stop};
 use hale_model::ServiceName;
 use serde::Deserialize;
 use serde_json::Value;
@@ -126,7 +130,7 @@ impl Databases {
         &self,
         name: Option<&str>,
         service: Option<&ServiceName>,
-    ) -> Result<&str, String> {
+    ) -> Result<&str, ReadError> {
         let found = match name {
             Some(name) => self.configured.get_key_value(name),
             None => service.and_then(|s| self.of(s)).or_else(|| self.only()),
@@ -139,7 +143,7 @@ impl Databases {
                 ),
                 None => "the incident's service has no database; set `database` in the step".into(),
             };
-            format!("{problem} (configured: {})", all.join(", "))
+            ReadError::Absent(format!("{problem} (configured: {})", all.join(", ")))
         })
     }
 
@@ -165,17 +169,19 @@ impl Databases {
             Server::Database(name) => return self.connect_unless_denied(name).await.map(drop),
             Server::Address(host, port) => (host, *port),
         };
-        let address = format!("host='{}' port={port}", host.trim_matches(['[', ']'])).parse();
-        let address = address.map_err(|why| Error::Connect(Refusal::Unknown, why))?;
-        let denial = || Error::Connect(Refusal::Denied, "no login is configured".into());
-        Err(request_tls(address).await.unwrap_or_else(denial))
+        let address = format!("host='{}' port={port}", host.trim_matches(['[', ']']));
+        address.parse::<Address>()?.ping(CONNECT_TIMEOUT).await?;
+        Err(Error::Connect(
+            Refusal::Denied,
+            "no login is configured".into(),
+        ))
     }
 
     /// Runs a fact's query in a read-only transaction.
     pub(crate) async fn read(
         &self,
         name: &str,
-        text: &'static str,
+        text: &str,
         bind: Vec<Value>,
         timeout: Duration,
     ) -> Result<Vec<Value>, Error> {
@@ -234,7 +240,8 @@ impl Databases {
         let last = lock(&self.denied).get(name).cloned();
         if let Some((_, denial)) = last.filter(|(at, _)| at.elapsed() < LOGIN_RETRY_DELAY) {
             let (_, to) = self.config(name)?;
-            return Err(request_tls(to).await.unwrap_or(denial));
+            to.ping(CONNECT_TIMEOUT).await?;
+            return Err(denial);
         }
         self.connect(name).await.inspect_err(|error| {
             if let Error::Connect(Refusal::Denied, _) = error {
@@ -254,30 +261,14 @@ impl Databases {
     }
 
     async fn connect(&self, name: &str) -> Result<Client, Error> {
-        let unknown = |why| Error::Connect(Refusal::Unknown, why);
         let (config, mut to) = self.config(name)?;
         if let Some(secret) = &config.password_secret {
-            to.config
-                .password((self.secrets)(secret.clone()).await.map_err(unknown)?);
+            to.config.password((self.secrets)(secret.clone()).await?);
         }
         to.config.application_name(APPLICATION_NAME);
-        let connect = Box::pin(to.connect());
-        let connect = async {
-            match &config.peer_socket {
-                Some(socket) => crate::account::as_owner(socket, connect).await,
-                None => Ok(connect.await),
-            }
-        };
-        let connected = timeout(CONNECT_TIMEOUT, connect).await;
-        let (client, connection) = connected
-            .map_err(|_| timed_out(CONNECT_TIMEOUT))?
-            .map_err(|e| unknown(format!("cannot connect as the socket's owner: {e}")))?
-            .map_err(|error| match error {
-                ConnectError::Settings(why) => unknown(why),
-                ConnectError::Server(error) => refusal(&error),
-            })?;
-        // It ends when the client is dropped.
-        tokio::spawn(connection);
+        let Session(client) = to
+            .connect(config.peer_socket.as_deref(), CONNECT_TIMEOUT)
+            .await?;
         lock(&self.denied).remove(name);
         Ok(client)
     }
@@ -290,34 +281,4 @@ fn address(target: &Target) -> Option<Server> {
     let port = super::option(&options, &["-p", "--port"]).and_then(|port| port.parse().ok());
     let port = port.or(super::own_port(target))?;
     Some(Server::Address(host.unwrap_or("127.0.0.1").into(), port))
-}
-
-/// Returns why the server does not respond to a request for TLS, which precedes any login and
-/// leaves no error in its log.
-async fn request_tls(to: Address) -> Option<Error> {
-    match timeout(CONNECT_TIMEOUT, Box::pin(to.ping())).await {
-        Err(_) => Some(timed_out(CONNECT_TIMEOUT)),
-        Ok(error) => error.map(|e| refusal(&e)),
-    }
-}
-
-fn timed_out(limit: Duration) -> Error {
-    let why = format!("timed out after {} s", limit.as_secs());
-    Error::Connect(Refusal::Timeout, why)
-}
-
-fn refusal(error: &tokio_postgres::Error) -> Error {
-    let message = values::message(error);
-    let says = |words: &[&str]| words.iter().any(|word| message.contains(word));
-    let refusal = match error.code().map(|code| code.code()) {
-        Some("53300") => Refusal::Full,
-        Some("57P01" | "57P02" | "57P03") => Refusal::Starting,
-        Some("28000" | "28P01" | "3D000" | "42501") => Refusal::Denied,
-        Some(_) => Refusal::Unknown,
-        None if says(&["password missing", "authentication"]) => Refusal::Denied,
-        None if says(&["Permission denied", "TLS", "lookup"]) => Refusal::Unknown,
-        None if says(&["timed out"]) => Refusal::Timeout,
-        None => Refusal::Down,
-    };
-    Error::Connect(refusal, message)
 }

@@ -1,4 +1,5 @@
-//! Redis and Valkey, over RESP 2 on a TCP or Unix socket.
+//! Redis and Valkey, over RESP 2 on a TCP or Unix socket. Every reply is bounded, because any
+//! account can listen on a port.
 
 mod server;
 
@@ -42,11 +43,8 @@ impl Clients {
     /// # Errors
     /// If the server cannot be reached or rejects the login.
     pub async fn connect_to_redis(&self, server: &Server) -> Result<Connection, Error> {
-        let unknown = |why| Error::Connect(Refusal::Unknown, why);
         let password = match &server.secret {
-            Some(name) if !server.has_password() => {
-                Some((self.secrets)(name.clone()).await.map_err(unknown)?)
-            }
+            Some(name) if !server.has_password() => Some((self.secrets)(name.clone()).await?),
             _ => None,
         };
         Box::pin(server.connect(password))
@@ -55,7 +53,7 @@ impl Clients {
     }
 }
 
-/// Tells the state of the server from the error of one command.
+/// Derives the state of the server from the error of one command.
 pub fn classify(error: &io::Error) -> Error {
     let message = error.to_string();
     let starts = |all: &[&str]| all.iter().any(|start| message.starts_with(start));
@@ -119,13 +117,13 @@ impl Connection {
         self.reply(0).await
     }
 
-    /// Returns the text of `INFO`.
+    /// Returns the fields of `INFO`; see [`parse_info`].
     ///
     /// # Errors
     /// Like [`Self::send`].
-    pub async fn info(&mut self) -> io::Result<String> {
+    pub async fn info(&mut self) -> io::Result<Map<String, Value>> {
         match self.send(&["INFO"]).await? {
-            Value::String(text) => Ok(text),
+            Value::String(text) => Ok(parse_info(&text)),
             _ => Err(io::Error::other("the reply to INFO is not text")),
         }
     }

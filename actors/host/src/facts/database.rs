@@ -30,7 +30,7 @@ pub enum State {
     Refused,
     /// The server does not respond in time.
     Timeout,
-    /// Hale cannot tell.
+    /// Hale could not determine it.
     Unknown,
 }
 

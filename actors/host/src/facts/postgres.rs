@@ -6,6 +6,7 @@ use super::database::{self, PING_TIMEOUT, Pool, QUERY_TIMEOUT, Reachability, Sta
 use super::{Facts, Read, blocking};
 use crate::clients::Error;
 use crate::clients::postgres::Server;
+use hale_model::sessions::SPARED_POSTGRESQL_APPLICATIONS;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -41,13 +42,15 @@ pub struct Postgres {
     pub read_at: f64,
     /// The sessions that have waited for a lock for over 1 s.
     pub blocked_sessions: i64,
+    /// The database with the most inserted and updated rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub busiest_database: Option<String>,
     /// The idle sessions of the pool that [show no state](safety.md#database-sessions), longest
-    /// idle first, at most 1,000. Replication and Hale's own are left out. Those of superusers are
+    /// idle first, at most 1,000. Replication and spared applications are left out. Superusers are
     /// listed only if the pool is full, there are no others, and Hale may end them.
     pub idle_sessions: Vec<IdleSession>,
-    /// The sessions that are idle in a transaction, at most 200. Replication roles are left out. A
-    /// superuser's is listed only if it is a local `psql` that blocks others, Hale may end it, and
-    /// no client on this host is attached to a terminal.
+    /// The sessions that are idle in a transaction, at most 200. Superusers and replication roles
+    /// are left out.
     pub idle_transactions: Vec<IdleTransaction>,
 }
 
@@ -77,7 +80,7 @@ pub struct IdleTransaction {
     pub blocks: i64,
     /// Whether its client would lose writes, locks, temporary tables or other state.
     pub has_state: bool,
-    /// Whether its role is a superuser.
+    /// Always false, because superusers are not listed.
     pub is_superuser: bool,
 }
 
@@ -89,6 +92,7 @@ struct Status {
     may_list_files: bool,
     data_directory: String,
     blocked_sessions: i64,
+    busiest_database: Option<String>,
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Postgres> {
@@ -103,6 +107,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Postgres> {
         pool: None,
         read_at: 0.0,
         blocked_sessions: 0,
+        busiest_database: None,
         idle_sessions: vec![],
         idle_transactions: vec![],
     };
@@ -127,22 +132,24 @@ impl Reader<'_> {
         fact.read_at = status.read_at;
         fact.is_standby = status.is_standby;
         fact.blocked_sessions = status.blocked_sessions;
+        fact.busiest_database.clone_from(&status.busiest_database);
         let pools = self.query(POOLS, vec![]).await?;
         let Some(pool) = Pool::fullest(pools, |pool| self.is_named(pool)) else {
             return Ok(());
         };
         let files = self.temporary_files(&status).await?;
-        let bind = vec![json!(files), json!(pool.user), json!(pool.database)];
+        let bind = vec![
+            json!(files),
+            json!(pool.user),
+            json!(pool.database),
+            json!(SPARED_POSTGRESQL_APPLICATIONS),
+        ];
         let mut idle: Vec<IdleSession> = self.query(IDLE_SESSIONS, bind).await?;
         if !(status.is_superuser && pool.is_full && idle.iter().all(|s| s.is_superuser)) {
             idle.retain(|session| !session.is_superuser);
         }
         let mut open: Vec<IdleTransaction> =
             self.query(IDLE_TRANSACTIONS, vec![json!(files)]).await?;
-        if open.iter().any(|transaction| transaction.is_superuser) {
-            let is_unattended = blocking(host::has_interactive_client).await == Ok(false);
-            open.retain(|t| !t.is_superuser || status.is_superuser && is_unattended);
-        }
         for transaction in &mut open {
             hale_model::redact::in_place(&mut transaction.application);
         }

@@ -90,7 +90,7 @@ fn unmanaged_servers(directory: &Path) -> usize {
 async fn query(clients: &Clients, server: &Server, info: &mut Option<Info>) -> Result<(), Error> {
     let mut connection = clients.connect_to_redis(server).await?;
     match connection.info().await.map_err(|e| redis::classify(&e)) {
-        Ok(text) => *info = Some(select(&redis::parse_info(&text))),
+        Ok(fields) => *info = Some(select(&fields)),
         Err(Error::Failed(_)) => {}
         Err(error) => return Err(error),
     }

@@ -25,7 +25,7 @@ const RESULTS: &str = r#"<?xml version="1.0"?>
 "#;
 
 fn parsed(exit: i32, stdout: &str, stderr: &str) -> Result<Batch, Error> {
-    batch(&Output {
+    parse(&Output {
         exit: Some(exit),
         stdout: stdout.into(),
         stderr: stderr.into(),
@@ -49,7 +49,7 @@ fn rows_are_typed_and_errors_are_kept_although_the_client_succeeds() {
 }
 
 #[test]
-fn connection_errors_tell_the_state_of_the_server() {
+fn connection_errors_show_the_state_of_the_server() {
     let samples = "\
         Denied ERROR 1698 (28000): Access denied for user 'nobody'@'localhost'
         Full ERROR 1040 (HY000): Too many connections
@@ -69,14 +69,14 @@ fn connection_errors_tell_the_state_of_the_server() {
 
 #[tokio::test]
 async fn a_password_option_is_passed_in_the_environment() {
-    let script = r#"echo "$MYSQL_PWD/$*""#;
+    let script = r#"echo "$MYSQL_PWD/$1 $2""#;
     for option in ["--password=sesame", "-psesame"] {
         let connect = ["-c", script, "mysql", "--user=hale", option];
         let server = Server {
             client: "sh".into(),
             connect: connect.map(str::to_owned).into(),
         };
-        let output = server.run(&["--batch"], "", Duration::from_secs(5)).await;
+        let output = server.run("", Duration::from_secs(5)).await;
         assert_eq!(output.unwrap().stdout, "sesame/--user=hale --batch\n");
     }
 }

@@ -1,5 +1,5 @@
 //! Parses the output of `mysql --xml`. Unlike the tab-separated format, it separates result sets
-//! and tells NULL from the text `NULL`. It has no column types.
+//! and distinguishes NULL from the text `NULL`. It has no column types.
 
 use serde_json::{Map, Number, Value};
 

@@ -1,13 +1,17 @@
-//! libpq's connection strings, and connecting as they say. tokio-postgres parses the string, apart
+//! Parses libpq's connection strings, and logs in. tokio-postgres parses the string, apart
 //! from the parameters that it lacks.
 
+use super::failure::has_any;
+use super::{Failure, Session};
+use crate::ReadError::{self, Malformed};
 use crate::tls::{self, Verify};
+use hale_model::error::with_causes;
 use regex::Regex;
-use std::future::Future;
-use std::path::PathBuf;
-use std::pin::Pin;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::LazyLock;
+use std::time::Duration;
+use tokio::time::timeout;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::{Client, Config, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -29,9 +33,6 @@ const IGNORED: [&str; 8] = [
 static KEYWORD: LazyLock<Option<Regex>> =
     LazyLock::new(|| Regex::new(r"(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:\\.|\S)*))").ok());
 
-/// The task that carries a client's traffic, until the client is dropped.
-pub type Driver = Pin<Box<dyn Future<Output = Result<(), tokio_postgres::Error>> + Send>>;
-
 /// A server, a login and the use of TLS.
 #[derive(Debug, Clone)]
 pub struct Address {
@@ -40,15 +41,6 @@ pub struct Address {
     /// The ways to connect, in the order in which they are tried.
     attempts: &'static [SslMode],
     tls: tls::Settings,
-}
-
-/// Why a connection failed.
-#[derive(Debug)]
-pub enum ConnectError {
-    /// The settings do not fit the server, whose health is therefore unknown.
-    Settings(String),
-    /// The server is unreachable or refused.
-    Server(tokio_postgres::Error),
 }
 
 /// The parameters that Hale interprets itself.
@@ -61,7 +53,7 @@ struct Own {
 
 impl Own {
     /// Takes a parameter, or returns the text for it that tokio-postgres understands.
-    fn take(&mut self, key: &str, value: &str, raw: &str) -> Result<Option<String>, String> {
+    fn take(&mut self, key: &str, value: &str, raw: &str) -> Result<Option<String>, ReadError> {
         let attributes = |value| Ok(Some(format!("target_session_attrs={value}")));
         match (key, value) {
             ("sslmode", _) => self.sslmode = Some(value.to_owned()),
@@ -73,7 +65,9 @@ impl Own {
             ("target_session_attrs", "primary") => return attributes("read-write"),
             ("target_session_attrs", "standby") => return attributes("read-only"),
             ("target_session_attrs", "prefer-standby") => return attributes("any"),
-            ("gssencmode", "require") => return Err("GSSAPI encryption is not supported".into()),
+            ("gssencmode", "require") => {
+                return Err(Malformed("GSSAPI encryption is not supported".into()));
+            }
             ("gssencmode", _) | ("ssl_min_protocol_version", "TLSv1" | "TLSv1.1" | "TLSv1.2") => {}
             _ if IGNORED.contains(&key) => {}
             _ => return Ok(Some(raw.to_owned())),
@@ -82,7 +76,7 @@ impl Own {
     }
 
     /// Returns a connection string without the parameters that were taken from it.
-    fn filter(&mut self, text: &str) -> Result<String, String> {
+    fn filter(&mut self, text: &str) -> Result<String, ReadError> {
         let mut kept = Vec::new();
         if text.starts_with("postgres://") || text.starts_with("postgresql://") {
             let (start, query) = text.split_at(query_start(text));
@@ -97,9 +91,13 @@ impl Own {
             }
             return Ok(format!("{start}?{}", kept.join("&")));
         }
-        let pattern = KEYWORD.as_ref().ok_or("invalid pattern")?;
+        let pattern = KEYWORD
+            .as_ref()
+            .ok_or_else(|| Malformed("invalid pattern".into()))?;
         if text.trim().is_empty() || !pattern.replace_all(text, "").trim().is_empty() {
-            return Err("not a PostgreSQL URL or a list of key=value".into());
+            return Err(Malformed(
+                "not a PostgreSQL URL or a list of key=value".into(),
+            ));
         }
         for pair in pattern.captures_iter(text) {
             let value = pair
@@ -122,18 +120,23 @@ fn query_start(url: &str) -> usize {
 
 impl FromStr for Address {
     /// The problem, without any password.
-    type Err = String;
+    type Err = ReadError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ReadError> {
         let mut own = Own::default();
-        let mut config: Config = own.filter(text)?.parse().map_err(|e| causes(&e))?;
+        let mut config: Config = own
+            .filter(text)?
+            .parse()
+            .map_err(|e| Malformed(with_causes(&e)))?;
         if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
             config.host(DEFAULT_SOCKET_DIRECTORY);
         }
         let is_bad =
             |host: &Host| matches!(host, Host::Tcp(name) if !crate::address::is_host(name));
         if config.get_hosts().iter().any(is_bad) {
-            return Err("invalid host; write @ in a user or password as %40".into());
+            return Err(Malformed(
+                "invalid host; write @ in a user or password as %40".into(),
+            ));
         }
         let default = if own.trusts_system {
             "verify-full"
@@ -155,7 +158,7 @@ impl FromStr for Address {
             "verify-full" => (&[SslMode::Require], Verify::Full),
             _ => {
                 let modes = "disable, allow, prefer, require, verify-ca or verify-full";
-                return Err(format!("sslmode must be {modes}"));
+                return Err(Malformed(format!("sslmode must be {modes}")));
             }
         };
         if own.tls.ca_file.is_none() && !own.trusts_system && verify != Verify::Nothing {
@@ -200,43 +203,70 @@ impl Address {
         }
     }
 
-    fn connector(&self) -> Result<MakeRustlsConnect, String> {
-        let mut config = self.tls.load()?;
+    fn connector(&self) -> Result<MakeRustlsConnect, Failure> {
+        let mut config = self
+            .tls
+            .load()
+            .map_err(|e| Failure::Settings(e.to_string()))?;
         config.alpn_protocols = vec![b"postgresql".to_vec()];
         Ok(MakeRustlsConnect::new(config))
     }
 
-    /// Connects and logs in. The caller sets the timeout and spawns the driver.
+    /// Connects and logs in. With `peer_socket`, root connects as the owner of that socket.
     ///
     /// # Errors
-    /// If every way that `sslmode` allows fails.
-    pub async fn connect(mut self) -> Result<(Client, Driver), ConnectError> {
+    /// If every way that `sslmode` allows fails, or `limit` expires.
+    pub async fn connect(
+        self,
+        peer_socket: Option<&Path>,
+        limit: Duration,
+    ) -> Result<Session, Failure> {
+        let login = Box::pin(self.log_in());
+        let login = async {
+            match peer_socket {
+                Some(socket) => crate::account::as_owner(socket, login).await,
+                None => Ok(login.await),
+            }
+        };
+        let result = timeout(limit, login)
+            .await
+            .map_err(|_| Failure::Timeout(limit))?;
+        result.map_err(|error| Failure::Account(error.to_string()))?
+    }
+
+    async fn log_in(mut self) -> Result<Session, Failure> {
         let mut first: Option<tokio_postgres::Error> = None;
         for mode in self.attempts {
-            let connector = self.connector().map_err(ConnectError::Settings)?;
+            let connector = self.connector()?;
             let error = match Box::pin(self.config.ssl_mode(*mode).connect(connector)).await {
-                Ok((client, connection)) => return Ok((client, Box::pin(connection))),
+                Ok((client, connection)) => {
+                    // The task ends when the client is dropped.
+                    tokio::spawn(connection);
+                    return Ok(Session(client));
+                }
                 Err(error) => error,
             };
             if !depends_on_encryption(&error, *mode) {
-                return Err(classify(error));
+                return Err(Failure::of_login(error));
             }
-            // A server's own refusal says more than a failed handshake.
+            // A server's own refusal is more informative than a failed handshake.
             first = first.filter(|e| e.as_db_error().is_some()).or(Some(error));
         }
-        Err(first.map_or_else(
-            || ConnectError::Settings("no way to connect".into()),
-            classify,
-        ))
+        let none = || Failure::Settings("no way to connect".into());
+        Err(first.map_or_else(none, Failure::of_login))
     }
 
-    /// Returns why the server does not respond to a request for TLS, which precedes any login.
-    pub async fn ping(mut self) -> Option<tokio_postgres::Error> {
+    /// Sends a request for TLS, which precedes any login and leaves no error in the server's log.
+    ///
+    /// # Errors
+    /// If the server does not respond within `limit`.
+    pub async fn ping(mut self, limit: Duration) -> Result<(), Failure> {
         let connect = Box::pin(self.config.ssl_mode(SslMode::Require).connect(NoTls));
-        connect
-            .await
-            .err()
-            .filter(|e| !e.to_string().contains("TLS"))
+        match timeout(limit, connect).await {
+            Err(_) => Err(Failure::Timeout(limit)),
+            Ok(Err(error)) if !error.to_string().contains("TLS") => Err(error.into()),
+            Ok(_) => Ok(()),
+        }
     }
 }
 
@@ -246,33 +276,10 @@ fn depends_on_encryption(error: &tokio_postgres::Error, mode: SslMode) -> bool {
         return error.to_string().contains("TLS");
     };
     // pg_hba.conf's refusal ends with "SSL encryption" or "SSL on". PgBouncer says "SSL required".
-    let says = |words: &[&str]| words.iter().any(|word| refusal.message().contains(word));
+    let has = |words: &[&str]| has_any(refusal.message(), words);
     match mode {
-        SslMode::Disable => refusal.code().code() == "28000" && says(&["pg_hba"]) || says(&["SSL"]),
-        _ => says(&["SSL", "certificate"]) && !says(&["SSL off"]),
-    }
-}
-
-fn classify(error: tokio_postgres::Error) -> ConnectError {
-    let text = causes(&error);
-    let is_cut_off = ["reset", "eof", "Broken pipe", "timed out"]
-        .iter()
-        .any(|w| text.contains(w));
-    match error.as_db_error() {
-        None if text.contains("TLS") && !is_cut_off => ConnectError::Settings(format!(
-            "{text}; check sslmode, sslrootcert and the host name"
-        )),
-        None if text.contains("allow writes") || text.contains("not read only") => {
-            ConnectError::Settings(format!("{text}; check target_session_attrs"))
-        }
-        _ => ConnectError::Server(error),
-    }
-}
-
-fn causes(error: &tokio_postgres::Error) -> String {
-    match std::error::Error::source(error) {
-        Some(cause) => format!("{error}: {cause}"),
-        None => error.to_string(),
+        SslMode::Disable => refusal.code().code() == "28000" && has(&["pg_hba"]) || has(&["SSL"]),
+        _ => has(&["SSL", "certificate"]) && !has(&["SSL off"]),
     }
 }
 
@@ -304,7 +311,7 @@ mod tests {
             ("postgres://u:a@s3cret@db/d", "%40"),
             ("mysql://u:s3cret@db", "not a PostgreSQL URL"),
         ] {
-            let error = text.parse::<Address>().unwrap_err();
+            let error = text.parse::<Address>().unwrap_err().to_string();
             assert!(
                 error.contains(expected) && !error.contains("s3cret"),
                 "{error}"

@@ -3,13 +3,15 @@
 //! Root lends nothing here: it connects as an account only to a socket which that account owns and
 //! listens on, by a path that no other account has redirected, and it sends no password.
 
-use super::{CONNECT_TIMEOUT, Query, refusal, timed_out};
-use crate::clients::{Error, Refusal, Rows};
+use super::{CONNECT_TIMEOUT, Failure, Query};
+use crate::clients::{Error, Refusal, Rows, options};
+use crate::facts::Target;
 use crate::path::{self, Access, Last};
-use crate::{Stop, account};
-use procfs::process::{FDTarget, Process};
+use crate::{ReadError, Stop, account, proc};
+use hale_model::products::POSTGRESQL_PORT;
 use serde_json::Value;
 use std::io::{self, ErrorKind};
+use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -54,30 +56,60 @@ impl Instance {
     /// With [`Refusal::Down`] if the process has exited, and with [`Refusal::Unknown`] if it cannot
     /// be read or the server has no Unix socket.
     pub fn of_process(pid: i32) -> Result<Self, Error> {
-        let find = || {
-            let process = Process::new(pid)?;
-            let (status, sockets) = (process.status()?, procfs::net::unix()?);
-            for pid in [pid, status.ppid] {
-                for file in Process::new(pid)?.fd()?.flatten() {
-                    let FDTarget::Socket(inode) = file.target else {
-                        continue;
-                    };
-                    let entry = sockets.iter().find(|socket| socket.inode == inode);
-                    let path = entry.and_then(|socket| socket.path.as_deref());
-                    if let Some(path) = path.filter(|path| port_of(path).is_some()) {
-                        return Ok(Some(Self::at(path).owned_by(status.euid)));
-                    }
-                }
+        let sockets = proc::net::unix_paths()?;
+        let failed = |error: ReadError| match error {
+            ReadError::Absent(why) => Error::Connect(Refusal::Down, why),
+            other => other.into(),
+        };
+        let status = proc::of(pid).status().map_err(failed)?;
+        for pid in [pid, status.ppid] {
+            let open = proc::of(pid).descriptors().map_err(failed)?;
+            let mut paths = open.iter().filter_map(|d| sockets.get(&d.socket_inode()?));
+            if let Some(path) = paths.find(|path| port_of(path).is_some()) {
+                return Ok(Self::at(path).owned_by(status.euid));
             }
-            Ok(None)
+        }
+        Err(unknown(format!(
+            "the server of process {pid} has no Unix socket"
+        )))
+    }
+
+    /// Returns a database of the server that the target's `user` runs. The socket directory, the
+    /// role and, without `port`, the port are those in the target's `psql_connect`.
+    ///
+    /// # Errors
+    /// If the settings name no server of that account on this host.
+    pub fn of_target(target: &Target, port: Option<&str>, database: &str) -> Result<Self, Error> {
+        let options = options(target, "psql_connect").unwrap_or_default();
+        let user = target.text("user").unwrap_or(DEFAULT_NAME);
+        let uid = account::Names::of_users().id(user);
+        let uid = uid.ok_or_else(|| unknown(format!("there is no local user `{user}`")))?;
+        let port = match port.or(psql_option(&options, "-p", "--port")) {
+            Some(text) => text
+                .parse()
+                .map_err(|e| ReadError::malformed("the port", e))?,
+            None => crate::clients::own_port(target).unwrap_or(POSTGRESQL_PORT),
         };
-        let (refusal, why) = match find() {
-            Ok(Some(instance)) => return Ok(instance),
-            Ok(None) => (Refusal::Unknown, "its server has no Unix socket".into()),
-            Err(procfs::ProcError::NotFound(_)) => (Refusal::Down, "it has exited".into()),
-            Err(error) => (Refusal::Unknown, error.to_string()),
+        let socket = match psql_option(&options, "-h", "--host") {
+            Some(host) if host.starts_with('/') => format!("{host}/{SOCKET_PREFIX}{port}").into(),
+            Some(host) if !is_local(host)? => {
+                return Err(unknown(format!(
+                    "`psql_connect` names another host, {host}"
+                )));
+            }
+            _ => find_socket(port, uid)?,
         };
-        Err(Error::Connect(refusal, format!("process {pid}: {why}")))
+        Ok(Self {
+            socket,
+            uid: Some(uid),
+            role: psql_option(&options, "-U", "--username").map(str::to_owned),
+            database: database.to_owned(),
+        })
+    }
+
+    /// Returns the path of the server's socket.
+    pub fn socket(&self) -> &Path {
+        &self.socket
     }
 
     fn owned_by(mut self, uid: u32) -> Self {
@@ -98,7 +130,7 @@ impl Instance {
         let (_running, stop) = Stop::channel();
         let query = Query::read_only(text, bind, limit);
         let rows = timeout(limit, Box::pin(self.run(&query, stop))).await;
-        Ok(rows.map_err(|_| timed_out(limit))??.rows)
+        Ok(rows.map_err(|_| Failure::Timeout(limit))??.rows)
     }
 
     /// Runs a statement with `pg_catalog` as its search path.
@@ -107,7 +139,7 @@ impl Instance {
     /// If there is no connection, the statement fails or a stop request cancels it.
     pub async fn run(&self, query: &Query<'_>, stop: Stop) -> Result<Rows, Error> {
         let client = timeout(CONNECT_TIMEOUT, Box::pin(self.connect())).await;
-        let client = client.map_err(|_| timed_out(CONNECT_TIMEOUT))??;
+        let client = client.map_err(|_| Failure::Timeout(CONNECT_TIMEOUT))??;
         let cancel = async {
             if let Ok((stream, _)) = self.open().await {
                 let _ = client.cancel_token().cancel_query_raw(stream, NoTls).await;
@@ -139,7 +171,7 @@ impl Instance {
         config.application_name(super::APPLICATION_NAME);
         config.options(SESSION_OPTIONS);
         let connected = config.connect_raw(stream, NoTls).await;
-        let (client, connection) = connected.map_err(|error| refusal(&error))?;
+        let (client, connection) = connected.map_err(Failure::from)?;
         // The task ends when the client is dropped.
         tokio::spawn(connection);
         Ok(client)
@@ -170,8 +202,40 @@ impl Instance {
     }
 }
 
-/// Returns the port in the name of a server's socket. An abstract socket has no owner to check.
+fn unknown(why: String) -> Error {
+    Error::Connect(Refusal::Unknown, why)
+}
+
+/// Returns the last value of an option in any of its forms: `-p 1`, `-p1`, `--port 1`, `--port=1`.
+fn psql_option<'a>(options: &'a [String], short: &str, long: &str) -> Option<&'a str> {
+    options.iter().enumerate().rev().find_map(|(at, word)| {
+        match word.strip_prefix(long).or(word.strip_prefix(short))? {
+            "" => options.get(at + 1).map(String::as_str),
+            attached => Some(attached.trim_start_matches('=')),
+        }
+    })
+}
+
+fn is_local(host: &str) -> Result<bool, ReadError> {
+    Ok(match host.parse::<IpAddr>() {
+        Ok(address) => address.is_loopback() || proc::net::own_addresses()?.contains(&address),
+        Err(_) => host == "localhost",
+    })
+}
+
+/// Returns an account's socket for a port. Another account can bind the same name in `/tmp`.
+fn find_socket(port: u16, uid: u32) -> Result<PathBuf, Error> {
+    let is_owned = |path: &Path| path::metadata(path).is_ok_and(|found| found.uid() == uid);
+    let bound = proc::net::unix_paths()?.into_values();
+    let sockets = bound.filter(|path| port_of(path) == Some(port) && is_owned(path));
+    sockets.min().ok_or_else(|| {
+        let why = format!("the service's `user` has no Unix socket for port {port}");
+        Error::Connect(Refusal::Down, why)
+    })
+}
+
+/// Returns the port in the name of a server's socket.
 fn port_of(socket: &Path) -> Option<u16> {
-    let name = socket.file_name().filter(|_| socket.is_absolute())?;
+    let name = socket.file_name()?;
     name.to_str()?.strip_prefix(SOCKET_PREFIX)?.parse().ok()
 }

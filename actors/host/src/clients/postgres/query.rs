@@ -1,8 +1,9 @@
 //! Runs one statement in a transaction of its own, with a timeout and cancellation.
 
+use super::Failure;
 use super::values::{self, Bound};
 use crate::Stop;
-use crate::clients::{Error, MAX_ROWS, Rows};
+use crate::clients::{Error, MAX_ROWS, Rows, shortened};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
@@ -19,7 +20,8 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 /// cancellation is an error in the server's log.
 const CANCEL_DELAY: Duration = Duration::from_millis(400);
 /// Prefixes of the statements that cannot run in a transaction.
-const NON_TRANSACTIONAL: [&str; 5] = [
+const NON_TRANSACTIONAL: [&str; 6] = [
+    "ROLLBACK PREPARED",
     "VACUUM",
     "ALTER SYSTEM",
     "CREATE INDEX CONCURRENTLY",
@@ -36,6 +38,8 @@ pub struct Query<'a> {
     pub bind: Vec<Value>,
     /// Whether it may write. Otherwise its transaction is read-only.
     pub writes: bool,
+    /// Whether it returns the statements to run, in the column `statement`.
+    pub generates: bool,
     /// Whether it runs on a new connection instead of the kept one.
     pub new_connection: bool,
     /// The server's limit for it.
@@ -49,6 +53,7 @@ impl<'a> Query<'a> {
             text,
             bind,
             writes: false,
+            generates: false,
             new_connection: false,
             timeout,
         }
@@ -61,7 +66,7 @@ impl<'a> Query<'a> {
         cancel: BoxFuture<'_, ()>,
         mut stop: Stop,
     ) -> Result<Rows, Error> {
-        let mut work = Box::pin(self.in_transaction(client));
+        let mut work = Box::pin(self.run_all(client));
         tokio::select! {
             rows = &mut work => return rows,
             () = stop.requested() => {}
@@ -71,6 +76,26 @@ impl<'a> Query<'a> {
             let _ = timeout(CANCEL_TIMEOUT, &mut work).await;
         }
         Err(Error::Interrupted)
+    }
+
+    /// Runs the query and any statements that it generates, and returns the last result.
+    async fn run_all(&self, client: &Client) -> Result<Rows, Error> {
+        let own = self.in_transaction(client).await?;
+        if !self.generates {
+            return Ok(own);
+        }
+        if own.count > own.rows.len() as u64 {
+            return Err(Error::Failed("too many statements; add a LIMIT".into()));
+        }
+        let mut last = Rows::default();
+        for row in &own.rows {
+            let missing = || Error::Failed("the column `statement` has no text".into());
+            let text = row["statement"].as_str().ok_or_else(missing)?;
+            let mut generated = Query::read_only(text, vec![], self.timeout);
+            generated.writes = self.writes;
+            last = generated.in_transaction(client).await?;
+        }
+        Ok(last)
     }
 
     /// Leaves no transaction open, whatever the result.
@@ -114,7 +139,7 @@ impl<'a> Query<'a> {
         }
         let rows = client.query(&statement, &params).await.map_err(failed)?;
         let objects = rows.iter().take(MAX_ROWS).map(values::object);
-        let objects = objects.collect::<Result<_, _>>().map_err(Error::Failed)?;
+        let objects = objects.collect::<Result<_, _>>()?;
         Ok(Rows::new(objects, rows.len() as u64, rows.len() as u64))
     }
 }
@@ -132,5 +157,5 @@ impl Drop for OpenTransaction<'_> {
 }
 
 fn failed(error: tokio_postgres::Error) -> Error {
-    Error::Failed(values::message(&error))
+    Error::Failed(shortened(&Failure::from(error).to_string()))
 }

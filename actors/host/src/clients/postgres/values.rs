@@ -1,6 +1,6 @@
-//! Values to and from PostgreSQL: bound in text form, as the server's own types read them; read
-//! from the binary form of the types that people query.
+//! Converts values: to the text form for parameters, and from the binary form of common types.
 
+use crate::clients;
 use hale_model::Timestamp;
 use serde_json::{Map, Number, Value, json};
 use std::error::Error;
@@ -8,7 +8,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::private::BytesMut;
 use tokio_postgres::types::{Format, FromSql, IsNull, Kind, ToSql, Type, to_sql_checked};
 
-/// Milliseconds from 1970 to 2000, where PostgreSQL counts from.
+/// Milliseconds from 1970 to 2000, which is PostgreSQL's epoch.
 const EPOCH_2000_MS: i64 = 946_684_800_000;
 
 /// A value of a playbook as a query's parameter.
@@ -21,7 +21,7 @@ impl ToSql for Bound<'_> {
         ty: &Type,
         out: &mut BytesMut,
     ) -> Result<IsNull, Box<dyn Error + Sync + Send>> {
-        match in_text(self.0, ty) {
+        match to_text(self.0, ty) {
             None => Ok(IsNull::Yes),
             Some(text) => {
                 out.extend_from_slice(text.as_bytes());
@@ -41,7 +41,7 @@ impl ToSql for Bound<'_> {
     to_sql_checked!();
 }
 
-fn in_text(value: &Value, ty: &Type) -> Option<String> {
+fn to_text(value: &Value, ty: &Type) -> Option<String> {
     if matches!(*ty, Type::JSON | Type::JSONB) {
         return Some(value.to_string());
     }
@@ -51,7 +51,7 @@ fn in_text(value: &Value, ty: &Type) -> Option<String> {
         Value::String(text) => text.clone(),
         Value::Bool(b) => b.to_string(),
         Value::Number(n) => match n.as_f64() {
-            // `3.0` is no integer to the server.
+            // The server does not accept `3.0` as an integer.
             Some(f) if is_whole && f.fract() == 0.0 && f.abs() < 9e15 => format!("{f:.0}"),
             _ => n.to_string(),
         },
@@ -73,13 +73,15 @@ fn array_item(value: &Value) -> String {
 }
 
 /// Converts a row to a JSON object.
-pub(super) fn object(row: &Row) -> Result<Value, String> {
+pub(super) fn object(row: &Row) -> Result<Value, clients::Error> {
     let mut object = Map::new();
     for (i, column) in row.columns().iter().enumerate() {
         let read: Option<Read> = row.try_get(i).map_err(|e| {
             let (name, ty) = (column.name(), column.type_());
-            let why = e.source().map_or_else(String::new, |s| format!(": {s}"));
-            format!("failed to decode column `{name}` of type {ty}{why}; cast it in the query: `{name}::text`")
+            let why = hale_model::error::root_cause(&e);
+            clients::Error::Failed(format!(
+                "failed to decode column `{name}` of type {ty}: {why}; cast it in the query: `{name}::text`"
+            ))
         })?;
         object.insert(column.name().to_owned(), read.map_or(Value::Null, |r| r.0));
     }
@@ -128,7 +130,7 @@ pub fn read(ty: &Type, raw: &[u8]) -> Reading {
             let micros = i64::from_sql(&Type::INT8, raw.get(..8).unwrap_or_default())?;
             let days = be(raw.get(8..12).unwrap_or_default())? as u32 as i32;
             let months = be(raw.get(12..16).unwrap_or_default())? as u32 as i32;
-            // Seconds, a month being 30 days, as extract(epoch from …) has it.
+            // A month counts as 30 days, as in `extract(epoch FROM …)`.
             float(
                 micros as f64 / 1e6 + f64::from(days) * 86_400.0 + f64::from(months) * 2_592_000.0,
             )
@@ -145,7 +147,7 @@ pub fn read(ty: &Type, raw: &[u8]) -> Reading {
 
 fn other(ty: &Type, raw: &[u8]) -> Reading {
     match ty.kind() {
-        Kind::Array(_) if !has_as_many_as_it_says(raw) => Err("truncated array".into()),
+        Kind::Array(_) if !has_plausible_length(raw) => Err("truncated array".into()),
         Kind::Array(_) => {
             let items = Vec::<Option<Read>>::from_sql(ty, raw)?;
             Ok(items
@@ -160,14 +162,14 @@ fn other(ty: &Type, raw: &[u8]) -> Reading {
     }
 }
 
-/// Whether an array's items can be there: each takes four bytes at least. Room is made for as many
-/// as it says before they are read. Its head: dimensions, a flag, the items' type, how many there
-/// are, where they begin (`array_send` in arrayfuncs.c).
-fn has_as_many_as_it_says(raw: &[u8]) -> bool {
+/// Returns whether an array has at least 4 bytes for each item that it declares, because memory is
+/// allocated before the items are read. The header has the dimensions, a flag, the item type, the
+/// length and the lower bound (`array_send` in arrayfuncs.c).
+fn has_plausible_length(raw: &[u8]) -> bool {
     let word = |at: usize| be(raw.get(at..at + 4).unwrap_or_default()).unwrap_or(0);
-    let most = raw.len().saturating_sub(20) as u64 / 4;
-    // Of more dimensions than one it is refused anyway.
-    word(0) != 1 || word(12) <= most
+    let max_items = raw.len().saturating_sub(20) as u64 / 4;
+    // An array with several dimensions is rejected anyway.
+    word(0) != 1 || word(12) <= max_items
 }
 
 fn be(raw: &[u8]) -> Result<u64, Box<dyn Error + Sync + Send>> {
@@ -181,7 +183,7 @@ fn float(f: f64) -> Value {
     Number::from_f64(f).map_or_else(|| json!(f.to_string()), Value::Number)
 }
 
-/// The binary form of `numeric`: digits to the base of 10,000 (`numeric_send` in numeric.c).
+/// Decodes a `numeric`, whose digits have the base 10,000 (`numeric_send` in numeric.c).
 fn numeric(raw: &[u8]) -> Reading {
     let word = |i: usize| {
         raw.get(i * 2..i * 2 + 2)
@@ -225,26 +227,12 @@ fn numeric(raw: &[u8]) -> Reading {
         .unwrap_or_else(|| json!(text)))
 }
 
-/// Returns the server's message and SQLSTATE, or the cause of a client error.
-pub(super) fn message(error: &tokio_postgres::Error) -> String {
-    let text = match error.as_db_error() {
-        Some(db) => format!("{} ({})", db.message(), db.code().code()),
-        None => {
-            let cause = error
-                .source()
-                .map_or_else(String::new, |s| format!(": {s}"));
-            format!("{error}{cause}")
-        }
-    };
-    crate::clients::shortened(&text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn values_are_bound_as_the_parameter_s_type_reads_them() {
+    fn values_are_bound_in_the_text_form_of_their_type() {
         let cases = [
             (json!(3.0), Type::INT8, Some("3")),
             (json!(3.5), Type::FLOAT8, Some("3.5")),
@@ -263,12 +251,12 @@ mod tests {
             (json!({"a": 1}), Type::JSONB, Some("{\"a\":1}")),
         ];
         for (value, ty, text) in cases {
-            assert_eq!(in_text(&value, &ty).as_deref(), text, "{value}");
+            assert_eq!(to_text(&value, &ty).as_deref(), text, "{value}");
         }
     }
 
     #[test]
-    fn an_array_that_says_it_has_more_items_than_bytes_is_refused_before_there_is_room_for_them() {
+    fn an_array_that_declares_too_many_items_is_rejected() {
         let head = |items: u32| {
             let words = [1, 0, 23, items, 1].map(u32::to_be_bytes);
             words.concat()
@@ -277,8 +265,8 @@ mod tests {
         assert_eq!(read(&Type::INT4_ARRAY, &one).unwrap(), json!([7]));
         assert_eq!(read(&Type::INT4_ARRAY, &head(0)).unwrap(), json!([]));
         for items in [2, 3, i32::MAX as u32, u32::MAX] {
-            let lie = [head(items), [0, 0, 0, 4, 0, 0, 0, 7].to_vec()].concat();
-            assert!(read(&Type::INT4_ARRAY, &lie).is_err(), "{items}");
+            let truncated = [head(items), [0, 0, 0, 4, 0, 0, 0, 7].to_vec()].concat();
+            assert!(read(&Type::INT4_ARRAY, &truncated).is_err(), "{items}");
         }
     }
 

@@ -1,6 +1,7 @@
 //! The address of a Redis or Valkey server, in the forms that `redis-cli` accepts.
 
 use super::{Connection, Stream};
+use crate::ReadError::{self, Malformed};
 use crate::address;
 use crate::clients::option;
 use crate::tls::{self, Verify};
@@ -38,15 +39,17 @@ impl std::fmt::Debug for Server {
 
 impl FromStr for Server {
     /// The problem, without any password.
-    type Err = String;
+    type Err = ReadError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ReadError> {
         let has_scheme = text.contains("://") || text.starts_with("unix:/");
         match text {
             _ if has_scheme => Self::of_url(text),
             _ if text.starts_with('/') || address::split(text).is_some() => Ok(Self::at(text)),
             _ if address::is_host(text) => Ok(Self::at(&address::join(text, REDIS_PORT))),
-            _ => Err("not a host and a port, an absolute path or a URL".into()),
+            _ => Err(Malformed(
+                "not a host and a port, an absolute path or a URL".into(),
+            )),
         }
     }
 }
@@ -60,14 +63,15 @@ impl Server {
         }
     }
 
-    fn of_url(text: &str) -> Result<Self, String> {
-        let url = Url::parse(text).map_err(|e| format!("invalid URL: {e}"))?;
+    fn of_url(text: &str) -> Result<Self, ReadError> {
+        let url = Url::parse(text).map_err(|e| Malformed(format!("invalid URL: {e}")))?;
         let decoded = |text| Some(percent_decode_str(text).decode_utf8_lossy().into_owned());
         let present = |text| decoded(text).filter(|text| !text.is_empty());
         let mut server = Self::default();
         match url.scheme() {
             "unix" | "redis+unix" | "valkey+unix" if url.host_str().is_none_or(str::is_empty) => {
-                server.address = present(url.path()).ok_or("the URL has no path")?;
+                server.address =
+                    present(url.path()).ok_or_else(|| Malformed("the URL has no path".into()))?;
             }
             scheme @ ("redis" | "rediss" | "valkey" | "valkeys") => {
                 let host = url
@@ -80,7 +84,11 @@ impl Server {
                     .contains(&scheme)
                     .then(Default::default);
             }
-            _ => return Err("the URL must start with redis://, rediss:// or unix:///".into()),
+            _ => {
+                return Err(Malformed(
+                    "the URL must start with redis://, rediss:// or unix:///".into(),
+                ));
+            }
         }
         (server.user, server.password) =
             (present(url.username()), url.password().and_then(decoded));
@@ -89,7 +97,11 @@ impl Server {
                 "db" => &mut server.database,
                 "user" | "username" => &mut server.user,
                 "pass" | "password" => &mut server.password,
-                _ => return Err(format!("the URL's parameter `{key}` is not supported")),
+                _ => {
+                    return Err(Malformed(format!(
+                        "the URL's parameter `{key}` is not supported"
+                    )));
+                }
             };
             *field = Some(value.into_owned());
         }
@@ -99,7 +111,7 @@ impl Server {
             .is_none_or(|n| n.parse::<u16>().is_ok())
         {
             true => Ok(server),
-            false => Err("the URL's database must be a number".into()),
+            false => Err(Malformed("the URL's database must be a number".into())),
         }
     }
 
@@ -238,12 +250,17 @@ mod tests {
             "redis://a/b",
             "redis://a?x=1",
         ] {
-            assert!(!bad.parse::<Server>().unwrap_err().contains("s3cret"));
+            assert!(
+                !bad.parse::<Server>()
+                    .unwrap_err()
+                    .to_string()
+                    .contains("s3cret")
+            );
         }
     }
 
     #[test]
-    fn the_options_of_redis_cli_say_the_same_without_the_password() {
+    fn the_options_of_redis_cli_are_equivalent_without_the_password() {
         let server: Server = "rediss://ops:p%40ss@cache:7/2".parse().unwrap();
         assert_eq!(server.password.as_deref(), Some("p@ss"));
         let options = server.special_options().unwrap();

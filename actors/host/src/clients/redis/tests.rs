@@ -39,7 +39,7 @@ async fn an_invalid_or_oversized_reply_is_an_error() {
 }
 
 #[tokio::test]
-async fn error_replies_tell_the_state_of_the_server() {
+async fn error_replies_show_the_state_of_the_server() {
     for (text, expected) in [
         ("-LOADING Redis is loading the dataset", Refusal::Starting),
         ("-BUSY Redis is busy running a script.", Refusal::Busy),

@@ -1,7 +1,6 @@
 //! What the host shows of PostgreSQL's sessions.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Returns `DATABASE/tBACKEND_` for each session that has a temporary table. The directory of a
@@ -24,19 +23,6 @@ pub(super) fn temporary_files(data_directory: &Path) -> Vec<String> {
     owners.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Returns whether a client on this host reads from a terminal.
-pub(super) fn has_interactive_client() -> bool {
-    entries(Path::new("/proc")).any(|process| {
-        let name = fs::read_to_string(process.join("comm")).unwrap_or_default();
-        let is_terminal = |input: PathBuf| {
-            let input = input.to_string_lossy();
-            input.starts_with("/dev/pts/") || input.starts_with("/dev/tty")
-        };
-        matches!(name.trim_end(), "psql" | "pgcli")
-            && fs::read_link(process.join("fd/0")).is_ok_and(is_terminal)
-    })
-}
-
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     crate::path::list(PathBuf::from(directory))
         .into_iter()
@@ -46,6 +32,7 @@ fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     #[test]
     fn temporary_tables_are_found_in_every_tablespace() {

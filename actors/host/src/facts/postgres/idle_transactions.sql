@@ -14,8 +14,6 @@ SELECT a.pid, a.application_name AS application,
        r.rolsuper AS is_superuser
 FROM pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid
 WHERE a.backend_type = 'client backend' AND a.state LIKE 'idle in transaction%'
-  AND CASE WHEN r.rolsuper
-           THEN a.client_addr IS NULL AND a.application_name = 'psql' AND a.pid IN (SELECT blocker FROM queue)
-           ELSE NOT r.rolreplication END
+  AND NOT r.rolsuper AND NOT r.rolreplication
 ORDER BY blocks DESC, a.state_change
 LIMIT 200
