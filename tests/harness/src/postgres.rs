@@ -1,5 +1,5 @@
-//! A PostgreSQL cluster of a test's own, and a small client for it: enough of the protocol
-//! (version 3, no passwords) to hold a hundred sessions without a thread each.
+//! A PostgreSQL cluster for one test, and a small client for it. The client has enough of the
+//! protocol (version 3, no passwords) to hold 100 sessions without a thread for each.
 
 use super::scratch::{Scratch, free_port};
 use super::wait::skipped;
@@ -20,11 +20,16 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts one, or says that `test` is skipped where PostgreSQL is not installed.
+    /// Starts a cluster, or reports `test` as skipped if PostgreSQL is not installed.
     ///
     /// # Panics
     /// If it is installed and does not start.
     pub fn start(test: &str, max_connections: u32) -> Option<Self> {
+        Self::with_settings(test, &format!("-c max_connections={max_connections}"))
+    }
+
+    /// Like [`Self::start`], with options for the server.
+    pub fn with_settings(test: &str, settings: &str) -> Option<Self> {
         let Some(programs) = programs() else {
             skipped(test, "PostgreSQL's programs are not installed");
             return None;
@@ -43,25 +48,13 @@ impl Cluster {
                 return None;
             }
         }
-        let data = cluster.data();
         cluster.run(
-            "initdb",
-            &[
-                "-D",
-                &data,
-                "-U",
-                "postgres",
-                "-A",
-                "trust",
-                "--no-sync",
-                "-E",
-                "UTF8",
-                "--locale=C",
-            ],
+            "initdb -U postgres -A trust --no-sync -E UTF8 --locale=C",
+            &[],
         );
         let options = format!(
             "-p {} -k {} -c listen_addresses=127.0.0.1 -c fsync=off -c shared_buffers=16MB \
-             -c max_connections={max_connections} -c logging_collector=off",
+             -c logging_collector=off {settings}",
             cluster.port,
             dir.display(),
         );
@@ -72,21 +65,7 @@ impl Cluster {
 
     fn start_with(&self, options: &str) {
         let log = self.log().to_string_lossy().into_owned();
-        self.run(
-            "pg_ctl",
-            &[
-                "-D",
-                &self.data(),
-                "-w",
-                "-t",
-                "20",
-                "-l",
-                &log,
-                "-o",
-                options,
-                "start",
-            ],
-        );
+        self.run("pg_ctl start -w -t 60", &["-l", &log, "-o", options]);
     }
 
     /// Starts it again after [`Cluster::stop`].
@@ -99,34 +78,37 @@ impl Cluster {
 
     /// Stops it at once, as a crash would.
     pub fn stop(&self) {
-        if PathBuf::from(self.data()).join("postmaster.pid").exists() {
-            self.run(
-                "pg_ctl",
-                &[
-                    "-D",
-                    &self.data(),
-                    "-m",
-                    "immediate",
-                    "-w",
-                    "-t",
-                    "10",
-                    "stop",
-                ],
-            );
+        if self.is_running() {
+            self.run("pg_ctl stop -m immediate -w -t 60", &[]);
         }
     }
 
-    /// The server's log.
+    /// Makes it stop once its clients have left.
+    pub fn request_smart_shutdown(&self) {
+        self.run("pg_ctl stop -m smart --no-wait", &[]);
+    }
+
+    /// Returns whether it has not stopped yet.
+    pub fn is_running(&self) -> bool {
+        self.scratch.path("data/postmaster.pid").exists()
+    }
+
+    /// Returns the path of its socket.
+    pub fn socket(&self) -> PathBuf {
+        self.scratch.path(&format!(".s.PGSQL.{}", self.port))
+    }
+
+    /// Returns the path of the server's log.
     pub fn log(&self) -> PathBuf {
         self.scratch.path("server.log")
     }
 
-    /// How to reach it as a user.
+    /// Returns its URL for a user.
     pub fn url(&self, user: &str) -> String {
         format!("postgres://{user}@127.0.0.1:{}/postgres", self.port)
     }
 
-    /// A new session.
+    /// Opens a session.
     ///
     /// # Errors
     /// If the server refuses it.
@@ -148,7 +130,8 @@ impl Cluster {
         self.scratch.text_path("data")
     }
 
-    fn run(&self, program: &str, args: &[&str]) {
+    fn run(&self, command_line: &str, args: &[&str]) {
+        let (program, words) = command_line.split_once(' ').unwrap();
         let path = self.programs.join(program);
         let mut command = if is_root() {
             let mut command = Command::new("runuser");
@@ -157,15 +140,17 @@ impl Cluster {
         } else {
             Command::new(path)
         };
-        // Not our pipes: the server would keep them open for as long as it runs.
-        let said = self.scratch.path("programs.log");
+        // The server would keep pipes open for as long as it runs.
+        let output = self.scratch.path("programs.log");
         let log = fs::File::options()
             .create(true)
             .append(true)
-            .open(said)
+            .open(output)
             .unwrap();
         let status = command
+            .args(words.split(' '))
             .args(args)
+            .env("PGDATA", self.data())
             .current_dir("/")
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
@@ -211,9 +196,9 @@ fn programs() -> Option<PathBuf> {
 /// Why the server refused something.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PgError {
-    /// The SQLSTATE; empty if there was no answer.
+    /// The SQLSTATE; empty if there was no response.
     pub code: String,
-    /// What the server said.
+    /// The server's message.
     pub message: String,
 }
 
@@ -243,9 +228,9 @@ pub struct Session {
 
 impl Session {
     fn open(port: u16, user: &str, application: &str) -> Result<Self, PgError> {
-        let bound = Duration::from_secs(5);
-        let stream = TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], port)), bound)?;
-        stream.set_read_timeout(Some(bound))?;
+        let limit = Duration::from_secs(5);
+        let stream = TcpStream::connect_timeout(&SocketAddr::from(([127, 0, 0, 1], port)), limit)?;
+        stream.set_read_timeout(Some(limit))?;
         let mut startup = 196_608_u32.to_be_bytes().to_vec();
         for text in [
             "user",
@@ -264,7 +249,7 @@ impl Session {
         session
             .stream
             .write_all(&[&length.to_be_bytes(), startup.as_slice()].concat())?;
-        session.answer()?;
+        session.response()?;
         Ok(session)
     }
 
@@ -274,10 +259,10 @@ impl Session {
     /// If one fails, or the session was ended.
     pub fn query(&mut self, text: &str) -> Result<Vec<Vec<Option<String>>>, PgError> {
         self.begin(text)?;
-        self.answer()
+        self.response()
     }
 
-    /// Sends a statement and does not wait for its answer.
+    /// Sends a statement and does not wait for its response.
     ///
     /// # Errors
     /// If the session is gone.
@@ -289,7 +274,7 @@ impl Session {
     }
 
     /// Reads until the server is ready for the next statement.
-    fn answer(&mut self) -> Result<Vec<Vec<Option<String>>>, PgError> {
+    fn response(&mut self) -> Result<Vec<Vec<Option<String>>>, PgError> {
         let (mut rows, mut failed) = (vec![], None);
         loop {
             let mut head = [0; 5];
