@@ -197,7 +197,8 @@ fn answers(bytes: &[u8]) {
         assert!((100..600).contains(&status));
     }
     let text = String::from_utf8_lossy(bytes);
-    assert!(redis::sensor::parse(&text).values().all(|v| v.is_finite()));
+    let info = hale_host::clients::redis::parse_info(&text);
+    assert!(info.values().filter_map(|v| v.as_f64()).all(f64::is_finite));
     if let Some((_, message)) = kernel::sensor::record(&text) {
         let services = [ServiceConfig {
             name: ServiceName::new("postgresql").unwrap(),

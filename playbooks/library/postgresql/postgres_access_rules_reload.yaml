@@ -102,6 +102,7 @@ steps:
   - name: reload
     type: sql_query
     as_owner: true
+    writes: true
     query: SELECT 1 WHERE pg_reload_conf()
     expect: result.row_count == 1
 

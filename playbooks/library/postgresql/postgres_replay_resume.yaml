@@ -109,6 +109,7 @@ steps:
     reverses: WAL replay was paused
     as_owner: true
     port: ${checks.server.rows[0].port}
+    writes: true
     query: SELECT pg_wal_replay_resume()
 
 verification:
@@ -129,4 +130,5 @@ rollback:
     undoes: resume_as_superuser
     as_owner: true
     port: ${checks.server.rows[0].port}
+    writes: true
     query: SELECT pg_wal_replay_pause()

@@ -98,12 +98,12 @@ steps:
     timeout: 4m
     fail_action: warn
     reason: Without the privilege, the next scheduled checkpoint removes the files.
-  # Neither statement needs `writes`, which a standby would refuse.
   - name: drop_slots_as_superuser
     type: sql_query
     when: "!checks.role.rows[0].may_drop"
     as_owner: true
     port: ${checks.server.rows[0].port}
+    writes: true
     query: SELECT pg_drop_replication_slot(name) FROM unnest($1::text[]) AS name
     bind: ["${checks.slots.names}"]
   - name: checkpoint_as_superuser
@@ -111,6 +111,7 @@ steps:
     when: "!checks.role.rows[0].may_drop"
     as_owner: true
     port: ${checks.server.rows[0].port}
+    writes: true
     query: CHECKPOINT
     timeout: 4m
 

@@ -147,14 +147,12 @@ async fn step_uses_tls(url: String) -> Option<bool> {
         databases: [("db".to_owned(), database)].into(),
         ..Settings::default()
     };
-    let clients = Clients::new(settings, hale_model::port::port(|name| async { Err(name) }));
-    let query = Query {
-        text: "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()",
-        bind: vec![],
-        writes: false,
-        new_connection: false,
-        timeout: Duration::from_secs(30),
-    };
+    let clients = Clients::new(
+        settings,
+        hale_model::port::port(|name| async { Err(hale_host::ReadError::Absent(name)) }),
+    );
+    let text = "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
+    let query = Query::read_only(text, vec![], Duration::from_secs(30));
     let (_running, stop) = hale_host::Stop::channel();
     Box::pin(clients.postgres.run("db", &query, stop))
         .await

@@ -140,6 +140,13 @@ impl Instance {
     pub async fn run(&self, query: &Query<'_>, stop: Stop) -> Result<Rows, Error> {
         let client = timeout(CONNECT_TIMEOUT, Box::pin(self.connect())).await;
         let client = client.map_err(|_| Failure::Timeout(CONNECT_TIMEOUT))??;
+        // A standby has no read-write transactions, but functions can still change its state.
+        let mut query = query.clone();
+        if query.writes {
+            let is_primary = client.execute("SELECT WHERE NOT pg_is_in_recovery()", &[]);
+            let rows = timeout(CONNECT_TIMEOUT, is_primary).await;
+            query.writes = !matches!(rows, Ok(Ok(0)));
+        }
         let cancel = async {
             if let Ok((stream, _)) = self.open().await {
                 let _ = client.cancel_token().cancel_query_raw(stream, NoTls).await;

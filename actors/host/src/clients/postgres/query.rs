@@ -30,7 +30,7 @@ const NON_TRANSACTIONAL: [&str; 6] = [
 ];
 
 /// A statement with its values.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Query<'a> {
     /// The statement, with `$1`, `$2`, … as placeholders.
     pub text: &'a str,

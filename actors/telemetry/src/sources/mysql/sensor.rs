@@ -1,21 +1,19 @@
-//! A MariaDB or MySQL server, asked by its own client program: that knows each way to log in that the
-//! server knows, and an administrator comes in by the socket without a password.
+//! Monitors a MariaDB or MySQL server.
 
 use crate::config::MysqlConfig;
 use crate::sensors::program::event_text;
 use crate::sensors::status::Status;
 use crate::sensors::{Found, event};
+use hale_host::clients::mysql;
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
-use std::collections::HashMap;
+use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// How often it is asked, whatever the interval: each question starts a program.
+/// Each poll starts a program, so its interval has limits of its own.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// Whoever waits for a lock for less than this, in seconds, gets it in the ordinary course of work.
+/// A lock wait of fewer seconds is normal.
 const LOCK_WAIT_GRAIN_S: f64 = 1.0;
-/// The name of the first column of the first answer.
-const FIRST: &str = "max_connections";
 /// The client's errors for a connection that could not be made or was closed.
 const CONNECTION_ERRORS: [&str; 4] = ["ERROR 2002", "ERROR 2003", "ERROR 2006", "ERROR 2013"];
 /// The client's errors for a denied login, a missing privilege, an expired password, a locked
@@ -47,7 +45,7 @@ const SETTINGS_ERRORS: [&str; 8] = [
 
 /// Waits for a named lock (`GET_LOCK`) can be endless and are not counted. MySQL 8.4 knows only the
 /// first form of the replica's status, and older servers only the second.
-const QUESTION: &str = "
+const QUERIES: &str = "
 SELECT @@global.max_connections AS max_connections, COUNT(*) AS connections,
        COALESCE(SUM(command NOT IN ('Sleep', 'Daemon', 'Binlog Dump', 'Binlog Dump GTID')), 0) AS active,
        COALESCE(SUM(state LIKE 'Waiting for%lock'), 0) AS table_waits,
@@ -60,21 +58,21 @@ SELECT @@global.max_connections AS max_connections, COUNT(*) AS connections,
 SHOW REPLICA STATUS;
 SHOW SLAVE STATUS;
 ";
-const SYNTAX_ERROR: &str = "ERROR 1064";
+const SYNTAX_ERROR: u32 = 1064;
 
 /// One server.
 #[derive(Debug)]
 pub struct Mysql {
     config: MysqlConfig,
     origin: String,
-    gap: Duration,
+    poll_interval: Duration,
     due: Instant,
     status: Status,
     has_worked: bool,
 }
 
 impl Mysql {
-    /// A sensor of the server that `config` describes, on a host that is read at this interval.
+    /// Creates the sensor for a host with this collection interval.
     pub fn new(config: MysqlConfig, interval: Duration) -> Self {
         let name = config.name.as_deref();
         let service = config.service.as_ref().map(|s| s.as_str());
@@ -83,8 +81,8 @@ impl Mysql {
             status: Status::new("mysql", &origin),
             has_worked: false,
             origin,
-            // A little early rather than a round late.
-            gap: interval
+            // The margin keeps jitter from delaying a poll by a whole collection cycle.
+            poll_interval: interval
                 .clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
                 .mul_f64(0.9),
             due: Instant::now(),
@@ -92,56 +90,57 @@ impl Mysql {
         }
     }
 
-    /// Asks once, on a connection of its own, if it is time.
+    /// Polls the server on a new connection, if a poll is due.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let now = Instant::now();
         if now >= self.due {
-            self.due = now + self.gap;
-            found = self.ask(at).await;
+            self.due = now + self.poll_interval;
+            found = self.poll(at).await;
         }
         found.status.push(self.status.get());
         found
     }
 
-    async fn ask(&mut self, at: Timestamp) -> Found {
+    async fn poll(&mut self, at: Timestamp) -> Found {
         let server = self.config.server();
-        let output = server.run(&["--batch", "--force"], QUESTION, self.config.timeout.0);
+        let output = server.run(QUERIES, self.config.timeout.0);
         let output = match output.await {
             Ok(output) => output,
-            Err(error) => return self.silent(at, &event_text(error)),
+            Err(error) => return self.report_failure(at, &event_text(error)),
         };
-        // The client's warnings precede its errors.
-        let errors: Vec<_> = output
-            .stderr
-            .lines()
-            .filter(|l| l.starts_with("ERROR"))
-            .collect();
-        let error = errors
+        let batch = match mysql::parse(&output) {
+            Ok(batch) => batch,
+            Err(error) if output.stderr.contains("ERROR ") => {
+                return self.report_failure(at, &error.to_string());
+            }
+            // The client rejected its options, and names the cause first.
+            Err(_) => {
+                return self.report_failure(at, output.stderr.lines().next().unwrap_or_default());
+            }
+        };
+        let error = batch
+            .errors
             .iter()
-            .find(|e| !e.starts_with(SYNTAX_ERROR))
-            .copied();
-        if !output.stdout.starts_with(FIRST) {
-            let first = output.stderr.lines().chain(output.stdout.lines()).next();
-            return self.silent(at, error.or(first).unwrap_or_default());
-        }
+            .find(|(number, _)| *number != SYNTAX_ERROR);
+        let first = batch.results.first().and_then(|rows| rows.first());
+        let Some(server) = first.filter(|row| row["max_connections"].is_number()) else {
+            let error = error.or(batch.errors.first());
+            return self.report_failure(at, error.map_or("", |(_, why)| why));
+        };
         self.has_worked = true;
         self.status.set(None);
-        let warning = error.or(errors.get(1).copied());
-        let warning = warning.map(|why| format!("warning: replication is not monitored: {why}"));
+        let warning = error.or(batch.errors.get(1));
+        let warning =
+            warning.map(|(_, why)| format!("warning: replication is not monitored: {why}"));
         self.status.warn(warning.as_deref());
-        self.tell(at, &output.stdout)
+        self.report(at, server, &batch.results[1..])
     }
 
-    fn tell(&self, at: Timestamp, text: &str) -> Found {
-        let mut results = results(text).into_iter();
-        let server = results
-            .next()
-            .and_then(|mut rows| rows.pop())
-            .unwrap_or_default();
-        let number = |name: &str| server.get(name).and_then(|v| v.parse::<f64>().ok());
-        let value = |name: &str| number(name).unwrap_or_default();
-        let (max, connections) = (value(FIRST), value("connections"));
+    /// Converts the server's row and the results of both forms of the replica's status.
+    fn report(&self, at: Timestamp, server: &Value, replication: &[Vec<Value>]) -> Found {
+        let value = |name: &str| server[name].as_f64().unwrap_or_default();
+        let (max, connections) = (value("max_connections"), value("connections"));
         let mut found = Found::default();
         for (name, value) in [
             ("connections_total", connections),
@@ -168,20 +167,19 @@ impl Mysql {
             let event = self.event(at, kind, Level::Critical, &message);
             found.events.push(event.with("limit", max as u64));
         }
-        if let Some(channels) = results.next() {
-            self.tell_replication(at, &channels, &mut found);
+        if let Some(channels) = replication.iter().find(|rows| !rows.is_empty()) {
+            self.report_replication(at, channels, &mut found);
         }
         found
     }
 
     /// Reports the worst of a replica's channels. MySQL 8.0.22 renamed the columns.
-    fn tell_replication(&self, at: Timestamp, channels: &[Row<'_>], found: &mut Found) {
-        let values = |names: &[&str]| -> Vec<&str> {
-            let cells = channels.iter().flatten();
-            cells
-                .filter(|(name, _)| names.contains(name))
-                .map(|(_, value)| *value)
-                .collect()
+    fn report_replication(&self, at: Timestamp, channels: &[Value], found: &mut Found) {
+        let values = |names: &[&str]| -> Vec<&Value> {
+            let cells = channels
+                .iter()
+                .flat_map(|row| names.iter().map(move |name| &row[*name]));
+            cells.collect()
         };
         let threads = [
             "Slave_IO_Running",
@@ -189,17 +187,18 @@ impl Mysql {
             "Replica_IO_Running",
             "Replica_SQL_Running",
         ];
-        let runs = !values(&threads).contains(&"No");
+        let runs = !values(&threads).into_iter().any(|state| state == "No");
         let runs = self.sample("replication_runs", f64::from(u8::from(runs)));
         found.samples.push(runs.up_to(1.0).harm(Harm::Low));
         let lags = values(&["Seconds_Behind_Master", "Seconds_Behind_Source"]);
-        if let Some(behind) = lags.iter().filter_map(|lag| lag.parse::<u32>().ok()).max() {
-            let behind = self.sample("replication_lag_seconds", behind.into());
+        if let Some(behind) = lags.iter().filter_map(|lag| lag.as_u64()).max() {
+            let behind = self.sample("replication_lag_seconds", behind as f64);
             found.samples.push(behind.harm(Harm::High));
         }
         for part in ["IO", "SQL"] {
             let errors = values(&[&format!("Last_{part}_Error")]);
-            for why in errors.into_iter().filter(|why| !why.is_empty()) {
+            let errors = errors.into_iter().filter_map(Value::as_str);
+            for why in errors.filter(|why| !why.is_empty()) {
                 let message = format!("replication fails: Last_{part}_Error: {why}");
                 let event = self.event(at, EventKind::ReplicationFailed, Level::Error, &message);
                 let event = event.with("thread", part.to_lowercase());
@@ -210,7 +209,7 @@ impl Mysql {
 
     /// Reports a failed query as an outage, unless Hale only lacks a client or a login, or the state
     /// of the server's unit already shows whether it runs.
-    fn silent(&mut self, at: Timestamp, why: &str) -> Found {
+    fn report_failure(&mut self, at: Timestamp, why: &str) -> Found {
         let config = &self.config;
         let is_denied = DENIALS.iter().any(|denial| why.contains(denial));
         let remedy = if why.starts_with("there is no program") {
@@ -269,32 +268,14 @@ impl Mysql {
     }
 }
 
-/// A row's values by the names of their columns.
-type Row<'a> = HashMap<&'a str, &'a str>;
-
-/// Splits the client's output into the rows of each statement that returned any.
-fn results(text: &str) -> Vec<Vec<Row<'_>>> {
-    let (mut all, mut names) = (Vec::new(), "");
-    for line in text.lines() {
-        let is_header = all.is_empty() || line.split('\t').any(|name| name == "Last_SQL_Error");
-        match all.last_mut().filter(|_| !is_header) {
-            Some(rows) => Vec::push(rows, names.split('\t').zip(line.split('\t')).collect()),
-            None => {
-                names = line;
-                all.push(Vec::new());
-            }
-        }
-    }
-    all
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
-    fn found(text: &str) -> Found {
+    fn found(server: &Value, replication: &[Vec<Value>]) -> Found {
         let config = MysqlConfig::default();
-        Mysql::new(config, Duration::from_secs(1)).tell(Timestamp::default(), text)
+        Mysql::new(config, Duration::from_secs(1)).report(Timestamp::default(), server, replication)
     }
 
     fn value(found: &Found, name: &str) -> Option<f64> {
@@ -304,18 +285,20 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_a_lock_and_for_how_long_is_told() {
-        let server = "max_connections\tconnections\tactive\ttable_waits\ttable_wait\trow_waits\trow_wait\n\
-                      151\t12\t4\t2\t7\t1\t3\n";
-        let told = found(server);
-        assert_eq!(value(&told, "connections_total"), Some(12.0));
-        assert_eq!(value(&told, "table_lock_waits"), Some(2.0));
-        assert_eq!(value(&told, "row_lock_waits"), Some(1.0));
-        assert_eq!(value(&told, "longest_lock_wait_seconds"), Some(7.0));
-        assert_eq!(value(&told, "replication_runs"), None);
-        assert!(told.events.is_empty());
-        let full = server.replace("\t12\t", "\t151\t");
-        let event = &found(&full).events[0];
+    fn lock_waits_and_a_full_server_are_reported() {
+        let mut server = json!({
+            "max_connections": 151, "connections": 12, "active": 4,
+            "table_waits": 2, "table_wait": 7, "row_waits": 1, "row_wait": 3,
+        });
+        let result = found(&server, &[vec![], vec![]]);
+        assert_eq!(value(&result, "connections_total"), Some(12.0));
+        assert_eq!(value(&result, "table_lock_waits"), Some(2.0));
+        assert_eq!(value(&result, "row_lock_waits"), Some(1.0));
+        assert_eq!(value(&result, "longest_lock_wait_seconds"), Some(7.0));
+        assert_eq!(value(&result, "replication_runs"), None);
+        assert!(result.events.is_empty());
+        server["connections"] = 151.into();
+        let event = &found(&server, &[]).events[0];
         assert_eq!(event.message, event.kind.spec().samples[0]);
         assert_eq!(event.check_against_kind(), Ok(()));
         assert_eq!(event.fields["limit"], 151);
@@ -337,15 +320,16 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_stopped_says_why() {
-        let server = "max_connections\tconnections\n151\t1\n";
-        let status = "Slave_IO_Running\tSlave_SQL_Running\tSeconds_Behind_Master\tLast_IO_Error\tLast_SQL_Error\n\
-                      Yes\tNo\tNULL\t\tDuplicate entry '7'\n";
-        let told = found(&format!("{server}{status}"));
-        assert_eq!(value(&told, "replication_runs"), Some(0.0));
-        assert_eq!(value(&told, "replication_lag_seconds"), None);
-        assert_eq!(told.events.len(), 1);
-        let event = &told.events[0];
+    fn a_stopped_replica_is_reported_with_its_error() {
+        let status = json!({
+            "Slave_IO_Running": "Yes", "Slave_SQL_Running": "No", "Seconds_Behind_Master": null,
+            "Last_IO_Error": "", "Last_SQL_Error": "Duplicate entry '7'",
+        });
+        let result = found(&json!({}), &[vec![status]]);
+        assert_eq!(value(&result, "replication_runs"), Some(0.0));
+        assert_eq!(value(&result, "replication_lag_seconds"), None);
+        assert_eq!(result.events.len(), 1);
+        let event = &result.events[0];
         assert_eq!(event.message, event.kind.spec().samples[0]);
         assert_eq!(event.check_against_kind(), Ok(()));
         assert_eq!(event.fields["thread"], "sql");
@@ -353,24 +337,13 @@ mod tests {
 
     #[test]
     fn the_worst_channel_counts_once_if_both_statements_return_it() {
-        let status =
-            "Replica_SQL_Running\tSeconds_Behind_Source\tLast_SQL_Error\nYes\t9\t\nNo\t3\tlost\n";
-        let told = found(&format!("max_connections\n151\n{status}{status}"));
-        assert_eq!(value(&told, "replication_runs"), Some(0.0));
-        assert_eq!(value(&told, "replication_lag_seconds"), Some(9.0));
-        assert_eq!(told.events.len(), 1);
-    }
-
-    #[test]
-    fn whatever_a_client_prints_is_no_panic() {
-        for text in [
-            "",
-            "max_connections",
-            "max_connections\n",
-            "max_connections\nx\ny",
-            "\t\n\t\n\t\n",
-        ] {
-            assert!(found(text).events.is_empty(), "{text:?}");
-        }
+        let channels = vec![
+            json!({ "Replica_SQL_Running": "Yes", "Seconds_Behind_Source": 9 }),
+            json!({ "Replica_SQL_Running": "No", "Seconds_Behind_Source": 3, "Last_SQL_Error": "lost" }),
+        ];
+        let result = found(&json!({}), &[channels.clone(), channels]);
+        assert_eq!(value(&result, "replication_runs"), Some(0.0));
+        assert_eq!(value(&result, "replication_lag_seconds"), Some(9.0));
+        assert_eq!(result.events.len(), 1);
     }
 }

@@ -139,7 +139,7 @@ pub(crate) fn validate(config: &TelemetryConfig) -> Result<(), Error> {
         let problem = match (&p.url, p.tls_keys().next()) {
             (Some(_), _) if !is_url => Some("not a PostgreSQL URL".to_owned()),
             (Some(_), Some((key, _))) => Some(format!("with url, {key} is one of its parameters")),
-            _ => text.parse::<postgres::Address>().err(),
+            _ => text.parse::<postgres::Address>().err().map(String::from),
         };
         if let Some(problem) = problem {
             let example = "\"postgres://user@host:5432/dbname?sslmode=require\"";

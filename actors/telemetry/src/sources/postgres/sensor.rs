@@ -1,38 +1,36 @@
-//! A PostgreSQL server, seen over a connection that stays until another is open: when others are
-//! refused, it still sees why.
+//! Monitors a PostgreSQL server. The sensor keeps each connection until the next one is open, so
+//! that it can still read a server that refuses new clients.
 
-mod ask;
-mod connect;
+mod queries;
 
 use crate::config::PostgresConfig;
 use crate::consumers;
 use crate::sensors::status::Status;
-use crate::sensors::{Evidence, Found, Holders, event, lock};
-use ask::{Activity, Counters, Server};
-use connect::{Failure, connect, failure};
+use crate::sensors::{Evidence, Found, Holders, event, lock, password};
+use hale_host::clients::Refusal;
+use hale_host::clients::postgres::{Address, DEFAULT_NAME, Failure, Session};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
+use queries::{Activity, Counters, Server};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::time::timeout;
-use tokio_postgres::Client;
 
-/// A server whose main process is stopped still answers on the connections that it has: a new one shows
-/// whether others get in.
-const RENEWED_AFTER: Duration = Duration::from_secs(10);
+/// A server whose main process is stopped still responds on its open connections. Only a new one
+/// shows whether it accepts clients.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(10);
 /// The server logs each denied login as a fatal error, so frequent attempts would open an incident.
 const LOGIN_RETRY_DELAY: Duration = Duration::from_secs(300);
+const UNREACHABLE: &str = "the database can't be reached: ";
 const LOGIN_REMEDY: &str = "set user and password_file in [[telemetry.postgres]]";
 const LACKS_MONITOR: &str = "warning: the role lacks pg_monitor, so the state, locks and queries of \
                              other roles' sessions are not monitored; run GRANT pg_monitor TO ROLE";
-/// The superuser that `initdb` is usually told to create.
-const USUAL_SUPERUSER: &str = "postgres";
 
-/// Blocks read between two rounds, below which a hit ratio would be noise.
+/// The blocks read between 2 collections, below which a hit ratio would be noise.
 const MIN_BLOCKS: f64 = 1_000.0;
-/// Whoever waits for a lock for less than this, in seconds, gets it in the ordinary course of work.
+/// A lock wait of fewer seconds is normal.
 const LOCK_WAIT_GRAIN_S: f64 = 1.0;
-/// The most applications told of as holders of connections.
+/// The most applications that are reported as holders of connections.
 const MAX_HOLDERS: usize = 20;
 
 /// One server.
@@ -42,10 +40,10 @@ pub struct Postgres {
     origin: String,
     evidence: Arc<Evidence>,
     client: Option<Open>,
-    /// What was last known, for when the server refuses.
+    /// The last result, which is used while the server refuses connections.
     last_server: Server,
     last_blocks: Option<(f64, f64)>,
-    /// Since when each statement that waits for a lock has been seen to.
+    /// When each statement was first seen waiting for a lock.
     waits: BTreeMap<String, Instant>,
     hit_ratio: Option<f64>,
     status: Status,
@@ -56,27 +54,22 @@ pub struct Postgres {
     password_changed: Option<SystemTime>,
 }
 
+#[derive(Debug)]
 struct Open {
-    client: Client,
-    /// When it was opened, or another was refused while it stayed.
+    client: Session,
+    /// When it was opened, or when its replacement was last refused.
     since: Instant,
 }
 
 impl Open {
-    fn now(client: Client) -> Self {
+    fn now(client: Session) -> Self {
         let since = Instant::now();
         Self { client, since }
     }
 }
 
-impl std::fmt::Debug for Open {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("connection")
-    }
-}
-
 impl Postgres {
-    /// A sensor of the server that `config` describes. It connects when it is first read.
+    /// Creates the sensor, which connects when it is first read.
     pub fn new(config: PostgresConfig, evidence: Arc<Evidence>) -> Self {
         let at = format!("postgresql at {}:{}", config.host, config.port);
         let origin = config.name.clone().unwrap_or(match &config.url {
@@ -101,7 +94,7 @@ impl Postgres {
         }
     }
 
-    /// Reads the server once, within the configured timeout for each of connecting and asking.
+    /// Reads the server once. The timeout applies to the login and to the queries separately.
     pub async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let file = self.config.password_file.as_ref();
@@ -112,11 +105,8 @@ impl Postgres {
         let recently_denied = self.denied.clone();
         let recently_denied = recently_denied.filter(|(at, _)| at.elapsed() < LOGIN_RETRY_DELAY);
         let result = match &recently_denied {
-            Some(_) => {
-                let answer = timeout(self.config.timeout.0, connect::ping(&self.config)).await;
-                answer.unwrap_or_else(|_| Err(Failure::new(self.too_slow())))
-            }
-            None => self.ask_again_if_needed(at, &mut found).await,
+            Some(_) => self.ping().await,
+            None => self.poll_with_retry(at, &mut found).await,
         };
         let cause = match (result, recently_denied) {
             (Ok(()), None) => {
@@ -140,78 +130,75 @@ impl Postgres {
     fn report(&mut self, at: Timestamp, failure: Failure, found: &mut Found) -> String {
         let config = &self.config;
         self.denied = None;
-        let is_unknown_host = hale_host::address::is_lookup_failure(&failure.message);
-        if failure.is_misconfigured || is_unknown_host && !self.has_worked {
-            return failure.message;
+        let message = self.message(&failure);
+        let is_unknown_host = hale_host::address::is_lookup_failure(&message);
+        if matches!(failure, Failure::Settings(_)) || is_unknown_host && !self.has_worked {
+            return message;
         }
         // A login that used to work and no longer does can be locking out the applications too.
-        if failure.is_denied && (config.is_found || !self.has_worked) {
-            let reason = failure.message.rsplit(": ").next().unwrap_or_default();
+        if failure.is_denied() && (config.is_found || !self.has_worked) {
+            let reason = message.rsplit(": ").next().unwrap_or_default();
             let cause = format!("cannot log in: {reason}; {LOGIN_REMEDY}");
             self.denied = Some((Instant::now(), cause.clone()));
             found.samples.extend(self.up(true, false));
             return cause;
         }
-        let is_starting = config.is_found && !self.has_worked && failure.ends;
+        let is_starting =
+            config.is_found && !self.has_worked && failure.refusal() == Refusal::Starting;
         if !is_starting {
-            *found = self.tell_failure(at, &failure);
+            *found = self.report_failure(at, &failure);
         }
-        failure.message
+        message
     }
 
-    /// Asks a second time if the server has closed the connection meanwhile, as in a restart, or if
+    /// Polls a second time if the server has closed the connection meanwhile, as in a restart, or if
     /// its superuser is not named after its account.
-    async fn ask_again_if_needed(
-        &mut self,
-        at: Timestamp,
-        found: &mut Found,
-    ) -> Result<(), Failure> {
-        let Err(failure) = self.ask(at, found).await else {
+    async fn poll_with_retry(&mut self, at: Timestamp, found: &mut Found) -> Result<(), Failure> {
+        let Err(failure) = self.poll(at, found).await else {
             return Ok(());
         };
-        let was_closed = self.client.take().is_some() && failure.message != self.too_slow();
-        let lacks_role = failure.is_denied && failure.message.contains("does not exist");
-        if self.config.peer && lacks_role && self.config.user != USUAL_SUPERUSER {
-            USUAL_SUPERUSER.clone_into(&mut self.config.user);
+        let was_closed = self.client.take().is_some() && !matches!(failure, Failure::Timeout(_));
+        let lacks_role = failure.is_denied() && failure.to_string().contains("does not exist");
+        if self.config.peer && lacks_role && self.config.user != DEFAULT_NAME {
+            DEFAULT_NAME.clone_into(&mut self.config.user);
         } else if !was_closed {
             return Err(failure);
         }
-        let result = self.ask(at, found).await;
+        let result = self.poll(at, found).await;
         self.client.take_if(|_| result.is_err());
         result
     }
 
-    async fn ask(&mut self, at: Timestamp, found: &mut Found) -> Result<(), Failure> {
-        let patience = self.config.timeout.0;
-        let slow = self.too_slow();
-        let late = || Failure::new(slow.clone());
+    async fn poll(&mut self, at: Timestamp, found: &mut Found) -> Result<(), Failure> {
+        let time_limit = self.config.timeout.0;
         let open = match self.client.take() {
-            Some(open) if open.since.elapsed() < RENEWED_AFTER => open,
-            before => {
-                let opening = timeout(patience, connect(&self.config)).await;
-                match (opening.map_err(|_| late())?, before) {
-                    (Ok(client), _) => Open::now(client),
-                    // Where all slots are taken, it has the only one that tells by whom, and where its own password
-                    // was changed, others may still get in.
-                    (Err(failure), Some(before)) if !failure.ends => Open::now(before.client),
-                    // A server that is to end once its clients have left would wait for this one for ever.
-                    (Err(failure), _) => return Err(failure),
+            Some(open) if open.since.elapsed() < RECONNECT_INTERVAL => open,
+            before => match (self.connect(time_limit).await, before) {
+                (Ok(client), _) => Open::now(client),
+                // The old connection shows who holds the slots of a full server, and outlasts a
+                // changed password. But it would hide a hung server, and block a smart shutdown.
+                (Err(failure), Some(before))
+                    if !matches!(failure.refusal(), Refusal::Starting | Refusal::Timeout) =>
+                {
+                    Open::now(before.client)
                 }
-            }
+                (Err(failure), _) => return Err(failure),
+            },
         };
         let client = &open.client;
         let limit = self.config.longest_query;
         let all = async {
-            let all = ask::all(client).await?;
+            let all = queries::all(client).await?;
             let longest = match limit {
-                Some(_) => ask::longest_query(client).await?,
+                Some(_) => queries::longest_query(client).await?,
                 None => None,
             };
-            Ok((all, longest))
+            Ok::<_, Failure>((all, longest))
         };
-        let asked = timeout(patience, all).await.map_err(|_| late())?;
+        let result = timeout(time_limit, all).await;
+        let result = result.map_err(|_| Failure::Timeout(time_limit))?;
         self.client = Some(open);
-        let ((activity, server, counters), longest) = asked.map_err(|e| failure(&e))?;
+        let ((activity, server, counters), longest) = result?;
         if let (Some((application, took)), Some(limit)) = (longest, limit)
             && took > limit.0
         {
@@ -224,20 +211,56 @@ impl Postgres {
             found.events.push(event.with("seconds", took.as_secs()));
         }
         self.follow_waits(&activity.waiters);
-        self.tell_connections(&activity, &server, &mut found.samples);
-        self.tell_server(&server, &mut found.samples);
-        self.tell_counters(&counters, at, found);
+        self.report_connections(&activity, &server, &mut found.samples);
+        self.report_server(&server, &mut found.samples);
+        self.report_counters(&counters, at, found);
         self.remember(&activity, &server);
         if server.max > 0.0 && activity.total() >= server.max {
-            self.tell_full(at, activity.total(), server.max, found)
+            self.report_full(at, activity.total(), server.max, found)
                 .await;
         }
         self.last_server = server;
         Ok(())
     }
 
-    fn too_slow(&self) -> String {
-        format!("the database did not answer within {}", self.config.timeout)
+    fn address(&self) -> Result<Address, String> {
+        let config = &self.config;
+        let mut address: Address = config.connection_string().parse()?;
+        if address.config.get_application_name().is_none() {
+            address.config.application_name("hale");
+        }
+        let (variable, file) = (&config.password_env, &config.password_file);
+        if let Some(password) = password(variable.as_deref(), file.as_deref())? {
+            address.config.password(password);
+        }
+        Ok(address)
+    }
+
+    async fn connect(&self, limit: Duration) -> Result<Session, Failure> {
+        let socket = self.config.peer.then(|| self.config.socket());
+        let address = self.address().map_err(Failure::Settings)?;
+        Box::pin(address.connect(socket.as_deref(), limit)).await
+    }
+
+    /// Checks that the server responds, without a login that it would log as an error.
+    async fn ping(&self) -> Result<(), Failure> {
+        let address = self.address().map_err(Failure::Settings)?;
+        match Box::pin(address.ping(self.config.timeout.0)).await {
+            Err(failure) if failure.is_denied() => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Describes a failure. Playbook patterns and the ranking model depend on this wording.
+    fn message(&self, failure: &Failure) -> String {
+        match failure {
+            Failure::Server { message, .. } => message.clone(),
+            Failure::Transport(cause) => format!("{UNREACHABLE}{cause}"),
+            Failure::Timeout(_) => {
+                format!("the database did not answer within {}", self.config.timeout)
+            }
+            Failure::Settings(_) | Failure::Account(_) => failure.to_string(),
+        }
     }
 
     fn sample(&self, name: &str, value: f64) -> Sample {
@@ -272,13 +295,13 @@ impl Postgres {
         self.waits = waits.map(|one| (one.to_owned(), since(one))).collect();
     }
 
-    /// A long report hides that another transaction is long, but not that somebody waits for it.
+    /// Returns the longest lock wait. Unlike the longest transaction, a long report cannot mask it.
     fn longest_wait(&self) -> f64 {
         let longest = self.waits.values().map(Instant::elapsed).max();
         longest.unwrap_or_default().as_secs_f64()
     }
 
-    fn tell_connections(&self, activity: &Activity, server: &Server, out: &mut Vec<Sample>) {
+    fn report_connections(&self, activity: &Activity, server: &Server, out: &mut Vec<Sample>) {
         let total = activity.total();
         out.extend(self.up(true, false));
         let count = |name, value| self.sample(name, value).up_to(server.max).harm(Harm::High);
@@ -320,14 +343,14 @@ impl Postgres {
         );
     }
 
-    /// Over 1 where superusers use the slots that are reserved for them.
+    /// Caps the value, which exceeds 1 if superusers use their reserved slots.
     fn utilization(&self, value: f64) -> Sample {
         self.sample("connections_utilization", value.min(1.0))
             .up_to(1.0)
             .harm(Harm::High)
     }
 
-    fn tell_server(&self, server: &Server, out: &mut Vec<Sample>) {
+    fn report_server(&self, server: &Server, out: &mut Vec<Sample>) {
         out.push(self.sample("replicas", server.replicas).harm(Harm::Low));
         if let Some(lag) = server.lag_seconds {
             out.push(self.sample("replication_lag_seconds", lag).harm(Harm::High));
@@ -337,7 +360,7 @@ impl Postgres {
         }
     }
 
-    fn tell_counters(&mut self, c: &Counters, at: Timestamp, found: &mut Found) {
+    fn report_counters(&mut self, c: &Counters, at: Timestamp, found: &mut Found) {
         let counter = |s: Sample, harm: Harm| Sample {
             kind: hale_model::SeriesKind::Counter,
             harm,
@@ -373,8 +396,7 @@ impl Postgres {
         }
     }
 
-    /// Of the blocks read since the last round; of all since the server's start as long as there
-    /// were too few, so that a quiet database has no noise for a ratio.
+    /// Returns the ratio for the latest batch of at least [`MIN_BLOCKS`] blocks.
     fn cache_hit_ratio(&mut self, c: &Counters) -> Option<f64> {
         let (hit, read) = (c.blocks_hit, c.blocks_read);
         let (then_hit, then_read) = self.last_blocks.unwrap_or((0.0, 0.0));
@@ -389,9 +411,9 @@ impl Postgres {
         self.hit_ratio
     }
 
-    /// Keeps who holds connections, and where the server keeps its data, for evidence.
+    /// Records the holders of connections and the WAL directory as evidence.
     fn remember(&self, activity: &Activity, server: &Server) {
-        let others = activity.groups.iter().filter(|g| g.state != ask::OWN);
+        let others = activity.groups.iter().filter(|g| g.state != queries::OWN);
         let holders = others.take(MAX_HOLDERS);
         let holders = holders.map(|g| consumers::of_connections(&g.application, &g.state, g.count));
         let holders = Holders {
@@ -407,12 +429,11 @@ impl Postgres {
         }
     }
 
-    /// Every slot is taken: what does a newcomer hear? A superuser may still be let in; then it
-    /// is told what the others hear.
-    async fn tell_full(&self, at: Timestamp, total: f64, max: f64, found: &mut Found) {
-        let newcomer = timeout(Duration::from_secs(1), connect(&self.config)).await;
-        let message = match newcomer {
-            Ok(Err(f)) if f.refused => f.message,
+    /// Reports a full server with the error that a new client gets. A superuser may still be
+    /// admitted, in which case the sensor words the message itself.
+    async fn report_full(&self, at: Timestamp, total: f64, max: f64, found: &mut Found) {
+        let message = match self.connect(Duration::from_secs(1)).await {
+            Err(failure) if failure.refusal() == Refusal::Full => self.message(&failure),
             _ => format!(
                 "all {max} connection slots for ordinary users are taken ({total} connections): newcomers are refused"
             ),
@@ -426,10 +447,11 @@ impl Postgres {
         found.events.push(event.with("limit", max as u64));
     }
 
-    fn tell_failure(&self, at: Timestamp, failure: &Failure) -> Found {
+    fn report_failure(&self, at: Timestamp, failure: &Failure) -> Found {
         let mut found = Found::default();
-        found.samples.extend(self.up(false, failure.refused));
-        if failure.refused {
+        let is_full = failure.refusal() == Refusal::Full;
+        found.samples.extend(self.up(false, is_full));
+        if is_full {
             found.samples.push(self.utilization(1.0));
             if self.last_server.max > 0.0 {
                 let max = self.last_server.max;
@@ -448,22 +470,17 @@ impl Postgres {
     }
 
     fn outage(&self, at: Timestamp, failure: &Failure) -> Event {
-        let message = failure.message.as_str();
+        let message = &self.message(failure);
         let cause = match failure {
-            Failure { refused: true, .. } => {
+            _ if failure.refusal() == Refusal::Full => {
                 return self.critical(at, EventKind::DatabaseConnectionsExhausted, message);
             }
-            Failure {
-                is_denied: true, ..
-            } => "denied",
-            Failure {
-                is_unreachable: true,
-                ..
-            } => "refused",
-            _ if message == self.too_slow() => "timeout",
+            _ if failure.is_denied() => "denied",
+            Failure::Transport(_) => "refused",
+            Failure::Timeout(_) => "timeout",
             _ => "other",
         };
-        let error = message.trim_start_matches(connect::UNREACHABLE);
+        let error = message.trim_start_matches(UNREACHABLE);
         let event = self.critical(at, EventKind::DatabaseUnavailable, message);
         let event = event.with("error", (cause != "timeout").then_some(error));
         event.with("cause", cause)

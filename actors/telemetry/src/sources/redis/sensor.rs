@@ -3,13 +3,15 @@
 use crate::config::RedisConfig;
 use crate::sensors::status::Status;
 use crate::sensors::{Found, event};
+use hale_host::clients::redis::classify;
+use hale_host::clients::{Error, Refusal};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
-use std::collections::HashMap;
+use serde_json::Value;
 use std::io;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A master lets a replica that has just come wait five seconds for others (`repl-diskless-sync-delay`).
+/// A master makes a new replica wait 5 s for others (`repl-diskless-sync-delay`).
 const MASTER_LINK_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// One server.
@@ -17,14 +19,14 @@ const MASTER_LINK_TIMEOUT: Duration = Duration::from_secs(7);
 pub struct Redis {
     config: RedisConfig,
     origin: String,
-    /// Since when it is a replica that gets nothing from its master.
+    /// When the replica lost the link to its master.
     unlinked_since: Option<Timestamp>,
     status: Status,
     has_worked: bool,
 }
 
 impl Redis {
-    /// A sensor of the server that `config` describes.
+    /// Creates the sensor.
     pub fn new(config: RedisConfig) -> Self {
         let address = config.server().map(|server| server.address().to_owned());
         let address = address.unwrap_or_default();
@@ -38,21 +40,21 @@ impl Redis {
         }
     }
 
-    /// Asks once, on a connection of its own.
+    /// Polls the server on a new connection.
     pub async fn read(&mut self, at: Timestamp) -> Found {
-        let asked = timeout(self.config.timeout.0, Box::pin(info(&self.config))).await;
-        let (mut found, failure) = match asked {
-            Ok(Ok(text)) => {
+        let result = timeout(self.config.timeout.0, Box::pin(info(&self.config))).await;
+        let (mut found, failure) = match result {
+            Ok(Ok(info)) => {
                 self.has_worked = true;
-                let mut found = self.tell(&parse(&text));
-                found.events.extend(self.unsaved(at, &text));
-                self.link(at, &text, &mut found);
+                let mut found = self.samples(&info);
+                found.events.extend(self.unsaved(at, &info));
+                self.link(at, &info, &mut found);
                 (found, None)
             }
             Ok(Err(e)) => match self.remedy(&e) {
                 // A reply shows that the server is up.
                 Some(remedy) if e.to_string().starts_with('-') => {
-                    (self.tell(&HashMap::new()), Some(format!("{e}; {remedy}")))
+                    (self.samples(&Value::Null), Some(format!("{e}; {remedy}")))
                 }
                 Some(remedy) => (Found::default(), Some(format!("{e}; {remedy}"))),
                 None => self.outage(at, format!("redis can't be read: {e}"), Some(&e)),
@@ -76,21 +78,14 @@ impl Redis {
     /// longer does is an outage, because it can be locking out the applications too.
     fn remedy(&self, error: &io::Error) -> Option<&'static str> {
         use io::ErrorKind as Kind;
-        let answer = error.to_string();
-        let is_any = |starts: &[&str]| starts.iter().any(|start| answer.starts_with(start));
-        let is_denied = is_any(&[
-            "-NOAUTH",
-            "-DENIED",
-            "-WRONGPASS",
-            "-ERR AUTH",
-            "-ERR invalid",
-        ]);
+        let reply = error.to_string();
+        let is_any = |starts: &[&str]| starts.iter().any(|start| reply.starts_with(start));
         let is_own = self.config.is_found || !self.has_worked;
         Some(match error.kind() {
             Kind::InvalidInput => "check [[telemetry.redis]]",
             Kind::InvalidData => "check tls, ca_file and cert_file in [[telemetry.redis]]",
-            _ if is_own && is_denied => "set user and password_file in [[telemetry.redis]]",
             _ if is_own && is_any(&["-NOPERM"]) => "allow the user +info",
+            _ if is_own && is_denied(error) => "set user and password_file in [[telemetry.redis]]",
             _ if self.has_worked => return None,
             Kind::ConnectionReset | Kind::UnexpectedEof | Kind::BrokenPipe => {
                 "if the port uses TLS, set tls and ca_file in [[telemetry.redis]]"
@@ -98,7 +93,7 @@ impl Redis {
             Kind::PermissionDenied => "give the node's user access to the socket",
             _ if is_any(&["-ERR unknown"]) => "Hale needs the INFO command",
             _ if is_any(&["-ERR DB", "-ERR SELECT", "HTTP/"])
-                || hale_host::address::is_lookup_failure(&answer) =>
+                || hale_host::address::is_lookup_failure(&reply) =>
             {
                 "check address in [[telemetry.redis]]"
             }
@@ -133,32 +128,29 @@ impl Redis {
         (found, Some(problem))
     }
 
-    /// A server that can't save refuses writes, unless it was told otherwise.
-    fn unsaved(&self, at: Timestamp, info: &str) -> Option<Event> {
-        let failed = info
-            .lines()
-            .any(|l| l.trim_end() == "rdb_last_bgsave_status:err");
-        let told = "redis can't save its data: rdb_last_bgsave_status:err";
-        failed.then(|| self.event(at, EventKind::SnapshotFailed, Level::Error, told))
+    /// Reports a failed snapshot, after which the server refuses writes by default.
+    fn unsaved(&self, at: Timestamp, info: &Value) -> Option<Event> {
+        let failed = info["rdb_last_bgsave_status"] == "err";
+        let message = "redis can't save its data: rdb_last_bgsave_status:err";
+        failed.then(|| self.event(at, EventKind::SnapshotFailed, Level::Error, message))
     }
 
-    /// A replica without its master answers on, with what gets ever older.
-    fn link(&mut self, at: Timestamp, info: &str, found: &mut Found) {
-        let says = |line: &str| info.lines().any(|l| l.trim_end() == line);
-        let is_down = says("master_link_status:down")
-            && says("master_sync_in_progress:0")
-            && says("loading:0");
+    /// Reports a replica that has lost its master, and so serves increasingly stale data.
+    fn link(&mut self, at: Timestamp, info: &Value, found: &mut Found) {
+        let is_down = info["master_link_status"] == "down"
+            && info["master_sync_in_progress"] == 0
+            && info["loading"] == 0;
         self.unlinked_since = is_down.then(|| self.unlinked_since.unwrap_or(at));
         let is_lost = self
             .unlinked_since
             .is_some_and(|since| at.since(since) >= MASTER_LINK_TIMEOUT);
-        if says("role:slave") {
+        if info["role"] == "slave" {
             let up = self.sample("master_link_up", f64::from(u8::from(!is_lost)));
             found.samples.push(up.up_to(1.0).harm(Harm::Low));
         }
-        let told = "the replica has lost its master: master_link_status:down";
+        let message = "the replica has lost its master: master_link_status:down";
         found.events.extend(
-            is_lost.then(|| self.event(at, EventKind::ReplicationFailed, Level::Error, told)),
+            is_lost.then(|| self.event(at, EventKind::ReplicationFailed, Level::Error, message)),
         );
     }
 
@@ -177,7 +169,7 @@ impl Redis {
         }
     }
 
-    fn tell(&self, info: &HashMap<&str, f64>) -> Found {
+    fn samples(&self, info: &Value) -> Found {
         let mut samples = vec![self.sample("up", 1.0).up_to(1.0).harm(Harm::Low)];
         for (field, name, harm) in [
             ("used_memory", "used_memory_bytes", Harm::High),
@@ -191,20 +183,24 @@ impl Redis {
                 Harm::Both,
             ),
         ] {
-            samples.extend(info.get(field).map(|v| self.sample(name, *v).harm(harm)));
+            samples.extend(
+                info[field]
+                    .as_f64()
+                    .map(|v| self.sample(name, v).harm(harm)),
+            );
         }
         for (field, name) in [
             ("evicted_keys", "evicted_keys"),
             ("rejected_connections", "rejected_connections"),
         ] {
-            let counter = |v: &f64| Sample {
+            let counter = |v: f64| Sample {
                 kind: hale_model::SeriesKind::Counter,
-                ..self.sample(name, *v).harm(Harm::High)
+                ..self.sample(name, v).harm(Harm::High)
             };
-            samples.extend(info.get(field).map(counter));
+            samples.extend(info[field].as_f64().map(counter));
         }
-        if let (Some(used), Some(max)) = (info.get("used_memory"), info.get("maxmemory"))
-            && *max > 0.0
+        if let (Some(used), Some(max)) = (info["used_memory"].as_f64(), info["maxmemory"].as_f64())
+            && max > 0.0
         {
             samples.push(
                 self.sample("memory_percent", 100.0 * used / max)
@@ -221,10 +217,8 @@ impl Redis {
 
 /// Returns the field `cause` for an error of the connection or a reply of the server.
 fn cause(error: &io::Error) -> &'static str {
-    let reply = error.to_string();
-    let denials = ["-NOAUTH", "-NOPERM", "-DENIED", "-WRONGPASS"];
     match error.kind() {
-        _ if denials.iter().any(|start| reply.starts_with(start)) => "denied",
+        _ if is_denied(error) => "denied",
         io::ErrorKind::PermissionDenied => "denied",
         io::ErrorKind::TimedOut => "timeout",
         io::ErrorKind::Other | io::ErrorKind::InvalidData => "other",
@@ -232,25 +226,11 @@ fn cause(error: &io::Error) -> &'static str {
     }
 }
 
-/// The lines `field:number` of an answer; others are left out.
-pub(crate) fn parse(text: &str) -> HashMap<&str, f64> {
-    let number = |line: &'_ str| -> Option<(usize, f64)> {
-        let at = line.find(':')?;
-        Some((
-            at,
-            line[at + 1..]
-                .trim()
-                .parse()
-                .ok()
-                .filter(|v: &f64| v.is_finite())?,
-        ))
-    };
-    text.lines()
-        .filter_map(|line| number(line).map(|(at, v)| (&line[..at], v)))
-        .collect()
+fn is_denied(error: &io::Error) -> bool {
+    matches!(classify(error), Error::Connect(Refusal::Denied, _))
 }
 
-async fn info(config: &RedisConfig) -> io::Result<String> {
+async fn info(config: &RedisConfig) -> io::Result<Value> {
     let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidInput, why);
     let password = crate::sensors::password(
         config.password_env.as_deref(),
@@ -260,5 +240,5 @@ async fn info(config: &RedisConfig) -> io::Result<String> {
         config.server().map_err(invalid)?,
         password.map_err(invalid)?,
     );
-    server.connect(password).await?.info().await
+    Ok(server.connect(password).await?.info().await?.into())
 }

@@ -1,14 +1,13 @@
-//! What a PostgreSQL server is asked, and its answers.
-//!
-//! The simple query protocol: one round trip each, and it works through a pooler too.
+//! The sensor's queries and their results.
 
+use hale_host::clients::postgres::{Failure, Session, TextRow};
+use hale_model::sessions::SPARED_POSTGRESQL_APPLICATIONS;
 use std::time::Duration;
-use tokio_postgres::{Client, Error, SimpleQueryMessage, SimpleQueryRow};
 
-/// The state that stands for our own session.
+/// The state that marks the sensor's own session.
 pub(super) const OWN: &str = "own";
 
-/// Our own session is told apart, so that watching a quiet server does not make it active.
+/// The sensor's session is counted separately, so that a quiet server does not look active.
 /// The transactions of facts and steps do not count as the longest. Without `pg_monitor`, the type of
 /// another role's backend is null, and only a client's has both a database and a user.
 const ACTIVITY: &str = "
@@ -50,15 +49,15 @@ SELECT sum(blks_hit) AS hit, sum(blks_read) AS read, sum(deadlocks) AS deadlocks
           FROM pg_stat_archiver) AS failing
   FROM pg_stat_database";
 
-/// The query of an application that has run the longest. Dumps, maintenance and the server's masters
-/// take as long as they take, and who waits for a lock is not at work.
+/// The longest running query of an application. Spared applications, maintenance and superusers
+/// have no time limit, and a query that waits for a lock is not running.
 const LONGEST_QUERY: &str = "
 SELECT application_name AS application,
        extract(epoch FROM clock_timestamp() - query_start) AS seconds
   FROM pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid
  WHERE backend_type = 'client backend' AND state = 'active' AND pid <> pg_backend_pid()
    AND wait_event_type IS DISTINCT FROM 'Lock' AND NOT rolsuper AND NOT rolreplication
-   AND application_name !~* '^(hale|pg_dump|pg_dumpall|pg_basebackup|pgbackrest|barman|psql)'
+   AND application_name !~* '{spared}'
    AND query !~* '^ *(vacuum|analyze|create +(unique +)?index|reindex|cluster|alter|copy)'
  ORDER BY query_start LIMIT 1";
 
@@ -78,13 +77,14 @@ pub(super) struct Activity {
     /// Largest first.
     pub(super) groups: Vec<Group>,
     pub(super) waiting: f64,
-    /// The statements that wait for a lock, parted by spaces. Who waits for an advisory one may do so for ever.
+    /// The statements that wait for a lock, separated by spaces. Advisory locks are left out,
+    /// because a client may wait for one indefinitely.
     pub(super) waiters: String,
     pub(super) longest: f64,
 }
 
 impl Activity {
-    /// All sessions that take a connection slot, our own too.
+    /// Counts the sessions that take a connection slot, including the sensor's.
     pub(super) fn total(&self) -> f64 {
         self.groups.iter().map(|g| g.count).sum()
     }
@@ -125,37 +125,31 @@ pub(super) struct Counters {
     pub(super) archiving_fails: bool,
 }
 
-pub(super) async fn all(client: &Client) -> Result<(Activity, Server, Counters), Error> {
-    let activity = activity(&rows(client, ACTIVITY).await?);
-    let mut server = server(&rows(client, SERVER).await?);
-    let counters = counters(&rows(client, COUNTERS).await?);
+pub(super) async fn all(session: &Session) -> Result<(Activity, Server, Counters), Failure> {
+    let activity = activity(&session.text_rows(ACTIVITY).await?);
+    let mut server = server(&session.text_rows(SERVER).await?);
+    let counters = counters(&session.text_rows(COUNTERS).await?);
     if server.shows_wal
-        && let Ok(rows) = rows(client, WAL).await
+        && let Ok(rows) = session.text_rows(WAL).await
     {
         server.wal_bytes = rows.first().and_then(|row| number(row, "bytes"));
     }
     Ok((activity, server, counters))
 }
 
-/// Which application has a query that has run the longest, and for how long.
-pub(super) async fn longest_query(client: &Client) -> Result<Option<(String, Duration)>, Error> {
-    let rows = rows(client, LONGEST_QUERY).await?;
+/// Returns the application and the duration of the longest running query.
+pub(super) async fn longest_query(
+    session: &Session,
+) -> Result<Option<(String, Duration)>, Failure> {
+    let query = LONGEST_QUERY.replace("{spared}", SPARED_POSTGRESQL_APPLICATIONS);
+    let rows = session.text_rows(&query).await?;
     let seconds = |row| number(row, "seconds").filter(|s| (0.0..1e9).contains(s));
     let longest = rows.first().and_then(|row| Some((row, seconds(row)?)));
     Ok(longest.map(|(row, s)| (text(row, "application"), Duration::from_secs_f64(s))))
 }
 
-async fn rows(client: &Client, query: &str) -> Result<Vec<SimpleQueryRow>, Error> {
-    let messages = client.simple_query(query).await?;
-    let row = |message| match message {
-        SimpleQueryMessage::Row(row) => Some(row),
-        _ => None,
-    };
-    Ok(messages.into_iter().filter_map(row).collect())
-}
-
-fn activity(rows: &[SimpleQueryRow]) -> Activity {
-    let zero = |row: &SimpleQueryRow, name: &str| number(row, name).unwrap_or(0.0);
+fn activity(rows: &[TextRow]) -> Activity {
+    let zero = |row: &TextRow, name: &str| number(row, name).unwrap_or(0.0);
     Activity {
         waiting: rows.iter().map(|r| zero(r, "waiting")).sum(),
         waiters: rows.iter().map(|row| text(row, "waiters") + " ").collect(),
@@ -171,7 +165,7 @@ fn activity(rows: &[SimpleQueryRow]) -> Activity {
     }
 }
 
-fn server(rows: &[SimpleQueryRow]) -> Server {
+fn server(rows: &[TextRow]) -> Server {
     let Some(row) = rows.first() else {
         return Server::default();
     };
@@ -186,7 +180,7 @@ fn server(rows: &[SimpleQueryRow]) -> Server {
     }
 }
 
-fn counters(rows: &[SimpleQueryRow]) -> Counters {
+fn counters(rows: &[TextRow]) -> Counters {
     let Some(row) = rows.first() else {
         return Counters::default();
     };
@@ -205,14 +199,10 @@ fn counters(rows: &[SimpleQueryRow]) -> Counters {
     }
 }
 
-fn text(row: &SimpleQueryRow, name: &str) -> String {
-    row.try_get(name)
-        .ok()
-        .flatten()
-        .unwrap_or_default()
-        .to_owned()
+fn text(row: &TextRow, name: &str) -> String {
+    row.get(name).cloned().unwrap_or_default()
 }
 
-fn number(row: &SimpleQueryRow, name: &str) -> Option<f64> {
-    row.try_get(name).ok().flatten()?.parse().ok()
+fn number(row: &TextRow, name: &str) -> Option<f64> {
+    row.get(name)?.parse().ok()
 }
