@@ -53,9 +53,7 @@ parameters:
     pattern: /[A-Za-z0-9_.-]+/[A-Za-z0-9_./-]+
   damaged:
     type: text
-    description: >-
-      The part to move aside. `blocks` are those whose index or metadata is missing or blank. `auto` takes these if
-      there are any, and otherwise the head chunks.
+    description: The part to move aside. `auto` is the blocks that lack their index or metadata, or else the head chunks.
     default: auto
     one_of: [auto, chunks_head, wal, blocks]
   torn: { obsolete: true }
@@ -90,11 +88,6 @@ pre_execution_checks:
     condition: facts.disk.used_percent < 97 && (!has(facts.unit) || !has(facts.unit.keep_stopped_reason))
     fail_action: escalate
     reason: The disk is full, or the unit is meant to stay down.
-  - name: wal_is_the_only_suspect
-    type: condition
-    condition: params.damaged != 'wal' || !incident.events.exists(e, e.message.contains('chunks_head'))
-    fail_action: escalate
-    reason: Head chunks are rebuilt from the WAL, so moving it could lose samples needlessly.
   - name: incomplete
     type: inspect
     source: files
@@ -117,8 +110,9 @@ pre_execution_checks:
       paths: "result.part == 'blocks' ? result.blocks : [params.data + '/' + result.part]"
   - name: log_blames_no_other_part
     type: condition
-    when: params.damaged == 'auto' && checks.damage.part == 'chunks_head'
-    condition: "!incident.events.exists(e, e.message.matches('opening storage failed.*block|wal/'))"
+    condition: >-
+      !incident.events.exists(e, params.damaged == 'wal' ? e.message.contains('chunks_head') : params.damaged == 'auto'
+      && checks.damage.blocks == [] && e.message.matches('storage failed.*block|wal/'))
     fail_action: escalate
     reason: Moving the WAL loses samples, so an operator must choose it with `damaged`.
   - name: damaged

@@ -1,6 +1,7 @@
 //! Finds thresholds and switches that come from message text, which anyone who can send a request
 //! may write. Words may rank a playbook, say where to look and veto a run.
 
+use crate::expand::{EMBEDDED, expand};
 use crate::expr::Template;
 use crate::expr::wording::Wording;
 use crate::finding::Findings;
@@ -24,8 +25,14 @@ const SECTIONS: [&str; 5] = [
     "rollback",
 ];
 
-/// Checks the values of a playbook in the order in which they are computed.
+/// Checks the values of a playbook in the order in which they are computed. A shared step is
+/// checked in each playbook that uses it, because the rules depend on the section.
 pub(super) fn check(root: &Node, findings: &mut Findings) {
+    if root.get("metadata").is_none() {
+        return;
+    }
+    let mut root = root.clone();
+    expand(&mut root, &EMBEDDED, &mut Findings::default());
     let known = TEXT_FACTS.map(|fact| (fact.to_owned(), Wording::Excerpt));
     let known = BTreeMap::from(known);
     let mut flow = Flow { known, findings };

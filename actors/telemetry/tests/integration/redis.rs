@@ -18,7 +18,7 @@ fn value(found: &Found, name: &str) -> Option<f64> {
 }
 
 #[tokio::test]
-async fn memory_and_clients_of_a_real_server_are_told_and_its_end_too() {
+async fn memory_and_clients_of_a_real_server_and_its_outage_are_reported() {
     let directory = tempfile::tempdir().unwrap();
     let port = TcpListener::bind("127.0.0.1:0")
         .unwrap()
@@ -69,7 +69,7 @@ async fn memory_and_clients_of_a_real_server_are_told_and_its_end_too() {
     assert_eq!(value(&found, "connected_clients"), Some(1.0));
     assert_eq!(value(&found, "evicted_keys"), Some(0.0));
 
-    // Nobody is where its master should be: that is told once it lasts.
+    // A missing master is reported once the outage has lasted.
     assert_eq!(value(&found, "master_link_up"), Some(1.0));
     let later = redis.read(Timestamp::from_secs(10)).await;
     assert_eq!(value(&later, "master_link_up"), Some(0.0));
