@@ -59,3 +59,10 @@ fn the_host_crate_has_typed_errors() {
         &find(r"Result<([^<>]|<([^<>]|<[^<>]*>)*>)*, String>", is_host),
     );
 }
+
+#[test]
+fn http_clients_have_one_builder() {
+    let is_checked = |path: &str| !path.starts_with("actors/http/");
+    let builds = r"\bClient::builder\(|reqwest::(Client::new|get)\(";
+    report("use `hale_http::builder`:", &find(builds, is_checked));
+}

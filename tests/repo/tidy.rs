@@ -10,21 +10,25 @@ use std::fs;
 /// model.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("actors/model", &[]),
-    ("actors/host", &["model"]),
+    ("actors/host", &["model", "http"]),
     ("actors/aws", &[]),
+    ("actors/http", &[]),
     ("playbooks", &["model"]),
-    ("actors/telemetry", &["model", "host", "aws", "playbooks"]),
+    (
+        "actors/telemetry",
+        &["model", "http", "host", "aws", "playbooks"],
+    ),
     ("actors/baseline", &["model", "playbooks"]),
     ("actors/decision", &["model", "playbooks"]),
     ("actors/executor", &["model", "host", "playbooks"]),
-    ("actors/audit", &["model", "aws", "playbooks"]),
+    ("actors/audit", &["model", "http", "aws", "playbooks"]),
     ("node/transport", &["model"]),
     ("node/membership", &["model"]),
     ("node/consensus", &["model", "audit", "transport"]),
     ("node/api", &["model", "playbooks", "audit"]),
     ("node/console", &["model", "api"]),
     ("node/gateway", &["model", "transport"]),
-    ("node/notify", &["model", "consensus"]),
+    ("node/notify", &["model", "http", "consensus"]),
 ];
 
 /// The files or folders that may use each third-party crate. Tests are exempt.
@@ -117,6 +121,7 @@ const HOMES: &[(&str, &[&str])] = &[
 const IMPURE: &[&str] = &[
     "actors/host/",
     "actors/aws/",
+    "actors/http/",
     "src/actor.rs",
     "src/actor/",
     "src/sensors/",

@@ -292,7 +292,7 @@ async fn check_http(
 }
 
 async fn check_https(url: &str, attempt: Attempt) -> Result<(), Failure> {
-    let url = Url::parse(url).map_err(|e| https_failure(e.to_string()))?;
+    let url = Url::parse(url).map_err(|e| Failure::new(FailureKind::Other, e.to_string()))?;
     // The caller's timeout expires first.
     let timeout = attempt.timeout * 2;
     let response = http::send(reqwest::Method::GET, url, Trust::Unexpired, timeout).await;
@@ -307,9 +307,10 @@ async fn check_https(url: &str, attempt: Attempt) -> Result<(), Failure> {
     Err(failure)
 }
 
-fn https_failure(why: String) -> Failure {
+fn https_failure(error: http::Error) -> Failure {
+    let why = error.to_string();
     let lower = why.to_lowercase();
-    if http::is_expiry(&why) {
+    if matches!(error, http::Error::Expired(_)) {
         Failure::new(
             FailureKind::CertificateExpired,
             "its certificate has expired",

@@ -1,7 +1,8 @@
 //! The HTTP client of health checks, facts and `http_check` steps. It follows no redirects and uses
 //! no proxy.
 
-use reqwest::{Client, Method, Url, redirect};
+use hale_http::{Proxy, Roots};
+use reqwest::{Client, Method, Url};
 use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -10,8 +11,37 @@ use std::time::Duration;
 const MAX_BODY_BYTES: usize = 1 << 20;
 
 /// Created on first use, when the binary has chosen its TLS provider.
-static STRICT: OnceLock<Result<Client, String>> = OnceLock::new();
-static LENIENT: OnceLock<Result<Client, String>> = OnceLock::new();
+static STRICT: OnceLock<Result<Client, Error>> = OnceLock::new();
+static LENIENT: OnceLock<Result<Client, Error>> = OnceLock::new();
+
+/// Why a request has no complete response. Each variant holds the whole message.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// No request was sent, so the server's state is unknown.
+    #[error("{0}")]
+    Setup(String),
+    /// The server's certificate has expired.
+    #[error("{0}")]
+    Expired(String),
+    /// Its certificate was rejected for another reason.
+    #[error("{0}")]
+    Untrusted(String),
+    /// The connection failed or timed out.
+    #[error("{0}")]
+    Transport(String),
+}
+
+impl From<reqwest::Error> for Error {
+    fn from(error: reqwest::Error) -> Self {
+        // The outermost message only repeats the URL.
+        let cause = std::error::Error::source(&error).unwrap_or(&error);
+        match hale_model::error::with_causes(cause) {
+            text if !text.contains("certificate") => Self::Transport(text),
+            text if text.to_lowercase().contains("expired") => Self::Expired(text),
+            text => Self::Untrusted(text),
+        }
+    }
+}
 
 /// The certificates that a request accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,8 +81,8 @@ pub struct Response {
 ///
 /// # Errors
 /// If the URL is invalid or no complete response arrives in time. Any status is a result.
-pub async fn get(url: &str, timeout: Duration) -> Result<Response, String> {
-    let url = Url::parse(url).map_err(|e| format!("invalid URL: {e}"))?;
+pub async fn get(url: &str, timeout: Duration) -> Result<Response, Error> {
+    let url = Url::parse(url).map_err(|e| Error::Setup(format!("invalid URL: {e}")))?;
     let trust = Trust::unless_loopback(&url, Trust::Unexpired);
     let response = send(Method::GET, url, trust, timeout).await?;
     let status = response.status().as_u16();
@@ -69,10 +99,10 @@ pub async fn send(
     url: Url,
     trust: Trust,
     timeout: Duration,
-) -> Result<reqwest::Response, String> {
+) -> Result<reqwest::Response, Error> {
     let attempt = async |client: &Client| {
         let request = client.request(method.clone(), url.clone()).timeout(timeout);
-        request.send().await.map_err(|e| causes(&e))
+        request.send().await.map_err(Error::from)
     };
     match trust {
         Trust::Verified => return attempt(client(false)?).await,
@@ -80,7 +110,7 @@ pub async fn send(
         Trust::Unexpired => {
             if let Ok(strict) = client(false) {
                 match attempt(strict).await {
-                    Err(why) if why.contains("certificate") && !is_expiry(&why) => {}
+                    Err(Error::Untrusted(_)) => {}
                     result => return result,
                 }
             }
@@ -90,19 +120,14 @@ pub async fn send(
     attempt(client(true)?).await
 }
 
-/// Returns whether an error of [`send`] is about an expired certificate.
-pub fn is_expiry(error: &str) -> bool {
-    error.contains("certificate") && error.to_lowercase().contains("expired")
-}
-
 /// Reads up to `max_bytes` of a body.
 ///
 /// # Errors
 /// If the connection fails or the request's timeout expires.
-pub async fn body(mut response: reqwest::Response, max_bytes: usize) -> Result<String, String> {
+pub async fn body(mut response: reqwest::Response, max_bytes: usize) -> Result<String, Error> {
     let mut body = vec![];
     while body.len() < max_bytes {
-        match response.chunk().await.map_err(|e| causes(&e))? {
+        match response.chunk().await? {
             Some(chunk) => body.extend_from_slice(&chunk),
             None => break,
         }
@@ -111,29 +136,21 @@ pub async fn body(mut response: reqwest::Response, max_bytes: usize) -> Result<S
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
 
-fn client(is_lenient: bool) -> Result<&'static Client, String> {
+fn client(is_lenient: bool) -> Result<&'static Client, Error> {
     let build = || {
-        Client::builder()
-            .redirect(redirect::Policy::none())
-            .no_proxy()
+        let roots = match is_lenient {
+            true => Roots::Unverified,
+            false => Roots::System,
+        };
+        hale_http::builder(Proxy::None, roots)
             .pool_max_idle_per_host(0)
             .user_agent("hale")
-            .tls_danger_accept_invalid_certs(is_lenient)
             .build()
-            .map_err(|e| format!("failed to create the HTTP client: {}", causes(&e)))
+            .map_err(Error::from)
+            .map_err(|e| Error::Setup(format!("failed to create the HTTP client: {e}")))
     };
     let cell = if is_lenient { &LENIENT } else { &STRICT };
-    cell.get_or_init(build).as_ref().map_err(String::clone)
-}
-
-/// Joins the causes of an error. The outermost message only repeats the URL.
-fn causes(error: &dyn std::error::Error) -> String {
-    let sources = std::iter::successors(error.source(), |cause| cause.source());
-    let sources: Vec<String> = sources.map(ToString::to_string).collect();
-    match sources.is_empty() {
-        true => error.to_string(),
-        false => sources.join(": "),
-    }
+    cell.get_or_init(build).as_ref().map_err(Error::clone)
 }
 
 #[cfg(test)]

@@ -117,7 +117,7 @@ impl Hosts {
             progress(&format!("hosts on loopback, not in namespaces: {why}"));
         }
         playbooks::write(&dir)?;
-        let http = reqwest::Client::builder().no_proxy().build();
+        let http = hale_http::builder(hale_http::Proxy::None, hale_http::Roots::System).build();
         let http = http.map_err(|e| RealError::NotReady(format!("no HTTP client: {e}")))?;
         let mut this = Self {
             all: vec![],

@@ -5,8 +5,6 @@ pub mod text;
 pub mod tls;
 
 use hale_model::Timestamp;
-use std::error::Error;
-use std::fmt::Write as _;
 use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -33,15 +31,4 @@ pub(crate) async fn next_tick_after(event: impl Future<Output = ()>, interval: D
         () = event => next_tick(interval).await,
         () = next_tick(IDLE_INTERVAL) => {}
     }
-}
-
-/// Formats an error and its causes on one line.
-pub fn with_causes(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        let _ = write!(text, ": {inner}");
-        cause = inner.source();
-    }
-    text
 }

@@ -1,7 +1,7 @@
 //! One HTTP attempt, and the classification of its result. URLs may be secrets, so no error has one.
 
+use hale_model::error::root_cause;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, header};
-use std::error::Error;
 use std::time::Duration;
 
 /// The timeout of one attempt.
@@ -32,22 +32,19 @@ impl Failure {
 impl From<reqwest::Error> for Failure {
     fn from(error: reqwest::Error) -> Self {
         let error = error.without_url();
-        let causes = std::iter::successors(Some(&error as &dyn Error), |&e| e.source());
-        match causes.last() {
-            _ if error.is_timeout() => Self::temporary("the request timed out"),
-            Some(cause) if error.is_connect() => {
-                Self::temporary(format!("cannot connect: {cause}"))
-            }
-            _ => Self::temporary(error.to_string()),
-        }
+        Self::temporary(if error.is_timeout() {
+            "the request timed out".to_owned()
+        } else if error.is_connect() {
+            format!("cannot connect: {}", root_cause(&error))
+        } else {
+            error.to_string()
+        })
     }
 }
 
 pub(crate) fn client() -> Result<Client, Failure> {
-    // A redirect would send credentials to an address that is not in the configuration.
-    let builder = Client::builder().redirect(reqwest::redirect::Policy::none());
     let agent = concat!("hale/", env!("CARGO_PKG_VERSION"));
-    Ok(builder.user_agent(agent).build()?)
+    Ok(hale_http::remote().user_agent(agent).build()?)
 }
 
 /// Sends a request, and returns the response if its status is 2xx.

@@ -3,13 +3,14 @@
 use super::saved_login::SavedLogin;
 use super::{CliError, Globals};
 use hale_api::{ErrorBody, ErrorView, Status};
+use hale_http::{Proxy, Roots};
 use hale_model::access::UserToken;
+use hale_model::error::root_cause;
 use hale_node::support::tls::read_certificates;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::error::Error;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
@@ -91,23 +92,21 @@ impl Client {
 
     pub(super) fn of(login: &SavedLogin) -> Result<Self, CliError> {
         let base = login.addr.clone();
-        let mut builder = reqwest::Client::builder();
-        if base.starts_with("http://") {
-            // Plain HTTP must work without system certificates, as in a minimal container.
-            builder = builder.tls_certs_only([]);
+        let roots = if base.starts_with("http://") {
+            Roots::None
         } else if let Some(path) = &login.ca_file {
             let trusted = read_certificates(path).map_err(|source| CliError::File {
                 action: "read",
                 path: path.clone(),
                 source,
             })?;
-            builder = builder.tls_certs_only(trusted);
-        }
-        let http = builder
-            // Requests to the local node must not go through a proxy.
-            .no_proxy()
+            Roots::Only(trusted)
+        } else {
+            Roots::System
+        };
+        // Requests to the local node must not go through a proxy.
+        let http = hale_http::builder(Proxy::None, roots)
             .connect_timeout(CONNECT_TIMEOUT)
-            .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(|e| unreachable(&base, e))?;
         Ok(Self {
@@ -289,14 +288,9 @@ async fn accepted(response: Response) -> Result<Response, CliError> {
 
 /// Keeps only the innermost cause, because the HTTP client's outer layers add nothing.
 fn unreachable(addr: &str, error: reqwest::Error) -> CliError {
-    let error = error.without_url();
-    let mut cause: &dyn Error = &error;
-    while let Some(inner) = cause.source() {
-        cause = inner;
-    }
     CliError::Unreachable {
         addr: addr.to_owned(),
-        source: io::Error::other(cause.to_string()),
+        source: io::Error::other(root_cause(&error.without_url())),
     }
 }
 

@@ -3,8 +3,9 @@
 
 use super::CliError;
 use hale_model::Timestamp;
+use hale_model::error::with_causes;
+use hale_node::support::now;
 use hale_node::support::text::{self, MAX_WIDTH, clean};
-use hale_node::support::{now, with_causes};
 use serde::Serialize;
 use std::error::Error;
 use std::fmt::Write as _;
@@ -181,10 +182,8 @@ impl Out {
             ("", "")
         };
         let mut text = format!("{red}error:{end} {}\n", clean(&error.to_string()));
-        let mut cause = error.source();
-        while let Some(inner) = cause {
-            let _ = writeln!(text, "  caused by: {}", clean(&inner.to_string()));
-            cause = inner.source();
+        for cause in hale_model::error::messages(error).skip(1) {
+            let _ = writeln!(text, "  caused by: {}", clean(&cause));
         }
         if !next.is_empty() {
             let _ = writeln!(text, "  next: {}", clean(next));

@@ -1,6 +1,7 @@
 //! The demo's client for a node's HTTP API.
 
 use crate::demo::DemoError;
+use hale_http::{Proxy, Roots};
 use hale_model::TimelineEvent;
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -19,10 +20,7 @@ pub(super) struct NodeClient {
 
 /// Builds the HTTP client that all nodes share.
 pub(super) fn http() -> Result<reqwest::Client, DemoError> {
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        // Plain HTTP on loopback needs no certificate authorities, which a bare machine lacks.
-        .tls_certs_only([]);
+    let client = hale_http::builder(Proxy::None, Roots::None);
     client.build().map_err(failed("(client)"))
 }
 

@@ -6,9 +6,9 @@ use crate::config::audit::AuditConfig;
 use hale_audit::merkle::Subtrees;
 use hale_audit::note::{MAX_NOTE_BYTES, Note, SignatureLine, VerifierKey, encode_hash};
 use hale_consensus::SegmentChain;
+use hale_model::error::root_cause;
 use hale_model::port::port;
 use reqwest::{StatusCode, Url};
-use std::error::Error;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -39,9 +39,7 @@ impl Witnesses {
         let mut witnesses = vec![];
         for witness in &config.witness {
             let (url, key) = witness.parse()?;
-            let http = reqwest::Client::builder()
-                .redirect(reqwest::redirect::Policy::none())
-                .build();
+            let http = hale_http::remote().build();
             let http = http.map_err(|e| ConfigError::Field {
                 field: "audit.witness".into(),
                 why: format!("cannot create an HTTP client: {e}"),
@@ -166,10 +164,7 @@ impl Witness {
             .http
             .post(self.url.clone())
             .body(format!("old {old}\n{proof}\n{note}"));
-        let failed = |e: reqwest::Error| {
-            let causes = std::iter::successors(Some(&e as &dyn Error), |e| (*e).source());
-            causes.last().map(ToString::to_string).unwrap_or_default()
-        };
+        let failed = |e: reqwest::Error| root_cause(&e);
         let mut response = request.send().await.map_err(failed)?;
         let mut body = vec![];
         while body.len() < MAX_NOTE_BYTES

@@ -45,7 +45,7 @@ impl ConfigError {
     /// Describes the error on one line. Omits the excerpt of the file, which may contain a secret.
     pub fn summary(&self) -> String {
         let Self::Parse { path, source } = self else {
-            return crate::support::with_causes(self);
+            return hale_model::error::with_causes(self);
         };
         let rendered = source.to_string();
         let position = rendered.lines().next().unwrap_or_default();

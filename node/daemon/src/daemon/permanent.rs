@@ -16,8 +16,7 @@ pub fn permanent_failure_code(error: &NodeError, file: Option<&Path>) -> Option<
     if matches!(error, NodeError::Config(ConfigError::Parse { .. })) {
         return Some(code);
     }
-    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |e| e.source());
-    let message: Vec<String> = causes.map(ToString::to_string).collect();
+    let message: Vec<String> = hale_model::error::messages(error).collect();
     let is_cause = |name: &str| {
         std::env::var_os(name).is_none() && message.iter().any(|cause| cause.contains(name))
     };

@@ -303,12 +303,7 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, String> {
     match tokio::task::spawn_blocking(work).await {
         Ok(Ok(value)) => Ok(value),
-        Ok(Err(e)) => {
-            let cause = std::error::Error::source(&e)
-                .map(|s| format!(": {s}"))
-                .unwrap_or_default();
-            Err(format!("{e}{cause}"))
-        }
+        Ok(Err(e)) => Err(hale_model::error::with_causes(&e)),
         Err(_) => Err("the local store's task was aborted".into()),
     }
 }

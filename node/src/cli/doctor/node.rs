@@ -5,7 +5,7 @@ use crate::cli::CliError;
 use crate::cli::args::Globals;
 use crate::cli::client::Client;
 use hale_api::{MemberView, Status};
-use hale_node::support::with_causes;
+use hale_model::error::with_causes;
 use std::path::Path;
 use std::time::Duration;
 

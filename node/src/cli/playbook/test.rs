@@ -4,7 +4,7 @@ use super::{parameter, print_findings, read};
 use crate::cli::out::{Out, Style, many};
 use crate::cli::{CliError, ok_unless};
 use clap::Args;
-use hale_node::support::with_causes;
+use hale_model::error::with_causes;
 use hale_playbooks::testing::{self, Case, Line, Outcome, Report, Status};
 use hale_playbooks::{Finding, Playbook};
 use serde::Serialize;

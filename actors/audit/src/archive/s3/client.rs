@@ -6,6 +6,7 @@ use crate::archive::store::MAX_OBJECT_BYTES;
 use base64::Engine as _;
 use bytes::Bytes;
 use hale_aws::Signer;
+use hale_model::error::with_causes;
 use http::{HeaderMap, Method};
 use md5::{Digest as _, Md5};
 use reqwest::Url;
@@ -66,18 +67,9 @@ impl Request {
     fn failed(&self, error: &dyn Error) -> ArchiveError {
         ArchiveError::Unreachable {
             operation: self.operation.clone(),
-            cause: causes(error),
+            cause: with_causes(error),
         }
     }
-}
-
-/// Joins an error with its sources.
-fn causes(error: &dyn Error) -> String {
-    let chain = std::iter::successors(Some(error), |e| (*e).source());
-    chain
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(": ")
 }
 
 /// A successful response.
@@ -174,12 +166,11 @@ impl Client {
             None if bucket.contains('.') => format!("https://s3.{region}.{domain}/{bucket}"),
             None => format!("https://{bucket}.s3.{region}.{domain}"),
         };
-        let http = reqwest::Client::builder()
+        let http = hale_http::remote()
             .connect_timeout(CONNECT_TIMEOUT)
-            .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(|e| {
-                ArchiveError::Settings(format!("cannot create an HTTP client: {}", causes(&e)))
+                ArchiveError::Settings(format!("cannot create an HTTP client: {}", with_causes(&e)))
             })?;
         Ok(Self {
             base,
@@ -265,7 +256,7 @@ impl Client {
         let unsigned = builder.body(request.body.clone());
         let unsigned = unsigned.map_err(|e| request.failed(&e))?;
         let signed = self.signer.sign(unsigned).await;
-        let signed = signed.map_err(|e| ArchiveError::Credentials(causes(&e)))?;
+        let signed = signed.map_err(|e| ArchiveError::Credentials(with_causes(&e)))?;
         reqwest::Request::try_from(signed).map_err(|e| request.failed(&e))
     }
 }

@@ -5,6 +5,7 @@
 
 use hale_decision::actor::{Answer, BATCH};
 use hale_decision::ranking::external::MAX_DIMENSIONS;
+use hale_http::{Proxy, Roots};
 use reqwest::header::HeaderMap;
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;
@@ -33,14 +34,13 @@ impl Client {
         model: String,
         dimensions: Option<usize>,
     ) -> reqwest::Result<Self> {
-        let mut http = reqwest::Client::builder()
+        let proxy = match is_local(&url) {
+            true => Proxy::None,
+            false => Proxy::FromEnvironment,
+        };
+        let http = hale_http::builder(proxy, Roots::System)
             .default_headers(headers)
-            .timeout(REQUEST_TIMEOUT)
-            // The API key must not be sent to any other address.
-            .redirect(reqwest::redirect::Policy::none());
-        if is_local(&url) {
-            http = http.no_proxy();
-        }
+            .timeout(REQUEST_TIMEOUT);
         Ok(Self {
             http: http.build()?,
             url,
@@ -55,7 +55,7 @@ impl Client {
         if let Some(dimensions) = self.dimensions {
             request["dimensions"] = dimensions.into();
         }
-        let failed = |e: reqwest::Error| crate::support::with_causes(&e.without_url());
+        let failed = |e: reqwest::Error| hale_model::error::with_causes(&e.without_url());
         let sent = self.http.post(self.url.clone()).json(&request).send();
         let mut response = sent.await.map_err(failed)?;
         if !response.status().is_success() {

@@ -3,9 +3,10 @@
 use crate::cluster::acting;
 use crate::pipeline::Dependencies;
 use crate::storage::data_dir::write_private;
-use crate::support::{now, with_causes};
+use crate::support::now;
 use hale_consensus::{Consensus, Ledger};
 use hale_model::access::Caller;
+use hale_model::error::with_causes;
 use hale_model::ledger::{Answer, ApprovalState, Command, LedgerError};
 use hale_model::notify::OutboxChange;
 use hale_model::{Keypair, Timestamp};

@@ -44,11 +44,11 @@ pub(super) async fn run(watch: Arc<FleetWatch>) {
 }
 
 async fn send(client: &mut Option<Client>, url: Url) -> Result<(), String> {
-    let describe = |e: reqwest::Error| crate::support::with_causes(&e.without_url());
+    let describe = |e: reqwest::Error| hale_model::error::with_causes(&e.without_url());
     let client = match client {
         Some(client) => client,
         None => {
-            let builder = Client::builder().redirect(reqwest::redirect::Policy::none());
+            let builder = hale_http::remote();
             client.insert(builder.timeout(TIMEOUT).build().map_err(describe)?)
         }
     };

@@ -5,12 +5,13 @@ use crate::config::access::{OidcConfig, private_url};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use hale_api::Problem;
 use hale_api::identity::{BrowserLogin, DeviceLogin, ExchangeRequest};
+use hale_http::{Proxy, Roots};
 use hale_model::Digest;
+use hale_model::error::root_cause;
 use jsonwebtoken::jwk::Jwk;
 use reqwest::{RequestBuilder, Url, header};
 use serde::Deserialize;
 use serde_json::Value;
-use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
@@ -74,10 +75,7 @@ fn endpoint(url: &str) -> Result<Url, Problem> {
 
 /// Returns a JSON response. An OAuth error is one too, whatever its status.
 async fn send(request: RequestBuilder) -> Result<Value, Problem> {
-    let failed = |error: reqwest::Error| {
-        let cause = std::iter::successors(Some(&error as &dyn Error), |e| (*e).source()).last();
-        unavailable(cause.map(ToString::to_string).unwrap_or_default())
-    };
+    let failed = |error: reqwest::Error| unavailable(root_cause(&error));
     let mut response = request
         .header(header::ACCEPT, "application/json")
         .send()
@@ -170,11 +168,8 @@ impl<'a> Provider<'a> {
         cache: &'a Discovery,
     ) -> Result<Self, Problem> {
         let trusted = config.trusted().map_err(unavailable)?;
-        let builder = reqwest::Client::builder()
+        let http = hale_http::builder(Proxy::FromEnvironment, Roots::SystemAnd(trusted))
             .timeout(REQUEST_TIMEOUT)
-            .redirect(reqwest::redirect::Policy::none());
-        let http = builder
-            .tls_certs_merge(trusted)
             .build()
             .map_err(unavailable)?;
         let discovered = cache.get(&http, &config.issuer, CACHE_TTL).await?;

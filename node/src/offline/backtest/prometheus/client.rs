@@ -1,8 +1,8 @@
 //! Calls the HTTP API of a Prometheus server, and keeps its credentials out of all messages.
 
 use crate::offline::backtest::BacktestError;
+use hale_model::error::with_causes;
 use hale_model::redact::MASK;
-use hale_node::support::with_causes;
 use hale_telemetry::config::Secret;
 use reqwest::Url;
 use serde::Deserialize;
@@ -54,7 +54,9 @@ impl Client {
                 "the URL has a user and a bearer token is set; use one".into(),
             ));
         }
-        let http = reqwest::Client::builder().timeout(REQUEST_TIMEOUT).build();
+        // Prometheus may redirect to its path prefix.
+        let http = hale_http::remote().redirect(reqwest::redirect::Policy::default());
+        let http = http.timeout(REQUEST_TIMEOUT).build();
         let http = http.map_err(|e| failed(with_causes(&e)))?;
         Ok(Self {
             http,
