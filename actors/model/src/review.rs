@@ -155,7 +155,10 @@ fn describe(action: &Value) -> String {
             let values = items("bind")
                 .zip(1..)
                 .map(|(value, n)| format!("${n} = {}", quoted(value)));
-            let notes: Vec<String> = values.chain(option("database", "database")).collect();
+            let server = ["database", "dbname", "port"].map(|key| option(key, key));
+            let login = (action["as_owner"] == true).then(|| "as the server's owner".to_owned());
+            let server = server.into_iter().flatten().chain(login);
+            let notes: Vec<String> = values.chain(server).collect();
             let notes = (!notes.is_empty()).then(|| format!("-- {}", notes.join(", ")));
             [text(&action["query"]).trim().to_owned()]
                 .into_iter()

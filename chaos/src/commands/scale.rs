@@ -1,5 +1,6 @@
 //! `hale-chaos scale`.
 
+use hale_model::error::with_causes;
 use hale_chaos::scale::{self, Asked};
 use std::cell::RefCell;
 use std::error::Error;
@@ -62,7 +63,7 @@ pub(crate) fn run(args: &Scale) -> Result<bool, Box<dyn Error>> {
         },
     );
     bar.finish_and_clear();
-    let report = report.map_err(|e| error_chain(&e))?;
+    let report = report.map_err(|e| with_causes(&e))?;
     let mut out = std::io::stdout().lock();
     match args.json {
         true => writeln!(out, "{}", serde_json::to_string(&report)?)?,
@@ -71,19 +72,6 @@ pub(crate) fn run(args: &Scale) -> Result<bool, Box<dyn Error>> {
     Ok(true)
 }
 
-/// Formats an error and its causes on one line.
-fn error_chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(source) = cause {
-        let next = source.to_string();
-        if !text.contains(&next) {
-            text = format!("{text}: {next}");
-        }
-        cause = source.source();
-    }
-    text
-}
 
 fn progress() -> indicatif::ProgressBar {
     if !std::io::stderr().is_terminal() {

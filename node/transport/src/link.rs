@@ -133,10 +133,5 @@ impl Pooled for Link {
 }
 
 pub(crate) fn lost(e: impl std::error::Error) -> TransportError {
-    let (mut message, mut cause) = (e.to_string(), e.source());
-    while let Some(c) = cause {
-        message = format!("{message}: {c}");
-        cause = c.source();
-    }
-    TransportError::Lost(message)
+    TransportError::Lost(hale_model::error::with_causes(&e))
 }

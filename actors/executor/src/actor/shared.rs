@@ -225,13 +225,9 @@ impl Shared {
         let incident = plan::settled(plan::with_finite_numbers(incident));
         let none = BTreeMap::new();
         let before = self.env(&incident, &none).await;
-        let why = |e: &dyn std::error::Error| match e.source() {
-            Some(cause) => format!("{e}: {cause}"),
-            None => e.to_string(),
-        };
         let params = settle(playbook, &before, given).map_err(|e| Error::Parameters {
             playbook: playbook.name.clone(),
-            why: why(&e),
+            why: hale_model::error::with_causes(&e),
         })?;
         let execution = ExecutionId::at(wall(), entropy());
         let mut env = self.env(&incident, &plan::settled(params.clone())).await;

@@ -77,7 +77,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Redis> {
 fn unmanaged_servers(directory: &Path) -> usize {
     let is_redis = |name: &str| products::of_service(name).is_some_and(|p| p.name() == "redis");
     let servers = proc::all().into_iter().filter(|process| {
-        let cwd = || std::fs::read_link(format!("/proc/{}/cwd", process.pid));
+        let cwd = || proc::of(process.pid).cwd();
         process.name.ends_with("-server")
             && is_redis(&process.name)
             && cwd().is_ok_and(|cwd| cwd == directory)
