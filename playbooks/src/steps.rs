@@ -236,6 +236,8 @@ impl Subject<'_> {
 pub enum Server<'a> {
     /// The configured PostgreSQL database with this name, or else the incident's.
     Postgres(Option<&'a Template>),
+    /// The local PostgreSQL server to which this step logs in as its owner.
+    LocalPostgres(&'a sql_query::SqlStep),
     /// The target's MySQL or MariaDB server.
     Mysql,
     /// The target's Redis server.

@@ -77,6 +77,17 @@ pub struct Lookups {
     pub tags: Port<(), BTreeMap<String, String>>,
 }
 
+impl Lookups {
+    /// Returns the lookup of secrets in the form that the database clients take.
+    pub fn client_secrets(&self) -> hale_host::clients::Secrets {
+        let secrets = self.secrets.clone();
+        hale_model::port::port(move |name: String| {
+            let secret = secrets(name);
+            async move { secret.await.map_err(hale_host::ReadError::Unreadable) }
+        })
+    }
+}
+
 /// State shared by all actions of a node.
 pub struct Tools {
     pub(crate) lookups: Lookups,
@@ -147,7 +158,7 @@ impl Tools {
             database_urls: (config.databases.iter())
                 .map(|(name, database)| (name.clone(), database.url.clone()))
                 .collect(),
-            clients: Arc::new(Clients::new(config.clients(), lookups.secrets.clone())),
+            clients: Arc::new(Clients::new(config.clients(), lookups.client_secrets())),
             stalled: Arc::default(),
             commands: transient::Runner::new(config.step_helper.clone()),
             lookups,

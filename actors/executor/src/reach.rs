@@ -191,6 +191,7 @@ impl<'a> Survey<'a> {
         match server {
             Server::Mysql => Some(self.clients.mysql(&target())?.is_target),
             Server::Redis => Some(self.clients.redis(&target())?.is_target),
+            Server::LocalPostgres(_) => None,
             Server::Postgres(database) => {
                 let name = database.map(|name| name.render_text(self.env));
                 let name = name.transpose().ok()?;

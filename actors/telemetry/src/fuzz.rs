@@ -7,7 +7,7 @@ use crate::config::{LimitsConfig, ServiceConfig};
 use crate::fold::{Folder, MAX_MESSAGE_BYTES, Origin};
 use crate::lines::Splitter;
 use crate::sensors::Found;
-use crate::sources::{journal, kernel, redis, statsd, syslog};
+use crate::sources::{journal, kernel, statsd, syslog};
 use crate::system_log::SystemLog;
 use crate::template::MAX_TEMPLATE_BYTES;
 use crate::{log_line, snapshot};

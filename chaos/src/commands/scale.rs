@@ -1,7 +1,7 @@
 //! `hale-chaos scale`.
 
-use hale_model::error::with_causes;
 use hale_chaos::scale::{self, Asked};
+use hale_model::error::with_causes;
 use std::cell::RefCell;
 use std::error::Error;
 use std::io::{IsTerminal, Write};
@@ -71,7 +71,6 @@ pub(crate) fn run(args: &Scale) -> Result<bool, Box<dyn Error>> {
     }
     Ok(true)
 }
-
 
 fn progress() -> indicatif::ProgressBar {
     if !std::io::stderr().is_terminal() {

@@ -22,18 +22,43 @@ fields! {
         /// Whether to open a new connection, which verifies that the server accepts one. Default
         /// false.
         new_connection: bool = may(Want::Bool),
+        /// Whether to log in to the target's local server as the account that runs it, instead of
+        /// to a configured database. Default false.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        as_owner: bool = may(Want::Bool),
+        /// With `as_owner`, the database on that server. Default `postgres`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        dbname: Option<Template> = may(Want::Template),
+        /// With `as_owner`, the server's port. Default: the target's.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        port: Option<Template> = may(Want::Template),
+        /// Whether the query returns the statements to run, in the column `statement`. Default
+        /// false.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        generates: bool = may(Want::Bool),
     }
 }
 
 impl StepType for SqlStep {
     fn flow(&self) -> Flow<'_> {
+        // Only the query decides whether a generated statement quotes its values.
+        let bound = if self.generates {
+            Use::Code
+        } else {
+            Use::Value
+        };
         Flow::new(Output::Measured)
             .input(Use::Target, &self.database)
-            .payload(Use::Value, &self.bind)
+            .payload(Use::Target, self.dbname.iter().chain(&self.port))
+            .payload(bound, &self.bind)
     }
 
     fn subject(&self) -> Subject<'_> {
-        Subject::Database(Server::Postgres(self.database.as_ref())).only_if(self.writes)
+        let server = match self.as_owner {
+            true => Server::LocalPostgres(self),
+            false => Server::Postgres(self.database.as_ref()),
+        };
+        Subject::Database(server).only_if(self.writes)
     }
 
     /// Hale does not parse the statement. The playbook declares its `impact` and what it `reverses`.
@@ -73,6 +98,13 @@ fn check(section: &str, node: &Node, _: &Node, findings: &mut Findings) {
             message,
             "add one `bind:` value for each of `$1`, `$2`, …",
         );
+    }
+    let (unused, instead): (&[&str], _) = match node.get("as_owner").is_some_and(Node::is_true) {
+        true => (&["database"], "with `as_owner`, use `dbname` and `port`"),
+        false => (&["dbname", "port"], "add `as_owner: true`"),
+    };
+    for value in unused.iter().filter_map(|key| node.get(key)) {
+        findings.error(value.at, "the key does not apply to this login", instead);
     }
     rules::writes(section, node, findings);
 }

@@ -25,7 +25,10 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &HttpStep) -> Tried {
     let response = match http::send(method, parsed, trust, timeout).await {
         Ok(response) => response,
         Err(why) => {
-            let message = format!("request to {url} failed: {}", cut(&why, MAX_ERROR_CHARS));
+            let message = format!(
+                "request to {url} failed: {}",
+                cut(&why.to_string(), MAX_ERROR_CHARS)
+            );
             return Ok(ActionResult::failed(Value::Null, message));
         }
     };
@@ -33,7 +36,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &HttpStep) -> Tried {
     let body = match http::body(response, MAX_TEXT_BYTES).await {
         Ok(body) => body,
         Err(why) => {
-            let why = cut(&why, MAX_ERROR_CHARS);
+            let why = cut(&why.to_string(), MAX_ERROR_CHARS);
             let message = format!("failed to read the response from {url}: {why}");
             return Ok(ActionResult::failed(json!({"status": status}), message));
         }

@@ -1,10 +1,11 @@
-//! `sql_query`: one statement on a configured PostgreSQL server.
+//! `sql_query`: one statement on a PostgreSQL server.
 
 use super::{Attempt, Tried};
 use crate::run::ActionResult;
-use hale_host::clients::postgres::Query;
+use hale_host::clients::postgres::{DEFAULT_NAME, Instance, Query};
 use hale_host::clients::{Error, MAX_RESULT_BYTES, MAX_ROWS, Rows};
 use hale_playbooks::steps::sql_query::SqlStep;
+use hale_playbooks::{Env, Template};
 use serde_json::{Value, json};
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
@@ -15,16 +16,34 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
         text: &step.query,
         bind: bind.map_err(|e| e.to_string())?,
         writes: step.writes,
+        generates: step.generates,
         new_connection: step.new_connection,
         timeout: attempt.perform.timeout,
     };
-    let databases = &attempt.tools.clients.postgres;
-    let name = databases.choose(name.as_deref(), attempt.context.service.as_ref())?;
-    let rows = Box::pin(databases.run(name, &query, attempt.stop.clone())).await;
+    let stop = attempt.stop.clone();
+    let (server, rows) = if step.as_owner {
+        let instance = instance(step, attempt.env)?;
+        let rows = Box::pin(instance.run(&query, stop)).await;
+        ("the local server".to_owned(), rows)
+    } else {
+        let databases = &attempt.tools.clients.postgres;
+        let name = databases.choose(name.as_deref(), attempt.context.service.as_ref())?;
+        let rows = Box::pin(databases.run(name, &query, stop)).await;
+        (format!("database `{name}`"), rows)
+    };
     Ok(match rows {
         Ok(rows) => judge(rows, step.expect_rows),
-        Err(error) => failure(&format!("database `{name}`"), error),
+        Err(error) => failure(&server, error),
     })
+}
+
+/// Returns the server and the database of a step with `as_owner`.
+pub(super) fn instance(step: &SqlStep, env: &Env) -> Result<Instance, String> {
+    let text = |value: Option<&Template>| value.map(|v| super::text(v, env)).transpose();
+    let (port, dbname) = (text(step.port.as_ref())?, text(step.dbname.as_ref())?);
+    let dbname = dbname.as_deref().unwrap_or(DEFAULT_NAME);
+    Instance::of_target(&crate::facts::target(env), port.as_deref(), dbname)
+        .map_err(|error| format!("failed to find the local PostgreSQL server: {error}"))
 }
 
 /// Returns the result of a statement that ran.

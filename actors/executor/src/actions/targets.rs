@@ -283,6 +283,10 @@ impl Tools {
                     .get(databases.choose(name.as_deref(), service)?);
                 url.map(|url| vec![url.clone()])
             }
+            Server::LocalPostgres(step) => {
+                let instance = super::sql_query::instance(step, env)?;
+                Some(vec![instance.socket().display().to_string()])
+            }
             Server::Mysql => (self.clients.mysql(&target()))
                 .map(|found| [vec![found.server.client], found.server.connect].concat()),
             Server::Redis => {

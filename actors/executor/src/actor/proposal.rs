@@ -264,7 +264,7 @@ fn lists_sessions(step: &Step, value: &Value) -> bool {
     let is_id = |item: &Value| item.is_number() || item.is_object();
     matches!(
         step.action.subject(),
-        Subject::Database(Server::Postgres(_) | Server::Mysql)
+        Subject::Database(Server::Postgres(_) | Server::LocalPostgres(_) | Server::Mysql)
     ) && value
         .as_array()
         .is_some_and(|items| !items.is_empty() && items.iter().all(is_id))

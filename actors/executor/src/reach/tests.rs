@@ -22,7 +22,8 @@ impl Host {
             "databases": {"foreign": {"url": "postgres://localhost/pay", "service": "pay"}},
         }))
         .unwrap();
-        let secrets = hale_model::port::port(|_| async { Err(String::new()) });
+        let secrets =
+            hale_model::port::port(|_| async { Err(hale_host::ReadError::Absent(String::new())) });
         let clients = Clients::new(config.clients(), secrets);
         Self {
             own: own.parse().unwrap(),
@@ -71,7 +72,7 @@ fn handed_over(playbook: &Playbook, mut env: Env) -> String {
     let mut text = json!(target_settings(&env)).to_string();
     for step in flow::all_steps(playbook) {
         let stays_inside = matches!(step.action, Action::Condition(_) | Action::MysqlQuery(_))
-            || matches!(&step.action, Action::SqlQuery(sql) if sql.database.is_none())
+            || matches!(&step.action, Action::SqlQuery(sql) if sql.database.is_none() && !sql.as_owner)
             || matches!(&step.action, Action::Inspect(listing) if listing.source == Source::List);
         if let Action::Value(named) = &step.action {
             let values = named.evaluate(&env).unwrap_or_default();

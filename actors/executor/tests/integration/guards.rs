@@ -1,9 +1,9 @@
 //! The guards, on real processes and a real PostgreSQL.
 
-use crate::cluster::Cluster;
 use crate::support::{command, step};
 use crate::world::{World, incident, logged_steps, playbook};
 use hale_executor::ExecutorConfig;
+use hale_harness::Cluster;
 use hale_host::{Clients, Runner};
 use hale_model::ledger::ApprovalState;
 use hale_model::{Route, ServiceName};
@@ -79,7 +79,8 @@ async fn a_closed_port_needs_approval_unless_its_timeout_has_passed() {
 
 #[tokio::test]
 async fn a_lock_is_found_on_an_unconfigured_server_and_a_denied_login_is_unknown() {
-    let Some(cluster) = Cluster::start("a_lock_is_found", "-c max_prepared_transactions=1") else {
+    let Some(cluster) = Cluster::with_settings("a_lock_is_found", "-c max_prepared_transactions=1")
+    else {
         return;
     };
     let (url, clients) = (cluster.url("postgres"), Clients::default());

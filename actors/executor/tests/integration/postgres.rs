@@ -1,15 +1,17 @@
 //! Queries on a real PostgreSQL.
 
-use crate::cluster::Cluster;
 use crate::support::*;
 use hale_executor::actions::{Level, Tools};
 use hale_executor::{ActionResult, DatabaseConfig, ExecutorConfig};
-use hale_host::clients::postgres::Databases;
+use hale_harness::Cluster;
+use hale_host::clients::postgres::{Databases, Instance};
+use hale_host::clients::{Error, Refusal};
 use hale_model::StepStatus;
 use hale_playbooks::language::Action;
 use hale_playbooks::steps::sql_query::SqlStep;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::os::unix::fs::{MetadataExt, lchown, symlink};
 use std::time::{Duration, Instant};
 use tokio_postgres::NoTls;
 
@@ -38,6 +40,10 @@ fn sql(query: &str, bind: &[&str]) -> Action {
         expect_rows: None,
         writes: false,
         new_connection: false,
+        as_owner: false,
+        dbname: None,
+        port: None,
+        generates: false,
     })
 }
 
@@ -72,7 +78,7 @@ fn first(result: &ActionResult) -> &Value {
 
 #[tokio::test]
 async fn values_are_bound_typed_and_rows_come_back_as_json() {
-    let Some(cluster) = Cluster::start("values_are_bound", "") else {
+    let Some(cluster) = Cluster::with_settings("values_are_bound", "") else {
         return;
     };
     let tools = tools_for(&cluster);
@@ -110,7 +116,7 @@ async fn values_are_bound_typed_and_rows_come_back_as_json() {
 
 #[tokio::test]
 async fn a_query_is_read_only_by_default() {
-    let Some(cluster) = Cluster::start("what_does_not_say", "") else {
+    let Some(cluster) = Cluster::with_settings("what_does_not_say", "") else {
         return;
     };
     let tools = tools_for(&cluster);
@@ -148,7 +154,7 @@ async fn a_query_is_read_only_by_default() {
 
 #[tokio::test]
 async fn a_dropped_query_does_not_leak_its_transaction() {
-    let Some(cluster) = Cluster::start("a_query_that_was_dropped", "") else {
+    let Some(cluster) = Cluster::with_settings("a_query_that_was_dropped", "") else {
         return;
     };
     let tools = tools_for(&cluster);
@@ -171,7 +177,7 @@ async fn a_dropped_query_does_not_leak_its_transaction() {
 
 #[tokio::test]
 async fn a_timeout_or_stop_cancels_the_query_on_the_server() {
-    let Some(cluster) = Cluster::start("a_query_over_its_time", "") else {
+    let Some(cluster) = Cluster::with_settings("a_query_over_its_time", "") else {
         return;
     };
     let tools = tools_for(&cluster);
@@ -197,7 +203,7 @@ async fn a_timeout_or_stop_cancels_the_query_on_the_server() {
 #[tokio::test]
 async fn the_standby_connection_works_when_new_ones_are_refused() {
     let settings = "-c max_connections=8 -c superuser_reserved_connections=0";
-    let Some(cluster) = Cluster::start("the_held_connection", settings) else {
+    let Some(cluster) = Cluster::with_settings("the_held_connection", settings) else {
         return;
     };
     let tools = tools_for(&cluster);
@@ -234,7 +240,7 @@ async fn the_standby_connection_works_when_new_ones_are_refused() {
 
 #[tokio::test]
 async fn a_server_that_is_gone_or_not_configured_is_a_clear_error() {
-    let Some(cluster) = Cluster::start("a_server_that_is_gone", "") else {
+    let Some(cluster) = Cluster::with_settings("a_server_that_is_gone", "") else {
         return;
     };
     let tools = tools_for(&cluster);
@@ -252,16 +258,19 @@ async fn a_server_that_is_gone_or_not_configured_is_a_clear_error() {
 
 #[tokio::test]
 async fn the_standby_connection_does_not_block_a_shutdown() {
-    let Some(cluster) = Cluster::start("a_server_that_shuts_down", "") else {
+    let Some(cluster) = Cluster::with_settings("a_server_that_shuts_down", "") else {
         return;
     };
-    let databases = Databases::new(databases_for(&cluster, "postgres"), lookups().secrets);
+    let databases = Databases::new(
+        databases_for(&cluster, "postgres"),
+        lookups().client_secrets(),
+    );
     assert_eq!(databases.stay_connected().await, []);
-    cluster.begin_to_end();
-    assert!(!cluster.has_ended(), "the server waits for its client");
+    cluster.request_smart_shutdown();
+    assert!(cluster.is_running(), "the server waits for its client");
     for _ in 0..50 {
         databases.stay_connected().await;
-        if cluster.has_ended() {
+        if !cluster.is_running() {
             return;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -271,10 +280,10 @@ async fn the_standby_connection_does_not_block_a_shutdown() {
 
 #[tokio::test]
 async fn the_standby_connection_does_not_repeat_a_denied_login() {
-    let Some(cluster) = Cluster::start("the_standby_connection_does_not_repeat", "") else {
+    let Some(cluster) = Cluster::with_settings("the_standby_connection_does_not_repeat", "") else {
         return;
     };
-    let databases = Databases::new(databases_for(&cluster, "late"), lookups().secrets);
+    let databases = Databases::new(databases_for(&cluster, "late"), lookups().client_secrets());
     let denied = databases.stay_connected().await;
     assert!(denied[0].1.contains("does not exist"), "{denied:?}");
     let admin = tokio_postgres::connect(&cluster.url("postgres"), NoTls).await;
@@ -282,4 +291,71 @@ async fn the_standby_connection_does_not_repeat_a_denied_login() {
     tokio::spawn(connection);
     admin.batch_execute("CREATE USER late").await.unwrap();
     assert_eq!(databases.stay_connected().await, denied);
+}
+
+/// Starts a server whose socket admits only the account `postgres`.
+fn with_peer_authentication(test: &str) -> Option<Cluster> {
+    let rules = hale_harness::Scratch::new();
+    let file = rules.write(
+        "hba",
+        "local all all peer\nhost all all 127.0.0.1/32 trust\n",
+    );
+    if file.metadata().unwrap().uid() != 0 {
+        hale_harness::skipped(test, "it needs root");
+        return None;
+    }
+    Cluster::with_settings(test, &format!("-c hba_file={}", file.display()))
+}
+
+#[tokio::test]
+async fn the_owner_runs_generated_statements_in_any_database_of_its_own_server() {
+    let Some(cluster) = with_peer_authentication("the_owner_runs") else {
+        return;
+    };
+    cluster.sql("CREATE DATABASE shop");
+    let tools = tools(ExecutorConfig::default());
+    let run = async |service: Value, statement: &str, writes: bool| {
+        let mut action = sql("SELECT format($1, 'a;b') AS statement", &[statement]);
+        if let Action::SqlQuery(step) = &mut action {
+            (step.as_owner, step.generates, step.writes) = (true, true, writes);
+            step.dbname = Some(text("shop"));
+        }
+        let mut env = env();
+        env.insert("service".into(), service);
+        act_in(&tools, &context(), action, env).await
+    };
+    let (port, socket) = (cluster.port, cluster.socket());
+    let create = "CREATE TABLE public.%I AS SELECT current_database() AS name";
+    let refused = run(json!({ "port": port }), create, false).await;
+    assert!(refused.message.contains("read-only"), "{refused:?}");
+    first(&run(json!({ "port": port }), create, true).await);
+    first(&run(json!({ "port": port }), "VACUUM public.%I", true).await);
+    let options = json!(["-h", socket.parent(), format!("--port={port}")]);
+    let read = run(json!({ "psql_connect": options }), "TABLE public.%I", false).await;
+    assert_eq!(first(&read)["name"], "shop");
+    let other = json!({ "psql_connect": options, "user": "daemon" });
+    let refused = run(other, "SELECT 1", false).await;
+    assert!(refused.message.contains("another account"), "{refused:?}");
+}
+
+#[tokio::test]
+async fn an_instance_is_found_by_its_process_but_not_through_a_foreign_link() {
+    let Some(cluster) = with_peer_authentication("an_instance_is_found") else {
+        return;
+    };
+    let read = async |instance: &Instance| instance.read("SELECT user", vec![], TIMEOUT).await;
+    let session = cluster.session("postgres", "shop").unwrap();
+    let instance = Instance::of_process(session.pid as i32).unwrap();
+    assert_eq!(read(&instance).await.unwrap()[0]["user"], "postgres");
+    let home = hale_harness::Scratch::new();
+    let link = home.path(".s.PGSQL.1");
+    symlink(cluster.socket(), &link).unwrap();
+    for path in [home.dir(), &link] {
+        lchown(path, Some(1), None).unwrap();
+    }
+    let linked = read(&Instance::at(link)).await;
+    assert!(matches!(linked, Err(Error::Connect(Refusal::Unknown, _))));
+    cluster.stop();
+    let stopped = read(&instance).await;
+    assert!(matches!(stopped, Err(Error::Connect(Refusal::Down, _))));
 }
