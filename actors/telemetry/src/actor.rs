@@ -3,14 +3,12 @@
 
 mod followed;
 mod rounds;
-mod specs;
-mod wakers;
 
 use crate::config::TelemetryConfig;
 use crate::consumers::ConsumersQuery;
 use crate::error::Error;
 use crate::limits::Drops;
-use crate::sensors::{Evidence, lock, top};
+use crate::sensors::{Evidence, Task, lock, top};
 use hale_model::port::Port;
 use hale_model::series::MAX_LABEL_BYTES;
 use hale_model::{
@@ -24,7 +22,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Notify, Semaphore, mpsc};
-use tokio::task::JoinHandle;
 
 /// Questions for consumers answered at a time: each may walk a file system.
 const MAX_QUESTIONS: usize = 2;
@@ -123,15 +120,9 @@ pub(crate) struct Shared {
 /// The actor's state.
 pub struct State {
     shared: Arc<Shared>,
-    rounds: JoinHandle<()>,
+    _rounds: Task,
     reloads: mpsc::Sender<Reconfigure>,
     questions: Arc<Semaphore>,
-}
-
-impl Drop for State {
-    fn drop(&mut self) {
-        self.rounds.abort();
-    }
 }
 
 impl Actor for Telemetry {
@@ -149,9 +140,8 @@ impl Actor for Telemetry {
         let rounds = Rounds::new(arguments, Arc::clone(&shared)).await?;
         let (reloads, pending) = mpsc::channel(MAX_PENDING_RELOADS);
         let rounds = tokio::spawn(async move {
-            let ended = tokio::spawn(rounds.run(pending));
-            let _abort = AbortOnDrop(ended.abort_handle());
-            let why = match ended.await {
+            let mut collection = Task(tokio::spawn(rounds.run(pending)));
+            let why = match (&mut collection.0).await {
                 Ok(error) => error.to_string(),
                 Err(e) => e.to_string(),
             };
@@ -159,7 +149,7 @@ impl Actor for Telemetry {
         });
         Ok(State {
             shared,
-            rounds,
+            _rounds: Task(rounds),
             reloads,
             questions: Arc::new(Semaphore::new(MAX_QUESTIONS)),
         })
@@ -210,14 +200,6 @@ impl State {
             answer(reply, top::answer(evidence, query).await);
             drop(permit);
         });
-    }
-}
-
-struct AbortOnDrop(tokio::task::AbortHandle);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 

@@ -10,7 +10,7 @@ pub use crate::sources::logs::LogConfig;
 pub use crate::sources::mysql::MysqlConfig;
 pub use crate::sources::postgres::PostgresConfig;
 pub use crate::sources::redis::RedisConfig;
-pub(crate) use check::{at_most, unique_names};
+pub(crate) use check::{MAX_SOURCES, at_most, unique_names};
 pub use hale_host::health::Probe;
 
 use crate::error::Error;
@@ -29,6 +29,9 @@ use std::time::Duration;
 
 /// The shortest interval: below it, reading /proc is most of what a host would do.
 pub const MIN_INTERVAL: ConfigDuration = ConfigDuration(Duration::from_millis(100));
+
+/// Sources of events are polled this often, however long the collection interval is.
+pub(crate) const QUICK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The length to which the kernel cuts a process's name.
 pub const MAX_COMM_BYTES: usize = 15;

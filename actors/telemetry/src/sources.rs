@@ -22,3 +22,71 @@ pub mod statsd;
 pub mod syslog;
 pub mod system;
 pub mod systemd;
+
+pub(crate) use crate::sensors::source::{Context, Schedule};
+pub use crate::sensors::source::{Info, Listener, Protocol, Source, Spec, Trial};
+
+use crate::{TelemetryConfig, sensors};
+use hale_model::SourceStatus;
+
+/// Every source, in the order of `hale status`. Kubernetes and AWS have no sensor in the actor,
+/// because one node reads them for the whole cluster.
+pub static ALL: &[&dyn Source] = &[
+    &system::Definition,
+    &process::Definition,
+    &postgres::Definition,
+    &mysql::Definition,
+    &redis::Definition,
+    &prometheus::Definition,
+    &remote_write::Definition,
+    &statsd::Definition,
+    &otlp::Definition,
+    &logs::Definition,
+    &syslog::Definition,
+    &journal::Definition,
+    &health::Definition,
+    &checks::Definition,
+    &systemd::Definition,
+    &kernel::Definition,
+    &directories::Definition,
+    &kubernetes::Definition,
+    &aws::Definition,
+];
+
+/// Reads each source with [`Trial::Read`] once, without a node. Stores nothing.
+pub async fn read_once(config: &TelemetryConfig) -> Vec<SourceStatus> {
+    let readable = ALL.iter().filter(|s| s.info().trial == Trial::Read);
+    let specs: Vec<_> = readable.flat_map(|s| s.specs(config, &[])).collect();
+    let mut status = Vec::new();
+    for spec in specs {
+        // Only invalid settings keep a sensor from starting, and validation reports those.
+        if let Ok(mut sensor) = (spec.start)(Context::default()).await {
+            status.extend(sensor.read(sensors::now()).await.status);
+        }
+    }
+    status
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_setting_changes_only_the_specs_that_depend_on_it() {
+        let config = |key: &str, value| -> TelemetryConfig {
+            let mut config = json!({"systemd": true, "mysql": [{}], "redis": [{}]});
+            config[key] = value;
+            serde_json::from_value(config).unwrap()
+        };
+        let before = config("kernel", json!(true));
+        let changed = |key, value| -> Vec<_> {
+            let after = config(key, value);
+            let differs = |s: &&&dyn Source| s.specs(&before, &[]) != s.specs(&after, &[]);
+            ALL.iter().filter(differs).map(|s| s.info().name).collect()
+        };
+        assert!(changed("tags", json!({"role": "primary"})).is_empty());
+        assert_eq!(changed("redis", json!([{"timeout": "9s"}])), ["redis"]);
+        assert_eq!(changed("interval", json!("7s")), ["mysql", "systemd"]);
+    }
+}

@@ -32,7 +32,7 @@ pub(super) async fn run(out: &Out) -> Result<ExitCode, CliError> {
     discovery.scan(&empty);
     let sections = discovery.sections();
     let config = empty.with_found(&sections).map_err(offline)?;
-    let sources = Box::pin(hale_telemetry::sensors::trial::read_once(&config.telemetry)).await;
+    let sources = Box::pin(hale_telemetry::sources::read_once(&config.telemetry)).await;
     let mut notes = discovery.notes;
     let failing = sources.iter().filter(|s| s.state == SourceState::Failing);
     notes.extend(failing.map(|s| {

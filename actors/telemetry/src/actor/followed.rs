@@ -1,14 +1,18 @@
 //! The open incidents, whose series are sampled faster for a while.
 
-use super::specs::Spec;
-use crate::sensors::{Found, Source};
+use crate::sensors::{Found, Sensor};
+use crate::sources::{Context, Spec};
 use hale_model::{IncidentId, SeriesKey, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// How long sampling stays fast after an incident has opened or changed. One can be open for days.
 const FAST_PERIOD: Duration = Duration::from_secs(120);
+
+/// The second instance of a sensor, once it has been created.
+pub(super) type Spare = Option<Box<dyn Sensor>>;
 
 #[derive(Default)]
 pub(crate) struct Followed(BTreeMap<IncidentId, (Instant, Vec<SeriesKey>)>);
@@ -35,17 +39,15 @@ impl Followed {
 /// since its last read, so extra reads would shorten the period that baselines learn.
 pub(super) async fn read(
     spec: &Spec,
-    spare: &mut Option<Source>,
+    spare: &mut Spare,
     series: &BTreeSet<SeriesKey>,
     at: Timestamp,
 ) -> Found {
     let Some(spare) = spare else {
         // A rate needs 2 readings, so the first cycle only creates the instance.
-        let spec = spec.clone();
-        *spare = tokio::task::spawn_blocking(move || spec.spare())
-            .await
-            .ok()
-            .flatten();
+        let starting = (spec.start)(Context::default());
+        let started = tokio::task::spawn_blocking(|| Handle::current().block_on(starting));
+        *spare = started.await.ok().and_then(Result::ok);
         return Found::default();
     };
     let mut samples = spare.read(at).await.samples;

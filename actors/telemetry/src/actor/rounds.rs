@@ -5,18 +5,17 @@
 //! Between 2 rounds, extra cycles read the sources of events: every 2 s if one must be polled, when
 //! a source wakes the loop, and every second while a failure is unconfirmed or an incident is followed.
 
-use super::specs::{self, QUICK, Spec};
-use super::wakers::Waker;
 use super::{Arguments, Reconfigure, Shared, followed};
-use crate::config::TelemetryConfig;
+use crate::config::{QUICK_INTERVAL, TelemetryConfig};
 use crate::discovery::own_names;
 use crate::error::Error;
 use crate::limits::{Drops, Gate};
-use crate::sensors::{Found, Hint, Source, lock, now};
-use crate::snapshot;
+use crate::sensors::{Found, Hint, Sensor, Waker, lock, now};
 use crate::sources::journal::sensor::recent::Journal;
-use crate::system_log::Duplicates;
-use crate::traces;
+use crate::sources::syslog::Router;
+use crate::sources::{self, Context, Info, Schedule, Spec};
+use crate::system_log::{Duplicates, Services};
+use crate::{snapshot, traces};
 use hale_model::{Batch, Event, Sample, SeriesKey, SourceStatus, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -59,9 +58,9 @@ const MAX_JOBS: usize = 64;
 /// A sensor, and what it last told.
 struct Slot {
     spec: Spec,
-    name: &'static str,
-    quick: bool,
-    source: Arc<Mutex<Source>>,
+    info: Info,
+    is_listener: bool,
+    sensor: Arc<Mutex<Box<dyn Sensor>>>,
     /// The read in progress.
     reading: Option<AbortHandle>,
     /// The last read belongs to an extra cycle.
@@ -69,7 +68,7 @@ struct Slot {
     is_unconfirmed: bool,
     waker: Option<Waker>,
     /// The second instance, while an incident follows one of the sensor's series.
-    spare: Option<Arc<Mutex<Option<Source>>>>,
+    spare: Option<Arc<Mutex<followed::Spare>>>,
     told_in: u64,
     status: Vec<SourceStatus>,
     samples: Vec<Sample>,
@@ -77,11 +76,15 @@ struct Slot {
 }
 
 impl Slot {
+    fn runs(&self, info: Info, spec: &Spec) -> bool {
+        self.info.name == info.name && self.spec == *spec
+    }
+
     fn hint(&self, is_following: bool) -> Hint {
         let has_fired = self.waker.as_ref().map(Waker::take);
         match has_fired {
             // An incident ends when its events stop, so every cycle must repeat them.
-            _ if self.is_unconfirmed || is_following && self.quick => Hint::Changed,
+            _ if self.is_unconfirmed || is_following && self.is_quick() => Hint::Changed,
             Some(true) => Hint::Changed,
             Some(false) => Hint::Unchanged,
             None => Hint::Unknown,
@@ -90,19 +93,16 @@ impl Slot {
 
     /// Returns whether an extra cycle reads the sensor.
     fn is_due(&self, hint: Hint) -> bool {
-        match self.spec {
-            Spec::System | Spec::Kernel(_) => hint == Hint::Changed,
-            _ => self.quick,
-        }
+        self.needs_polls() || hint == Hint::Changed
     }
 
     /// Returns whether the sensor can have events for which nothing wakes the loop.
     fn needs_polls(&self) -> bool {
-        match self.spec {
-            // It has a waker unless its log is unreadable.
-            Spec::Kernel(_) => false,
-            _ => self.quick,
-        }
+        self.info.schedule == Schedule::Polled
+    }
+
+    fn is_quick(&self) -> bool {
+        self.info.schedule != Schedule::Regular
     }
 
     /// Keeps the values of a read for the snapshot. An extra read has only some of them.
@@ -114,7 +114,7 @@ impl Slot {
             self.samples.clear();
         }
         self.samples.extend_from_slice(samples);
-        if self.quick || !self.is_extra {
+        if self.is_quick() || !self.is_extra {
             self.extra = extra;
         }
     }
@@ -166,40 +166,60 @@ impl Rounds {
     /// Keeps the sensors whose settings are unchanged and replaces the others.
     async fn configure(&mut self, config: &TelemetryConfig) -> Result<(), Error> {
         let hosts = own_names::all(&self.shared.host, &config.aliases).await;
-        let specs = Spec::all(config, &hosts);
-        let is_wanted = |slot: &Slot| specs.contains(&slot.spec);
+        let mut specs = Vec::new();
+        for source in sources::ALL {
+            specs.extend(
+                source
+                    .specs(config, &hosts)
+                    .into_iter()
+                    .map(|s| (source, s)),
+            );
+        }
+        let is_wanted = |slot: &Slot| {
+            specs
+                .iter()
+                .any(|(source, spec)| slot.runs(source.info(), spec))
+        };
         let (mut kept, mut retired): (Vec<_>, Vec<_>) = self.slots.drain(..).partition(is_wanted);
         for read in retired.iter().filter_map(|slot| slot.reading.as_ref()) {
             read.abort();
         }
         // A listener must release its address before its replacement binds it.
-        retired.retain(|slot| !slot.spec.is_listener());
+        retired.retain(|slot| !slot.is_listener);
         tokio::task::yield_now().await;
-        let router = specs::router(config, hosts);
-        for spec in specs {
-            if let Some(i) = kept.iter().position(|slot| slot.spec == spec) {
+        let services = Services::new(config);
+        let context = Context {
+            evidence: Arc::clone(&self.shared.evidence),
+            wake: Arc::clone(&self.shared.wake),
+            router: Router { hosts, services },
+            log_positions: self.log_positions.clone(),
+        };
+        for (source, spec) in specs {
+            let info = source.info();
+            if let Some(i) = kept.iter().position(|slot| slot.runs(info, &spec)) {
                 let slot = kept.remove(i);
-                if spec.reads_logs() {
-                    slot.source.lock().await.set_router(&router);
+                if info.reads_logs {
+                    slot.sensor.lock().await.set_router(&context.router);
                 }
                 self.slots.push(slot);
                 continue;
             }
-            let positions = self.log_positions.as_deref();
-            let mut source = spec.build(&self.shared, positions, &router).await?;
+            let mut sensor = (spec.start)(context.clone()).await?;
             for previous in &retired {
-                source.inherit(&mut *previous.source.lock().await);
+                let mut previous = previous.sensor.lock().await;
+                sensor.inherit(&mut **previous);
             }
-            let needs_waker = config.interval.0 > QUICK;
+            let waker = info.waker.filter(|_| config.interval.0 > QUICK_INTERVAL);
+            let failed = |error: &std::io::Error| tracing::debug!(%error, "cannot watch a source");
             self.slots.push(Slot {
-                waker: needs_waker.then(|| spec.waker(&self.shared.wake)).flatten(),
+                waker: waker.and_then(|new| new(&context.wake).inspect_err(failed).ok()),
                 spare: None,
                 is_extra: false,
                 is_unconfirmed: false,
                 spec,
-                name: source.name(),
-                quick: source.is_quick(),
-                source: Arc::new(Mutex::new(source)),
+                info,
+                is_listener: !source.listeners(config).is_empty(),
+                sensor: Arc::new(Mutex::new(sensor)),
                 reading: None,
                 told_in: 0,
                 status: Vec::new(),
@@ -234,12 +254,17 @@ impl Rounds {
         let mut due = first;
         // The start of the last cycle, and whether a source has woken the loop since.
         let (mut last, mut is_woken) = (first, false);
-        let has_extra_cycles = self.interval > QUICK;
+        let has_extra_cycles = self.interval > QUICK_INTERVAL;
         loop {
             let is_urgent = is_woken
                 || self.slots.iter().any(|slot| slot.is_unconfirmed)
                 || lock(&self.shared.followed).series().is_some();
-            let next_extra = last + if is_urgent { FAST_INTERVAL } else { QUICK };
+            let next_extra = last
+                + if is_urgent {
+                    FAST_INTERVAL
+                } else {
+                    QUICK_INTERVAL
+                };
             let wants_extra =
                 has_extra_cycles && (is_urgent || self.slots.iter().any(Slot::needs_polls));
             tokio::select! {
@@ -330,7 +355,7 @@ impl Rounds {
             if slot.reading.is_some() {
                 *lock(&self.shared.stats)
                     .busy_sensors
-                    .entry(slot.name)
+                    .entry(slot.info.name)
                     .or_default() += 1;
                 continue;
             }
@@ -339,19 +364,19 @@ impl Rounds {
                 slot.samples.iter().any(|s| series.contains(&s.series))
             };
             let followed = followed
-                .filter(|_| slot.spec.has_spare())
+                .filter(|_| slot.info.has_spare)
                 .filter(has)
                 .cloned();
             slot.spare = followed
                 .as_ref()
                 .map(|_| slot.spare.take().unwrap_or_default());
             let task = if !quick || slot.is_due(hint) {
-                let source = Arc::clone(&slot.source);
+                let sensor = Arc::clone(&slot.sensor);
                 self.running.spawn(async move {
-                    let mut source = source.lock().await;
+                    let mut sensor = sensor.lock().await;
                     match quick {
-                        true => source.read_quick(at, hint).await,
-                        false => source.read(at).await,
+                        true => sensor.read_quick(at, hint).await,
+                        false => sensor.read(at).await,
                     }
                 })
             } else if let Some((series, spare)) = followed.zip(slot.spare.clone()) {
@@ -390,17 +415,23 @@ impl Rounds {
         slot.is_unconfirmed = found.as_ref().is_some_and(|found| found.is_unconfirmed);
         into.is_regular |= !slot.is_extra;
         if let Some(waker) = slot.waker.as_ref().filter(|_| !slot.is_extra)
-            && let Ok(Source::Logs(logs)) = slot.source.try_lock().as_deref()
+            && let Ok(sensor) = slot.sensor.try_lock()
         {
-            logs.paths().iter().for_each(|path| waker.add_file(path));
+            sensor.paths().iter().for_each(|path| waker.add_file(path));
         }
         match &found {
-            None => slot.status = vec![SourceStatus::failing(slot.name, "", "the sensor crashed")],
+            None => {
+                slot.status = vec![SourceStatus::failing(
+                    slot.info.name,
+                    "",
+                    "the sensor crashed",
+                )]
+            }
             Some(found) if !found.status.is_empty() => slot.status.clone_from(&found.status),
             // A source that was not due returns nothing, and keeps its status.
             Some(found) if found.samples.is_empty() && !slot.status.is_empty() => {}
-            Some(_) if slot.is_extra && !slot.quick => {}
-            Some(_) => slot.status = vec![SourceStatus::working(slot.name, "")],
+            Some(_) if slot.is_extra && !slot.is_quick() => {}
+            Some(_) => slot.status = vec![SourceStatus::working(slot.info.name, "")],
         }
         if let Some(found) = found {
             into.drops.merge(&found.drops);
@@ -463,10 +494,10 @@ impl Rounds {
         lock(&self.shared.stats).batches += 1;
         for i in slots {
             if let Some(slot) = self.slots.get(i)
-                && slot.spec.reads_logs()
+                && slot.info.reads_logs
                 && slot.reading.is_none()
             {
-                slot.source.lock().await.commit().await;
+                slot.sensor.lock().await.commit().await;
             }
         }
     }

@@ -2,12 +2,12 @@
 
 use super::{MIN_INTERVAL, TelemetryConfig};
 use crate::error::Error;
-use crate::sources::{checks, directories, health, logs, mysql, postgres, redis};
+use crate::sources;
 use hale_model::ConfigDuration;
 use std::collections::BTreeSet;
 
 /// The most sources of one kind.
-const MAX_SOURCES: usize = 100;
+pub(crate) const MAX_SOURCES: usize = 100;
 /// The most tags of a host.
 const MAX_TAGS: usize = 64;
 
@@ -27,47 +27,10 @@ pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
             "a short name such as \"production\"",
         ));
     }
-    counts(config)?;
-    config.otlp.iter().try_for_each(|otlp| otlp.validate())?;
-    redis::config::validate(config)?;
-    postgres::config::validate(config)?;
-    mysql::config::validate(config)?;
-    crate::sources::prometheus::config::validate(config)?;
-    crate::sources::remote_write::config::validate(config)?;
-    for (i, log) in config.named_logs().enumerate() {
-        logs::config::validate(i, log)?;
-    }
-    config.kubernetes.iter().try_for_each(|k| k.validate())?;
-    config.aws.iter().try_for_each(|aws| aws.validate())?;
-    config.syslog.iter().try_for_each(|s| s.validate())?;
-    config.journal.iter().try_for_each(|j| j.validate())?;
-    health::config::validate(config)?;
-    checks::config::validate(config)?;
-    directories::config::validate(config)?;
+    at_most("tags", config.tags.len(), MAX_TAGS)?;
+    at_most("services", config.services.len(), MAX_SOURCES)?;
+    sources::ALL.iter().try_for_each(|s| s.validate(config))?;
     limits(config)
-}
-
-fn counts(config: &TelemetryConfig) -> Result<(), Error> {
-    for (field, n, max) in [
-        ("tags", config.tags.len(), MAX_TAGS),
-        ("services", config.services.len(), MAX_SOURCES),
-        ("postgres", config.postgres.len(), MAX_SOURCES),
-        ("mysql", config.mysql.len(), MAX_SOURCES),
-        ("redis", config.redis.len(), MAX_SOURCES),
-        ("logs", config.named_logs().count(), MAX_SOURCES),
-        ("health", config.health.len(), MAX_SOURCES),
-        ("checks", config.checks.len(), MAX_SOURCES),
-        ("directories", config.directories.len(), MAX_SOURCES),
-    ] {
-        if n > max {
-            return Err(Error::config(
-                field,
-                format!("too many entries ({n})"),
-                format!("at most {max}"),
-            ));
-        }
-    }
-    Ok(())
 }
 
 fn limits(config: &TelemetryConfig) -> Result<(), Error> {

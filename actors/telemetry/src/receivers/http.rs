@@ -7,7 +7,7 @@ mod grpc;
 
 use super::access::{Access, Rate, Token};
 use crate::limits::Drops;
-use crate::sensors::{Found, lock};
+use crate::sensors::{Found, Task, lock};
 use hale_model::sender::Sender;
 use hale_model::{SourceStatus, Timestamp};
 use http::header::CONTENT_TYPE;
@@ -18,7 +18,6 @@ use std::time::Duration;
 use std::{fmt, io};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 
 /// The maximum size of a request body, both before and after inflating.
@@ -186,7 +185,7 @@ pub struct Receiver {
     name: &'static str,
     address: SocketAddr,
     shared: Arc<Shared>,
-    task: Option<JoinHandle<()>>,
+    task: Option<Task>,
     failure: Option<String>,
 }
 
@@ -248,7 +247,7 @@ impl Receiver {
     }
 
     async fn bind(&mut self) -> io::Result<()> {
-        if self.task.as_ref().is_some_and(|task| !task.is_finished()) {
+        if self.task.as_ref().is_some_and(|task| !task.0.is_finished()) {
             return Ok(());
         }
         let mut attempts = if self.failure.is_some() {
@@ -267,7 +266,7 @@ impl Receiver {
         };
         self.address = listener.local_addr()?;
         let shared = Arc::clone(&self.shared);
-        self.task = Some(tokio::spawn(connection::accept(listener, shared)));
+        self.task = Some(Task(tokio::spawn(connection::accept(listener, shared))));
         Ok(())
     }
 
@@ -285,13 +284,5 @@ impl Receiver {
             Some(cause) => SourceStatus::failing(self.name, &target, cause),
             None => SourceStatus::working(self.name, &target).with_detail(&detail),
         });
-    }
-}
-
-impl Drop for Receiver {
-    fn drop(&mut self) {
-        if let Some(task) = &self.task {
-            task.abort();
-        }
     }
 }

@@ -1,6 +1,41 @@
 //! Health checks of services over HTTP, TCP and Unix sockets, or by PID file.
 
-pub(crate) mod config;
+mod config;
 pub mod sensor;
 
 pub use config::HealthConfig;
+
+use super::{Info, Schedule, Source, Spec, Trial};
+use crate::config::{MAX_SOURCES, QUICK_INTERVAL, at_most};
+use crate::{Error, TelemetryConfig};
+use hale_model::HostName;
+
+pub(super) struct Definition;
+
+impl Source for Definition {
+    fn info(&self) -> Info {
+        Info {
+            trial: Trial::NeedsNode,
+            schedule: Schedule::Polled,
+            ..Info::new("health")
+        }
+    }
+
+    fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
+        let mut checks = config.health.clone();
+        for check in checks.iter_mut().filter(|check| check.pid_file.is_some()) {
+            let service = config.services.iter().find(|s| s.name == check.service);
+            check.unit = service.and_then(|service| service.unit.clone());
+        }
+        let interval = config.interval.0.min(QUICK_INTERVAL);
+        let settings = (!checks.is_empty()).then_some((checks, interval));
+        Spec::each(settings, |(checks, interval), _| async move {
+            sensor::Health::new(&checks, interval)
+        })
+    }
+
+    fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
+        at_most("health", config.health.len(), MAX_SOURCES)?;
+        config::validate(config)
+    }
+}

@@ -5,13 +5,50 @@ pub mod sensor;
 
 pub use entry::{Entry, FIELDS};
 
-use crate::error::Error;
+use super::{Info, Schedule, Source, Spec, Trial};
 use crate::fold::{Record, Severity};
 use crate::sources::syslog::Router;
 use crate::system_log::{SystemLog, Writer};
-use hale_model::{Level, Timestamp};
+use crate::{Error, TelemetryConfig};
+use hale_model::{HostName, Level, Timestamp};
 use serde::Deserialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+pub(super) struct Definition;
+
+impl Source for Definition {
+    fn info(&self) -> Info {
+        Info {
+            trial: Trial::Read,
+            fix: Some(
+                "run the node as root or in the group systemd-journal, with journalctl in PATH",
+            ),
+            schedule: Schedule::Polled,
+            reads_logs: true,
+            ..Info::new(SOURCE)
+        }
+    }
+
+    fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
+        let journal = config.journal.clone().filter(|journal| journal.enabled);
+        let settings = journal.zip(Some(config.limits.clone()));
+        Spec::each(settings, |(config, limits), context| async move {
+            let dir = context.log_positions.as_deref().and_then(Path::parent);
+            let journal = sensor::Journald::start(&config, context.router, &limits, dir).await;
+            journal.notify(&context.wake);
+            Ok(journal)
+        })
+    }
+
+    fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
+        let directory = config.journal.as_ref().and_then(|j| j.directory.as_deref());
+        if directory.is_some_and(Path::is_relative) {
+            let (problem, expected) = ("the path is relative", "an absolute path");
+            return Err(Error::config("journal.directory", problem, expected));
+        }
+        Ok(())
+    }
+}
 
 /// The name of the source, and the start of its origins.
 pub const SOURCE: &str = "journal";
@@ -48,16 +85,6 @@ impl Default for JournalConfig {
             directory: None,
             min_level: Level::Warning,
         }
-    }
-}
-
-impl JournalConfig {
-    pub(crate) fn validate(&self) -> Result<(), Error> {
-        if self.directory.as_ref().is_some_and(|d| d.is_relative()) {
-            let (problem, expected) = ("the path is relative", "an absolute path");
-            return Err(Error::config("journal.directory", problem, expected));
-        }
-        Ok(())
     }
 }
 

@@ -1,3 +1,29 @@
 //! The kernel's messages: OOM kills, disk errors and hung tasks.
 
 pub mod sensor;
+
+use super::{Info, Schedule, Source, Spec};
+use crate::TelemetryConfig;
+use crate::sensors::Waker;
+use hale_model::HostName;
+
+pub(super) struct Definition;
+
+impl Source for Definition {
+    fn info(&self) -> Info {
+        Info {
+            fix: Some("let the node read /dev/kmsg, or set `kernel = false` in `[telemetry]`"),
+            is_optional: true,
+            schedule: Schedule::Woken,
+            waker: Some(Waker::kernel_log),
+            ..Info::new("kernel")
+        }
+    }
+
+    fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
+        let settings = config.kernel.then(|| config.services.clone());
+        Spec::each(settings, |services, _| async move {
+            Ok(sensor::Kernel::new(services))
+        })
+    }
+}

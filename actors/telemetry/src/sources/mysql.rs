@@ -1,7 +1,40 @@
 //! MariaDB and MySQL servers.
 
-pub(crate) mod config;
+mod config;
 pub(crate) mod discovery;
 pub mod sensor;
 
 pub use config::MysqlConfig;
+
+use super::{Info, Source, Spec};
+use crate::config::{MAX_SOURCES, at_most};
+use crate::sensors::{Found, Sensor};
+use crate::{Error, TelemetryConfig};
+use hale_model::{HostName, Timestamp};
+
+pub(super) struct Definition;
+
+impl Source for Definition {
+    fn info(&self) -> Info {
+        Info::database("mysql")
+    }
+
+    fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
+        let settings = config.mysql.iter().map(|s| (s.clone(), config.interval.0));
+        Spec::each(settings, |(server, interval), _| async move {
+            Ok(sensor::Mysql::new(server, interval))
+        })
+    }
+
+    fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
+        at_most("mysql", config.mysql.len(), MAX_SOURCES)?;
+        config::validate(config)
+    }
+}
+
+#[async_trait::async_trait]
+impl Sensor for sensor::Mysql {
+    async fn read(&mut self, at: Timestamp) -> Found {
+        Self::read(self, at).await
+    }
+}

@@ -26,7 +26,47 @@ pub use resource::Provenance;
 pub use response::{Rejected, error_body};
 pub use spans::record as record_spans;
 
+use super::{Info, Listener, Protocol, Schedule, Source, Spec};
+use crate::{Error, TelemetryConfig};
+use hale_model::HostName;
 use messages::{LogsRequest, MetricsRequest, TracesRequest};
+
+pub(super) struct Definition;
+
+impl Source for Definition {
+    fn info(&self) -> Info {
+        Info {
+            schedule: Schedule::Polled,
+            ..Info::receiver("otlp")
+        }
+    }
+
+    fn specs(&self, config: &TelemetryConfig, hosts: &[HostName]) -> Vec<Spec> {
+        let (limits, hosts) = (config.limits.clone(), hosts.to_vec());
+        let settings = config.otlp.clone().map(|otlp| (otlp, limits, hosts));
+        Spec::each(settings, |(config, limits, hosts), context| async move {
+            let traces = context.evidence.open_traces(limits.source_series);
+            Ok(receiver::Otlp::start(&config, &limits, &hosts, traces).await)
+        })
+    }
+
+    fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
+        config.otlp.iter().try_for_each(|otlp| otlp.validate())
+    }
+
+    fn credential_problem(&self, config: &TelemetryConfig) -> Option<(String, String)> {
+        let cause = config.otlp.as_ref()?.access().check().err()?;
+        Some(("otlp".to_owned(), cause))
+    }
+
+    fn listeners(&self, config: &TelemetryConfig) -> Vec<Listener> {
+        let otlp = config.otlp.clone().unwrap_or_default();
+        vec![
+            ("telemetry.otlp.http", Protocol::Tcp, otlp.http),
+            ("telemetry.otlp.grpc", Protocol::Tcp, otlp.grpc),
+        ]
+    }
+}
 
 /// The kind of data in a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,8 +7,37 @@ pub mod receiver;
 
 pub use aggregate::Aggregate;
 
+use super::{Info, Listener, Protocol, Source, Spec};
+use crate::TelemetryConfig;
+use hale_model::HostName;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+
+pub(super) struct Definition;
+
+impl Source for Definition {
+    fn info(&self) -> Info {
+        Info::receiver("statsd")
+    }
+
+    fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
+        let (max_series, dialect) = (config.limits.statsd_series, config.statsd_dialect);
+        let settings = config.statsd.map(|address| (address, max_series, dialect));
+        Spec::each(settings, |(address, max_series, dialect), _| async move {
+            let mut statsd = receiver::Statsd::new(address, max_series, dialect);
+            // Listen at once, so that the first interval is not lost. An address in use is
+            // reported in each cycle, and must not keep the node from starting.
+            if let Err(e) = statsd.listen().await {
+                tracing::warn!(error = %e, "failed to start the StatsD listener; will retry");
+            }
+            Ok(statsd)
+        })
+    }
+
+    fn listeners(&self, config: &TelemetryConfig) -> Vec<Listener> {
+        vec![("telemetry.statsd", Protocol::Udp, config.statsd)]
+    }
+}
 
 /// The longest metric name, in bytes; [`hale_model::series::MAX_LABEL_BYTES`] less the group's
 /// and a statistic's name.

@@ -9,11 +9,48 @@ pub use config::SyslogConfig;
 pub use framing::Framer;
 pub use message::{Message, take_token};
 
+use super::{Info, Listener, Protocol, Schedule, Source, Spec};
 use crate::fold::{Record, Severity};
-use crate::hosts;
 use crate::system_log::{Services, SystemLog, Writer};
+use crate::{Error, TelemetryConfig, hosts};
 use core::net::IpAddr;
 use hale_model::{HostName, Timestamp};
+
+pub(super) struct Definition;
+
+impl Source for Definition {
+    fn info(&self) -> Info {
+        Info {
+            schedule: Schedule::Polled,
+            reads_logs: true,
+            ..Info::receiver(SOURCE)
+        }
+    }
+
+    fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
+        let settings = config.syslog.clone().zip(Some(config.limits.clone()));
+        Spec::each(settings, |(config, limits), context| async move {
+            Ok(receiver::Syslog::start(&config, context.router, &limits).await)
+        })
+    }
+
+    fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
+        config.syslog.iter().try_for_each(SyslogConfig::validate)
+    }
+
+    fn credential_problem(&self, config: &TelemetryConfig) -> Option<(String, String)> {
+        let cause = config.syslog.as_ref()?.access().check().err()?;
+        Some(("syslog".to_owned(), cause))
+    }
+
+    fn listeners(&self, config: &TelemetryConfig) -> Vec<Listener> {
+        let syslog = config.syslog.clone().unwrap_or_default();
+        vec![
+            ("telemetry.syslog.udp", Protocol::Udp, syslog.udp),
+            ("telemetry.syslog.tcp", Protocol::Tcp, syslog.tcp),
+        ]
+    }
+}
 
 /// The name of the source, and the start of its origins.
 pub const SOURCE: &str = "syslog";

@@ -2,7 +2,7 @@
 
 use hale_model::{EventSource, Timestamp};
 use hale_telemetry::config::HealthConfig;
-use hale_telemetry::sensors::Found;
+use hale_telemetry::sensors::{Found, Sensor};
 use hale_telemetry::sources::health::sensor::Health;
 use std::io::{Read, Write};
 use std::net::TcpListener;

@@ -2,7 +2,7 @@
 
 use hale_model::{ServiceName, SourceState, Timestamp};
 use hale_telemetry::config::{LimitsConfig, LogConfig};
-use hale_telemetry::sensors::Found;
+use hale_telemetry::sensors::{Found, Sensor};
 use hale_telemetry::sources::logs::sensor::Logs;
 use std::fs::{self, OpenOptions};
 use std::io::Write;

@@ -10,22 +10,12 @@ use hale_playbooks::Finding;
 pub fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeError> {
     crate::pipeline::check(config)?;
     config.check_credentials()?;
-    if let Some(otlp) = &config.telemetry.otlp {
-        let field = "telemetry.otlp".to_owned();
-        let checked = otlp.access().check();
-        checked.map_err(|why| ConfigError::Field { field, why })?;
-    }
     config.heartbeat.url()?;
-    check_prometheus(&config.telemetry)?;
-    if let Some(kubernetes) = &config.telemetry.kubernetes {
-        let field = "telemetry.kubernetes".to_owned();
-        let checked = kubernetes.check();
-        checked.map_err(|why| ConfigError::Field { field, why })?;
-    }
-    if let Some(syslog) = &config.telemetry.syslog {
-        let field = "telemetry.syslog".to_owned();
-        let checked = syslog.access().check();
-        checked.map_err(|why| ConfigError::Field { field, why })?;
+    for source in hale_telemetry::sources::ALL {
+        if let Some((section, why)) = source.credential_problem(&config.telemetry) {
+            let field = format!("telemetry.{section}");
+            return Err(ConfigError::Field { field, why }.into());
+        }
     }
     crate::audit::archives(&config.audit)?;
     let (_, report) = library.reload(&config.playbooks);
@@ -34,20 +24,6 @@ pub fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeErr
         Some(conflict) => Err(invalid(conflict).into()),
         None => Ok(report.findings),
     }
-}
-
-fn check_prometheus(telemetry: &hale_telemetry::TelemetryConfig) -> Result<(), ConfigError> {
-    for (i, target) in telemetry.prometheus.iter().enumerate() {
-        let field = format!("telemetry.prometheus[{i}]");
-        let checked = hale_telemetry::sources::prometheus::sensor::check(target);
-        checked.map_err(|why| ConfigError::Field { field, why })?;
-    }
-    let field = "telemetry.remote_write".to_owned();
-    let checked = telemetry
-        .remote_write
-        .as_ref()
-        .map_or(Ok(()), |r| r.access().check());
-    checked.map_err(|why| ConfigError::Field { field, why })
 }
 
 /// Fails if `[playbooks]` names an unknown playbook or has an invalid parameter.

@@ -6,16 +6,11 @@ use crate::cli::out::many;
 use hale_api::MemberState;
 use hale_node::cluster::address_book::{Settings, default_bind};
 use hale_node::config::Config;
+use hale_telemetry::sources::{self, Listener, Protocol};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::path::Path;
-
-#[derive(Debug, Clone, Copy)]
-enum Protocol {
-    Tcp,
-    Udp,
-}
 
 pub(super) fn check(config: Option<&Config>, data_dir: &Path, node: &Node) -> Vec<Finding> {
     match (&node.api, config) {
@@ -42,30 +37,22 @@ pub(super) fn check(config: Option<&Config>, data_dir: &Path, node: &Node) -> Ve
 }
 
 /// Returns each listener's configuration key, protocol and address.
-fn listeners(
-    config: &Config,
-    data_dir: &Path,
-) -> [(&'static str, Protocol, Option<SocketAddr>); 8] {
+fn listeners(config: &Config, data_dir: &Path) -> Vec<Listener> {
     use Protocol::{Tcp, Udp};
-    let telemetry = &config.telemetry;
-    let (otlp, syslog) = (telemetry.otlp.as_ref(), telemetry.syslog.as_ref());
-    let remote_write = telemetry.remote_write.as_ref().map(|r| r.listen);
     let stored = Settings::read(data_dir).unwrap_or_default();
     let joining = (!config.cluster.seeds.is_empty()).then(|| default_bind(&[]));
-    [
+    let own = [
         ("node.listen", Tcp, Some(config.node.listen)),
         (
             "cluster.bind",
             Udp,
             config.cluster.bind.or(stored.bind).or(joining),
         ),
-        ("telemetry.statsd", Udp, telemetry.statsd),
-        ("telemetry.otlp.http", Tcp, otlp.and_then(|o| o.http)),
-        ("telemetry.otlp.grpc", Tcp, otlp.and_then(|o| o.grpc)),
-        ("telemetry.remote_write.listen", Tcp, remote_write),
-        ("telemetry.syslog.udp", Udp, syslog.and_then(|s| s.udp)),
-        ("telemetry.syslog.tcp", Tcp, syslog.and_then(|s| s.tcp)),
-    ]
+    ];
+    let receivers = sources::ALL
+        .iter()
+        .flat_map(|s| s.listeners(&config.telemetry));
+    own.into_iter().chain(receivers).collect()
 }
 
 /// Binds an address. The socket stays in `held`, so that a port that is configured twice conflicts.

@@ -4,7 +4,9 @@ use super::node::Node;
 use super::{Finding, Verdict, without_config};
 use hale_model::{SourceState, SourceStatus};
 use hale_node::config::{Config, TelemetryConfig};
-use hale_telemetry::sensors::trial::read_once;
+use hale_telemetry::sources::{ALL, Trial, read_once};
+
+const DEFAULT_FIX: &str = "correct the cause, or the settings of `{name}` under `[telemetry]`";
 
 pub(super) async fn check(config: Option<&Config>, node: &Node) -> Vec<Finding> {
     let mut findings = match (&node.api, config) {
@@ -33,12 +35,13 @@ fn judge(sources: &[SourceStatus]) -> Vec<Finding> {
         (!working.is_empty()).then(|| Finding::ok(format!("working: {}", working.join(", "))));
     let failed = |source: &SourceStatus| {
         let message = format!("{}: {}", label(source), source.detail);
-        // These two are on without configuration, and a node works without them.
-        let verdict = match source.name.as_str() {
-            "kernel" | "systemd" => Verdict::Warning,
-            _ => Verdict::Failed,
+        let info = ALL.iter().map(|s| s.info()).find(|i| i.name == source.name);
+        let verdict = match info.is_some_and(|info| info.is_optional) {
+            true => Verdict::Warning,
+            false => Verdict::Failed,
         };
-        Finding::new(verdict, message, fix(&source.name))
+        let fix = info.and_then(|info| info.fix).unwrap_or(DEFAULT_FIX);
+        Finding::new(verdict, message, fix.replace("{name}", &source.name))
     };
     working
         .into_iter()
@@ -46,38 +49,11 @@ fn judge(sources: &[SourceStatus]) -> Vec<Finding> {
         .collect()
 }
 
-fn fix(source: &str) -> String {
-    match source {
-        "postgres" | "mysql" | "redis" => format!(
-            "start the server, or correct its address and credentials in `[[telemetry.{source}]]`; \
-             a password variable must also be set for this command"
-        ),
-        "logs" => {
-            "let the node's user read the file, or correct `path` in `[[telemetry.logs]]`".into()
-        }
-        "journal" => {
-            "run the node as root or in the group systemd-journal, with journalctl in PATH".into()
-        }
-        "kernel" => "let the node read /dev/kmsg, or set `kernel = false` in `[telemetry]`".into(),
-        "systemd" => "let the node run systemctl, or set `systemd = false` in `[telemetry]`".into(),
-        "statsd" | "otlp" | "syslog" | "remote_write" => {
-            format!("free the port, or correct `telemetry.{source}`, and restart the node")
-        }
-        _ => format!("correct the cause, or the settings of `{source}` under `[telemetry]`"),
-    }
-}
-
-/// Names the sources that are not read here, because that runs commands, consumes messages or
-/// needs the cluster's lease.
+/// Names the sources that are not read here.
 fn left_to_the_node(telemetry: &TelemetryConfig) -> Option<Finding> {
-    let configured = [
-        ("health", !telemetry.health.is_empty()),
-        ("checks", !telemetry.checks.is_empty()),
-        ("prometheus", !telemetry.prometheus.is_empty()),
-        ("kubernetes", telemetry.kubernetes.is_some()),
-        ("aws", telemetry.aws.is_some()),
-    ];
-    let names: Vec<&str> = configured.iter().filter(|c| c.1).map(|c| c.0).collect();
+    let skipped = ALL.iter().filter(|s| s.info().trial == Trial::NeedsNode);
+    let enabled = skipped.filter(|s| s.is_enabled(telemetry));
+    let names: Vec<&str> = enabled.map(|s| s.info().name).collect();
     let message = format!("only a running node reads these: {}", names.join(", "));
     let fix = "start the node and run this again";
     (!names.is_empty()).then(|| Finding::new(Verdict::Skipped, message, fix))

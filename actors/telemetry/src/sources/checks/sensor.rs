@@ -3,8 +3,9 @@
 use super::plugin::{self, State};
 use crate::config::CheckConfig;
 use crate::sensors::status::Status;
-use crate::sensors::{Found, event, program};
+use crate::sensors::{Found, Sensor, event, program};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, SourceStatus, Timestamp};
+use std::any::Any;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -40,20 +41,11 @@ impl Checks {
         };
         Self(configs.iter().map(check).collect())
     }
+}
 
-    /// Continues the schedule and state of each unchanged check.
-    pub(crate) fn inherit(&mut self, previous: &Self) {
-        for check in &mut self.0 {
-            if let Some(old) = previous.0.iter().find(|old| old.config == check.config) {
-                check.due = old.due;
-                check.status.clone_from(&old.status);
-                check.was_late = old.was_late;
-            }
-        }
-    }
-
-    /// Runs those that are due, all at once.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Checks {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let mut running = JoinSet::new();
         let now = Instant::now();
         for (i, check) in self.0.iter_mut().enumerate() {
@@ -85,6 +77,20 @@ impl Checks {
             found.status.push(SourceStatus::working("checks", ""));
         }
         found
+    }
+
+    /// Continues the schedule and state of each unchanged check.
+    fn inherit(&mut self, previous: &mut dyn Any) {
+        let Some(previous) = previous.downcast_ref::<Self>() else {
+            return;
+        };
+        for check in &mut self.0 {
+            if let Some(old) = previous.0.iter().find(|old| old.config == check.config) {
+                check.due = old.due;
+                check.status.clone_from(&old.status);
+                check.was_late = old.was_late;
+            }
+        }
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::config::DirectoryConfig;
 use crate::sensors::walk::{Budget, walk};
-use crate::sensors::{Found, blocking};
-use hale_model::{Harm, Sample, SeriesKey};
+use crate::sensors::{Found, Sensor, blocking};
+use hale_model::{Harm, Sample, SeriesKey, Timestamp};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -46,9 +46,11 @@ impl Directories {
             all: Arc::new(Mutex::new(configs.iter().map(watched).collect())),
         }
     }
+}
 
-    /// Their sizes.
-    pub async fn read(&mut self) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Directories {
+    async fn read(&mut self, _at: Timestamp) -> Found {
         let read = |all: &mut Vec<Watched>| {
             let mut found = Found::default();
             for watched in all {

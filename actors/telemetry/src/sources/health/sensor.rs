@@ -2,9 +2,10 @@
 
 use crate::config::{HealthConfig, Probe};
 use crate::error::Error;
-use crate::sensors::{Found, event};
+use crate::sensors::{Found, Hint, Sensor, event};
 use hale_host::health::{Attempt, Failure};
 use hale_model::{EventKind, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp};
+use std::any::Any;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -86,31 +87,6 @@ impl Health {
         Ok(Self { checks })
     }
 
-    /// Continues the failure count of each check that still has the same target.
-    pub(crate) fn inherit(&mut self, previous: &Self) {
-        for check in &mut self.checks {
-            let is_same = |old: &&Check| old.service == check.service && old.probe == check.probe;
-            if let Some(old) = previous.checks.iter().find(is_same) {
-                check.failures = old.failures;
-            }
-        }
-    }
-
-    /// Runs those that are due, all at once.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
-        self.run(at, |check, now| now >= check.due).await
-    }
-
-    /// Runs the checks between 2 regular cycles. A first failure is confirmed whatever the check's
-    /// interval, and a check that passes is not repeated for every wake-up.
-    pub async fn read_quick(&mut self, at: Timestamp) -> Found {
-        let is_due = |check: &Check, now| match check.failures {
-            0 => now >= check.due.max(check.quick_due),
-            _ => now >= check.due || check.is_unconfirmed(),
-        };
-        self.run(at, is_due).await
-    }
-
     async fn run(&mut self, at: Timestamp, is_due: impl Fn(&Check, Instant) -> bool) -> Found {
         let mut running = JoinSet::new();
         let now = Instant::now();
@@ -134,6 +110,36 @@ impl Health {
         found.is_unconfirmed = self.checks.iter().any(Check::is_unconfirmed);
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
         found
+    }
+}
+
+#[async_trait::async_trait]
+impl Sensor for Health {
+    async fn read(&mut self, at: Timestamp) -> Found {
+        self.run(at, |check, now| now >= check.due).await
+    }
+
+    /// Runs the checks between 2 regular cycles. A first failure is confirmed whatever the check's
+    /// interval, and a check that passes is not repeated for every wake-up.
+    async fn read_quick(&mut self, at: Timestamp, _hint: Hint) -> Found {
+        let is_due = |check: &Check, now| match check.failures {
+            0 => now >= check.due.max(check.quick_due),
+            _ => now >= check.due || check.is_unconfirmed(),
+        };
+        self.run(at, is_due).await
+    }
+
+    /// Continues the failure count of each check that still has the same target.
+    fn inherit(&mut self, previous: &mut dyn Any) {
+        let Some(previous) = previous.downcast_ref::<Self>() else {
+            return;
+        };
+        for check in &mut self.checks {
+            let is_same = |old: &&Check| old.service == check.service && old.probe == check.probe;
+            if let Some(old) = previous.checks.iter().find(is_same) {
+                check.failures = old.failures;
+            }
+        }
     }
 }
 

@@ -8,7 +8,7 @@ pub mod recent;
 use super::{Filter, JournalConfig, SOURCE};
 use crate::config::LimitsConfig;
 use crate::limits::Drops;
-use crate::sensors::{Found, blocking, lock};
+use crate::sensors::{Found, Sensor, Task, blocking, lock};
 use crate::sources::syslog::Router;
 use crate::system_log::SystemLog;
 use hale_model::{SourceStatus, Timestamp};
@@ -16,7 +16,6 @@ use position::{Position, Store};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 
 /// The file with the cursor, beside the positions of log files.
 const CURSOR_FILE: &str = "journal-cursor.json";
@@ -29,7 +28,7 @@ pub struct Journald {
     store: Arc<Mutex<Store>>,
     /// The position of the last read, which is saved once that read was delivered.
     flushed: Option<Position>,
-    task: JoinHandle<()>,
+    _task: Task,
 }
 
 #[derive(Debug)]
@@ -95,7 +94,7 @@ impl Journald {
             state,
             store: Arc::new(Mutex::new(store)),
             flushed,
-            task: tokio::spawn(follower.run(is_readable)),
+            _task: Task(tokio::spawn(follower.run(is_readable))),
         };
         journald.commit().await;
         journald
@@ -105,14 +104,11 @@ impl Journald {
     pub fn notify(&self, wake: &Arc<Notify>) {
         lock(&self.state).wake = Arc::clone(wake);
     }
+}
 
-    /// Replaces the services to which entries are attributed.
-    pub fn set_router(&mut self, router: &Router) {
-        lock(&self.state).filter.router.clone_from(router);
-    }
-
-    /// Returns what was logged since the last cycle.
-    pub fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Journald {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let mut state = lock(&self.state);
         found.drops = std::mem::take(&mut state.drops);
@@ -128,18 +124,15 @@ impl Journald {
         found
     }
 
-    /// Saves the position of the last read.
-    pub async fn commit(&mut self) {
+    async fn commit(&mut self) {
         let is_new = |position: &Position| lock(&self.store).position() != Some(position);
         if let Some(position) = self.flushed.take().filter(is_new) {
             blocking(&self.store, |store| store.save(position)).await;
         }
     }
-}
 
-impl Drop for Journald {
-    fn drop(&mut self) {
-        self.task.abort();
+    fn set_router(&mut self, router: &Router) {
+        lock(&self.state).filter.router.clone_from(router);
     }
 }
 

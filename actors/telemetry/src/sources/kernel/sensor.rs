@@ -2,8 +2,9 @@
 
 use crate::config::ServiceConfig;
 use crate::log_line::syslog_level;
-use crate::sensors::{Found, blocking, event, lock};
+use crate::sensors::{Found, Sensor, blocking, event, lock};
 use hale_model::{Event, EventKind, Level, ServiceName, Timestamp};
+use std::any::Any;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::OpenOptionsExt;
@@ -43,14 +44,11 @@ impl Kernel {
             services,
         }
     }
+}
 
-    /// Continues at the previous position in the kernel log.
-    pub(crate) fn inherit(&mut self, previous: &Self) {
-        self.log = Arc::clone(&previous.log);
-    }
-
-    /// What the kernel said since the last round.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Kernel {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let lines = blocking(&self.log, |log| log.as_mut().map(drain).unwrap_or_default()).await;
         let mut found = Found::default();
         if lock(&self.log).is_none() {
@@ -75,6 +73,14 @@ impl Kernel {
             }
         }
         found
+    }
+
+    /// Continues at the previous position in the kernel log.
+    fn inherit(&mut self, previous: &mut dyn Any) {
+        let Some(previous) = previous.downcast_ref::<Self>() else {
+            return;
+        };
+        self.log = Arc::clone(&previous.log);
     }
 }
 

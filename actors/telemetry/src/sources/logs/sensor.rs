@@ -10,7 +10,7 @@ use crate::config::{LimitsConfig, LogConfig};
 use crate::fold::Origin;
 use crate::limits::Drops;
 use crate::sensors::status::Status;
-use crate::sensors::{Found, blocking, chain, lock};
+use crate::sensors::{Found, Sensor, blocking, chain, lock};
 use crate::sources::syslog::Router;
 use find::{Candidate, FileId};
 use hale_model::Timestamp;
@@ -85,29 +85,28 @@ impl Logs {
             follower: Arc::new(Mutex::new(follower)),
         }
     }
+}
 
-    /// Replaces the services to which syslog lines are attributed.
-    pub fn set_router(&mut self, router: &Router) {
-        lock(&self.follower).sink.router.clone_from(router);
-    }
-
-    /// What was written since the last round.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Logs {
+    async fn read(&mut self, at: Timestamp) -> Found {
         blocking(&self.follower, move |f| f.read(at))
             .await
             .unwrap_or_default()
     }
 
-    /// Returns the files that are followed.
-    pub fn paths(&self) -> Vec<PathBuf> {
+    async fn commit(&mut self) {
+        let _ = blocking(&self.follower, Follower::commit).await;
+    }
+
+    fn set_router(&mut self, router: &Router) {
+        lock(&self.follower).sink.router.clone_from(router);
+    }
+
+    fn paths(&self) -> Vec<PathBuf> {
         let follower = lock(&self.follower);
         let tails = follower.tails.values();
         tails.map(|f| f.tail.path().to_owned()).collect()
-    }
-
-    /// Keeps the positions up to which lines were handed on.
-    pub async fn commit(&mut self) {
-        let _ = blocking(&self.follower, Follower::commit).await;
     }
 }
 

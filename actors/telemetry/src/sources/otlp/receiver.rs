@@ -5,7 +5,7 @@ use super::{DecodeError, Export, Format, Logs, Metrics, Provenance, Rejected, Si
 use crate::config::LimitsConfig;
 use crate::metrics::Limits;
 use crate::receivers::http::{Handler, Receiver, Refusal, Request, Response};
-use crate::sensors::{Found, blocking, lock};
+use crate::sensors::{Found, Hint, Sensor, blocking, lock};
 use crate::sources::otlp;
 use crate::traces::Traces;
 use hale_model::{HostName, Level, SourceState, Timestamp};
@@ -64,9 +64,30 @@ impl Otlp {
             extra: Vec::new(),
         }
     }
+}
+
+#[async_trait::async_trait]
+impl Sensor for Otlp {
+    async fn read(&mut self, at: Timestamp) -> Found {
+        self.extra.clear();
+        let mut found = self.read_quick(at, Hint::Unknown).await;
+        if let Some((samples, drops)) = blocking(&self.inbox.metrics, move |m| m.flush(at)).await {
+            found.external = samples;
+            found.drops.merge(&drops);
+        }
+        let flush = move |traces: &mut Traces| {
+            traces.flush(at, &mut found);
+            found
+        };
+        let found = blocking(&self.inbox.traces, flush)
+            .await
+            .unwrap_or_default();
+        self.extra.clone_from(&found.extra);
+        found
+    }
 
     /// Returns the log events and the status. Metrics and traces wait for [`Self::read`].
-    pub async fn read_quick(&mut self) -> Found {
+    async fn read_quick(&mut self, _at: Timestamp, _hint: Hint) -> Found {
         let mut found = Found {
             extra: self.extra.clone(),
             ..Found::default()
@@ -87,25 +108,6 @@ impl Otlp {
                 *status = status.clone().with_detail(&detail);
             }
         }
-        found
-    }
-
-    /// Returns all that arrived since the last cycle.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
-        self.extra.clear();
-        let mut found = self.read_quick().await;
-        if let Some((samples, drops)) = blocking(&self.inbox.metrics, move |m| m.flush(at)).await {
-            found.external = samples;
-            found.drops.merge(&drops);
-        }
-        let flush = move |traces: &mut Traces| {
-            traces.flush(at, &mut found);
-            found
-        };
-        let found = blocking(&self.inbox.traces, flush)
-            .await
-            .unwrap_or_default();
-        self.extra.clone_from(&found.extra);
         found
     }
 }

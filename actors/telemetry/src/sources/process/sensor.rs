@@ -3,9 +3,9 @@
 use crate::config::{MAX_COMM_BYTES, ServiceConfig, kernel_name};
 use crate::consumers;
 use crate::discovery::running;
-use crate::sensors::{Evidence, Found, WORK_LASTS_S, blocking, lock};
+use crate::sensors::{Evidence, Found, Sensor, WORK_LASTS_S, blocking, lock};
 use hale_host::belonging::{account_of, is_in_unit};
-use hale_model::{Harm, Sample, SeriesKey, ServiceName};
+use hale_model::{Harm, Sample, SeriesKey, ServiceName, Timestamp};
 use procfs::process::Stat;
 use procfs::{Current, FromRead, Meminfo};
 use serde_json::{Value, json};
@@ -97,9 +97,11 @@ impl Processes {
             evidence,
         }
     }
+}
 
-    /// Reads every process once.
-    pub async fn read(&mut self) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Processes {
+    async fn read(&mut self, _at: Timestamp) -> Found {
         let evidence = Arc::clone(&self.evidence);
         blocking(&self.table, move |t| t.read(&evidence))
             .await
@@ -432,7 +434,7 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
             tokio::time::sleep(Duration::from_millis(100)).await;
-            let found = processes.read().await;
+            let found = processes.read(Timestamp::default()).await;
             let zombies = value(&found, "process.zombies").unwrap_or(0.0);
             let cpu = value(&found, "process.cpu_percent{name=\"sh\"}").unwrap_or(0.0);
             let ours = std::process::id() as i32;
@@ -473,7 +475,7 @@ mod tests {
         ]);
         let mut processes =
             Processes::new(serde_json::from_value(services).unwrap(), Arc::default());
-        let found = processes.read().await;
+        let found = processes.read(Timestamp::default()).await;
         child.kill().unwrap();
         child.wait().unwrap();
         let count = |name| value(&found, &format!("process.instances{{service=\"{name}\"}}"));

@@ -1,6 +1,6 @@
 //! The section `[[telemetry.prometheus]]`.
 
-use crate::config::{MIN_INTERVAL, Secret, TelemetryConfig, at_most};
+use crate::config::{MAX_SOURCES, MIN_INTERVAL, Secret, TelemetryConfig, at_most};
 use crate::error::Error;
 use hale_model::{ConfigDuration, ServiceName};
 use http::Uri;
@@ -8,7 +8,6 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-const MAX_TARGETS: usize = 100;
 pub(crate) const MAX_PATTERNS: usize = 256;
 const MAX_BODY_BYTES: usize = 256 << 20;
 
@@ -166,7 +165,7 @@ impl ScrapeConfig {
 }
 
 pub(crate) fn validate(config: &TelemetryConfig) -> Result<(), Error> {
-    at_most("prometheus", config.prometheus.len(), MAX_TARGETS)?;
+    at_most("prometheus", config.prometheus.len(), MAX_SOURCES)?;
     let mut instances = BTreeSet::new();
     for (i, target) in config.prometheus.iter().enumerate() {
         let field = |key| format!("prometheus[{i}].{key}");

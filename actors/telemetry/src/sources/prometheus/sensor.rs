@@ -3,7 +3,7 @@
 use super::{Format, Ownership, ScrapeConfig, Target};
 use crate::inflate::{Encoding, InflateError};
 use crate::metrics::Limits;
-use crate::sensors::{Found, blocking, chain, password};
+use crate::sensors::{Found, Sensor, blocking, chain, password};
 use hale_model::{SourceState, SourceStatus, Timestamp};
 use reqwest::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use reqwest::{Certificate, Client, Identity, RequestBuilder, Response, redirect};
@@ -52,29 +52,6 @@ impl Scraper {
             status: SourceStatus::working(NAME, config.display_url()),
             config,
         }
-    }
-
-    /// Scrapes the endpoint if that is due.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
-        let mut found = Found::default();
-        if self
-            .scraped_at
-            .is_none_or(|last| last.elapsed() >= self.pause)
-        {
-            self.scraped_at = Some(Instant::now());
-            let (page, max_bytes) = (self.fetch().await, self.config.max_body_bytes);
-            let decode = move |target: &mut Target| {
-                let result = page.and_then(|page| page.read_into(target, max_bytes, at));
-                (result, target.flush(at))
-            };
-            if let Some((result, flushed)) = blocking(&self.target, decode).await {
-                (found.external, found.drops) = flushed;
-                found.drops.add("scrape_failed", result.is_err().into());
-                self.set_status(result);
-            }
-        }
-        found.status.push(self.status.clone());
-        found
     }
 
     fn set_status(&mut self, result: Result<String, String>) {
@@ -151,6 +128,31 @@ impl Scraper {
         let error = error.without_url();
         let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |e| e.source());
         causes.last().map(ToString::to_string).unwrap_or_default()
+    }
+}
+
+#[async_trait::async_trait]
+impl Sensor for Scraper {
+    async fn read(&mut self, at: Timestamp) -> Found {
+        let mut found = Found::default();
+        if self
+            .scraped_at
+            .is_none_or(|last| last.elapsed() >= self.pause)
+        {
+            self.scraped_at = Some(Instant::now());
+            let (page, max_bytes) = (self.fetch().await, self.config.max_body_bytes);
+            let decode = move |target: &mut Target| {
+                let result = page.and_then(|page| page.read_into(target, max_bytes, at));
+                (result, target.flush(at))
+            };
+            if let Some((result, flushed)) = blocking(&self.target, decode).await {
+                (found.external, found.drops) = flushed;
+                found.drops.add("scrape_failed", result.is_err().into());
+                self.set_status(result);
+            }
+        }
+        found.status.push(self.status.clone());
+        found
     }
 }
 

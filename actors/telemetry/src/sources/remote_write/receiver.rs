@@ -3,7 +3,7 @@
 use super::{Ingester, Outcome, RemoteWriteConfig, Version};
 use crate::metrics::Limits;
 use crate::receivers::http::{Handler, Receiver, Refusal, Request, Response};
-use crate::sensors::{Found, blocking, lock};
+use crate::sensors::{Found, Sensor, blocking, lock};
 use crate::sources::prometheus::Ownership;
 use hale_model::{SourceState, SourceStatus, Timestamp};
 use http::StatusCode;
@@ -33,9 +33,11 @@ impl RemoteWrite {
             has_only_foreign_series: false,
         }
     }
+}
 
-    /// Returns the samples since the last call.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for RemoteWrite {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let flush = move |i: &mut Ingester| (i.flush(at), i.summary(), i.has_only_foreign_series());
         let flushed = blocking(&self.ingester, flush).await;
         let ((external, drops), summary, is_foreign) = flushed.unwrap_or_default();

@@ -2,13 +2,12 @@
 
 use super::{Aggregate, Dialect};
 use crate::error::Error;
-use crate::sensors::{Found, chain, event, lock};
+use crate::sensors::{Found, Sensor, Task, chain, event, lock};
 use hale_model::sender::Sender;
 use hale_model::{EventKind, Level, SourceStatus, Timestamp};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use tokio::net::UdpSocket;
-use tokio::task::JoinHandle;
 
 /// The longest datagram UDP can carry.
 const MAX_DATAGRAM_BYTES: usize = 65_536;
@@ -18,7 +17,7 @@ const MAX_DATAGRAM_BYTES: usize = 65_536;
 pub struct Statsd {
     address: SocketAddr,
     aggregate: Arc<Mutex<Aggregate>>,
-    task: Option<JoinHandle<()>>,
+    task: Option<Task>,
 }
 
 impl Statsd {
@@ -37,7 +36,7 @@ impl Statsd {
     /// # Errors
     /// If the address can't be bound.
     pub async fn listen(&mut self) -> Result<(), Error> {
-        if self.task.as_ref().is_some_and(|t| !t.is_finished()) {
+        if self.task.as_ref().is_some_and(|t| !t.0.is_finished()) {
             return Ok(());
         }
         let bind = UdpSocket::bind(self.address).await;
@@ -45,12 +44,15 @@ impl Statsd {
             address: self.address.to_string(),
             source,
         })?;
-        self.task = Some(tokio::spawn(receive(socket, Arc::clone(&self.aggregate))));
+        let receiving = receive(socket, Arc::clone(&self.aggregate));
+        self.task = Some(Task(tokio::spawn(receiving)));
         Ok(())
     }
+}
 
-    /// What came together since the last round.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Statsd {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let origin = self.address.to_string();
         let mut status = SourceStatus::working("statsd", &origin);
@@ -95,14 +97,6 @@ impl Statsd {
             false => found.drops.add("statsd_remote_events", events.len() as u64),
         }
         found
-    }
-}
-
-impl Drop for Statsd {
-    fn drop(&mut self) {
-        if let Some(task) = &self.task {
-            task.abort();
-        }
     }
 }
 

@@ -6,14 +6,13 @@ use super::{Message, Router, SOURCE, SyslogConfig};
 use crate::config::LimitsConfig;
 use crate::limits::Drops;
 use crate::receivers::access::{Rate, Token};
-use crate::sensors::{Found, lock, now};
+use crate::sensors::{Found, Sensor, Task, lock, now};
 use crate::sources::syslog;
 use crate::system_log::SystemLog;
 use hale_model::{SourceStatus, Timestamp};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
 
 const MAX_MESSAGES_PER_SECOND: u32 = 10_000;
 const MAX_BURST: u32 = 20_000;
@@ -38,7 +37,7 @@ enum Transport {
 struct Listener {
     transport: Transport,
     address: SocketAddr,
-    task: Option<JoinHandle<()>>,
+    task: Option<Task>,
     /// The cause of the failure that was last logged.
     failure: Option<String>,
 }
@@ -120,14 +119,11 @@ impl Syslog {
         }
         Self { intake, listeners }
     }
+}
 
-    /// Replaces the services to which messages are attributed.
-    pub fn set_router(&mut self, router: &Router) {
-        lock(&self.intake.state).router.clone_from(router);
-    }
-
-    /// Returns what arrived since the last cycle.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for Syslog {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let token = self.intake.token.as_ref().map_or(Ok(()), Token::reload);
         for listener in &mut self.listeners {
@@ -139,14 +135,18 @@ impl Syslog {
         state.log.flush(at, &mut found);
         found
     }
+
+    fn set_router(&mut self, router: &Router) {
+        lock(&self.intake.state).router.clone_from(router);
+    }
 }
 
 impl Listener {
     async fn listen(&mut self, intake: &Arc<Intake>) -> Result<(), String> {
-        if self.task.as_ref().is_none_or(JoinHandle::is_finished) {
+        if self.task.as_ref().is_none_or(|task| task.0.is_finished()) {
             let bound = sockets::serve(self.transport, self.address, Arc::clone(intake)).await;
             let (address, task) = bound.map_err(|e| format!("cannot listen: {e}"))?;
-            (self.address, self.task) = (address, Some(task));
+            (self.address, self.task) = (address, Some(Task(task)));
         }
         Ok(())
     }
@@ -170,14 +170,6 @@ impl Listener {
             detail += &format!("; last refused {peer}: {}", refusal.describe().1);
         }
         SourceStatus::working(SOURCE, &target).with_detail(&detail)
-    }
-}
-
-impl Drop for Listener {
-    fn drop(&mut self) {
-        if let Some(task) = &self.task {
-            task.abort();
-        }
     }
 }
 

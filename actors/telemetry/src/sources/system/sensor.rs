@@ -5,7 +5,7 @@ mod links;
 mod mounts;
 
 use super::rates::Rates;
-use crate::sensors::{Found, WORK_LASTS_S, blocking};
+use crate::sensors::{Found, Hint, Sensor, WORK_LASTS_S, blocking};
 use hale_model::{Harm, Sample, SeriesKey, Timestamp};
 use links::Links;
 use mounts::Mounts;
@@ -51,14 +51,11 @@ impl System {
             links: Links::default(),
         }
     }
+}
 
-    /// Reads only the links.
-    pub async fn read_links(&mut self, at: Timestamp) -> Found {
-        self.links.read(at).await
-    }
-
-    /// Reads /proc, the file systems and the links.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+#[async_trait::async_trait]
+impl Sensor for System {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = self.mounts.read(at).await;
         let links = self.links.read(at).await;
         found.samples.extend(links.samples);
@@ -67,6 +64,11 @@ impl System {
         let samples = blocking(&self.figures, Figures::read).await;
         found.samples.extend(samples.unwrap_or_default());
         found
+    }
+
+    /// Reads only the links.
+    async fn read_quick(&mut self, at: Timestamp, _hint: Hint) -> Found {
+        self.links.read(at).await
     }
 }
 

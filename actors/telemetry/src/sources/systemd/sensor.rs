@@ -5,7 +5,7 @@ mod open_files;
 mod state;
 
 use crate::config::ServiceConfig;
-use crate::sensors::{Found, Hint, chain, event};
+use crate::sensors::{Found, Hint, Sensor, chain, event};
 use hale_host::journal::Query;
 use hale_host::{Journal, Runner, Systemd};
 use hale_model::{
@@ -16,6 +16,7 @@ use open_files::OpenFiles;
 use procfs::FromRead;
 use procfs::process::Stat;
 use state::{Down, Unit};
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -76,73 +77,6 @@ impl Units {
             main_pids: vec![],
             is_unsettled: true,
             triggers: BTreeMap::new(),
-        }
-    }
-
-    /// Continues the history of each unit.
-    pub(crate) fn inherit(&mut self, previous: &mut Self) {
-        self.suspended = std::mem::take(&mut previous.suspended);
-        self.histories = std::mem::take(&mut previous.histories);
-        let triggers = std::mem::take(&mut previous.triggers).into_iter();
-        self.triggers = triggers
-            .filter(|(_, unit)| self.is_monitored(unit))
-            .collect();
-    }
-
-    /// Polls systemd between 2 regular cycles, unless nothing can have changed.
-    pub async fn read_quick(&mut self, at: Timestamp, hint: Hint) -> Found {
-        let is_pid_suspended = |pid: &i32| is_suspended(*pid);
-        let has_paused = self.suspended.is_empty() && self.main_pids.iter().any(is_pid_suspended);
-        let needs_polls = self.is_unsettled || hint == Hint::Unknown;
-        match hint == Hint::Changed || has_paused || needs_polls && Instant::now() >= self.due {
-            true => self.read(at).await,
-            false => Found::default(),
-        }
-    }
-
-    /// Polls systemd. An early poll does not count toward the limits that are measured in polls.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
-        let now = Instant::now();
-        let (is_due, was_idle) = (now >= self.due, now >= self.due + self.poll_interval);
-        if is_due {
-            self.due = now + self.poll_interval;
-        }
-        self.is_unsettled = true;
-        match self.query().await {
-            Ok((failed, mut units)) => {
-                self.is_unreachable = false;
-                self.detect_disabled_exits(&mut units).await;
-                let mut found = self.report(at, &failed, &units, is_due);
-                if self.polls == 0 {
-                    self.warn_about_missing(&units);
-                }
-                let monitored = units.iter().filter(|u| self.is_monitored(&u.id));
-                let triggers =
-                    monitored.flat_map(|u| u.triggers.iter().map(|t| (t.clone(), u.id.clone())));
-                self.triggers = triggers.collect();
-                let suspended = units.iter().filter(|u| is_suspended(u.main_pid));
-                let suspended: BTreeSet<_> = suspended.map(|u| u.id.clone()).collect();
-                found.is_unconfirmed = !suspended.is_subset(&self.suspended);
-                found.events.extend(self.report_suspended(at, suspended));
-                self.main_pids = units.iter().map(|u| u.main_pid).collect();
-                self.polls = self.polls.wrapping_add(is_due.into());
-                if was_idle || is_due && self.polls.is_multiple_of(OPEN_FILES_POLLS) {
-                    self.report_open_files(at, units, &mut found).await;
-                }
-                self.is_unsettled =
-                    !found.events.is_empty() || !self.histories.values().all(History::is_settled);
-                found
-            }
-            Err(error) => {
-                if !std::mem::replace(&mut self.is_unreachable, true) {
-                    tracing::warn!(%error, "failed to query systemd");
-                }
-                let mut found = Found::default();
-                found.drops.add("systemd_silent", 1);
-                let status = SourceStatus::failing("systemd", "", &chain(&error));
-                found.status.push(status);
-                found
-            }
         }
     }
 
@@ -302,6 +236,79 @@ impl Units {
             }
         }
         found
+    }
+}
+
+#[async_trait::async_trait]
+impl Sensor for Units {
+    /// Polls systemd. An early poll does not count toward the limits that are measured in polls.
+    async fn read(&mut self, at: Timestamp) -> Found {
+        let now = Instant::now();
+        let (is_due, was_idle) = (now >= self.due, now >= self.due + self.poll_interval);
+        if is_due {
+            self.due = now + self.poll_interval;
+        }
+        self.is_unsettled = true;
+        match self.query().await {
+            Ok((failed, mut units)) => {
+                self.is_unreachable = false;
+                self.detect_disabled_exits(&mut units).await;
+                let mut found = self.report(at, &failed, &units, is_due);
+                if self.polls == 0 {
+                    self.warn_about_missing(&units);
+                }
+                let monitored = units.iter().filter(|u| self.is_monitored(&u.id));
+                let triggers =
+                    monitored.flat_map(|u| u.triggers.iter().map(|t| (t.clone(), u.id.clone())));
+                self.triggers = triggers.collect();
+                let suspended = units.iter().filter(|u| is_suspended(u.main_pid));
+                let suspended: BTreeSet<_> = suspended.map(|u| u.id.clone()).collect();
+                found.is_unconfirmed = !suspended.is_subset(&self.suspended);
+                found.events.extend(self.report_suspended(at, suspended));
+                self.main_pids = units.iter().map(|u| u.main_pid).collect();
+                self.polls = self.polls.wrapping_add(is_due.into());
+                if was_idle || is_due && self.polls.is_multiple_of(OPEN_FILES_POLLS) {
+                    self.report_open_files(at, units, &mut found).await;
+                }
+                self.is_unsettled =
+                    !found.events.is_empty() || !self.histories.values().all(History::is_settled);
+                found
+            }
+            Err(error) => {
+                if !std::mem::replace(&mut self.is_unreachable, true) {
+                    tracing::warn!(%error, "failed to query systemd");
+                }
+                let mut found = Found::default();
+                found.drops.add("systemd_silent", 1);
+                let status = SourceStatus::failing("systemd", "", &chain(&error));
+                found.status.push(status);
+                found
+            }
+        }
+    }
+
+    /// Polls systemd between 2 regular cycles, unless nothing can have changed.
+    async fn read_quick(&mut self, at: Timestamp, hint: Hint) -> Found {
+        let is_pid_suspended = |pid: &i32| is_suspended(*pid);
+        let has_paused = self.suspended.is_empty() && self.main_pids.iter().any(is_pid_suspended);
+        let needs_polls = self.is_unsettled || hint == Hint::Unknown;
+        match hint == Hint::Changed || has_paused || needs_polls && Instant::now() >= self.due {
+            true => self.read(at).await,
+            false => Found::default(),
+        }
+    }
+
+    /// Continues the history of each unit.
+    fn inherit(&mut self, previous: &mut dyn Any) {
+        let Some(previous) = previous.downcast_mut::<Self>() else {
+            return;
+        };
+        self.suspended = std::mem::take(&mut previous.suspended);
+        self.histories = std::mem::take(&mut previous.histories);
+        let triggers = std::mem::take(&mut previous.triggers).into_iter();
+        self.triggers = triggers
+            .filter(|(_, unit)| self.is_monitored(unit))
+            .collect();
     }
 }
 

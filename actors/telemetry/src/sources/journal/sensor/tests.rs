@@ -67,7 +67,7 @@ async fn read_until(journald: &mut Journald, last: &str) -> Vec<String> {
     let (started, mut messages) = (Instant::now(), Vec::new());
     while !messages.iter().any(|message| message == last) {
         tokio::time::sleep(Duration::from_millis(10)).await;
-        let found = journald.read(now());
+        let found = journald.read(now()).await;
         assert!(started.elapsed() < TIMEOUT, "{messages:?} {found:?}");
         for event in found.events {
             messages.extend(vec![event.message; event.count as usize]);
@@ -134,7 +134,7 @@ async fn a_missing_directory_is_a_failing_source_and_an_empty_one_is_followed() 
     host.log("a.journal", "first").await;
     assert_eq!(read_until(&mut journald, "first").await, ["first"]);
     std::fs::remove_dir_all(host.journal.path()).unwrap();
-    let found = host.follow().await.read(now());
+    let found = host.follow().await.read(now()).await;
     assert_eq!(found.status[0].state, SourceState::Failing);
     assert!(found.status[0].detail.contains("No such file"), "{found:?}");
 }

@@ -2,8 +2,10 @@
 //!
 //! A waker only says that there is something to read. If one cannot be set up, its source is polled.
 
+use crate::sensors::Task;
 use rustix::fs::{Mode, OFlags, SeekFrom, inotify};
-use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink::SocketAddrNetlink};
+use rustix::net::netlink::SocketAddrNetlink;
+use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -12,7 +14,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::unix::pipe::Receiver;
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 
 /// systemd keeps a link here for each unit that runs.
 const RUNNING_UNITS: &str = "/run/systemd/units";
@@ -23,28 +24,28 @@ const PAUSE: Duration = Duration::from_millis(250);
 const MAX_READS: usize = 256;
 
 /// Watches one file descriptor until it is dropped.
-pub(super) struct Waker {
+pub struct Waker {
     fd: Arc<Receiver>,
     has_fired: Arc<AtomicBool>,
-    task: JoinHandle<()>,
+    _task: Task,
 }
 
 impl Waker {
-    pub(super) fn kernel_log(wake: &Arc<Notify>) -> io::Result<Self> {
+    pub(crate) fn kernel_log(wake: &Arc<Notify>) -> io::Result<Self> {
         let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let fd = rustix::fs::open("/dev/kmsg", flags, Mode::empty())?;
         rustix::fs::seek(&fd, SeekFrom::End(0))?;
         Self::start(fd, wake)
     }
 
-    pub(super) fn links(wake: &Arc<Notify>) -> io::Result<Self> {
+    pub(crate) fn links(wake: &Arc<Notify>) -> io::Result<Self> {
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let fd = rustix::net::socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
         rustix::net::bind(&fd, &SocketAddrNetlink::new(0, RTMGRP_LINK))?;
         Self::start(fd, wake)
     }
 
-    pub(super) fn units(wake: &Arc<Notify>) -> io::Result<Self> {
+    pub(crate) fn units(wake: &Arc<Notify>) -> io::Result<Self> {
         let waker = Self::files(wake)?;
         let changes = inotify::WatchFlags::MOVED_TO | inotify::WatchFlags::DELETE;
         inotify::add_watch(&*waker.fd, RUNNING_UNITS, changes)?;
@@ -52,20 +53,20 @@ impl Waker {
     }
 
     /// Returns a waker for the files that [`Self::add_file`] names.
-    pub(super) fn files(wake: &Arc<Notify>) -> io::Result<Self> {
+    pub(crate) fn files(wake: &Arc<Notify>) -> io::Result<Self> {
         let flags = inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC;
         Self::start(inotify::init(flags)?, wake)
     }
 
     /// Watches a file for writes until it is deleted. Repeating the call has no effect.
-    pub(super) fn add_file(&self, path: &Path) {
+    pub(crate) fn add_file(&self, path: &Path) {
         if let Err(error) = inotify::add_watch(&*self.fd, path, inotify::WatchFlags::MODIFY) {
             tracing::debug!(%error, path = %path.display(), "cannot watch a log; polling it");
         }
     }
 
     /// Returns whether the waker has fired since the last call.
-    pub(super) fn take(&self) -> bool {
+    pub(crate) fn take(&self) -> bool {
         self.has_fired.swap(false, Ordering::Relaxed)
     }
 
@@ -77,14 +78,8 @@ impl Waker {
         Ok(Self {
             fd,
             has_fired,
-            task,
+            _task: Task(task),
         })
-    }
-}
-
-impl Drop for Waker {
-    fn drop(&mut self) {
-        self.task.abort();
     }
 }
 

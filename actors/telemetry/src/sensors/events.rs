@@ -1,0 +1,58 @@
+//! Builds the events of sensors.
+
+use crate::template;
+use hale_model::{Event, EventKind, EventSource, Level, ServiceName, Timestamp};
+use std::error::Error as StdError;
+
+/// An event with its secrets masked and its template made.
+pub(crate) fn event(
+    at: Timestamp,
+    kind: EventKind,
+    service: Option<&ServiceName>,
+    level: Level,
+    message: &str,
+    origin: &str,
+) -> Event {
+    let mut message = hale_model::redact::text(message).into_owned();
+    template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
+    Event {
+        at,
+        source: source_of(kind),
+        kind,
+        fields: Default::default(),
+        service: service.cloned(),
+        level,
+        template: template::template(&message),
+        message,
+        count: 1,
+        origin: hale_model::redact::text(origin).into_owned(),
+    }
+}
+
+fn source_of(kind: EventKind) -> EventSource {
+    match kind {
+        EventKind::Log => EventSource::Log,
+        EventKind::HealthCheckFailed | EventKind::CheckFailed => EventSource::Health,
+        EventKind::Kernel | EventKind::ProcessOomKilled => EventSource::Kernel,
+        EventKind::UnitFailed
+        | EventKind::UnitDown
+        | EventKind::UnitSuspended
+        | EventKind::UnitOpenFilesExhausted => EventSource::Unit,
+        _ => EventSource::Sensor,
+    }
+}
+
+/// An error with its causes, in one line.
+pub(crate) fn chain(error: &dyn StdError) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(cause) = source {
+        let cause_text = cause.to_string();
+        if !text.contains(&cause_text) {
+            text.push_str(": ");
+            text.push_str(&cause_text);
+        }
+        source = cause.source();
+    }
+    text
+}

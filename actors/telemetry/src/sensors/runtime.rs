@@ -1,0 +1,45 @@
+//! Tasks, locks and the clock.
+
+use hale_model::Timestamp;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
+use tokio::task::JoinHandle;
+
+/// A background task that is aborted when this handle is dropped.
+#[derive(Debug)]
+pub(crate) struct Task<T = ()>(pub(crate) JoinHandle<T>);
+
+impl<T> Drop for Task<T> {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Locks; a panic elsewhere does not make what is behind the lock useless.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs `read` where it may block. `None` if it panicked or the runtime ends.
+pub(crate) async fn blocking<T, R>(
+    state: &Arc<Mutex<T>>,
+    read: impl FnOnce(&mut T) -> R + Send + 'static,
+) -> Option<R>
+where
+    T: Send + 'static,
+    R: Send + 'static,
+{
+    let state = Arc::clone(state);
+    tokio::task::spawn_blocking(move || read(&mut lock(&state)))
+        .await
+        .inspect_err(|e| tracing::error!(error = %e, "sensor read was aborted"))
+        .ok()
+}
+
+/// The wall clock.
+pub fn now() -> Timestamp {
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    Timestamp::from_millis(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+}
