@@ -215,15 +215,10 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "host/src/facts/postgres/host.rs",
     "executor/src/actions/file/listed.rs",
     "executor/src/actions/sysctl.rs",
-    "telemetry/src/sources/kernel/sensor.rs",
-    "telemetry/src/sources/system/sensor/links.rs",
-    "telemetry/src/sources/systemd/sensor/open_files.rs",
-    "telemetry/src/sources/system/sensor.rs",
     // The system's files.
     "host/src/account.rs",
     "host/src/programs.rs",
     "host/src/unit/intentionally_stopped.rs",
-    "telemetry/src/sources/journal/sensor.rs",
     "telemetry/src/discovery/scan/unit.rs",
     // The node's own files.
     "executor/src/actions/command/transient/channel.rs",

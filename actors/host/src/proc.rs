@@ -7,18 +7,22 @@
 //! | listening sockets, addresses | [`net`] |
 //! | connections with their peers and traffic | [`sockets`] |
 //! | mounts, kernel parameters, control groups | [`mounts`], [`sysctl`], [`cgroup`] |
+//! | host-wide counters, interfaces and routes, kernel messages | [`system`], [`links`], [`kernel_log`] |
 
 pub mod cgroup;
 pub mod data_files;
 mod descriptor;
 mod file;
 pub mod file_locks;
+pub mod kernel_log;
+pub mod links;
 pub mod mounts;
 pub mod net;
 mod process;
 pub mod requests;
 pub mod sockets;
 pub mod sysctl;
+pub mod system;
 pub mod usage;
 
 pub use crate::belonging::{is_in_unit, is_instance_of, unit_of};

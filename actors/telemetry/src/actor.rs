@@ -234,13 +234,7 @@ fn set_tag(shared: &Shared, name: String, value: Option<String>) {
 fn share(config: &TelemetryConfig) -> Result<Shared, Error> {
     let host = match &config.host {
         Some(host) => host.clone(),
-        None => {
-            let name = rustix::system::uname()
-                .nodename()
-                .to_string_lossy()
-                .into_owned();
-            HostName::new(name).map_err(Error::Host)?
-        }
+        None => HostName::new(hale_host::proc::system::host_name()).map_err(Error::Host)?,
     };
     let snapshot = crate::snapshot::build(&host, &config.environment, &config.tags, [], []);
     Ok(Shared {

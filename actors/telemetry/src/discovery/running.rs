@@ -1,8 +1,7 @@
 //! Which units run here now, of which programs they are and where they listen: what an operator need
 //! not write down.
 
-use procfs::net::{TcpNetEntry, TcpState};
-use procfs::process::{FDTarget, Process};
+use hale_host::proc::{self, ProcessDir, net};
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -36,25 +35,31 @@ pub fn running_units() -> Vec<RunningUnit> {
     }
     let began = Instant::now();
     let listening = listening();
-    let sockets = sockets();
+    let sockets = net::unix_paths().unwrap_or_default();
     let mut units: HashMap<String, RunningUnit> = HashMap::new();
-    let all = procfs::process::all_processes().into_iter().flatten();
-    for process in all.flatten() {
+    for pid in proc::list().unwrap_or_default() {
+        let process = proc::of(pid);
         if began.elapsed() > SCAN_TIMEOUT {
             tracing::warn!("unit discovery timed out; some units may be missing");
             break;
         }
-        let Some(name) = unit_of(&process) else {
+        let Some(name) = unit_of(process) else {
             continue;
         };
         let unit = units.entry(name.clone()).or_default();
         unit.name = name;
-        unit.programs.extend(program_of(&process));
+        unit.programs.extend(program_of(process));
         let directory = process.cwd().ok().filter(|d| d != Path::new("/"));
         unit.directories.extend(directory);
-        unit.commands.extend(process.cmdline());
-        for fd in process.fd().into_iter().flatten().flatten() {
-            if let FDTarget::Socket(inode) = fd.target {
+        // A process that rewrites its title leaves empty arguments behind.
+        let trim = |all: Vec<String>| {
+            all.into_iter()
+                .filter(|a| !a.is_empty())
+                .collect::<Vec<_>>()
+        };
+        unit.commands.extend(process.arguments().map(trim));
+        for fd in process.descriptors().unwrap_or_default() {
+            if let Some(inode) = fd.socket_inode() {
                 unit.listens.extend(listening.get(&inode));
                 unit.sockets.extend(sockets.get(&inode).cloned());
             }
@@ -90,37 +95,21 @@ pub fn behind_alias(unit: &str) -> Option<String> {
 /// Whether this process is a service of this host's systemd, and may have it start others.
 pub fn is_a_unit() -> bool {
     let may_ask = hale_host::systemd::is_booted() && rustix::process::geteuid().is_root();
-    may_ask && Process::myself().is_ok_and(|own| unit_of(&own).is_some())
-}
-
-/// Returns the listening TCP sockets.
-pub(crate) fn listeners() -> impl Iterator<Item = TcpNetEntry> {
-    let tables = [procfs::net::tcp(), procfs::net::tcp6()];
-    let entries = tables.into_iter().flatten().flatten();
-    entries.filter(|e| e.state == TcpState::Listen)
+    may_ask && unit_of(proc::own()).is_some()
 }
 
 fn listening() -> HashMap<u64, SocketAddr> {
-    listeners().map(|e| (e.inode, e.local_address)).collect()
-}
-
-pub(crate) fn sockets() -> HashMap<u64, PathBuf> {
-    let entries = procfs::net::unix().into_iter().flatten();
-    let named = entries.filter_map(|e| Some((e.inode, e.path?)));
-    // One that starts with `@` is in no file system.
-    named.filter(|(_, path)| path.is_absolute()).collect()
+    let listeners = net::listeners().unwrap_or_default().into_iter();
+    listeners.map(|e| (e.inode, e.local_address)).collect()
 }
 
 /// Returns the service that a process is in. A user's own manager is no service of the host.
-pub(crate) fn unit_of_pid(pid: i32) -> Option<String> {
-    hale_host::belonging::unit_of(pid).filter(|unit| !unit.starts_with("user@"))
+pub(crate) fn unit_of(process: ProcessDir) -> Option<String> {
+    let unit = process.unit().ok()?;
+    unit.filter(|unit| !unit.starts_with("user@"))
 }
 
-pub(crate) fn unit_of(process: &Process) -> Option<String> {
-    unit_of_pid(process.pid)
-}
-
-pub(crate) fn program_of(process: &Process) -> Option<String> {
+pub(crate) fn program_of(process: ProcessDir) -> Option<String> {
     let exe = process.exe().ok()?;
     let name = exe.file_name()?.to_string_lossy().into_owned();
     // So the kernel says it of a program that was replaced meanwhile.

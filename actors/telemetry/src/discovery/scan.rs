@@ -13,9 +13,8 @@ use super::running;
 use super::servers::{Kind, Server};
 use crate::sources::mysql::discovery::client;
 use endpoints::Tables;
+use hale_host::proc::{self, View};
 use hale_model::products;
-use procfs::process::Process;
-use std::os::unix::fs::MetadataExt;
 
 /// The maximum number of main processes that are inspected, those of the lowest user IDs first.
 const MAX_CANDIDATES: usize = 64;
@@ -42,27 +41,21 @@ pub struct Scan {
 
 /// Lists the candidates. This reads one small file per process.
 pub fn candidates() -> Vec<Candidate> {
-    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let pids = proc::list().unwrap_or_default().into_iter();
     let mut all: Vec<_> = pids.filter_map(candidate).collect();
     all.sort_by_key(|candidate| (candidate.uid, candidate.pid));
     all.truncate(MAX_CANDIDATES);
     all
 }
 
-fn process_name(pid: i32) -> Option<String> {
-    let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
-    Some(name.trim_end().to_owned())
-}
-
 fn candidate(pid: i32) -> Option<Candidate> {
-    let name = process_name(pid)?;
+    let process = proc::of(pid);
+    let name = process.name().ok()?;
     let kind = Kind::of_process(&name)?;
-    let process = Process::new(pid).ok()?;
     let status = process.status().ok()?;
-    let is_child = process_name(status.ppid).as_ref() == Some(&name);
+    let is_child = proc::of(status.ppid).name().as_ref() == Ok(&name);
     // A worker outlives a master that was killed.
-    let title = process.cmdline().ok()?.join(" ");
+    let title = process.cmdline().ok()?;
     let is_worker = title.is_empty() || title.starts_with("nginx: ") && !title.contains("master");
     let is_contained = status.nspid.is_some_and(|ids| ids.len() > 1) || is_elsewhere(pid);
     (!is_child && !is_worker && !is_contained).then_some(Candidate {
@@ -76,17 +69,14 @@ fn candidate(pid: i32) -> Option<Candidate> {
 /// Returns whether a process has another network or root directory, where its addresses and paths
 /// mean something else.
 fn is_elsewhere(pid: i32) -> bool {
-    let identity = |path: String| std::fs::metadata(path).map(|m| (m.dev(), m.ino())).ok();
-    ["ns/net", "root"].iter().any(|link| {
-        let theirs = identity(format!("/proc/{pid}/{link}"));
-        theirs.is_some() && theirs != identity(format!("/proc/self/{link}"))
-    })
+    let differs = |view| proc::of(pid).shares(view) == Ok(false);
+    differs(View::Network) || differs(View::Root)
 }
 
 /// Finds the addresses, unit and error logs of each candidate.
 pub fn inspect(candidates: &[Candidate]) -> Scan {
     let mut scan = Scan::default();
-    if process_name(1).is_none() {
+    if proc::of(1).name().is_err() {
         let note = "/proc hides the processes of other users; run as root to see them";
         scan.notes.push(note.to_owned());
     }
@@ -104,15 +94,17 @@ pub fn inspect(candidates: &[Candidate]) -> Scan {
 impl Scan {
     fn add(&mut self, candidate: &Candidate, tables: &Tables, is_alone: bool) -> Option<()> {
         let Candidate { kind, pid, uid, .. } = *candidate;
-        let process = Process::new(pid).ok()?;
-        let program = running::program_of(&process);
+        let process = proc::of(pid);
+        // The process may have exited since it was listed.
+        process.name().ok()?;
+        let program = running::program_of(process);
         let product = products::of_service(&candidate.name);
         // A link can give any set-user-ID program the name of a server.
         if program.as_ref().is_some_and(|p| !is_product(p, kind)) {
             return None;
         }
         let account = hale_host::account::name(uid).unwrap_or_else(|| uid.to_string());
-        let unit = unit::of(&process, product);
+        let unit = unit::of(process, product);
         let label = format!("{} (process {pid}, user {account})", candidate.name);
         let is_own = uid == 0 || uid == rustix::process::geteuid().as_raw();
         if !is_own && unit.is_none() && !kind.accounts().contains(&account.as_str()) {
@@ -120,13 +112,13 @@ impl Scan {
             self.notes.push(format!("skipped {label}: {why}"));
             return None;
         }
-        let open = endpoints::open_files(&process);
+        let open = endpoints::open_files(process);
         let (listens, sockets) = match &open {
             Some(open) => tables.of_inodes(&open.sockets),
             None => {
                 let why = "its sockets and log files are not visible; run as root to see them";
                 self.notes.push(format!("{label}: {why}"));
-                tables.of_account(kind, uid, is_alone, &process)
+                tables.of_account(kind, uid, is_alone, process)
             }
         };
         let mut server = Server {
@@ -148,7 +140,7 @@ impl Scan {
                 return None;
             }
         }
-        server.logs = logs::find(&server, &process, uid, open.as_ref());
+        server.logs = logs::find(&server, process, uid, open.as_ref());
         server.client = (kind == Kind::Mysql).then(|| client(&server)).flatten();
         self.servers.push(server);
         Some(())

@@ -3,7 +3,7 @@
 //! A waker only says that there is something to read. If one cannot be set up, its source is polled.
 
 use crate::sensors::Task;
-use rustix::fs::{Mode, OFlags, SeekFrom, inotify};
+use rustix::fs::inotify;
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use std::io;
@@ -32,9 +32,7 @@ pub struct Waker {
 
 impl Waker {
     pub(crate) fn kernel_log(wake: &Arc<Notify>) -> io::Result<Self> {
-        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let fd = rustix::fs::open("/dev/kmsg", flags, Mode::empty())?;
-        rustix::fs::seek(&fd, SeekFrom::End(0))?;
+        let fd = hale_host::proc::kernel_log::open()?.into();
         Self::start(fd, wake)
     }
 

@@ -1,9 +1,7 @@
 //! Finds the sockets on which a server listens, and the files that it writes.
 
-use crate::discovery::running;
 use crate::discovery::servers::Kind;
-use procfs::net::TcpNetEntry;
-use procfs::process::{FDPermissions, FDTarget, Process};
+use hale_host::proc::{ProcessDir, net};
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
@@ -24,16 +22,14 @@ pub(super) struct OpenFiles {
 }
 
 /// Returns the open files, or `None` without the privilege to see them.
-pub(super) fn open_files(process: &Process) -> Option<OpenFiles> {
+pub(super) fn open_files(process: ProcessDir) -> Option<OpenFiles> {
     // Root without `CAP_SYS_PTRACE` can list the descriptors but not resolve them.
     process.exe().ok()?;
     let mut open = OpenFiles::default();
-    for fd in process.fd().ok()?.flatten().take(MAX_DESCRIPTORS) {
-        let is_written = fd.mode().contains(FDPermissions::WRITE);
-        match fd.target {
-            FDTarget::Socket(inode) => open.sockets.extend([inode]),
-            FDTarget::Path(path) if is_written => open.written.push((fd.fd, path)),
-            _ => {}
+    for fd in process.first_descriptors(MAX_DESCRIPTORS).ok()? {
+        open.sockets.extend(fd.socket_inode());
+        if fd.target.is_absolute() && fd.is_writable() {
+            open.written.push((fd.number, fd.target));
         }
     }
     Some(open)
@@ -41,15 +37,15 @@ pub(super) fn open_files(process: &Process) -> Option<OpenFiles> {
 
 /// The host's sockets.
 pub(super) struct Tables {
-    tcp: Vec<TcpNetEntry>,
+    tcp: Vec<net::TcpSocket>,
     unix: HashMap<u64, PathBuf>,
 }
 
 impl Tables {
     pub(super) fn read() -> Self {
         Self {
-            tcp: running::listeners().collect(),
-            unix: running::sockets(),
+            tcp: net::listeners().unwrap_or_default(),
+            unix: net::unix_paths().unwrap_or_default(),
         }
     }
 
@@ -67,13 +63,13 @@ impl Tables {
         kind: Kind,
         uid: u32,
         is_alone: bool,
-        process: &Process,
+        process: ProcessDir,
     ) -> Endpoints {
         let tcp = self.tcp.iter().filter(|entry| entry.uid == uid);
         let tcp = tcp.map(|entry| entry.local_address);
         if kind == Kind::Redis {
             // The title is `redis-server 127.0.0.1:6379`.
-            let title = process.cmdline().unwrap_or_default().join(" ");
+            let title = process.cmdline().unwrap_or_default();
             let is_named = |address: &SocketAddr| {
                 let port = format!(":{}", address.port());
                 title.split(' ').any(|word| word.ends_with(&port))

@@ -6,7 +6,7 @@ use crate::discovery::servers::{Kind, Server};
 use crate::sources::postgres::discovery::{collector_file, with_successors};
 use crate::sources::redis::discovery::redis_logfile;
 use hale_host::path::{self, Control, Last};
-use procfs::process::Process;
+use hale_host::proc::{self, ProcessDir};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ const MAX_LOGS: usize = 4;
 /// Returns the paths or patterns of the error logs.
 pub(super) fn find(
     server: &Server,
-    process: &Process,
+    process: ProcessDir,
     uid: u32,
     open: Option<&OpenFiles>,
 ) -> Vec<String> {
@@ -57,13 +57,13 @@ pub(super) fn find(
 /// Returns the files that receive the server's messages, unless they also receive Hale's.
 fn written_logs(kind: Kind, open: &OpenFiles) -> impl Iterator<Item = PathBuf> {
     let messages = if kind == Kind::Redis { 1 } else { 2 };
-    let own = ["/proc/self/fd/1", "/proc/self/fd/2"].map(|fd| std::fs::read_link(fd).ok());
+    let own = [1, 2].map(|fd| proc::own().descriptor(fd).ok());
     let is_log = move |(fd, path): &&(i32, PathBuf)| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let is_error_log = kind == Kind::Nginx && name.contains("error");
         // Between rotation and reopening, the descriptor refers to the renamed file.
         let is_rotated = name.contains(".log.") || name.contains(".log-");
-        let is_own = own.iter().flatten().any(|own| own == path);
+        let is_own = own.iter().flatten().any(|own| own.target == *path);
         (*fd == messages || is_error_log) && !is_rotated && !is_own && path.is_file()
     };
     let logs = open.written.iter().filter(is_log);

@@ -1,8 +1,8 @@
 //! Finds the systemd unit that exists to run a server.
 
 use crate::discovery::running;
+use hale_host::proc::{self, ProcessDir};
 use hale_model::products::{self, Product};
-use procfs::process::Process;
 use std::path::Path;
 
 /// Programs that start a server and stay as its parent.
@@ -11,25 +11,21 @@ const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 
 /// Returns the unit of a server, if it is named after the product or runs nothing else. A server
 /// that cron or an SSH session started is in their unit, which Hale must not restart for it.
-pub(super) fn of(process: &Process, product: Option<Product>) -> Option<String> {
+pub(super) fn of(process: ProcessDir, product: Option<Product>) -> Option<String> {
     let unit = running::unit_of(process).filter(|_| hale_host::systemd::is_booted())?;
     let is_named = products::of_service(&unit).is_some_and(|named| Some(named) == product);
     (is_named || is_alone(process, &unit) == Some(true)).then_some(unit)
 }
 
-fn is_alone(process: &Process, unit: &str) -> Option<bool> {
+fn is_alone(process: ProcessDir, unit: &str) -> Option<bool> {
     let mut groups = process.cgroups().ok()?.into_iter();
-    let group = groups
-        .find(|group| group.pathname.ends_with(unit))?
-        .pathname;
-    let read = |root| std::fs::read_to_string(format!("{root}{group}/cgroup.procs")).ok();
-    let members = read("/sys/fs/cgroup").or_else(|| read("/sys/fs/cgroup/systemd"))?;
-    let members = members.lines().filter_map(|pid| pid.parse().ok());
-    let mut members = members.filter_map(|pid| Process::new(pid).ok()?.stat().ok());
-    let parent = process.stat().ok()?.ppid;
+    let group = groups.find(|group| group.ends_with(unit))?;
+    let members = proc::cgroup::members(&group).ok()?.into_iter();
+    let mut members = members.filter_map(|pid| proc::of(pid).stat().ok());
+    let process = process.stat().ok()?;
     Some(members.all(|member| {
-        let is_wrapper = member.pid == parent && WRAPPERS.contains(&member.comm.as_str());
-        member.pid == process.pid || member.ppid == process.pid || is_wrapper
+        let is_wrapper = member.pid == process.parent && WRAPPERS.contains(&member.name.as_str());
+        member.pid == process.pid || member.parent == process.pid || is_wrapper
     }))
 }
 

@@ -11,6 +11,7 @@ use crate::limits::Drops;
 use crate::sensors::{Found, Sensor, Task, blocking, lock};
 use crate::sources::syslog::Router;
 use crate::system_log::SystemLog;
+use hale_host::proc;
 use hale_model::{SourceStatus, Timestamp};
 use position::{Position, Store};
 use std::path::{Path, PathBuf};
@@ -67,15 +68,12 @@ impl Journald {
     ) -> Self {
         let directory = config.directory.clone();
         let store = Store::open(state_dir.map(|d| d.join(CURSOR_FILE)), directory.clone());
-        let read = |path, default: &str| {
-            let text = std::fs::read_to_string(path);
-            text.as_deref().map_or(default, str::trim).to_owned()
-        };
+        let machine_id = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
         let state = Arc::new(Mutex::new(State {
             filter: Filter {
                 router,
-                machine_id: read("/etc/machine-id", ""),
-                own_process: read("/proc/self/comm", "hale"),
+                machine_id: machine_id.trim().to_owned(),
+                own_process: proc::own().name().unwrap_or_else(|_| "hale".to_owned()),
                 reads_other_hosts: directory.is_some(),
             },
             log: SystemLog::unselected(SOURCE, config.min_level, limits),

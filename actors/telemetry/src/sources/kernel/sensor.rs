@@ -6,9 +6,7 @@ use crate::sensors::{Found, Sensor, blocking, event, lock};
 use hale_model::{Event, EventKind, Level, ServiceName, Timestamp};
 use std::any::Any;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::io::{self, Read};
 use std::sync::{Arc, Mutex};
 
 /// The most records read in one round; the kernel keeps more than that only in a flood.
@@ -36,7 +34,7 @@ pub struct Kernel {
 impl Kernel {
     /// Listens from now on. A host (or container) where /dev/kmsg may not be read tells nothing.
     pub fn new(services: Vec<ServiceConfig>) -> Self {
-        let log = open(Path::new("/dev/kmsg")).inspect_err(
+        let log = hale_host::proc::kernel_log::open().inspect_err(
             |e| tracing::info!(error = %e, "kernel log is not readable; kernel events are disabled"),
         );
         Self {
@@ -67,7 +65,6 @@ impl Sensor for Kernel {
             {
                 Some(same) => same.count += 1,
                 None => {
-                    told.level = level;
                     found.events.push(told);
                 }
             }
@@ -112,16 +109,6 @@ fn oom_kill(message: &str) -> Option<(u32, &str)> {
     ];
     let (pid, rest) = rest.split_once(" (").filter(|_| heads.contains(&head))?;
     Some((pid.parse().ok()?, rest.split_once(')')?.0))
-}
-
-fn open(path: &Path) -> io::Result<File> {
-    let nonblocking = rustix::fs::OFlags::NONBLOCK.bits() as i32;
-    let mut file = File::options()
-        .read(true)
-        .custom_flags(nonblocking)
-        .open(path)?;
-    file.seek(SeekFrom::End(0))?;
-    Ok(file)
 }
 
 /// One record a read; EPIPE says that some were overwritten before we came.

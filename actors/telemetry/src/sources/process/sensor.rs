@@ -5,9 +5,8 @@ use crate::consumers;
 use crate::discovery::running;
 use crate::sensors::{Evidence, Found, Sensor, WORK_LASTS_S, blocking, lock};
 use hale_host::belonging::{account_of, is_in_unit};
+use hale_host::proc;
 use hale_model::{Harm, Sample, SeriesKey, ServiceName, Timestamp};
-use procfs::process::Stat;
-use procfs::{Current, FromRead, Meminfo};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex};
@@ -23,8 +22,6 @@ const KEPT_ROUNDS: u64 = 240;
 const MAX_PROCESSES: usize = 50_000;
 /// A script's path is among this many of its interpreter's arguments.
 const MAX_SCRIPT_POSITION: usize = 4;
-/// The kernel's own threads (`PF_KTHREAD`) are counted, and never told by name.
-const KERNEL_THREAD: u32 = 0x0020_0000;
 
 /// The host's processes.
 #[derive(Debug)]
@@ -40,8 +37,6 @@ struct Table {
     names: BTreeMap<String, u64>,
     round: u64,
     services: Vec<ServiceConfig>,
-    page_bytes: f64,
-    ticks_per_second: f64,
     /// All CPUs together.
     cpu_percent_most: f64,
     /// All of the host's memory.
@@ -85,11 +80,9 @@ impl Processes {
             names: BTreeMap::new(),
             round: 0,
             services,
-            page_bytes: procfs::page_size() as f64,
-            ticks_per_second: procfs::ticks_per_second() as f64,
             cpu_percent_most: 100.0
                 * std::thread::available_parallelism().map_or(1.0, |n| n.get() as f64),
-            memory_bytes_most: Meminfo::current().map_or(0.0, |m| m.mem_total as f64),
+            memory_bytes_most: proc::system::memory().map_or(0.0, |m| m.mem_total as f64),
         };
         table.census();
         Self {
@@ -154,33 +147,30 @@ impl Table {
             .replace(now)
             .map_or(Duration::ZERO, |then| now - then);
         let before = std::mem::take(&mut self.ticks);
-        let pids = std::fs::read_dir("/proc")
-            .into_iter()
-            .flatten()
-            .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
+        let pids = proc::list().unwrap_or_default().into_iter();
         for pid in pids.take(MAX_PROCESSES) {
             // It may have ended since the directory was read.
-            let Ok(stat) = Stat::from_file(format!("/proc/{pid}/stat")) else {
+            let Ok(stat) = proc::of(pid).stat() else {
                 continue;
             };
             *census.states.entry(state(stat.state)).or_default() += 1;
-            census.threads += stat.num_threads.max(0) as f64;
+            census.threads += stat.threads as f64;
             if stat.state == 'Z' {
-                *census.zombie_parents.entry(stat.ppid).or_default() += 1;
+                *census.zombie_parents.entry(stat.parent).or_default() += 1;
                 continue;
             }
-            if stat.flags & KERNEL_THREAD != 0 {
+            if stat.is_kernel_thread {
                 continue;
             }
-            *census.names.entry(stat.comm.clone()).or_default() += 1;
-            for name in self.long_names(pid, &stat.comm) {
+            *census.names.entry(stat.name.clone()).or_default() += 1;
+            for name in self.long_names(pid, &stat.name) {
                 *census.names.entry(name).or_default() += 1;
             }
-            let ticks = stat.utime + stat.stime;
-            let key = (pid, stat.starttime);
+            let ticks = stat.cpu_ticks;
+            let key = (pid, stat.started_ticks);
             self.ticks.insert(key, ticks);
-            if before.contains_key(&key) && !census.old.contains(&stat.comm) {
-                census.old.insert(stat.comm.clone());
+            if before.contains_key(&key) && !census.old.contains(&stat.name) {
+                census.old.insert(stat.name.clone());
             }
             // A process first seen has used all of its time since the last round, or it is the
             // first round and nothing is known.
@@ -189,16 +179,16 @@ impl Table {
                     .get(&key)
                     .copied()
                     .unwrap_or(if before.is_empty() { ticks } else { 0 });
-            let seconds = ticks.saturating_sub(then) as f64 / self.ticks_per_second;
+            let seconds = ticks.saturating_sub(then) as f64 / proc::TICKS_PER_SECOND;
             census.processes.push(Process {
                 pid,
-                name: stat.comm,
+                name: stat.name,
                 cpu_percent: if elapsed.is_zero() {
                     0.0
                 } else {
                     100.0 * seconds / elapsed.as_secs_f64()
                 },
-                memory_bytes: stat.rss as f64 * self.page_bytes,
+                memory_bytes: stat.rss_bytes as f64,
             });
         }
         census
@@ -211,15 +201,10 @@ impl Table {
         let configured = self.services.iter().flat_map(|service| &service.processes);
         let mut names: BTreeSet<String> = configured.filter(is_cut).cloned().collect();
         if !names.is_empty() {
-            let arguments = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            let arguments = String::from_utf8_lossy(&arguments);
-            let program = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
-            let program = program.to_string_lossy();
-            let paths = arguments
-                .split('\0')
-                .take(MAX_SCRIPT_POSITION)
-                .chain([&*program]);
-            let mut own = paths.filter_map(|path| path.rsplit('/').next());
+            let mut paths = proc::of(pid).arguments().unwrap_or_default();
+            paths.truncate(MAX_SCRIPT_POSITION);
+            paths.extend(proc::of(pid).exe().map(|path| path.display().to_string()));
+            let mut own = paths.iter().filter_map(|path| path.rsplit('/').next());
             if let Some(own) = own.find(|own| kernel_name(own) == comm) {
                 // A title such as `name: idle` starts with the name.
                 let is_end = |rest: &str| rest.is_empty() || rest.starts_with([' ', ':']);
@@ -329,7 +314,7 @@ impl Table {
         let mut of_units = self.services.iter().filter(|s| s.unit.is_some()).peekable();
         of_units.peek()?;
         let is_most = |p: &&Process| 2.0 * p.memory_bytes > sum.memory_bytes;
-        let unit = running::unit_of_pid(sum.largest.filter(is_most)?.pid)?;
+        let unit = running::unit_of(proc::of(sum.largest.filter(is_most)?.pid))?;
         let mut of_units = of_units.filter(|s| s.unit.as_ref() == Some(&unit));
         of_units.next().map(|s| &s.name)
     }

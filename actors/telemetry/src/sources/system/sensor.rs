@@ -6,13 +6,11 @@ mod mounts;
 
 use super::rates::Rates;
 use crate::sensors::{Found, Hint, Sensor, WORK_LASTS_S, blocking};
+use hale_host::proc::system::{self, CpuTime, PressureRecord};
+use hale_host::proc::{self, sysctl};
 use hale_model::{Harm, Sample, SeriesKey, Timestamp};
 use links::Links;
 use mounts::Mounts;
-use procfs::{
-    CpuPressure, CpuTime, Current, CurrentSI, IoPressure, KernelStats, LoadAverage, Meminfo,
-    MemoryPressure, PressureRecord,
-};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -96,7 +94,7 @@ impl Figures {
 
     /// Shares of the time since the last read, by mode. `user` holds guests' time already.
     fn cpu(&mut self, out: &mut Vec<Sample>) {
-        let Ok(stats) = KernelStats::current() else {
+        let Ok(stats) = system::cpu() else {
             return;
         };
         out.push(gauge(
@@ -155,11 +153,10 @@ impl Figures {
     }
 
     fn disks(&mut self, now: Duration, out: &mut Vec<Sample>) {
-        let Ok(disks) = procfs::diskstats() else {
+        let Ok(disks) = system::disks() else {
             return;
         };
-        let whole = disks.iter().filter(|d| is_disk(&d.name)).take(MAX_DEVICES);
-        for disk in whole {
+        for disk in disks.take(MAX_DEVICES) {
             let mut rate = |what: &str, total: f64| {
                 self.rates
                     .per_second(&format!("{}/{what}", disk.name), total, now)
@@ -196,15 +193,9 @@ impl Figures {
     }
 
     fn network(&mut self, now: Duration, out: &mut Vec<Sample>) {
-        let Ok(interfaces) = procfs::net::dev_status() else {
-            return;
-        };
-        let mut all: Vec<_> = interfaces
-            .into_values()
-            .filter(|i| i.name != "lo")
-            .collect();
-        all.sort_by(|a, b| a.name.cmp(&b.name));
-        for i in all.into_iter().take(MAX_DEVICES) {
+        let mut interfaces = proc::links::counters().unwrap_or_default();
+        interfaces.remove("lo");
+        for i in interfaces.values().take(MAX_DEVICES) {
             let series = |name: &str| {
                 SeriesKey::new(format!("system.network_{name}")).with("interface", i.name.as_str())
             };
@@ -244,7 +235,7 @@ fn percent(name: &str, value: f64) -> Sample {
 
 /// Used is what is not available: what the kernel could give without swapping counts as free.
 fn memory(out: &mut Vec<Sample>) {
-    let Ok(m) = Meminfo::current() else { return };
+    let Ok(m) = system::memory() else { return };
     let total = m.mem_total as f64;
     let available = m.mem_available.unwrap_or(m.mem_free + m.buffers + m.cached) as f64;
     if total > 0.0 {
@@ -270,11 +261,9 @@ fn memory(out: &mut Vec<Sample>) {
 /// How full the kernel's table of connections is, where a firewall has one: when it is full, packets of
 /// new ones are dropped, and services look ill that are well.
 fn connections_tracked(out: &mut Vec<Sample>) {
-    let read = |name: &str| -> Option<f64> {
-        let path = format!("/proc/sys/net/netfilter/nf_conntrack_{name}");
-        std::fs::read_to_string(path).ok()?.trim().parse().ok()
-    };
-    if let (Some(count), Some(max)) = (read("count"), read("max"))
+    let read =
+        |name| sysctl::number(&format!("net.netfilter.nf_conntrack_{name}")).map(|n| n as f64);
+    if let (Ok(count), Ok(max)) = (read("count"), read("max"))
         && max > 0.0
     {
         out.push(percent("conntrack_percent", 100.0 * count / max));
@@ -282,7 +271,7 @@ fn connections_tracked(out: &mut Vec<Sample>) {
 }
 
 fn load(out: &mut Vec<Sample>) {
-    let Ok(l) = LoadAverage::current() else {
+    let Ok(l) = system::load() else {
         return;
     };
     for (name, value) in [("1m", l.one), ("5m", l.five), ("15m", l.fifteen)] {
@@ -293,27 +282,20 @@ fn load(out: &mut Vec<Sample>) {
 /// Pressure stall information: the share of time in which some or all tasks waited. Kernels
 /// without it tell nothing.
 fn pressure(out: &mut Vec<Sample>) {
-    let mut push = |name: &str, record: PressureRecord| {
-        out.push(percent(
-            &format!("psi_{name}_avg10"),
-            f64::from(record.avg10),
-        ));
+    let sample = |name: &str, record: PressureRecord| {
+        percent(&format!("psi_{name}_avg10"), record.avg10.into())
     };
-    if let Ok(cpu) = CpuPressure::current() {
-        push("cpu_some", cpu.some);
-    }
-    if let Ok(memory) = MemoryPressure::current() {
-        push("memory_some", memory.some);
-        push("memory_full", memory.full);
-    }
-    if let Ok(io) = IoPressure::current() {
-        push("io_some", io.some);
-        push("io_full", io.full);
+    out.extend(system::cpu_pressure().map(|some| sample("cpu_some", some)));
+    for resource in ["memory", "io"] {
+        if let Ok([some, full]) = system::pressure(resource) {
+            out.push(sample(&format!("{resource}_some"), some));
+            out.push(sample(&format!("{resource}_full"), full));
+        }
     }
 }
 
 fn descriptors(out: &mut Vec<Sample>) {
-    let Ok(files) = procfs::sys::fs::file_nr() else {
+    let Ok(files) = system::open_files() else {
         return;
     };
     let (used, max) = (files.allocated as f64, files.max as f64);
@@ -326,14 +308,6 @@ fn descriptors(out: &mut Vec<Sample>) {
     if max > 0.0 {
         out.push(percent("file_descriptors_percent", 100.0 * used / max));
     }
-}
-
-/// Whole disks only: their partitions' figures are in theirs. Loop and RAM disks are files and
-/// memory that are counted elsewhere.
-fn is_disk(name: &str) -> bool {
-    !name.starts_with("loop")
-        && !name.starts_with("ram")
-        && std::path::Path::new("/sys/block").join(name).exists()
 }
 
 #[cfg(test)]

@@ -7,14 +7,12 @@ mod state;
 use crate::config::ServiceConfig;
 use crate::sensors::{Found, Hint, Sensor, chain, event};
 use hale_host::journal::Query;
-use hale_host::{Journal, Runner, Systemd};
+use hale_host::{Journal, Runner, Systemd, proc};
 use hale_model::{
     Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp,
 };
 use history::History;
 use open_files::OpenFiles;
-use procfs::FromRead;
-use procfs::process::Stat;
 use state::{Down, Unit};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -342,7 +340,7 @@ fn starts_a_job(unit: &str) -> bool {
 
 /// Returns whether a process is suspended by a signal. A debugger stop does not count.
 fn is_suspended(pid: i32) -> bool {
-    pid > 0 && Stat::from_file(format!("/proc/{pid}/stat")).is_ok_and(|s| s.state == 'T')
+    pid > 0 && proc::of(pid).stat().is_ok_and(|p| p.is_suspended())
 }
 
 #[cfg(test)]

@@ -102,7 +102,7 @@ fn logs_in(config: &LogConfig) -> std::io::Result<Vec<Candidate>> {
         .service
         .as_ref()
         .filter(|_| directory == Path::new(SHARED_DIRECTORY));
-    let own = ["/proc/self/fd/1", "/proc/self/fd/2"];
+    let own = [1, 2].map(|fd| hale_host::proc::own().descriptor_link(fd));
     let own = own.map(|fd| std::fs::metadata(fd).ok().map(|meta| FileId::of(&meta)));
     let is_log = |c: &Candidate| {
         let name = name_of(&c.path);

@@ -3,12 +3,9 @@
 //! one: the kernel forgets those over a gateway, and does not put them back when the link is up again.
 
 use crate::sensors::{Found, event, program};
+use hale_host::proc::links::{self, LinkState, RouteEntry};
 use hale_model::{EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
-use procfs::FromBufRead;
-use procfs::net::{RouteEntries, RouteEntry};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{self, Read};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -19,16 +16,12 @@ const MAX_DOWN_POLLS: u32 = 2;
 /// Its address is looked for again after so many looks.
 const ADDRESS_EVERY: u32 = 10;
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// How much of the routes is read, in bytes: a router may have a million.
-const MAX_ROUTES_BYTES: u64 = 64 << 10;
 /// So many lost routes are told of.
 const MAX_ROUTES: usize = 32;
 /// So many routes that did not come back are ever told of: as many as a playbook is shown.
 const MAX_MISSED: usize = 20;
 /// A route that nobody has missed for so many looks is not missed.
 const MISSED_FOR: u32 = 600;
-/// The flag of an interface that is up (netdevice(7), `IFF_UP`).
-const UP: u32 = 1;
 
 /// The host's links.
 #[derive(Debug, Default)]
@@ -51,13 +44,6 @@ struct Link {
     lost: BTreeMap<Route, u32>,
 }
 
-/// What the kernel says of a link.
-#[derive(Debug, Clone, Copy)]
-struct Seen {
-    flags: u32,
-    changes: u64,
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Route {
     destination: String,
@@ -68,7 +54,8 @@ struct Route {
 impl Links {
     /// Looks at the links of this host.
     pub(super) async fn read(&mut self, at: Timestamp) -> Found {
-        let down = self.follow(&seen(), &routes().unwrap_or_default());
+        let states = links::states().unwrap_or_default();
+        let down = self.follow(&states, &links::routes().unwrap_or_default());
         for name in &down {
             if let Some(link) = self.by_name.get_mut(name)
                 && link.downs % ADDRESS_EVERY == MAX_DOWN_POLLS
@@ -80,13 +67,13 @@ impl Links {
     }
 
     /// Takes in what is seen, and says which links are down that were in use.
-    fn follow(&mut self, seen: &BTreeMap<String, Seen>, routes: &[RouteEntry]) -> Vec<String> {
+    fn follow(&mut self, seen: &BTreeMap<String, LinkState>, routes: &[RouteEntry]) -> Vec<String> {
         self.by_name.retain(|name, _| seen.contains_key(name));
         let reached: BTreeSet<String> = routes.iter().map(|r| Route::of(r).destination).collect();
         let mut down = vec![];
         for (name, seen) in seen {
             let link = self.by_name.entry(name.clone()).or_default();
-            if seen.flags & UP != 0 {
+            if seen.is_up {
                 link.miss(seen.changes, &reached);
                 let its = routes.iter().filter(|route| route.iface == *name);
                 link.routes = its.take(MAX_ROUTES).map(Route::of).collect();
@@ -186,38 +173,6 @@ impl Route {
     }
 }
 
-/// The interfaces, by name.
-fn seen() -> BTreeMap<String, Seen> {
-    let interfaces = fs::read_dir("/sys/class/net")
-        .into_iter()
-        .flatten()
-        .flatten();
-    let seen = interfaces.filter_map(|interface| {
-        let read = |file| fs::read_to_string(interface.path().join(file)).ok();
-        let flags = u32::from_str_radix(read("flags")?.trim().trim_start_matches("0x"), 16).ok()?;
-        let changes = read("carrier_changes").and_then(|n| n.trim().parse().ok());
-        let changes = changes.unwrap_or(0);
-        Some((
-            interface.file_name().into_string().ok()?,
-            Seen { flags, changes },
-        ))
-    });
-    seen.collect()
-}
-
-fn routes() -> io::Result<Vec<RouteEntry>> {
-    let mut text = vec![];
-    File::open("/proc/net/route")?
-        .take(MAX_ROUTES_BYTES)
-        .read_to_end(&mut text)?;
-    let whole = text
-        .iter()
-        .rposition(|byte| *byte == b'\n')
-        .map_or(0, |end| end + 1);
-    let routes = RouteEntries::from_buf_read(&text[..whole]).map_err(io::Error::other)?;
-    Ok(routes.0)
-}
-
 async fn has_address(interface: &str) -> bool {
     let argv = ["ip", "-oneline", "-4", "address", "show", "dev", interface];
     let said = program::run(&argv.map(str::to_owned), TIMEOUT).await;
@@ -232,23 +187,23 @@ mod tests {
         lan0\t00000000\t0100090A\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
         lan0\t0000090A\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0\n";
 
-    fn look(links: &mut Links, lan0: Option<u32>, has_routes: bool) -> Vec<String> {
-        let routes = RouteEntries::from_buf_read(ROUTES.as_bytes()).unwrap().0;
-        let flags = lan0
-            .map(|flags| ("lan0".to_owned(), Seen { flags, changes: 0 }))
+    fn look(links: &mut Links, lan0: Option<bool>, has_routes: bool) -> Vec<String> {
+        let routes = links::parse_routes(ROUTES.as_bytes()).unwrap();
+        let states = lan0
+            .map(|is_up| ("lan0".to_owned(), LinkState { is_up, changes: 0 }))
             .into_iter()
             .collect();
-        links.follow(&flags, if has_routes { &routes } else { &[] })
+        links.follow(&states, if has_routes { &routes } else { &[] })
     }
 
     #[test]
     fn a_link_that_was_in_use_and_is_set_down_is_told_with_its_routes() {
         let mut links = Links::default();
         for _ in 0..MIN_UP_POLLS {
-            assert!(look(&mut links, Some(0x1043), true).is_empty());
+            assert!(look(&mut links, Some(true), true).is_empty());
         }
         let mut tell = |has_address| {
-            let down = look(&mut links, Some(0x1002), false);
+            let down = look(&mut links, Some(false), false);
             if let Some(link) = links.by_name.get_mut("lan0") {
                 link.has_address = has_address;
             }
@@ -264,19 +219,22 @@ mod tests {
             lost.contains("default") && lost.contains("10.9.0.1"),
             "{lost}"
         );
-        assert!(look(&mut links, Some(0x1043), true).is_empty());
+        assert!(look(&mut links, Some(true), true).is_empty());
         assert!(links.tell(Timestamp::from_secs(2), &[]).samples.is_empty());
     }
 
     #[test]
     fn a_route_is_lost_if_it_went_with_a_flap_and_until_it_is_back() {
-        let routes = RouteEntries::from_buf_read(ROUTES.as_bytes()).unwrap().0;
+        let routes = links::parse_routes(ROUTES.as_bytes()).unwrap();
         let (all, on_link) = (&routes[..], &routes[1..]);
         let lost_after = |looks: &[(u64, &[RouteEntry])]| {
             let mut links = Links::default();
             for (changes, routes) in [(2, all); MIN_UP_POLLS as usize].iter().chain(looks) {
-                let (flags, changes) = (0x1043, *changes);
-                links.follow(&[("lan0".into(), Seen { flags, changes })].into(), routes);
+                let (is_up, changes) = (true, *changes);
+                links.follow(
+                    &[("lan0".into(), LinkState { is_up, changes })].into(),
+                    routes,
+                );
                 links.missed();
             }
             links.missed().iter().filter(|s| s.value > 0.0).count()
@@ -290,14 +248,14 @@ mod tests {
     #[test]
     fn a_link_that_was_not_in_use_or_is_gone_is_missed_by_nobody() {
         let mut links = Links::default();
-        for flags in [0x1002, 0x1043, 0x1043, 0x1043, 0x1002, 0x1002, 0x1002] {
+        for is_up in [false, true, true, true, false, false, false] {
             assert!(
-                look(&mut links, Some(flags), false).is_empty(),
+                look(&mut links, Some(is_up), false).is_empty(),
                 "it never had a route"
             );
         }
-        for flags in [Some(0x1043), Some(0x1043), None, Some(0x1002), Some(0x1002)] {
-            assert!(look(&mut links, flags, true).is_empty(), "it was made anew");
+        for is_up in [Some(true), Some(true), None, Some(false), Some(false)] {
+            assert!(look(&mut links, is_up, true).is_empty(), "it was made anew");
         }
     }
 

@@ -2,10 +2,10 @@
 //! frozen disk) is left alone and never holds up the others.
 
 use crate::sensors::{Found, event};
+use hale_host::proc::system::{self, StatVfs};
+use hale_host::proc::{self, mounts as table};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -50,20 +50,9 @@ const PSEUDO: [&str; 27] = [
 /// The host's file systems.
 #[derive(Debug, Default)]
 pub(super) struct Mounts {
-    asked: BTreeMap<String, (Instant, JoinHandle<Option<Usage>>)>,
+    asked: BTreeMap<String, (Instant, JoinHandle<Option<StatVfs>>)>,
     writable: BTreeSet<String>,
     stuck: BTreeSet<String>,
-}
-
-/// A file system's answer, in blocks and inodes.
-#[derive(Debug)]
-struct Usage {
-    block_bytes: f64,
-    used: u64,
-    /// What anybody may still use, root's reserve left out.
-    free: u64,
-    inodes: u64,
-    inodes_free: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +67,8 @@ impl Mounts {
     /// Asks every file system how full it is, all at once.
     pub(super) async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
-        let table = tokio::task::spawn_blocking(table).await.unwrap_or_default();
+        let table = tokio::task::spawn_blocking(table::all).await;
+        let table = table.ok().and_then(Result::ok).unwrap_or_default();
         let mut mounts = list(&table, &self.writable);
         let excess = mounts.len().saturating_sub(MAX_MOUNTS);
         found.drops.add("mounts", excess as u64);
@@ -89,7 +79,7 @@ impl Mounts {
             self.tell_read_only(mount, at, &mut found);
             if !self.asked.contains_key(&mount.point) {
                 let path = mount.path.clone();
-                let ask = tokio::task::spawn_blocking(move || usage(&path));
+                let ask = tokio::task::spawn_blocking(move || system::file_system(&path).ok());
                 let asked = (Instant::now(), ask);
                 self.asked.insert(mount.point.clone(), asked);
             }
@@ -151,105 +141,54 @@ fn mount_event(at: Timestamp, kind: EventKind, message: &str, point: &str) -> Ev
     event(at, kind, None, Level::Critical, message, point).with("mount", point)
 }
 
-fn table() -> Vec<u8> {
-    std::fs::read("/proc/self/mountinfo").unwrap_or_default()
-}
-
 /// Returns each file system of a `proc_pid_mountinfo(5)` table once: at a point in `watched`, or else
 /// at its first writable one. Writable file systems come first.
-fn list(table: &[u8], watched: &BTreeSet<String>) -> Vec<Mount> {
-    let all: Vec<_> = table
-        .split(|byte| *byte == b'\n')
-        .filter_map(parse)
-        .collect();
+fn list(table: &[table::Mount], watched: &BTreeSet<String>) -> Vec<Mount> {
     // A later mount at the same point hides the earlier one.
-    let top: BTreeMap<_, _> = all
-        .iter()
-        .enumerate()
-        .map(|(i, (.., m))| (&m.path, i))
-        .collect();
-    let rank = |mount: &Mount| (!watched.contains(&mount.point), mount.read_only);
+    let top: BTreeMap<_, _> = table.iter().map(|entry| &entry.point).zip(0..).collect();
     let mut visible = Vec::new();
-    for (i, (device, kind, mount)) in all.iter().enumerate() {
-        // A container's root is an overlay; others are the inside of this host's containers.
-        let is_inside = *kind == "overlay" && mount.point != "/";
-        let is_kernels = mount.point.starts_with("/sys/") || mount.point.starts_with("/proc/");
-        if top.get(&mount.path) == Some(&i) && !PSEUDO.contains(kind) && !is_inside && !is_kernels {
-            visible.push((device, mount));
+    for (i, entry) in table.iter().enumerate() {
+        // A container's root is an overlay. Other overlays belong to this host's containers.
+        let is_container = entry.kind == "overlay" && entry.point != Path::new("/");
+        let is_pseudo = PSEUDO.contains(&&*entry.kind) || proc::is_kernel_path(&entry.point);
+        if top.get(&entry.point) == Some(&i) && !is_pseudo && !is_container {
+            let mount = Mount {
+                point: entry.point.to_string_lossy().into_owned(),
+                path: entry.point.clone(),
+                read_only: entry.is_read_only(),
+            };
+            visible.push((&entry.device, mount));
         }
     }
-    visible.sort_by_key(|(_, mount)| rank(mount));
+    visible.sort_by_key(|(_, mount)| (!watched.contains(&mount.point), mount.read_only));
     let mut devices = BTreeSet::new();
     visible.retain(|(device, _)| devices.insert(*device));
-    visible
-        .into_iter()
-        .map(|(_, mount)| mount.clone())
-        .collect()
-}
-
-/// Returns a line's device, file system type and mount.
-fn parse(line: &[u8]) -> Option<(&[u8], &str, Mount)> {
-    let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-    let separator = fields.iter().position(|field| *field == b"-")?;
-    let is_read_only = |options: &[u8]| options.split(|byte| *byte == b',').any(|o| o == b"ro");
-    let path = PathBuf::from(OsString::from_vec(unescape(fields.get(4)?)));
-    let mount = Mount {
-        point: path.to_string_lossy().into_owned(),
-        path,
-        read_only: is_read_only(fields.get(5)?) || is_read_only(fields.get(separator + 3)?),
-    };
-    let kind = str::from_utf8(fields.get(separator + 1)?).ok()?;
-    Some((fields.get(2)?, kind, mount))
-}
-
-/// Decodes the octal escapes with which the kernel writes a space, tab, newline or backslash.
-fn unescape(field: &[u8]) -> Vec<u8> {
-    let mut parts = field.split(|byte| *byte == b'\\');
-    let mut bytes = parts.next().unwrap_or_default().to_vec();
-    for part in parts {
-        let octal = part.get(..3).and_then(|digits| str::from_utf8(digits).ok());
-        match octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
-            Some(byte) => bytes.extend([&[byte], &part[3..]].concat()),
-            None => bytes.extend([b"\\", part].concat()),
-        }
-    }
-    bytes
-}
-
-fn usage(path: &Path) -> Option<Usage> {
-    let stat = rustix::fs::statvfs(path).ok()?;
-    let block = if stat.f_frsize > 0 {
-        stat.f_frsize
-    } else {
-        stat.f_bsize
-    };
-    Some(Usage {
-        block_bytes: block as f64,
-        used: stat.f_blocks.saturating_sub(stat.f_bfree),
-        free: stat.f_bavail,
-        inodes: stat.f_files,
-        inodes_free: stat.f_ffree,
-    })
+    visible.into_iter().map(|(_, mount)| mount).collect()
 }
 
 /// Percent as `df` shows them: of what anybody may use.
-fn samples(point: &str, usage: &Usage) -> Vec<Sample> {
+fn samples(point: &str, usage: &StatVfs) -> Vec<Sample> {
     let series = |name: &str| SeriesKey::new(format!("system.{name}")).with("mount", point);
-    let (used, free) = (usage.used as f64, usage.free as f64);
+    let block_bytes = match usage.f_frsize {
+        0 => usage.f_bsize as f64,
+        size => size as f64,
+    };
+    let used = usage.f_blocks.saturating_sub(usage.f_bfree) as f64;
+    let free = usage.f_bavail as f64;
     let mut out = Vec::new();
     if used + free > 0.0 {
         let percent = 100.0 * used / (used + free);
         out.push(Sample::percent(series("disk_usage_percent"), percent));
-        let free_bytes = Sample::gauge(series("disk_free_bytes"), free * usage.block_bytes);
+        let free_bytes = Sample::gauge(series("disk_free_bytes"), free * block_bytes);
         out.push(
             free_bytes
-                .up_to((used + free) * usage.block_bytes)
+                .up_to((used + free) * block_bytes)
                 .harm(Harm::Low),
         );
     }
-    if usage.inodes > 0 {
-        let used = usage.inodes.saturating_sub(usage.inodes_free) as f64;
-        let percent = 100.0 * used / usage.inodes as f64;
+    if usage.f_files > 0 {
+        let used = usage.f_files.saturating_sub(usage.f_ffree) as f64;
+        let percent = 100.0 * used / usage.f_files as f64;
         out.push(Sample::percent(series("disk_inodes_percent"), percent));
     }
     out
@@ -262,7 +201,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_system_that_hangs_is_told_once_and_holds_up_nobody() {
         let mut mounts = Mounts::default();
-        let root = list(&table(), &BTreeSet::new())
+        let root = list(&table::all().unwrap(), &BTreeSet::new())
             .into_iter()
             .find(|m| m.point == "/")
             .map(|m| m.point);
@@ -271,7 +210,7 @@ mod tests {
             return;
         };
         // A question that never comes back stands in for a frozen disk.
-        let hang = tokio::spawn(std::future::pending::<Option<Usage>>());
+        let hang = tokio::spawn(std::future::pending::<Option<StatVfs>>());
         let since = Instant::now() - STUCK;
         mounts.asked.insert(root.clone(), (since, hang));
         let first = mounts.read(Timestamp::from_secs(1)).await;
@@ -302,7 +241,7 @@ mod tests {
             5 1 8:2 / /Backup\\040Disk\xe9 rw - xfs /dev/b rw\n6 1 0:5 / /proc rw - proc proc rw\n";
         let points = |watched: &[&str]| -> Vec<String> {
             let watched = watched.iter().map(|point| (*point).to_owned()).collect();
-            list(table, &watched)
+            list(&table::parse(table), &watched)
                 .into_iter()
                 .map(|mount| mount.point)
                 .collect()

@@ -1,9 +1,7 @@
 //! How near the processes of a unit are to their limit of open files (getrlimit(2), `RLIMIT_NOFILE`).
 
-use procfs::process::{LimitValue, Process};
-use std::path::Path;
+use hale_host::proc;
 
-const GROUPS: &str = "/sys/fs/cgroup";
 /// Limit on the processes of a unit that are inspected, starting with the main process.
 const MAX_PROCESSES: usize = 16;
 
@@ -18,9 +16,7 @@ pub(super) struct OpenFiles {
 impl OpenFiles {
     /// Of the processes in a unit's control group, as far as they may be looked at.
     pub(super) fn of_unit(group: &str, main_pid: i32) -> Option<Self> {
-        let list = Path::new(GROUPS).join(group.trim_start_matches('/'));
-        let list = std::fs::read_to_string(list.join("cgroup.procs")).unwrap_or_default();
-        let others = list.lines().filter_map(|pid| pid.parse().ok());
+        let others = proc::cgroup::members(group).unwrap_or_default().into_iter();
         let others = others.filter(|pid| *pid != main_pid);
         let all = std::iter::once(main_pid).chain(others).take(MAX_PROCESSES);
         let known = all.filter_map(Self::of_process);
@@ -28,11 +24,8 @@ impl OpenFiles {
     }
 
     fn of_process(pid: i32) -> Option<Self> {
-        let process = (pid > 0).then(|| Process::new(pid).ok())??;
-        let LimitValue::Value(limit) = process.limits().ok()?.max_open_files.soft_limit else {
-            return None;
-        };
-        let open = process.fd_count().ok()? as u64;
+        let limit = proc::of(pid).limits().ok()?.open_files?;
+        let open = proc::of(pid).descriptor_count().ok()?;
         (limit > 0).then_some(Self { pid, open, limit })
     }
 

@@ -1,0 +1,60 @@
+//! Reads the counters of the whole host: CPU, memory, load, pressure and disks.
+
+pub use procfs::{CpuTime, PressureRecord};
+pub use rustix::fs::StatVfs;
+
+use super::file;
+use crate::ReadError;
+use procfs::sys::fs::FileState;
+use procfs::{CpuPressure, CurrentSI, DiskStat, IoPressure, KernelStats, LoadAverage, Meminfo};
+use std::path::Path;
+
+/// Returns the kernel's name for this host.
+pub fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into()
+}
+
+/// Reads the CPU times and the numbers of running and blocked processes.
+pub fn cpu() -> Result<KernelStats, ReadError> {
+    KernelStats::current().map_err(|e| ReadError::procfs("/proc/stat", e))
+}
+
+/// Reads the use of memory and swap, in bytes.
+pub fn memory() -> Result<Meminfo, ReadError> {
+    file::parsed("/proc/meminfo")
+}
+
+/// Reads the load averages.
+pub fn load() -> Result<LoadAverage, ReadError> {
+    file::parsed("/proc/loadavg")
+}
+
+/// Reads the share of time in which some tasks waited for a CPU.
+pub fn cpu_pressure() -> Result<PressureRecord, ReadError> {
+    file::parsed("/proc/pressure/cpu").map(|p: CpuPressure| p.some)
+}
+
+/// Reads the shares of time in which some tasks, and all tasks, waited for `memory` or `io`.
+pub fn pressure(resource: &str) -> Result<[PressureRecord; 2], ReadError> {
+    file::parsed(&format!("/proc/pressure/{resource}")).map(|p: IoPressure| [p.some, p.full])
+}
+
+/// Reads the number of open files and its limit.
+pub fn open_files() -> Result<FileState, ReadError> {
+    procfs::sys::fs::file_nr().map_err(|e| ReadError::procfs("fs.file-nr", e))
+}
+
+/// Reads the I/O counters of whole disks, which include their partitions. Loop and RAM disks are
+/// omitted, because they are files and memory.
+pub fn disks() -> Result<impl Iterator<Item = DiskStat>, ReadError> {
+    let all = procfs::diskstats().map_err(|e| ReadError::procfs("/proc/diskstats", e))?;
+    Ok(all.into_iter().filter(|DiskStat { name, .. }| {
+        let is_virtual = name.starts_with("loop") || name.starts_with("ram");
+        !is_virtual && Path::new("/sys/block").join(name).exists()
+    }))
+}
+
+/// Reads the block and inode counts of a file system. This blocks for as long as that hangs.
+pub fn file_system(path: &Path) -> Result<StatVfs, ReadError> {
+    rustix::fs::statvfs(path).map_err(|e| ReadError::io(path.display(), &e.into()))
+}
