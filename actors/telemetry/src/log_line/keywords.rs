@@ -2,49 +2,17 @@
 //! paths, unless they are negated.
 
 use hale_model::Level;
+use hale_model::log_meaning::{LEVEL_KEYWORDS, Meaning};
 
 /// How much of a text is searched.
 const MAX_BYTES: usize = 200;
 
-const KEYWORDS: [(Level, &[&str]); 3] = [
-    (
-        Level::Critical,
-        &[
-            "panic",
-            "panicked",
-            "out of memory",
-            "oom-kill",
-            "segfault",
-            "kernel bug",
-        ],
-    ),
-    (
-        Level::Error,
-        &["error", "exception", "traceback", "fatal", "no space left"],
-    ),
-    (
-        Level::Warning,
-        &[
-            "warning",
-            "failed",
-            "failure",
-            "refused",
-            "econnrefused",
-            "timed out",
-            "name or service not known",
-            "no such host",
-            "no route to host",
-            "unreachable",
-        ],
-    ),
-];
 const INFLECTIONS: [&str; 4] = ["", "s", "ed", "er"];
 const NEGATIONS: [&str; 4] = ["no", "0", "zero", "without"];
 /// The values by which `error=VALUE` reports that there is none.
 const EMPTY_VALUES: [&str; 6] = ["0", "nil", "null", "none", "false", "\"\""];
 /// A shell starts with its name when it cannot run a program.
 const SHELLS: [&str; 4] = ["sh: ", "/bin/sh: ", "bash: ", "/bin/bash: "];
-const SHELL_ERRORS: [&str; 3] = ["permission denied", "not found", "no such file"];
 
 pub(super) fn level(text: &str) -> Level {
     let head = &text[..text.floor_char_boundary(MAX_BYTES)];
@@ -53,11 +21,14 @@ pub(super) fn level(text: &str) -> Level {
         let mut places = lower.match_indices(*keyword);
         places.any(|(at, _)| counts(text, at, at + keyword.len()))
     };
-    if let Some((level, _)) = KEYWORDS.iter().find(|(_, words)| words.iter().any(occurs)) {
-        return *level;
+    for (level, meaning) in LEVEL_KEYWORDS {
+        if meaning.wordings().iter().any(occurs) {
+            return level;
+        }
     }
+    let shell_errors = Meaning::ShellKeyword.wordings();
     let is_shell = SHELLS.iter().any(|shell| lower.starts_with(shell));
-    match is_shell && SHELL_ERRORS.iter().any(|error| lower.contains(error)) {
+    match is_shell && shell_errors.iter().any(|error| lower.contains(error)) {
         true => Level::Warning,
         false => Level::Info,
     }

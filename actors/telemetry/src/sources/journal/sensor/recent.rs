@@ -6,6 +6,7 @@ use crate::log_line;
 use crate::sensors::event;
 use hale_host::journal::Query;
 use hale_host::{Runner, systemd};
+use hale_model::log_meaning::is_os_error;
 use hale_model::{Event, EventKind, EventSource, Level, ServiceName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,20 +19,6 @@ const TIMEOUT: Duration = Duration::from_millis(700);
 const MAX_LINES: usize = 50;
 /// So much of one service's words is told.
 const MAX_EVENTS: usize = 3;
-/// What the system answers to who asks for what it can't have (errno(3)): mostly a cause, where the words
-/// after it tell only what came of it.
-const CAUSES: [&str; 10] = [
-    "permission denied",
-    "operation not permitted",
-    "no such file or directory",
-    "not a directory",
-    "address already in use",
-    "cannot assign requested address",
-    "no space left on device",
-    "read-only file system",
-    "too many open files",
-    "cannot allocate memory",
-];
 /// So many services are asked after at a time.
 const MAX_SERVICES: usize = 4;
 
@@ -134,10 +121,6 @@ impl Journal {
 
 /// The last lines that complain, each kind once, in their order; with them the last that names a cause.
 fn complaints(text: &str) -> Vec<(Level, &str)> {
-    let names_cause = |line: &str| {
-        let line = line.to_ascii_lowercase();
-        CAUSES.iter().any(|cause| line.contains(cause))
-    };
     let mut last: Vec<(Level, &str)> = vec![];
     for line in text.lines().rev() {
         let parsed = log_line::parse(line);
@@ -151,17 +134,17 @@ fn complaints(text: &str) -> Vec<(Level, &str)> {
             .all(|(_, l)| crate::template::template(l) != template);
         if is_news && last.len() < MAX_EVENTS {
             last.push((parsed.level, line));
-        } else if is_news && names_cause(line) {
+        } else if is_news && is_os_error(line) {
             last.pop();
             last.push((parsed.level, line));
         }
-        if last.len() == MAX_EVENTS && last.iter().any(|(_, l)| names_cause(l)) {
+        if last.len() == MAX_EVENTS && last.iter().any(|(_, l)| is_os_error(l)) {
             break;
         }
     }
     // Not all call a cause a complaint.
     if last.is_empty()
-        && let Some(line) = text.lines().rev().find(|line| names_cause(line))
+        && let Some(line) = text.lines().rev().find(|line| is_os_error(line))
     {
         last.push((Level::Warning, line));
     }
