@@ -1,14 +1,15 @@
-//! The telemetry actor: answers for the host's state, while a task beside it goes the rounds of
-//! the sensors and hands each [`Batch`] on.
+//! The telemetry actor. It serves queries about the host, while a separate task runs the collection
+//! cycles and delivers each [`Batch`].
 
+mod collector;
 mod followed;
-mod rounds;
 
 use crate::config::TelemetryConfig;
 use crate::consumers::ConsumersQuery;
 use crate::error::Error;
 use crate::limits::Drops;
 use crate::sensors::{Evidence, Task, lock, top};
+use collector::Collector;
 use hale_model::port::Port;
 use hale_model::series::MAX_LABEL_BYTES;
 use hale_model::{
@@ -16,16 +17,15 @@ use hale_model::{
     TraceEvidence,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
-use rounds::Rounds;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
-/// Questions for consumers answered at a time: each may walk a file system.
-const MAX_QUESTIONS: usize = 2;
-/// The most tags a host may have, those set at run time included.
+/// The limit on concurrent queries for consumers. Each may walk a file system.
+const MAX_QUERIES: usize = 2;
+/// The maximum number of tags, including those set at run time.
 const MAX_TAGS: usize = 128;
 
 /// The maximum number of reloads that wait for a collection cycle to end.
@@ -38,28 +38,28 @@ type Reconfigure = (Box<TelemetryConfig>, RpcReplyPort<()>);
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Telemetry;
 
-/// What the actor is given.
+/// The actor's arguments.
 pub struct Arguments {
-    /// What to watch.
+    /// The configuration.
     pub config: TelemetryConfig,
-    /// Where batches go. The rounds wait for it: while it is busy, rounds are skipped and counted.
+    /// Receives each batch. While it is busy, cycles are skipped and counted.
     pub hand_on: Port<Batch, ()>,
     /// Receives the start and the samples of an extra cycle that has no events, and so no batch.
     pub quiet_cycle: Port<(Timestamp, Vec<Sample>), ()>,
-    /// The file to keep the positions in followed logs in; its directory must exist.
+    /// The file that stores the positions in followed logs. Its directory must exist.
     pub log_positions: Option<PathBuf>,
 }
 
-/// What the actor can be asked or told.
+/// A request to the actor.
 #[derive(Debug)]
 pub enum Message {
-    /// The host as it was at the last round: `{host, environment, tags, metrics}`.
+    /// Returns the host's state at the last cycle: `{host, environment, tags, metrics}`.
     Snapshot(RpcReplyPort<Value>),
-    /// Who takes the most of what is short.
+    /// Returns the largest consumers of a resource.
     TopConsumers(ConsumersQuery, RpcReplyPort<Vec<Consumer>>),
     /// The current trace evidence for a service; none if it has sent no spans lately.
     Traces(ServiceName, RpcReplyPort<Option<TraceEvidence>>),
-    /// Counts of what the rounds did and left out.
+    /// Returns the collection statistics.
     Stats(RpcReplyPort<Stats>),
     /// Sets a tag of the host, or removes it: `maintenance_mode`.
     SetTag {
@@ -78,32 +78,32 @@ pub enum Message {
     /// Samples faster for an incident that has opened or changed, with its anomalous series. `None`
     /// says that it has ended.
     Follow(IncidentId, Option<Vec<SeriesKey>>),
-    /// The rounds have ended by themselves: the actor fails, so that its supervisor starts it anew.
+    /// The collection task has exited. The actor fails, so that its supervisor restarts it.
     Ended(String),
 }
 
 impl ractor::Message for Message {}
 
-/// What the rounds did and left out since the actor started.
+/// Collection statistics since the actor started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Rounds that were begun.
+    /// The number of regular cycles started.
     pub rounds: u64,
-    /// Batches handed on.
+    /// The number of batches delivered.
     pub batches: u64,
-    /// Rounds that were left out because the one before was still going.
+    /// The number of cycles skipped because the previous one was still running.
     pub skipped_rounds: u64,
-    /// Reads of single sensors left out because the one before was still going, by sensor.
+    /// The number of reads skipped because the previous one was still running, by sensor.
     pub busy_sensors: BTreeMap<&'static str, u64>,
-    /// Series known at the moment.
+    /// The current number of series.
     pub series: u64,
-    /// What limits dropped, by reason.
+    /// The items that limits dropped, by reason.
     pub drops: Drops,
     /// The health of each source, as of its last read.
     pub sources: Vec<SourceStatus>,
 }
 
-/// What the actor and its rounds share.
+/// The state that the actor shares with the collection task.
 pub(crate) struct Shared {
     pub(crate) host: HostName,
     pub(crate) environment: String,
@@ -120,9 +120,9 @@ pub(crate) struct Shared {
 /// The actor's state.
 pub struct State {
     shared: Arc<Shared>,
-    _rounds: Task,
+    _collector: Task,
     reloads: mpsc::Sender<Reconfigure>,
-    questions: Arc<Semaphore>,
+    queries: Arc<Semaphore>,
 }
 
 impl Actor for Telemetry {
@@ -137,10 +137,10 @@ impl Actor for Telemetry {
     ) -> Result<State, ActorProcessingErr> {
         arguments.config.validate()?;
         let shared = Arc::new(share(&arguments.config)?);
-        let rounds = Rounds::new(arguments, Arc::clone(&shared)).await?;
+        let collector = Collector::new(arguments, Arc::clone(&shared)).await?;
         let (reloads, pending) = mpsc::channel(MAX_PENDING_RELOADS);
-        let rounds = tokio::spawn(async move {
-            let mut collection = Task(tokio::spawn(rounds.run(pending)));
+        let collector = tokio::spawn(async move {
+            let mut collection = Task(tokio::spawn(collector.run(pending)));
             let why = match (&mut collection.0).await {
                 Ok(error) => error.to_string(),
                 Err(e) => e.to_string(),
@@ -149,9 +149,9 @@ impl Actor for Telemetry {
         });
         Ok(State {
             shared,
-            _rounds: Task(rounds),
+            _collector: Task(collector),
             reloads,
-            questions: Arc::new(Semaphore::new(MAX_QUESTIONS)),
+            queries: Arc::new(Semaphore::new(MAX_QUERIES)),
         })
     }
 
@@ -163,12 +163,12 @@ impl Actor for Telemetry {
     ) -> Result<(), ActorProcessingErr> {
         let shared = &state.shared;
         match message {
-            Message::Snapshot(reply) => answer(reply, lock(&shared.snapshot).clone()),
-            Message::Stats(reply) => answer(reply, lock(&shared.stats).clone()),
-            Message::Tags(reply) => answer(reply, lock(&shared.tags).clone()),
+            Message::Snapshot(reply) => respond(reply, lock(&shared.snapshot).clone()),
+            Message::Stats(reply) => respond(reply, lock(&shared.stats).clone()),
+            Message::Tags(reply) => respond(reply, lock(&shared.tags).clone()),
             Message::TopConsumers(query, reply) => state.top_consumers(query, reply),
             Message::Traces(service, reply) => {
-                answer(reply, shared.evidence.traces().remove(&service));
+                respond(reply, shared.evidence.traces().remove(&service));
             }
             Message::SetTag { name, value } => set_tag(shared, name, value),
             // If collection is stuck, the actor fails and restarts with the current configuration.
@@ -188,23 +188,23 @@ impl Actor for Telemetry {
 }
 
 impl State {
-    /// Answers beside the mailbox, since it may take seconds. Whoever asks while too many others
-    /// do gets no consumers: evidence is worth having, not worth waiting for.
+    /// Responds from a separate task, because a query can take seconds. Beyond the concurrency limit
+    /// the response is empty, since this evidence is optional.
     fn top_consumers(&self, query: ConsumersQuery, reply: RpcReplyPort<Vec<Consumer>>) {
-        let Ok(permit) = Arc::clone(&self.questions).try_acquire_owned() else {
-            answer(reply, Vec::new());
+        let Ok(permit) = Arc::clone(&self.queries).try_acquire_owned() else {
+            respond(reply, Vec::new());
             return;
         };
         let evidence = Arc::clone(&self.shared.evidence);
         tokio::spawn(async move {
-            answer(reply, top::answer(evidence, query).await);
+            respond(reply, top::respond(evidence, query).await);
             drop(permit);
         });
     }
 }
 
-/// Whoever asked may have given up waiting.
-fn answer<T: Send + 'static>(reply: RpcReplyPort<T>, value: T) {
+/// Ignores a caller that has timed out.
+fn respond<T: Send + 'static>(reply: RpcReplyPort<T>, value: T) {
     let _ = reply.send(value);
 }
 
@@ -225,7 +225,7 @@ fn set_tag(shared: &Shared, name: String, value: Option<String>) {
             tags.remove(&name);
         }
     }
-    // Seen at once, not at the next round.
+    // The change must be visible before the next cycle.
     if let Some(slot) = lock(&shared.snapshot).get_mut("tags") {
         *slot = serde_json::json!(*tags);
     }

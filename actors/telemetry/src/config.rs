@@ -1,5 +1,4 @@
-//! What to watch on a host, and how often. Every field has a default; a host without any
-//! configuration is still watched.
+//! The telemetry configuration. Every field has a default, so an unconfigured host is monitored.
 
 mod check;
 
@@ -27,7 +26,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// The shortest interval: below it, reading /proc is most of what a host would do.
+/// The minimum collection interval. Below it, collection would dominate the host's load.
 pub const MIN_INTERVAL: ConfigDuration = ConfigDuration(Duration::from_millis(100));
 
 /// Sources of events are polled this often, however long the collection interval is.
@@ -40,7 +39,7 @@ pub const MAX_COMM_BYTES: usize = 15;
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TelemetryConfig {
-    /// How often the host is read, `100ms` and up.
+    /// The collection interval, at least `100ms`.
     pub interval: ConfigDuration,
     /// The host's name; the machine's own if unset.
     pub host: Option<HostName>,
@@ -51,7 +50,7 @@ pub struct TelemetryConfig {
     pub environment: String,
     /// Tags of the host: `role = "primary"`, `maintenance_mode = "false"`.
     pub tags: BTreeMap<String, String>,
-    /// Services whose processes are counted and whose trouble is told as theirs.
+    /// The services to which processes and events are attributed.
     pub services: Vec<ServiceConfig>,
     /// PostgreSQL servers.
     pub postgres: Vec<PostgresConfig>,
@@ -59,9 +58,9 @@ pub struct TelemetryConfig {
     pub mysql: Vec<MysqlConfig>,
     /// Redis servers.
     pub redis: Vec<RedisConfig>,
-    /// Where to listen for StatsD: `127.0.0.1:8125`. Off if unset.
+    /// The StatsD address, such as `127.0.0.1:8125`. Off if unset.
     pub statsd: Option<SocketAddr>,
-    /// What a StatsD gauge's value with a sign means.
+    /// The meaning of a signed StatsD gauge value.
     pub statsd_dialect: crate::sources::statsd::Dialect,
     /// The OpenTelemetry receiver. Off if unset.
     pub otlp: Option<OtlpConfig>,
@@ -85,15 +84,15 @@ pub struct TelemetryConfig {
     pub forget_after: ConfigDuration,
     /// Health checks.
     pub health: Vec<HealthConfig>,
-    /// Programs that check something, as monitoring plugins do.
+    /// Monitoring plugins.
     pub checks: Vec<CheckConfig>,
     /// Directories whose size is watched.
     pub directories: Vec<DirectoryConfig>,
-    /// Whether systemd is asked for failed units; where it runs, if unset.
+    /// Whether systemd is polled for failed units. If unset, it is polled wherever it runs.
     pub systemd: Option<bool>,
     /// Whether the kernel's messages are read (OOM kills, disk errors), where that is allowed.
     pub kernel: bool,
-    /// How much may be told.
+    /// The limits on collected data.
     pub limits: LimitsConfig,
 }
 
@@ -157,11 +156,11 @@ pub fn kernel_name(name: &str) -> std::borrow::Cow<'_, str> {
     String::from_utf8_lossy(&name.as_bytes()[..name.len().min(MAX_COMM_BYTES)])
 }
 
-/// How much a host may tell.
+/// The limits on the data that one host reports.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
-    /// Series in all.
+    /// Series from all sources.
     pub series: usize,
     /// Series from StatsD.
     pub statsd_series: usize,
@@ -171,15 +170,15 @@ pub struct LimitsConfig {
     pub metric_series: usize,
     /// Log templates known at a time.
     pub templates: usize,
-    /// Events from logs in one round.
+    /// Log events per cycle.
     pub events: usize,
     /// Bytes of one log line; the rest of a longer one is cut.
     pub line_bytes: usize,
     /// Log files followed at a time.
     pub files: usize,
-    /// Bytes read of one log file in one round.
+    /// Bytes read per log file and cycle.
     pub read_bytes: u64,
-    /// Bytes a log file may be ahead; beyond it the older part is skipped and counted.
+    /// Unread bytes per log file. Older data is skipped and counted.
     pub backlog_bytes: u64,
 }
 
@@ -200,18 +199,18 @@ impl Default for LimitsConfig {
     }
 }
 
-/// A text that is not shown, since it may hold a password.
+/// A string that is masked in debug output, because it may contain a password.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Wraps a text.
+    /// Wraps a string.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text, for the one who needs it.
+    /// Returns the unmasked string.
     pub fn reveal(&self) -> &str {
         &self.0
     }
@@ -229,10 +228,10 @@ impl TelemetryConfig {
         self.logs.iter().filter(|log| !log.is_directory)
     }
 
-    /// Checks what the types can't say.
+    /// Checks the constraints that the types cannot express.
     ///
     /// # Errors
-    /// The first field that makes no sense, with what to write instead.
+    /// Names the first invalid field and the expected value.
     pub fn validate(&self) -> Result<(), Error> {
         check::all(self)
     }

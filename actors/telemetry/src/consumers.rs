@@ -1,29 +1,29 @@
-//! Who takes the most of what is short: the question, and how an answer is told.
+//! Ranks and describes the largest consumers of a resource.
 
 use hale_model::{Consumer, SeriesKey, ServiceName};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The most consumers one answer holds.
+/// The maximum number of consumers in a response.
 pub const MAX_CONSUMERS: usize = 20;
-/// So many directories in one were made by a program, one for each of its jobs or users.
-const CROWD: usize = 200;
+/// This many subdirectories suggest that a program creates one per job or user.
+const MANY_SUBDIRECTORIES: usize = 200;
 
-/// What is asked for.
+/// A query for the largest consumers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumersQuery {
-    /// Of what: `disk`, `inodes`, `memory`, `cpu`, `connections`.
+    /// The resource: `disk`, `inodes`, `memory`, `cpu` or `connections`.
     pub resource: String,
-    /// A mount or directory to look in, for `disk` and `inodes`.
+    /// The mount or directory to search, for `disk` and `inodes`.
     pub within: Option<String>,
-    /// The service it is about, for `connections`.
+    /// The affected service, for `connections`.
     pub service: Option<ServiceName>,
-    /// How many, at most [`MAX_CONSUMERS`].
+    /// The number of results, at most [`MAX_CONSUMERS`].
     pub limit: usize,
 }
 
 impl ConsumersQuery {
-    /// The question that a series in trouble raises; `None` where no consumer can be named.
+    /// Returns the query for an anomalous series, or `None` if the series has no consumers.
     pub fn for_series(series: &SeriesKey, service: Option<&ServiceName>) -> Option<Self> {
         let metric = series.metric.as_str();
         let label = |name: &str| series.labels.get(name).cloned();
@@ -67,7 +67,7 @@ impl ConsumersQuery {
     }
 }
 
-/// Bytes for people: `8.3 GB`, in powers of ten, as disks are sold and as `df -H` shows them.
+/// Formats bytes in decimal units, as `df -H` does: `8.3 GB`.
 pub fn human_bytes(bytes: f64) -> String {
     let mut value = bytes;
     let mut unit = "B";
@@ -85,20 +85,20 @@ pub fn human_bytes(bytes: f64) -> String {
     }
 }
 
-/// What one directory holds by itself, without the directories in it.
+/// The contents of one directory, excluding its subdirectories.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Directory {
     /// Its path.
     pub path: String,
-    /// Bytes its files take on the disk.
+    /// The disk usage of its files.
     pub bytes: u64,
-    /// How many files.
+    /// The number of files.
     pub files: u64,
-    /// Its largest file's name, and its bytes.
+    /// The name and size of its largest file.
     pub largest: Option<(String, u64)>,
 }
 
-/// A directory as a consumer: `WAL files 8.3 GB under pg_wal`, `app.log 3.2 GB under /var/tmp/x`.
+/// Describes a directory: `WAL files 8.3 GB under pg_wal`, `app.log 3.2 GB under /var/tmp/x`.
 pub fn of_directory(directory: &Directory) -> Consumer {
     let name = directory
         .path
@@ -129,7 +129,7 @@ pub fn of_directory(directory: &Directory) -> Consumer {
     }
 }
 
-/// The largest first, at most `limit`.
+/// Returns the `limit` largest directories, in descending order.
 pub fn of_directories(mut all: Vec<Directory>, limit: usize) -> Vec<Consumer> {
     all.retain(|d| d.bytes > 0);
     all.sort_by(|a, b| b.bytes.cmp(&a.bytes).then_with(|| a.path.cmp(&b.path)));
@@ -137,12 +137,12 @@ pub fn of_directories(mut all: Vec<Directory>, limit: usize) -> Vec<Consumer> {
     all.iter().map(of_directory).collect()
 }
 
-/// Those with the most files first, at most `limit`. One with a crowd of directories in it, as a program
-/// leaves one for each job, counts with all that is below it.
+/// Returns the `limit` directories with the most files. A directory with very many subdirectories,
+/// such as one per job, includes everything below it.
 pub fn of_directories_by_files(mut all: Vec<Directory>, limit: usize) -> Vec<Consumer> {
-    let crowds = crowds(&all);
+    let crowded_parents = crowded_parents(&all);
     for directory in &mut all {
-        if let Some((entries, bytes)) = crowds.get(Path::new(&directory.path)) {
+        if let Some((entries, bytes)) = crowded_parents.get(Path::new(&directory.path)) {
             directory.files += entries;
             directory.bytes += bytes;
         }
@@ -153,26 +153,30 @@ pub fn of_directories_by_files(mut all: Vec<Directory>, limit: usize) -> Vec<Con
     all.iter().map(of_directory).collect()
 }
 
-/// The directories that have a crowd of others in them, with how many entries and bytes lie in those.
-fn crowds(all: &[Directory]) -> BTreeMap<PathBuf, (u64, u64)> {
+/// Returns the directories that have very many subdirectories, with their total entries and bytes.
+fn crowded_parents(all: &[Directory]) -> BTreeMap<PathBuf, (u64, u64)> {
     let mut children: BTreeMap<&Path, usize> = BTreeMap::new();
     for parent in all.iter().filter_map(|d| Path::new(&d.path).parent()) {
         *children.entry(parent).or_default() += 1;
     }
-    let is_crowded = |path: &&Path| children.get(path).is_some_and(|n| *n >= CROWD);
-    let mut crowds: BTreeMap<PathBuf, (u64, u64)> = BTreeMap::new();
+    let is_crowded = |path: &&Path| {
+        children
+            .get(path)
+            .is_some_and(|n| *n >= MANY_SUBDIRECTORIES)
+    };
+    let mut crowded_parents: BTreeMap<PathBuf, (u64, u64)> = BTreeMap::new();
     for directory in all {
         let mut above = Path::new(&directory.path).ancestors().skip(1);
         if let Some(crowded) = above.find(is_crowded) {
-            let (entries, bytes) = crowds.entry(crowded.to_owned()).or_default();
+            let (entries, bytes) = crowded_parents.entry(crowded.to_owned()).or_default();
             *entries += directory.files + 1;
             *bytes += directory.bytes;
         }
     }
-    crowds
+    crowded_parents
 }
 
-/// A process as a consumer of memory.
+/// Describes the memory use of a process.
 pub fn of_memory(name: &str, pid: i32, bytes: f64) -> Consumer {
     Consumer {
         resource: "memory".to_owned(),
@@ -183,7 +187,7 @@ pub fn of_memory(name: &str, pid: i32, bytes: f64) -> Consumer {
     }
 }
 
-/// A process as a consumer of CPU, in percent of one core.
+/// Describes the CPU use of a process, in percent of one core.
 pub fn of_cpu(name: &str, pid: i32, percent: f64) -> Consumer {
     Consumer {
         resource: "cpu".to_owned(),
@@ -194,7 +198,7 @@ pub fn of_cpu(name: &str, pid: i32, percent: f64) -> Consumer {
     }
 }
 
-/// The connections of one application in one state.
+/// Describes the connections of one application in one state.
 pub fn of_connections(application: &str, state: &str, count: f64) -> Consumer {
     let name = if application.is_empty() {
         "(unnamed)"
@@ -211,7 +215,7 @@ pub fn of_connections(application: &str, state: &str, count: f64) -> Consumer {
     }
 }
 
-/// As the kernel calls them by default (core(5)).
+/// Recognizes the kernel's default names (core(5)).
 fn is_core_dump(file: &str) -> bool {
     let pid = file.strip_prefix("core.");
     file == "core" || pid.is_some_and(|pid| pid.parse::<u32>().is_ok())
@@ -226,14 +230,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crowd_of_small_directories_is_counted_to_the_one_that_holds_them() {
+    fn many_small_directories_count_toward_their_parent() {
         let directory = |path: String, files| Directory {
             path,
             bytes: 0,
             files,
             largest: None,
         };
-        let most = |jobs| {
+        let top = |jobs| {
             let jobs = (0..jobs).map(|n| directory(format!("/srv/tmp/job{n}"), 1));
             let others = [("/srv", 0), ("/srv/tmp", 0), ("/srv/originals", 40)];
             let others = others.map(|(path, files)| directory(path.into(), files));
@@ -241,8 +245,11 @@ mod tests {
                 .remove(0)
                 .text
         };
-        assert_eq!(most(CROWD), "400 files 0 B under /srv/tmp");
-        assert_eq!(most(CROWD - 1), "40 files 0 B under /srv/originals");
+        assert_eq!(top(MANY_SUBDIRECTORIES), "400 files 0 B under /srv/tmp");
+        assert_eq!(
+            top(MANY_SUBDIRECTORIES - 1),
+            "40 files 0 B under /srv/originals"
+        );
     }
 
     fn directory(path: &str, bytes: u64, largest: (&str, u64)) -> Directory {
@@ -255,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn consumers_are_told_as_people_would() {
+    fn consumers_have_readable_descriptions() {
         for (d, text) in [
             (
                 directory(
@@ -283,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_series_in_trouble_raises_the_question_that_fits() {
+    fn an_anomalous_series_selects_the_query() {
         let q = |s: &str| {
             let q = ConsumersQuery::for_series(&SeriesKey::parse(s)?, None)?;
             Some((q.resource, q.within))

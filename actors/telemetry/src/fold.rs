@@ -1,29 +1,29 @@
-//! Log lines of one interval fold into events: one for each template of each file, with a count.
+//! Folds the log lines of one cycle into events: one per template and file, with a count.
 
 use crate::jobs;
 use crate::limits::Drops;
 use crate::log_line::{self, Joiner, Options, Parsed};
-use crate::template::{self, Book};
+use crate::template::{self, Templates};
 use hale_model::{
     Event, EventKind, EventSource, Harm, Level, Sample, SeriesKey, ServiceName, Timestamp, redact,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest message an event carries, in bytes.
+/// The maximum length of an event's message.
 pub const MAX_MESSAGE_BYTES: usize = 1024;
-/// The most jobs of a round.
+/// The maximum number of jobs per cycle.
 const MAX_JOBS: usize = 32;
 /// The origin that counts the lines of all origins beyond the limit.
 pub const OTHER_ORIGINS: &str = "other";
 
-/// Whose lines they are.
+/// The origin of log lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
     /// The file as it is configured or found, or another source such as `syslog:sshd`.
     pub path: String,
     /// The service that writes it.
     pub service: Option<ServiceName>,
-    /// Lines below this level are counted and not told.
+    /// Lines below this level are only counted.
     pub min_level: Level,
 }
 
@@ -66,13 +66,13 @@ struct Counts {
     warnings: u64,
     errors: u64,
     service: Option<ServiceName>,
-    round: u64,
+    cycle: u64,
 }
 
 /// Folds lines, and counts them for each file since the node started.
 #[derive(Debug)]
 pub struct Folder {
-    book: Book,
+    table: Templates,
     pending: BTreeMap<(String, String), Event>,
     counts: BTreeMap<String, Counts>,
     /// The last entry of each origin, while a stack trace can still follow it.
@@ -80,25 +80,25 @@ pub struct Folder {
     jobs: BTreeSet<String>,
     max_events: usize,
     max_origins: usize,
-    round: u64,
+    cycle: u64,
     drops: Drops,
 }
 
 impl Folder {
-    /// Rounds for which a file that says nothing keeps its counts.
-    const KEPT_ROUNDS: u64 = 2_000;
+    /// The number of cycles for which a silent file keeps its counts.
+    const RETENTION_CYCLES: u64 = 2_000;
 
-    /// Folds into at most `templates` templates and `max_events` events a round.
+    /// Creates a folder with limits on the templates and on the events per cycle.
     pub fn new(templates: usize, max_events: usize) -> Self {
         Self {
-            book: Book::new(templates),
+            table: Templates::new(templates),
             pending: BTreeMap::new(),
             counts: BTreeMap::new(),
             open: BTreeMap::new(),
             jobs: BTreeSet::new(),
             max_events,
             max_origins: usize::MAX,
-            round: 0,
+            cycle: 0,
             drops: Drops::default(),
         }
     }
@@ -113,7 +113,7 @@ impl Folder {
         }
     }
 
-    /// Says that a file is followed, so that its counts begin at zero and not at its first line.
+    /// Registers a file, so that its counts start at 0 before its first line.
     pub fn follow(&mut self, origin: &Origin) {
         self.counts_of(origin);
     }
@@ -128,7 +128,7 @@ impl Folder {
         };
         let counts = self.counts.entry(path.to_owned()).or_default();
         counts.service.clone_from(service);
-        counts.round = self.round;
+        counts.cycle = self.cycle;
         counts
     }
 
@@ -167,7 +167,7 @@ impl Folder {
         if let Some(job) = jobs::started(head, &parsed.message)
             && self.jobs.len() < MAX_JOBS
         {
-            // Masked whole: half a secret is not recognised as one.
+            // Redact before truncating, because a partial secret is not recognized.
             let mut name = redact::text(job).into_owned();
             template::truncate(&mut name, jobs::MAX_NAME_BYTES);
             self.jobs.insert(name);
@@ -215,7 +215,7 @@ impl Folder {
             return;
         }
         let masked = redact::text(message);
-        let template = self.book.name(&masked);
+        let template = self.table.name(&masked);
         if template == template::OVERFLOW {
             self.drops.add("templates", 1);
         }
@@ -247,22 +247,22 @@ impl Folder {
         self.pending.insert(key, event);
     }
 
-    /// The jobs that have started since the last call, as far as lines told of them.
+    /// Returns the jobs whose start was logged since the last call.
     pub fn take_jobs(&mut self) -> BTreeSet<String> {
         std::mem::take(&mut self.jobs)
     }
 
-    /// Ends a round: the events, gravest first, the counts as samples, and what was dropped.
+    /// Ends a cycle. Returns the counts as samples, the events by descending level, and the drops.
     pub fn flush(&mut self) -> (Vec<Sample>, Vec<Event>, Drops) {
         for open in std::mem::take(&mut self.open).into_values() {
             self.close(open);
         }
         let mut events: Vec<Event> = std::mem::take(&mut self.pending).into_values().collect();
         events.sort_by(|a, b| b.level.cmp(&a.level).then(b.count.cmp(&a.count)));
-        self.round += 1;
-        self.book.next_round();
-        let oldest = self.round.saturating_sub(Self::KEPT_ROUNDS);
-        self.counts.retain(|_, c| c.round >= oldest);
+        self.cycle += 1;
+        self.table.next_cycle();
+        let oldest = self.cycle.saturating_sub(Self::RETENTION_CYCLES);
+        self.counts.retain(|_, c| c.cycle >= oldest);
         let samples = self.counts.iter().flat_map(samples_of).collect();
         (samples, events, std::mem::take(&mut self.drops))
     }
@@ -297,15 +297,15 @@ mod tests {
     }
 
     #[test]
-    fn a_job_is_told_masked_and_cut() {
+    fn a_job_name_is_redacted_and_truncated() {
         let mut folder = Folder::new(10, 10);
         let line = format!(
             "Feb 12 03:00:01 db-1 CRON[1]: (root) CMD (pg_dump {} postgres://backup:s3cret@db/shop)",
             "x".repeat(40)
         );
         folder.take(&origin(), &line, Timestamp::from_secs(0));
-        let told = folder.take_jobs();
-        let name = told.first().unwrap();
+        let reported = folder.take_jobs();
+        let name = reported.first().unwrap();
         assert!(name.starts_with("pg_dump") && name.len() <= jobs::MAX_NAME_BYTES);
         assert!(!name.contains("s3c"), "{name}");
         assert!(folder.take_jobs().is_empty());
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_kinds_is_bounded_and_counted() {
+    fn a_flood_of_templates_is_bounded_and_counted() {
         let mut folder = Folder::new(5, 3);
         for i in 0..100u32 {
             let word: String = format!("{i:03}")

@@ -1,5 +1,4 @@
-//! What reads bytes from outside here, to be held against hostile ones: datagrams, log lines, what
-//! servers and the kernel say.
+//! The fuzz targets for external input: datagrams, log lines, responses and kernel messages.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -14,7 +13,7 @@ use crate::{log_line, snapshot};
 use hale_hostile::Parser;
 use hale_model::{ConfigDuration, HostName, Level, ServiceName, Timestamp, redact};
 
-/// All of them.
+/// The targets.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "statsd",
@@ -75,9 +74,7 @@ pub const PARSERS: &[Parser] = &[
     },
 ];
 
-/// The most series here.
 const MAX_SERIES: usize = 64;
-/// The longest line here, in bytes.
 const MAX_LINE_BYTES: usize = 4096;
 
 fn datagrams(bytes: &[u8]) {
@@ -156,7 +153,7 @@ fn lines() -> Vec<Vec<u8>> {
     .into()
 }
 
-/// However the bytes are cut apart, they become the same lines; each becomes an event in bounds.
+/// Checks that chunk boundaries do not change the lines, and that events stay within their limits.
 fn log(bytes: &[u8]) {
     let mut whole = vec![];
     let mut splitter = Splitter::new(MAX_LINE_BYTES);
@@ -218,17 +215,17 @@ mod tests {
     use hale_hostile::hold;
 
     #[test]
-    fn a_datagram_may_be_anything() {
+    fn arbitrary_datagrams_are_handled() {
         hold(&PARSERS[0]);
     }
 
     #[test]
-    fn a_log_may_hold_anything() {
+    fn arbitrary_logs_are_handled() {
         hold(&PARSERS[1]);
     }
 
     #[test]
-    fn what_a_server_or_the_kernel_says_may_be_anything() {
+    fn arbitrary_responses_and_kernel_messages_are_handled() {
         hold(&PARSERS[2]);
     }
 }

@@ -1,9 +1,9 @@
-//! Jobs that say in a log that they start: of cron, of anacron, and units of systemd.
+//! Recognizes the log lines with which cron, anacron and systemd start a job.
 
-/// The longest name of a job that is told, in bytes.
+/// The maximum length of a reported job name.
 pub(crate) const MAX_NAME_BYTES: usize = 80;
 
-/// The job that a line says has started, whole. `message` is the line without its head.
+/// Returns the full name of the job that a line starts. `message` is the line without its header.
 ///
 /// ```text
 /// CRON[4711]: (root) CMD (/usr/local/bin/backup --full)
@@ -13,22 +13,22 @@ pub(crate) const MAX_NAME_BYTES: usize = 80;
 pub fn started<'a>(line: &str, message: &'a str) -> Option<&'a str> {
     let message = message.trim();
     let name = if let Some((user, command)) = message.split_once(") CMD (") {
-        let is_cron = user.starts_with('(') && (says(line, "cron") || says(line, "crond"));
+        let is_cron = user.starts_with('(') && (is_from(line, "cron") || is_from(line, "crond"));
         command.strip_suffix(')').filter(|_| is_cron)
     } else if let Some(rest) = message.strip_prefix("Job `") {
         let name = rest.strip_suffix("' started");
-        name.filter(|_| says(line, "anacron"))
+        name.filter(|_| is_from(line, "anacron"))
     } else if let Some(rest) = message.strip_prefix("Starting ") {
         let name = rest.split(" - ").next().unwrap_or(rest);
-        Some(name.trim_end_matches('.')).filter(|_| says(line, "systemd"))
+        Some(name.trim_end_matches('.')).filter(|_| is_from(line, "systemd"))
     } else {
         None
     }?;
     Some(name.trim()).filter(|n| !n.is_empty())
 }
 
-/// Whether a line names this program, as its head does.
-fn says(line: &str, program: &str) -> bool {
+/// Returns whether a line's header names this program.
+fn is_from(line: &str, program: &str) -> bool {
     let mut words = line.split([' ', '[', ':']);
     words.any(|w| w.eq_ignore_ascii_case(program))
 }
@@ -44,8 +44,8 @@ mod tests {
     }
 
     #[test]
-    fn jobs_are_named_by_those_who_start_them() {
-        let told = [
+    fn the_start_lines_of_schedulers_name_the_job() {
+        let cases = [
             (
                 "Feb 12 03:00:01 db-1 CRON[4711]: (root) CMD (/usr/local/bin/backup --full)",
                 "/usr/local/bin/backup --full",
@@ -67,7 +67,7 @@ mod tests {
                 "Nightly backup",
             ),
         ];
-        for (line, name) in told {
+        for (line, name) in cases {
             assert_eq!(of(line).as_deref(), Some(name), "{line}");
         }
     }

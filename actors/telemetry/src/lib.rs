@@ -1,10 +1,8 @@
-//! What a host says about itself: samples of its series and events, round after round.
+//! Collects the samples and events of a host.
 //!
-//! The [`actor`] runs the [`sensors`], each on its own, and hands one [`hale_model::Batch`] a
-//! round to the port it was given. Everything else here is pure: lines become [`template`]s,
-//! datagrams become metrics, samples become the [`snapshot`] that operators know. This crate
-//! decides nothing about what is normal, and writes nothing on the host but its own log
-//! positions.
+//! The [`actor`] runs the sensors of all [`sources`] concurrently, and delivers one
+//! [`hale_model::Batch`] per collection cycle. Parsing and aggregation are pure. This crate does not
+//! decide what is anomalous, and writes only its own log positions.
 
 pub mod actor;
 pub mod config;

@@ -1,15 +1,14 @@
-//! Bounds on what a host may tell: how many series, how many labels, and a count of what was
-//! dropped and why.
+//! Limits the number of series and labels, and counts the dropped items.
 
 use hale_model::{Sample, SeriesKey};
 use std::collections::{BTreeMap, HashMap};
 
-/// How many were dropped, by reason.
+/// The number of dropped items, by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Drops(BTreeMap<&'static str, u64>);
 
 impl Drops {
-    /// Counts `n` dropped for `reason`.
+    /// Counts `n` items that were dropped for `reason`.
     pub fn add(&mut self, reason: &'static str, n: u64) {
         if n > 0 {
             let count = self.0.entry(reason).or_default();
@@ -17,45 +16,44 @@ impl Drops {
         }
     }
 
-    /// Adds all of another count.
+    /// Adds the counts of `other`.
     pub fn merge(&mut self, other: &Drops) {
         for (reason, n) in &other.0 {
             self.add(reason, *n);
         }
     }
 
-    /// All together.
+    /// Returns the sum over all reasons.
     pub fn total(&self) -> u64 {
         self.0.values().fold(0, |sum, n| sum.saturating_add(*n))
     }
 
-    /// How many for each reason.
+    /// Returns the count of each reason.
     pub fn by_reason(&self) -> &BTreeMap<&'static str, u64> {
         &self.0
     }
 }
 
-/// Lets samples pass while the number of series stays within a limit. A series that is known
-/// always passes; a new one passes while there is room, or takes the place of one that has been
-/// silent for [`Gate::SILENT_ROUNDS`].
+/// Limits the number of series. A known series always passes. A new one needs free capacity, or
+/// replaces one that has had no sample for [`Gate::SILENT_CYCLES`].
 #[derive(Debug)]
 pub struct Gate {
     max: usize,
     known: HashMap<SeriesKey, u64>,
-    round: u64,
+    cycle: u64,
     swept: u64,
 }
 
 impl Gate {
-    /// After how many rounds of silence a series gives up its place.
-    pub const SILENT_ROUNDS: u64 = 120;
+    /// The number of cycles without a sample after which a series can be evicted.
+    pub const SILENT_CYCLES: u64 = 120;
 
-    /// A gate for at most `max` series.
+    /// Creates a gate for at most `max` series.
     pub fn new(max: usize) -> Self {
         Self {
             max,
             known: HashMap::new(),
-            round: 0,
+            cycle: 0,
             swept: 0,
         }
     }
@@ -65,22 +63,22 @@ impl Gate {
         self.max = max;
     }
 
-    /// Begins a round.
-    pub fn next_round(&mut self) {
-        self.round += 1;
+    /// Starts a cycle.
+    pub fn next_cycle(&mut self) {
+        self.cycle += 1;
     }
 
-    /// How many series are known.
+    /// Returns the number of known series.
     pub fn len(&self) -> usize {
         self.known.len()
     }
 
-    /// Whether none is known yet.
+    /// Returns whether no series is known.
     pub fn is_empty(&self) -> bool {
         self.known.is_empty()
     }
 
-    /// The samples that may pass. What may not is counted in `drops`.
+    /// Returns the admitted samples, and counts the others in `drops`.
     pub fn admit(&mut self, mut samples: Vec<Sample>, drops: &mut Drops) -> Vec<Sample> {
         for sample in &mut samples {
             // Clients choose the names and tags of StatsD series.
@@ -103,7 +101,7 @@ impl Gate {
             return Some("not_finite");
         }
         if let Some(seen) = self.known.get_mut(&sample.series) {
-            *seen = self.round;
+            *seen = self.cycle;
             return None;
         }
         if !sample.series.is_within_limits() {
@@ -115,16 +113,15 @@ impl Gate {
         if self.known.len() >= self.max {
             return Some("series");
         }
-        self.known.insert(sample.series.clone(), self.round);
+        self.known.insert(sample.series.clone(), self.cycle);
         None
     }
 
-    /// Forgets silent series, at most once a round: a flood of new names must not make every
-    /// sample walk the whole table.
+    /// Evicts silent series. Runs once per cycle, or a flood of names would cost a scan per sample.
     fn sweep(&mut self) {
-        if self.swept < self.round {
-            self.swept = self.round;
-            let oldest = self.round.saturating_sub(Self::SILENT_ROUNDS);
+        if self.swept < self.cycle {
+            self.swept = self.cycle;
+            let oldest = self.cycle.saturating_sub(Self::SILENT_CYCLES);
             self.known.retain(|_, seen| *seen >= oldest);
         }
     }
@@ -140,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_dropped_is_counted_by_reason() {
+    fn drops_are_counted_by_reason() {
         let mut gate = Gate::new(2);
         let mut drops = Drops::default();
         let many = (0..20).fold(SeriesKey::new("x"), |k, i| k.with(format!("l{i}"), "v"));
@@ -164,12 +161,12 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_series_gives_up_its_place() {
+    fn a_silent_series_is_evicted() {
         let mut gate = Gate::new(1);
         let mut drops = Drops::default();
         gate.admit(vec![sample("old", 1.0)], &mut drops);
-        for _ in 0..=Gate::SILENT_ROUNDS {
-            gate.next_round();
+        for _ in 0..=Gate::SILENT_CYCLES {
+            gate.next_cycle();
         }
         assert_eq!(gate.admit(vec![sample("new", 1.0)], &mut drops).len(), 1);
         assert_eq!(drops.total(), 0);
@@ -177,13 +174,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_number_of_series_never_passes_the_limit(
+        fn the_number_of_series_never_exceeds_the_limit(
             names in proptest::collection::vec("[a-z]{1,3}", 0..200),
         ) {
             let mut gate = Gate::new(10);
             let mut drops = Drops::default();
             for chunk in names.chunks(7) {
-                gate.next_round();
+                gate.next_cycle();
                 gate.admit(chunk.iter().map(|n| sample(n, 0.0)).collect(), &mut drops);
                 prop_assert!(gate.len() <= 10);
             }

@@ -1,7 +1,6 @@
-//! Bytes as they are read from a file become lines, however they were cut apart.
+//! Splits a byte stream into lines.
 
-/// Puts lines together from chunks of bytes. Holds at most `max` bytes of a line that has not
-/// ended; the rest of a longer one is skipped, so that a line of a megabyte costs no megabyte.
+/// Assembles lines from chunks. To bound memory, it keeps only the first `max` bytes of each line.
 #[derive(Debug)]
 pub struct Splitter {
     max: usize,
@@ -12,7 +11,7 @@ pub struct Splitter {
 }
 
 impl Splitter {
-    /// A splitter for lines of at most `max` bytes.
+    /// Creates a splitter for lines of at most `max` bytes.
     pub fn new(max: usize) -> Self {
         Self {
             max,
@@ -23,8 +22,7 @@ impl Splitter {
         }
     }
 
-    /// Takes bytes and gives each line that ends in them, without its end, what is no UTF-8
-    /// replaced by `U+FFFD`. Empty lines are left out.
+    /// Emits each completed, non-empty line without its terminator. Invalid UTF-8 becomes `U+FFFD`.
     pub fn feed(&mut self, bytes: &[u8], sink: &mut impl FnMut(&str)) {
         let mut rest = bytes;
         while let Some(end) = rest.iter().position(|b| *b == b'\n') {
@@ -35,7 +33,7 @@ impl Splitter {
         self.push(rest);
     }
 
-    /// Ends the last line though no newline came: its file will not grow any more.
+    /// Emits the unterminated last line of a file that no longer grows.
     pub fn finish(&mut self, sink: &mut impl FnMut(&str)) {
         self.cut += u64::from(std::mem::take(&mut self.is_cut));
         while self.partial.last().is_some_and(|b| *b == b'\r') {
@@ -48,13 +46,12 @@ impl Splitter {
         self.unfinished = 0;
     }
 
-    /// How many bytes of the line that has not ended were taken, those that were skipped too:
-    /// where the last whole line ended is that many bytes back.
+    /// Returns the number of bytes since the last complete line, including skipped ones.
     pub fn unfinished(&self) -> u64 {
         self.unfinished
     }
 
-    /// How many lines were cut since this was last asked.
+    /// Returns the number of truncated lines since the last call.
     pub fn take_cut(&mut self) -> u64 {
         std::mem::take(&mut self.cut)
     }
@@ -87,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_a_megabyte_is_cut_and_the_next_one_is_whole() {
+    fn a_huge_line_is_truncated_and_the_next_is_intact() {
         let mut text = vec![b'x'; 1 << 20];
         text.extend_from_slice(b"\nnext\n");
         let (lines, left, cut) = split(&[&text], 1024);
@@ -103,7 +100,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn where_the_bytes_are_cut_apart_does_not_matter(
+        fn chunk_boundaries_do_not_change_the_lines(
             text in proptest::collection::vec(prop_oneof![Just(b'\n'), Just(b'a'), any::<u8>()], 0..200),
             at in 0usize..200,
         ) {

@@ -27,23 +27,23 @@ use std::any::Any;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// Who works takes CPU; only work that goes on for so many seconds can be too much.
-pub(crate) const WORK_LASTS_S: u32 = 30;
+/// High CPU use is normal during work. It is anomalous only after this many seconds.
+pub(crate) const CPU_PERSISTENCE_S: u32 = 30;
 
-/// What one source found in one round.
+/// The result of reading one sensor.
 #[derive(Debug, Default)]
 pub struct Found {
     /// The values.
     pub samples: Vec<Sample>,
     /// The output of a [`crate::metrics::Store`], which has applied its own limits.
     pub external: Vec<Sample>,
-    /// What happened since the last round.
+    /// The events since the last read.
     pub events: Vec<Event>,
-    /// Jobs that have started since the last round, by name.
+    /// The names of the jobs that have started since the last read.
     pub jobs: BTreeSet<String>,
-    /// Values for the snapshot that are no series, by their path.
+    /// Snapshot values that are not series, by path.
     pub extra: Vec<(&'static str, Value)>,
-    /// What was dropped.
+    /// The dropped items.
     pub drops: Drops,
     /// The health of the source, with one entry per address or file.
     pub status: Vec<SourceStatus>,

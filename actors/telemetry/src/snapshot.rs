@@ -1,21 +1,20 @@
-//! Samples become the shape that operators know:
+//! Converts samples to the host snapshot:
 //! `{host, environment, tags, metrics: {system: {cpu_percent, disk_usage_percent: {mount: v}}}}`.
 //!
-//! A metric's path leads to its value. A series with labels leads one level deeper, to an object
-//! keyed by the labels' values; where one name is both a value and a group, the value stands
-//! under the empty key.
+//! A metric's name is the path of its value. Labels add an object that is keyed by their values. If
+//! a name is both a value and a group, the value has the empty key.
 
 use hale_model::{HostName, Sample, SeriesKey};
 use serde_json::{Map, Number, Value, json};
 use std::collections::BTreeMap;
 
-/// Where the jobs stand that have started in this round.
+/// The path of the jobs that started in this cycle.
 pub const JOBS: &str = "log.jobs_started";
 
 /// The maximum nesting of an external series.
 const MAX_DEPTH: usize = 16;
 
-/// Builds a host's snapshot. `extra` adds values that are no series, by the same paths.
+/// Builds a host's snapshot. `extra` adds values that are not series, by path.
 pub fn build<'a>(
     host: &HostName,
     environment: &str,
@@ -58,10 +57,10 @@ pub fn add_external(snapshot: &mut Value, samples: &[Sample]) {
     }
 }
 
-/// At most four decimals, integers without a point: a page for people.
+/// Collector to 4 decimals for readability. Integers have no decimal point.
 pub fn number(value: f64) -> Value {
     let rounded = (value * 1e4).round() / 1e4;
-    // 2^53: above it a float is no exact integer any more.
+    // Above 2^53, a float is no longer an exact integer.
     if rounded.fract() == 0.0 && rounded.abs() < 9_007_199_254_740_992.0 {
         return json!(rounded as i64);
     }
@@ -112,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_has_the_shape_that_operators_know() {
+    fn a_snapshot_has_the_documented_shape() {
         let gauge = |metric: &str, v: f64| Sample::gauge(SeriesKey::new(metric), v);
         let labelled = |metric: &str, k: &str, l: &str, v: f64| {
             Sample::gauge(SeriesKey::new(metric).with(k, l), v)
@@ -189,7 +188,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_names_or_values_make_it_panic(
+        fn arbitrary_names_and_values_do_not_panic(
             series in proptest::collection::vec(("[a-c.]{0,6}", any::<f64>(), proptest::option::of("[a-b]{0,2}")), 0..20),
         ) {
             let samples: Vec<Sample> = series

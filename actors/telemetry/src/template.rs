@@ -1,20 +1,18 @@
-//! A log message becomes a template: its variable parts replaced by `<*>`, so that lines which
-//! say the same fold into one.
+//! Reduces a log message to a template by replacing its variable parts with `<*>`.
 //!
-//! Each word is judged by itself (no state, no learning), so every node gives a line the same
-//! template: it can be compared between hosts and with the past. The idea of a constant part and
-//! parameters is Drain's (He et al., ICWS 2017); its tree is not needed for that.
+//! Each word is classified without state, so templates are comparable across hosts and over time.
+//! The split into constants and parameters is from Drain (He et al., ICWS 2017), without its tree.
 
 use std::collections::HashMap;
 
-/// What stands for a variable part.
-pub const HOLE: &str = "<*>";
-/// The longest template, in bytes.
+/// The replacement for a variable part.
+pub const PLACEHOLDER: &str = "<*>";
+/// The maximum length of a template.
 pub const MAX_TEMPLATE_BYTES: usize = 300;
-/// The template of lines that came when the book was full.
+/// The template of the lines that arrive while the table is full.
 pub const OVERFLOW: &str = "<lines of other kinds>";
 
-/// The template of a message.
+/// Returns the template of a message.
 pub fn template(message: &str) -> String {
     let mut out = String::with_capacity(message.len().min(MAX_TEMPLATE_BYTES));
     let mut rest = message.trim();
@@ -24,11 +22,11 @@ pub fn template(message: &str) -> String {
             break;
         }
         if let Some(quoted) = quoted(rest, before) {
-            push(&mut out, &format!("{c}{HOLE}{c}"));
+            push(&mut out, &format!("{c}{PLACEHOLDER}{c}"));
             before = c;
             rest = &rest[quoted..];
         } else if is_delimiter(c) {
-            // Runs of blanks are one blank: how a line was padded says nothing.
+            // Padding has no meaning, so runs of whitespace are collapsed.
             if !(c.is_whitespace() && before.is_whitespace()) {
                 out.push(if c.is_whitespace() { ' ' } else { c });
             }
@@ -45,7 +43,7 @@ pub fn template(message: &str) -> String {
     out
 }
 
-/// Cuts a text to at most `max` bytes, at a character's boundary.
+/// Truncates a string to at most `max` bytes, at a character boundary.
 pub fn truncate(text: &mut String, max: usize) {
     if text.len() > max {
         let mut end = max;
@@ -56,54 +54,53 @@ pub fn truncate(text: &mut String, max: usize) {
     }
 }
 
-/// The templates in use, at most `max`. When it is full, the ones not seen for the longest time
-/// make room, but never those of the last rounds: then a new one becomes [`OVERFLOW`].
+/// The templates in use. A full table evicts those that were not seen in the last cycles.
 #[derive(Debug)]
-pub struct Book {
+pub struct Templates {
     max: usize,
     seen: HashMap<String, u64>,
-    round: u64,
+    cycle: u64,
 }
 
-impl Book {
-    /// Rounds for which a template keeps its place.
-    const KEPT_ROUNDS: u64 = 10;
+impl Templates {
+    /// The number of cycles for which an unused template is safe from eviction.
+    const RETENTION_CYCLES: u64 = 10;
 
-    /// A book of at most `max` templates.
+    /// Creates a table of at most `max` templates.
     pub fn new(max: usize) -> Self {
         Self {
             max,
             seen: HashMap::new(),
-            round: 0,
+            cycle: 0,
         }
     }
 
-    /// Begins a round.
-    pub fn next_round(&mut self) {
-        self.round += 1;
+    /// Starts a cycle.
+    pub fn next_cycle(&mut self) {
+        self.cycle += 1;
         if self.seen.len() >= self.max {
-            let oldest = self.round.saturating_sub(Self::KEPT_ROUNDS);
+            let oldest = self.cycle.saturating_sub(Self::RETENTION_CYCLES);
             self.seen.retain(|_, seen| *seen >= oldest);
         }
     }
 
-    /// How many templates it holds.
+    /// Returns the number of templates.
     pub fn len(&self) -> usize {
         self.seen.len()
     }
 
-    /// Whether it holds none.
+    /// Returns whether the table is empty.
     pub fn is_empty(&self) -> bool {
         self.seen.is_empty()
     }
 
-    /// The message's template, or [`OVERFLOW`] if there is no room for a new one.
+    /// Returns the message's template, or [`OVERFLOW`] if it is new and the table is full.
     pub fn name(&mut self, message: &str) -> String {
         let name = template(message);
         if let Some(seen) = self.seen.get_mut(&name) {
-            *seen = self.round;
+            *seen = self.cycle;
         } else if self.seen.len() < self.max {
-            self.seen.insert(name.clone(), self.round);
+            self.seen.insert(name.clone(), self.cycle);
         } else {
             return OVERFLOW.to_owned();
         }
@@ -115,17 +112,16 @@ fn is_delimiter(c: char) -> bool {
     c.is_whitespace() || ",;()[]{}\"'=<>|`".contains(c)
 }
 
-/// Two holes beside each other are one: how long a list is says nothing.
+/// Appends a part. Adjacent placeholders merge, so that a list's length does not matter.
 fn push(out: &mut String, part: &str) {
-    if part == HOLE && (out.ends_with("<*> ") || out.ends_with("<*>")) {
+    if part == PLACEHOLDER && (out.ends_with("<*> ") || out.ends_with("<*>")) {
         out.truncate(out.trim_end().len());
         return;
     }
     out.push_str(part);
 }
 
-/// The length of the quoted text that `rest` begins with. An apostrophe within a word (`don't`)
-/// opens no quote.
+/// Returns the length of a leading quotation. An apostrophe within a word does not start one.
 fn quoted(rest: &str, before: char) -> Option<usize> {
     let quote = rest.chars().next().filter(|c| "\"'`".contains(*c))?;
     if quote == '\'' && !is_delimiter(before) {
@@ -140,7 +136,7 @@ fn word(text: &str) -> String {
     let digits = text.bytes().filter(u8::is_ascii_digit).count();
     if digits == 0 {
         return if is_hex_id(text) {
-            HOLE.to_owned()
+            PLACEHOLDER.to_owned()
         } else {
             text.to_owned()
         };
@@ -160,13 +156,13 @@ fn word(text: &str) -> String {
         || digits * 5 >= body.chars().count() * 2 && body.len() > 3
         || body.contains(['/', ':', '@']) && digits >= 4
     {
-        return format!("{HOLE}{tail}");
+        return format!("{PLACEHOLDER}{tail}");
     }
-    let holed = holes_for_digits(body);
-    format!("{holed}{tail}")
+    let replaced = replace_digits(body);
+    format!("{replaced}{tail}")
 }
 
-/// `0xdeadbeef`, hashes and UUIDs: at least eight hexadecimal digits, at most joined by dashes.
+/// Recognizes `0xdeadbeef`, hashes and UUIDs: at least 8 hexadecimal digits, with optional dashes.
 fn is_hex_id(text: &str) -> bool {
     let text = text.strip_prefix("0x").unwrap_or(text);
     let hex = text.bytes().filter(u8::is_ascii_hexdigit).count();
@@ -174,9 +170,9 @@ fn is_hex_id(text: &str) -> bool {
     hex >= 8 && digits >= 1 && text.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-')
 }
 
-/// `worker-12` → `worker-<*>`, `EXT4-fs` and `ipv6` as they are: a lone digit in a short word or
-/// before a letter is part of a name.
-fn holes_for_digits(text: &str) -> String {
+/// Replaces numbers, as in `worker-<*>`. A single digit in a short word or before a letter is part
+/// of a name, as in `EXT4-fs` and `ipv6`.
+fn replace_digits(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find(|c: char| c.is_ascii_digit()) {
@@ -184,7 +180,7 @@ fn holes_for_digits(text: &str) -> String {
         let (digits, after) = rest[at..].split_at(len);
         out.push_str(&rest[..at]);
         let lone = len == 1 && (!after.is_empty() || text.len() <= 4);
-        out.push_str(if lone { digits } else { HOLE });
+        out.push_str(if lone { digits } else { PLACEHOLDER });
         rest = after;
     }
     out.push_str(rest);
@@ -197,7 +193,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn what_varies_becomes_a_hole_and_what_names_stays() {
+    fn variable_parts_are_replaced_and_names_are_kept() {
         for (message, want) in [
             (
                 "sorry, too many clients already",
@@ -252,13 +248,13 @@ mod tests {
         }
 
         #[test]
-        fn the_book_never_grows_past_its_limit(lines in proptest::collection::vec("[a-z]{1,4}( [a-z]{1,3}){0,2}", 0..100)) {
-            let mut book = Book::new(8);
+        fn the_table_never_exceeds_its_limit(lines in proptest::collection::vec("[a-z]{1,4}( [a-z]{1,3}){0,2}", 0..100)) {
+            let mut templates = Templates::new(8);
             for (i, line) in lines.iter().enumerate() {
-                if i % 9 == 0 { book.next_round(); }
-                let name = book.name(line);
-                prop_assert!(book.len() <= 8);
-                prop_assert!(name == OVERFLOW || book.seen.contains_key(&name));
+                if i % 9 == 0 { templates.next_cycle(); }
+                let name = templates.name(line);
+                prop_assert!(templates.len() <= 8);
+                prop_assert!(name == OVERFLOW || templates.seen.contains_key(&name));
             }
         }
     }

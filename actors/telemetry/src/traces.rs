@@ -153,11 +153,12 @@ impl Traces {
 
     fn service_of(&mut self, span: &Span<'_>) -> Option<usize> {
         let (name, host) = (span.service_name(), span.host.map(span::shortened));
-        let is_it = |service: &Service| *service.name == *name && service.host.as_deref() == host;
-        if self.services.get(self.previous).is_some_and(is_it) {
+        let is_match =
+            |service: &Service| *service.name == *name && service.host.as_deref() == host;
+        if self.services.get(self.previous).is_some_and(is_match) {
             return Some(self.previous);
         }
-        if let Some(index) = self.services.iter().position(is_it) {
+        if let Some(index) = self.services.iter().position(is_match) {
             return Some(index);
         }
         let service = Service::new(&name, host);

@@ -6,9 +6,8 @@ use crate::sources;
 use hale_model::ConfigDuration;
 use std::collections::BTreeSet;
 
-/// The most sources of one kind.
+/// The maximum number of entries in one section.
 pub(crate) const MAX_SOURCES: usize = 100;
-/// The most tags of a host.
 const MAX_TAGS: usize = 64;
 
 pub(super) fn all(config: &TelemetryConfig) -> Result<(), Error> {
@@ -58,7 +57,7 @@ fn limits(config: &TelemetryConfig) -> Result<(), Error> {
     Ok(())
 }
 
-/// Several servers of a kind need names, or their series would be the same.
+/// Checks that the servers of one kind have distinct names, which keep their series apart.
 pub(crate) fn unique_names<'a>(
     field: &str,
     names: impl Iterator<Item = Option<&'a str>>,
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_configuration_is_fine_and_has_defaults() {
+    fn an_empty_configuration_is_valid_and_has_defaults() {
         let config: TelemetryConfig = serde_json::from_str("{}").unwrap();
         config.validate().unwrap();
         assert_eq!(config.interval, ConfigDuration::secs(30));

@@ -1,5 +1,4 @@
-//! Which units run here now, of which programs they are and where they listen: what an operator need
-//! not write down.
+//! Finds the running units with their programs and sockets, so that they need no configuration.
 
 use hale_host::proc::{self, ProcessDir, net};
 use std::collections::{BTreeSet, HashMap};
@@ -17,29 +16,29 @@ pub struct RunningUnit {
     pub name: String,
     /// The file names of its programs: `redis-server`.
     pub programs: BTreeSet<String>,
-    /// Where it accepts TCP connections.
+    /// Its listening TCP addresses.
     pub listens: BTreeSet<SocketAddr>,
     /// Its sockets in the file system.
     pub sockets: BTreeSet<PathBuf>,
-    /// The directories that its processes work in, but for `/`.
+    /// The working directories of its processes, except `/`.
     pub directories: BTreeSet<PathBuf>,
-    /// How its processes were called: program and arguments.
+    /// The command lines of its processes.
     pub commands: BTreeSet<Vec<String>>,
 }
 
-/// The services of systemd that have processes now, as far as this process may see them. None where
-/// systemd does not run: a container's processes may be in a group that is called after its host's unit.
+/// Returns the services that have visible processes. Without systemd there are none, although a
+/// container's control group may be named after a unit of its host.
 pub fn running_units() -> Vec<RunningUnit> {
     if !hale_host::systemd::is_booted() {
         return vec![];
     }
-    let began = Instant::now();
+    let started_at = Instant::now();
     let listening = listening();
     let sockets = net::unix_paths().unwrap_or_default();
     let mut units: HashMap<String, RunningUnit> = HashMap::new();
     for pid in proc::list().unwrap_or_default() {
         let process = proc::of(pid);
-        if began.elapsed() > SCAN_TIMEOUT {
+        if started_at.elapsed() > SCAN_TIMEOUT {
             tracing::warn!("unit discovery timed out; some units may be missing");
             break;
         }
@@ -68,8 +67,7 @@ pub fn running_units() -> Vec<RunningUnit> {
     units.into_values().collect()
 }
 
-/// The unit that another name stands for: systemd keeps `mysql.service` as a link to `mariadb.service`, and
-/// tells of that one only.
+/// Resolves an alias such as `mysql.service` to `mariadb.service`, the name that systemd reports.
 pub fn behind_alias(unit: &str) -> Option<String> {
     let places = [
         "/etc/systemd/system",
@@ -78,7 +76,7 @@ pub fn behind_alias(unit: &str) -> Option<String> {
         "/usr/lib/systemd/system",
         "/lib/systemd/system",
     ];
-    // The first of that name counts; a link to elsewhere is a unit's own file, which lies there.
+    // The first match applies. A link out of these directories is a linked unit file, not an alias.
     let mut files = places.iter().map(|place| Path::new(place).join(unit));
     let file = files.find(|file| file.symlink_metadata().is_ok())?;
     let target = std::fs::read_link(file).ok()?;
@@ -92,7 +90,7 @@ pub fn behind_alias(unit: &str) -> Option<String> {
     (is_unit && name != unit).then(|| name.to_owned())
 }
 
-/// Whether this process is a service of this host's systemd, and may have it start others.
+/// Returns whether this process is a systemd service that may start other units.
 pub fn is_a_unit() -> bool {
     let may_ask = hale_host::systemd::is_booted() && rustix::process::geteuid().is_root();
     may_ask && unit_of(proc::own()).is_some()
@@ -103,7 +101,7 @@ fn listening() -> HashMap<u64, SocketAddr> {
     listeners.map(|e| (e.inode, e.local_address)).collect()
 }
 
-/// Returns the service that a process is in. A user's own manager is no service of the host.
+/// Returns the unit of a process, unless that is a user's service manager.
 pub(crate) fn unit_of(process: ProcessDir) -> Option<String> {
     let unit = process.unit().ok()?;
     unit.filter(|unit| !unit.starts_with("user@"))
@@ -112,7 +110,7 @@ pub(crate) fn unit_of(process: ProcessDir) -> Option<String> {
 pub(crate) fn program_of(process: ProcessDir) -> Option<String> {
     let exe = process.exe().ok()?;
     let name = exe.file_name()?.to_string_lossy().into_owned();
-    // So the kernel says it of a program that was replaced meanwhile.
+    // The kernel appends this suffix if the program was replaced.
     Some(name.strip_suffix(" (deleted)").unwrap_or(&name).to_owned())
 }
 
@@ -121,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_listens_is_found_by_its_socket() {
+    fn a_listening_socket_is_found() {
         let here = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = here.local_addr().unwrap();
         assert!(listening().values().any(|a| *a == address));

@@ -1,4 +1,4 @@
-//! What container runtimes and syslog daemons put around a program's lines.
+//! Removes the envelopes that container runtimes and syslog daemons put around a program's lines.
 
 use super::levels::syslog_level;
 use super::{Format, Options, Parsed, json, plain, postgres};

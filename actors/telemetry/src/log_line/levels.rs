@@ -38,7 +38,7 @@ pub(super) fn of_field(value: &str) -> Option<Level> {
     })
 }
 
-/// Returns the level of a syslog severity (RFC 5424 section 6.2.1), of which 0 is the gravest.
+/// Returns the level of a syslog severity (RFC 5424 section 6.2.1). 0 is the most severe.
 pub fn syslog_level(severity: u32) -> Level {
     match severity & 7 {
         0..=2 => Level::Critical,

@@ -115,12 +115,12 @@ fn stack_traces_and_details_continue_the_previous_line() {
 
 proptest! {
     #[test]
-    fn no_line_makes_it_panic(line in "\\PC{0,200}") {
+    fn arbitrary_lines_do_not_panic(line in "\\PC{0,200}") {
         let _ = parse(&line);
     }
 
     #[test]
-    fn nothing_that_looks_like_a_log_makes_it_panic(
+    fn log_like_lines_do_not_panic(
         line in "(<1>|\\[|\\{|E0212 )?(2026-02-12[ T]11:26:00|Feb 12 11:26:00)?[ :\\]\\[#*a-zäE=\"]{0,40}(: {0,2})[ -~]{0,20}"
     ) {
         let _ = parse(&line);

@@ -55,7 +55,7 @@ pub(super) struct Series {
     pub(super) streams: Vec<State>,
     pub(super) window: Option<Box<Distribution>>,
     evaluation: Evaluation,
-    /// Who has written to it since the last flush, and before.
+    /// The senders since the last flush, and before it.
     sender: Sender,
     contributions: Contributions,
 }

@@ -65,7 +65,7 @@ pub struct Request {
     pub body: Vec<u8>,
     /// Whether the sender connected from this host.
     pub is_local: bool,
-    /// Who sent it.
+    /// The sender.
     pub sender: Sender,
     /// The time of arrival.
     pub at: Timestamp,

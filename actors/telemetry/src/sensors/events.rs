@@ -4,7 +4,7 @@ use crate::template;
 use hale_model::{Event, EventKind, EventSource, Level, ServiceName, Timestamp};
 use std::error::Error as StdError;
 
-/// An event with its secrets masked and its template made.
+/// Creates an event with a redacted message and its template.
 pub(crate) fn event(
     at: Timestamp,
     kind: EventKind,
@@ -42,7 +42,7 @@ fn source_of(kind: EventKind) -> EventSource {
     }
 }
 
-/// An error with its causes, in one line.
+/// Formats an error and its causes as one line.
 pub(crate) fn chain(error: &dyn StdError) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

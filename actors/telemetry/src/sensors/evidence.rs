@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Weak};
 
-/// What sources know that explains trouble, kept for [`top::answer`].
+/// The data from which [`super::top`] ranks the consumers of a resource.
 #[derive(Debug, Default)]
 pub struct Evidence {
     /// The processes that use the most CPU.
     pub cpu: Mutex<Vec<Consumer>>,
     /// The processes that hold the most memory.
     pub memory: Mutex<Vec<Consumer>>,
-    /// Who holds connections, by server.
+    /// The clients of each database server.
     pub connections: Mutex<BTreeMap<String, Holders>>,
     /// Directories that are known to grow: configured ones, and the data of databases.
     pub directories: Mutex<BTreeMap<PathBuf, Option<ServiceName>>>,
@@ -37,10 +37,10 @@ impl Evidence {
     }
 }
 
-/// Who holds the connections of one database server.
+/// The clients of one database server.
 #[derive(Debug, Clone, Default)]
 pub struct Holders {
-    /// The service that the server is.
+    /// The server's service.
     pub service: Option<ServiceName>,
     /// Its clients, those with the most connections first.
     pub consumers: Vec<Consumer>,

@@ -15,12 +15,12 @@ impl<T> Drop for Task<T> {
     }
 }
 
-/// Locks; a panic elsewhere does not make what is behind the lock useless.
+/// Locks a mutex, ignoring poisoning.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs `read` where it may block. `None` if it panicked or the runtime ends.
+/// Runs `read` on a blocking thread. Returns `None` if it panics or the runtime shuts down.
 pub(crate) async fn blocking<T, R>(
     state: &Arc<Mutex<T>>,
     read: impl FnOnce(&mut T) -> R + Send + 'static,
@@ -36,7 +36,7 @@ where
         .ok()
 }
 
-/// The wall clock.
+/// Returns the wall-clock time.
 pub fn now() -> Timestamp {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)

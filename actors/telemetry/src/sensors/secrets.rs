@@ -1,7 +1,6 @@
 //! Reads the passwords of sources.
 
-/// A password from an environment variable or a file, read anew at each connection so that a
-/// rotated one is found.
+/// Reads a password from a variable or a file. Callers do not cache it, so that it can be rotated.
 pub(crate) fn password(
     env: Option<&str>,
     file: Option<&std::path::Path>,

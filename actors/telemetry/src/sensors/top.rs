@@ -1,4 +1,4 @@
-//! Answers who takes the most of what is short, from what the sensors know and from a walk.
+//! Finds the largest consumers of a resource, from the sensors' evidence or a directory walk.
 
 use super::walk::{Budget, walk};
 use super::{Evidence, Holders, lock};
@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Less than a decision waits for the answer: what was found by then is worth more than all of it too late.
+/// Shorter than the decision actor's timeout, because a partial result is better than a late one.
 const BUDGET: Budget = Budget {
     entries: 200_000,
     time: Duration::from_millis(1200),
 };
-/// Where things usually grow, looked at before the rest of a file system.
-const USUAL: [&str; 9] = [
+/// Directories that commonly grow. They are searched before the rest of a file system.
+const COMMON_DIRECTORIES: [&str; 9] = [
     "/var/log",
     "/tmp",
     "/var/tmp",
@@ -26,7 +26,7 @@ const USUAL: [&str; 9] = [
     "/home",
 ];
 
-/// The largest consumers, largest first. An unknown resource has none.
+/// Returns the largest consumers in descending order. An unknown resource has none.
 pub async fn answer(evidence: Arc<Evidence>, query: ConsumersQuery) -> Vec<Consumer> {
     let limit = query.limit.min(MAX_CONSUMERS);
     let first = |all: &[Consumer]| all.iter().take(limit).cloned().collect();
@@ -50,8 +50,8 @@ pub async fn answer(evidence: Arc<Evidence>, query: ConsumersQuery) -> Vec<Consu
 fn connections(evidence: &Evidence, query: &ConsumersQuery, limit: usize) -> Vec<Consumer> {
     let known = lock(&evidence.connections);
     let of = |service: Option<&ServiceName>| -> Vec<Consumer> {
-        let is_asked = |h: &&Holders| service.is_none() || h.service.as_ref() == service;
-        let servers = known.values().filter(is_asked);
+        let is_selected = |h: &&Holders| service.is_none() || h.service.as_ref() == service;
+        let servers = known.values().filter(is_selected);
         servers.flat_map(|h| h.consumers.clone()).collect()
     };
     let mut all = of(query.service.as_ref());
@@ -64,11 +64,11 @@ fn connections(evidence: &Evidence, query: &ConsumersQuery, limit: usize) -> Vec
     all
 }
 
-/// Where to look: directories known to grow come first, in case the budget ends early.
+/// Returns the directories to walk. Those known to grow come first, in case the budget runs out.
 fn roots(evidence: &Evidence, query: &ConsumersQuery) -> Vec<PathBuf> {
     let known = lock(&evidence.directories);
     let Some(within) = query.within.as_deref().map(Path::new) else {
-        // Nothing said where: of the service's own directories, or else of all that are known.
+        // Without a location, search the service's own directories, or else all known ones.
         let own = known
             .iter()
             .filter(|(_, s)| query.service.is_some() && **s == query.service);
@@ -79,7 +79,7 @@ fn roots(evidence: &Evidence, query: &ConsumersQuery) -> Vec<PathBuf> {
             own
         };
     };
-    let usual = USUAL.iter().map(PathBuf::from);
+    let usual = COMMON_DIRECTORIES.iter().map(PathBuf::from);
     let mut roots: Vec<PathBuf> = known.keys().cloned().chain(usual).collect();
     roots.retain(|path| path.starts_with(within) && same_file_system(path, within));
     roots.push(within.to_owned());
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connections_are_those_of_the_service_that_is_asked_for() {
+    async fn connections_are_those_of_the_queried_service() {
         let evidence = Arc::new(Evidence::default());
         for (service, n) in [("orders", 5.0), ("users", 9.0)] {
             let holders = Holders {
@@ -134,16 +134,19 @@ mod tests {
             };
             lock(&evidence.connections).insert(service.into(), holders);
         }
-        let ask = |service: &str| ConsumersQuery {
+        let query_for = |service: &str| ConsumersQuery {
             resource: "connections".into(),
             within: None,
             service: ServiceName::new(service).ok(),
             limit: 1,
         };
         assert_eq!(
-            answer(Arc::clone(&evidence), ask("orders")).await[0].amount,
+            answer(Arc::clone(&evidence), query_for("orders")).await[0].amount,
             5.0
         );
-        assert_eq!(answer(evidence, ask("elsewhere")).await[0].amount, 9.0);
+        assert_eq!(
+            answer(evidence, query_for("elsewhere")).await[0].amount,
+            9.0
+        );
     }
 }

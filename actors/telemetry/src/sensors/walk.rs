@@ -1,4 +1,4 @@
-//! A walk through a directory tree within a budget: what is in it, and where most of it lies.
+//! Measures the disk usage of a directory tree within a budget.
 
 use crate::consumers::Directory;
 use hale_host::path::{self, Last};
@@ -7,30 +7,30 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Directories deeper than this are counted to the one above at this depth.
+/// Deeper directories count toward their ancestor at this depth.
 const MAX_DEPTH: usize = 12;
-/// st_blocks counts units of 512 bytes, whatever the file system's own are.
+/// The unit of `st_blocks`, regardless of the file system's block size.
 const BLOCK_BYTES: u64 = 512;
 
-/// How much a walk may cost.
+/// The limits of a walk.
 #[derive(Debug, Clone, Copy)]
 pub struct Budget {
-    /// The most entries looked at.
+    /// The maximum number of entries.
     pub entries: usize,
-    /// The longest it may take.
+    /// The time limit.
     pub time: Duration,
 }
 
-/// What a walk saw.
+/// The result of a walk.
 #[derive(Debug, Default)]
 pub struct Walk {
-    /// Bytes that files take on the disk.
+    /// The disk usage of the files.
     pub bytes: u64,
-    /// Files.
+    /// The number of files.
     pub files: u64,
-    /// Each directory by itself.
+    /// Each directory, excluding its subdirectories.
     pub directories: Vec<Directory>,
-    /// Whether it saw everything.
+    /// Whether the walk finished within its budget.
     pub complete: bool,
 }
 
@@ -66,7 +66,7 @@ pub fn walk(roots: &[PathBuf], budget: Budget) -> Walk {
     out
 }
 
-/// Whether a cache or a store has spread its files over directories that are called `0` to `fff`: they are one.
+/// Returns whether directories are shards named `0` to `fff`, which count as one directory.
 fn are_shards(directories: &[PathBuf]) -> bool {
     let is_shard = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -86,7 +86,7 @@ impl Walk {
         self.directories.len() - 1
     }
 
-    /// Counts its files, and says which directories are in it.
+    /// Counts a directory's files, and returns its subdirectories.
     fn enter(&mut self, path: &Path, at: usize, device: u64, left: &mut usize) -> Vec<PathBuf> {
         let mut found = vec![];
         let Ok(entries) = path::resolve(path, Last::Enter).and_then(|found| found.entries()) else {
@@ -98,7 +98,7 @@ impl Walk {
                 return found;
             }
             *left -= 1;
-            // Of the entry itself, not of what a link points at.
+            // This does not follow links.
             let Ok(meta) = entry.metadata() else { continue };
             if meta.is_dir() {
                 if meta.dev() == device {
@@ -131,13 +131,13 @@ impl Walk {
 mod tests {
     use super::*;
 
-    const PLENTY: Budget = Budget {
+    const AMPLE_BUDGET: Budget = Budget {
         entries: 10_000,
         time: Duration::from_secs(10),
     };
 
     #[test]
-    fn a_cache_that_is_spread_over_many_directories_is_one() {
+    fn a_sharded_cache_counts_as_one_directory() {
         let root = tempfile::tempdir().unwrap();
         for shard in ["0/a", "7/3f", "e/b"] {
             let shard = root.path().join("cache").join(shard);
@@ -146,7 +146,7 @@ mod tests {
         }
         std::fs::create_dir(root.path().join("db")).unwrap();
         std::fs::write(root.path().join("db/table"), vec![1; 10_000]).unwrap();
-        let seen = walk(&[root.path().to_owned()], PLENTY);
+        let seen = walk(&[root.path().to_owned()], AMPLE_BUDGET);
         let files = |name: &str| {
             let mut all = seen.directories.iter();
             all.find(|d| d.path.ends_with(name)).map(|d| d.files)
@@ -158,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_finds_where_most_of_it_lies_and_follows_no_link() {
+    fn a_walk_finds_the_largest_directory_and_follows_no_link() {
         let root = tempfile::tempdir().unwrap();
         let deep = root.path().join("a/b/pg_wal");
         std::fs::create_dir_all(&deep).unwrap();
         std::fs::write(deep.join("0001"), vec![1; 300_000]).unwrap();
         std::fs::write(root.path().join("small"), vec![1; 10_000]).unwrap();
         std::os::unix::fs::symlink("/", root.path().join("loop")).unwrap();
-        let walked = walk(&[root.path().to_owned(), deep.clone()], PLENTY);
+        let walked = walk(&[root.path().to_owned(), deep.clone()], AMPLE_BUDGET);
         assert!(
             walked.complete && walked.bytes >= 310_000 && walked.files == 3,
             "{walked:?}"
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_stops_at_its_budget_and_says_so() {
+    fn a_walk_over_budget_is_incomplete() {
         let root = tempfile::tempdir().unwrap();
         for i in 0..50 {
             std::fs::write(root.path().join(i.to_string()), "x").unwrap();
@@ -185,7 +185,7 @@ mod tests {
             &[root.path().to_owned()],
             Budget {
                 entries: 10,
-                ..PLENTY
+                ..AMPLE_BUDGET
             },
         );
         assert!(!walked.complete && walked.files == 10);

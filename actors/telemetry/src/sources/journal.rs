@@ -1,4 +1,4 @@
-//! The systemd journal without I/O: the follower's configuration, and the meaning of an entry.
+//! The systemd journal: its configuration, and the attribution of its entries.
 
 mod entry;
 pub mod sensor;

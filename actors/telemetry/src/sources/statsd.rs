@@ -1,5 +1,5 @@
-//! StatsD datagrams become metrics, metrics become series: counters, gauges, timers, histograms,
-//! distributions and sets, with sample rates and DogStatsD's tags.
+//! Parses StatsD counters, gauges, timers, histograms, distributions and sets, with sample rates and
+//! DogStatsD's tags.
 
 mod aggregate;
 mod notices;
@@ -39,15 +39,14 @@ impl Source for Definition {
     }
 }
 
-/// The longest metric name, in bytes; [`hale_model::series::MAX_LABEL_BYTES`] less the group's
-/// and a statistic's name.
+/// The maximum length of a name. It leaves room in a label for the group and a statistic's suffix.
 pub const MAX_NAME_BYTES: usize = 200;
-/// The most tags of one metric.
+/// The maximum number of tags of one metric.
 pub const MAX_TAGS: usize = hale_model::series::MAX_LABELS;
-/// The most values in one line (`name:1:2:3|ms`).
+/// The maximum number of values in one line (`name:1:2:3|ms`).
 pub const MAX_VALUES: usize = 1_000;
 
-/// What a gauge's value with a sign means.
+/// The meaning of a signed gauge value.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Dialect {
@@ -60,7 +59,7 @@ pub enum Dialect {
     Dogstatsd,
 }
 
-/// What kind of metric a line tells of.
+/// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// `c`: adds to a total.
@@ -69,7 +68,7 @@ pub enum Kind {
     Gauge,
     /// `ms`, `h`, `d`: one of many values whose distribution matters.
     Distribution,
-    /// `s`: counts different values.
+    /// `s`: counts distinct values.
     Set,
 }
 
@@ -87,13 +86,13 @@ pub enum Value<'a> {
 /// One line of a datagram.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Metric<'a> {
-    /// Its name, with what no path can hold replaced by `_`.
+    /// Its name, with invalid characters replaced by `_`.
     pub name: String,
     /// Its kind.
     pub kind: Kind,
     /// Its values, at least one.
     pub values: Vec<Value<'a>>,
-    /// How many of the real events were sent: in `0.0 ..= 1.0`, not zero.
+    /// The sample rate: above 0 and at most 1.
     pub rate: f64,
     /// Its tags; a tag without a value has an empty one.
     pub tags: BTreeMap<String, String>,
@@ -101,10 +100,10 @@ pub struct Metric<'a> {
     pub is_dogstatsd: bool,
 }
 
-/// Why a line is no metric.
+/// The reason why a line is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Malformed {
-    /// It is no UTF-8.
+    /// It is not UTF-8.
     NotUtf8,
     /// It has no `:value`, or no name.
     NoValue,
@@ -112,7 +111,7 @@ pub enum Malformed {
     NoType,
     /// Its type is none of `c g ms h d s`.
     UnknownType,
-    /// A value is no finite number.
+    /// A value is not a finite number.
     BadValue,
     /// `@rate` is not within `0 < rate <= 1`.
     BadRate,
@@ -123,7 +122,7 @@ pub enum Malformed {
 }
 
 impl Malformed {
-    /// The reason it is counted under.
+    /// Returns the reason under which the drop is counted.
     pub fn reason(self) -> &'static str {
         match self {
             Self::NotUtf8 => "statsd_not_utf8",
@@ -138,7 +137,7 @@ impl Malformed {
     }
 }
 
-/// The metrics of a datagram, one a line; empty lines are left out.
+/// Parses each non-empty line of a datagram.
 pub fn datagram(bytes: &[u8]) -> impl Iterator<Item = Result<Metric<'_>, Malformed>> {
     lines(bytes).map(|line| parse(line?))
 }
@@ -151,10 +150,7 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = Result<&str, Malformed>> {
         .map(|line| std::str::from_utf8(line).map_err(|_| Malformed::NotUtf8))
 }
 
-/// One line: `name:value|type|@rate|#tag:value,tag`.
-///
-/// # Errors
-/// What is wrong with it.
+/// Parses `name:value|type|@rate|#tag:value,tag`.
 pub fn parse(line: &str) -> Result<Metric<'_>, Malformed> {
     let (name, rest) = line.split_once(':').ok_or(Malformed::NoValue)?;
     let mut fields = rest.split('|');
@@ -203,7 +199,7 @@ fn kind(text: &str) -> Result<Kind, Malformed> {
 }
 
 fn values(kind: Kind, text: &str) -> Result<Vec<Value<'_>>, Malformed> {
-    // A member of a set may hold a colon, and nothing in it is a number.
+    // A set's member is not a number, and may contain a colon.
     if kind == Kind::Set {
         return Ok(vec![Value::Member(text)]);
     }
@@ -246,7 +242,7 @@ fn is_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || "_-".contains(c)
 }
 
-/// A name as a path: letters, digits, `_`, `-` and single dots. `None` if nothing is left.
+/// Reduces a name to letters, digits, `_`, `-` and single dots. Returns `None` if nothing is left.
 fn clean(name: &str) -> Option<String> {
     let parts: Vec<String> = name
         .split('.')
@@ -267,7 +263,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_datagram_holds_several_metrics_and_its_bad_lines_do_not_spoil_the_good() {
+    fn a_malformed_line_does_not_affect_the_rest_of_its_datagram() {
         let bytes = b"api.hits:3|c|@0.1|#code:500,canary\nbroken\ntemp:-4|g\n\nusers:joe:x|s\r\nt:1:2.5|ms|c:abc|T165\n\xff:1|c";
         let all: Vec<_> = datagram(bytes).collect();
         assert_eq!(all.len(), 6);
@@ -309,12 +305,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_datagram_makes_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_datagrams_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             datagram(&bytes).for_each(drop);
         }
 
         #[test]
-        fn nothing_that_looks_like_statsd_makes_it_panic(line in "[a-zä. ]{0,5}:?[-+0-9e.:NaninfÄ]{0,6}\\|{0,2}(c|g|ms|s)?(\\|[@#a-z:,.0-9]{0,9}){0,3}") {
+        fn statsd_like_datagrams_do_not_panic(line in "[a-zä. ]{0,5}:?[-+0-9e.:NaninfÄ]{0,6}\\|{0,2}(c|g|ms|s)?(\\|[@#a-z:,.0-9]{0,9}){0,3}") {
             if let Ok(metric) = parse(&line) {
                 prop_assert!(!metric.name.is_empty() && !metric.values.is_empty());
                 prop_assert!(metric.rate > 0.0 && metric.rate <= 1.0);
@@ -322,7 +318,7 @@ mod tests {
         }
 
         #[test]
-        fn a_well_formed_line_is_understood(name in "[a-z][a-z0-9_.]{0,20}[a-z]", value in -1e9f64..1e9, tag in "[a-z]{1,5}") {
+        fn a_well_formed_line_is_parsed(name in "[a-z][a-z0-9_.]{0,20}[a-z]", value in -1e9f64..1e9, tag in "[a-z]{1,5}") {
             let line = format!("{name}:{value}|h|#{tag}:x");
             let metric = parse(&line).unwrap();
             prop_assert_eq!(metric.values, vec![Value::Number(value)]);

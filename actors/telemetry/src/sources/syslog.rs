@@ -1,4 +1,4 @@
-//! Syslog without I/O: the listener's configuration, TCP framing, and RFC 3164 and 5424 messages.
+//! Syslog: the listener, TCP framing, and RFC 3164 and 5424 messages.
 
 mod config;
 mod framing;

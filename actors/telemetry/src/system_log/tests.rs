@@ -102,11 +102,11 @@ fn a_line_that_arrives_in_two_ways_is_reported_once() {
     duplicates.remove_followed(&mut events, Timestamp::from_secs(1));
     assert_eq!(events, [report("disk is slow").remove(0), in_file]);
 
-    let last_words = from("shop.service", "exiting");
+    let final_lines = from("shop.service", "exiting");
     let mut queried = vec![from("shop.service", "ERROR: disk is slow")];
-    queried.push(last_words.clone());
+    queried.push(final_lines.clone());
     duplicates.remove_queried(&mut queried);
-    assert_eq!(queried, [last_words]);
+    assert_eq!(queried, [final_lines]);
 }
 
 #[test]

@@ -107,14 +107,14 @@ fn fault_of<'a>(requests: &[Request<'a>], has_unusual_errors: bool) -> Option<Fa
     // Requests that survived the failing calls for a while have since failed for another reason.
     let had_survived = calls_since.is_some_and(|calls| since.since(calls) > ONSET_TOLERANCE);
     let cause = common_cause(latest).filter(|_| !had_survived);
-    let shows_it = |request: &&&Request<'_>| match (&cause, &request.cause) {
+    let is_example = |request: &&&Request<'_>| match (&cause, &request.cause) {
         (Some(cause), other) => other.as_ref().is_some_and(|o| o.path[0] == cause.path[0]),
         (None, _) => true,
     };
     Some(Fault {
         since,
         is_tolerated,
-        examples: latest.iter().filter(shows_it).map(|r| r.span).collect(),
+        examples: latest.iter().filter(is_example).map(|r| r.span).collect(),
         cause,
     })
 }

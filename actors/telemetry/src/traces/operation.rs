@@ -26,8 +26,8 @@ const MIN_SLOWDOWN_S: f64 = 0.1;
 /// Without a usual duration, a span is slow from this many seconds.
 const DEFAULT_SLOW_S: f64 = 1.0;
 const LATENCY_GRAIN_S: f64 = 0.01;
-const SLOW_LASTS_S: u32 = 15;
-const TRAFFIC_LASTS_S: u32 = 120;
+const LATENCY_PERSISTENCE_S: u32 = 15;
+const TRAFFIC_PERSISTENCE_S: u32 = 120;
 
 /// A number of spans, and how many of them failed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -218,7 +218,7 @@ impl Operation {
             let spans = self.cycle.spans + cycles.map(|(_, tally)| tally.spans).sum::<f64>();
             let rate = spans / at.since(start).as_secs_f64();
             let rate = Sample::gauge(key("trace.requests_per_second"), rate);
-            push(rate.grained(1.0).lasting(TRAFFIC_LASTS_S));
+            push(rate.grained(1.0).lasting(TRAFFIC_PERSISTENCE_S));
         }
         if recent.spans > 0.0 {
             let percent = Sample::percent(key("trace.error_percent"), 100.0 * recent.error_share());
@@ -231,7 +231,11 @@ impl Operation {
         ] {
             if let Some(seconds) = self.durations.quantile(q) {
                 let latency = Sample::gauge(key(metric), seconds).harm(Harm::High);
-                push(latency.grained(LATENCY_GRAIN_S).lasting(SLOW_LASTS_S));
+                push(
+                    latency
+                        .grained(LATENCY_GRAIN_S)
+                        .lasting(LATENCY_PERSISTENCE_S),
+                );
             }
         }
     }

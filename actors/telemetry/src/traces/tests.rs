@@ -262,7 +262,7 @@ fn errors_are_followed_to_the_end_of_the_chain() {
 }
 
 #[test]
-fn latency_is_blamed_on_whoever_spends_the_time() {
+fn latency_is_blamed_on_the_service_that_spends_the_time() {
     let blamed = |millis| {
         let mut world = World::warm();
         world.send(5, &chain(millis, [false; 3]));
@@ -297,7 +297,7 @@ fn spans_of_the_default_kind_form_a_chain() {
 }
 
 #[test]
-fn a_caller_that_fails_by_itself_blames_nobody() {
+fn a_caller_that_fails_by_itself_blames_no_dependency() {
     const REJECTED: &[(&str, &str)] = &[("peer.service", "a"), ("http.status_code", "401")];
     let failed = part("shop", SERVER, 0, 5, true);
     let requests = [

@@ -1,5 +1,4 @@
-//! The actor as a node runs it: rounds, batches, questions, StatsD over UDP, and a database that
-//! hangs.
+//! The running actor: cycles, batches, queries, StatsD over UDP, and a database that hangs.
 
 use hale_model::port::port;
 use hale_model::{Batch, Consumer};
@@ -16,7 +15,7 @@ struct Node {
 }
 
 impl Node {
-    /// Starts the actor; the batches wait in a queue of one, so that nobody takes them by default.
+    /// Starts the actor. Its queue holds 1 batch, so delivery blocks until the test receives that.
     async fn start(config: Value) -> Self {
         let (to, batches) = mpsc::channel(1);
         let config: TelemetryConfig = serde_json::from_value(config).unwrap();
@@ -43,12 +42,12 @@ impl Node {
             .unwrap()
     }
 
-    /// Takes batches until one is as it should be.
-    async fn batch_with(&mut self, fine: impl Fn(&Batch) -> bool) -> Batch {
+    /// Receives batches until one satisfies the condition.
+    async fn batch_with(&mut self, is_wanted: impl Fn(&Batch) -> bool) -> Batch {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
             let batch = self.batch().await;
-            if fine(&batch) {
+            if is_wanted(&batch) {
                 return batch;
             }
             assert!(Instant::now() < deadline, "{:#}", batch.snapshot);
@@ -83,7 +82,7 @@ fn free_udp_port() -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_round_of_this_host_becomes_a_batch_and_a_snapshot() {
+async fn a_cycle_yields_a_batch_and_a_snapshot() {
     let mut node = Node::start(json!({
         "interval": "100ms",
         "host": "here",
@@ -152,7 +151,7 @@ async fn metrics_sent_over_udp_arrive_and_malformed_ones_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_that_hangs_never_delays_the_rest_and_is_told_when_it_gives_up() {
+async fn a_hung_database_does_not_delay_other_sensors_and_its_timeout_is_reported() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
     let mut node = Node::start(json!({
@@ -160,18 +159,15 @@ async fn a_database_that_hangs_never_delays_the_rest_and_is_told_when_it_gives_u
         "postgres": [{"host": "127.0.0.1", "port": port, "timeout": "1s"}],
     }))
     .await;
-    let mut before_it_gave_up = 0;
-    let told = node.batch().await;
-    let mut batch = told;
+    let mut before_timeout = 0;
+    let reported = node.batch().await;
+    let mut batch = reported;
     while batch.events.is_empty() {
-        before_it_gave_up += 1;
-        assert!(before_it_gave_up < 100, "it is never told");
+        before_timeout += 1;
+        assert!(before_timeout < 100, "the timeout is never reported");
         batch = node.batch().await;
     }
-    assert!(
-        before_it_gave_up >= 3,
-        "{before_it_gave_up} batches in a second"
-    );
+    assert!(before_timeout >= 3, "{before_timeout} batches in a second");
     assert_eq!(
         batch.events[0].message,
         "the database did not answer within 1s"
@@ -181,11 +177,10 @@ async fn a_database_that_hangs_never_delays_the_rest_and_is_told_when_it_gives_u
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rounds_are_skipped_and_counted_while_nobody_takes_the_batch() {
+async fn cycles_are_skipped_and_counted_while_delivery_is_blocked() {
     let mut node = Node::start(json!({"interval": "100ms"})).await;
     let deadline = Instant::now() + Duration::from_secs(20);
-    // Whoever takes a batch only now and then holds up the rounds, and no more than these wait:
-    // one in the queue, one at its door.
+    // A slow receiver blocks collection. At most 2 batches wait: 1 queued and 1 being sent.
     loop {
         tokio::time::sleep(Duration::from_millis(350)).await;
         node.batch().await;
@@ -199,7 +194,7 @@ async fn rounds_are_skipped_and_counted_while_nobody_takes_the_batch() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_takes_the_most_is_answered_beside_the_rounds() {
+async fn top_consumers_are_queried_during_collection() {
     let scratch = tempfile::tempdir().unwrap();
     std::fs::write(scratch.path().join("run.log"), vec![b'x'; 1 << 20]).unwrap();
     let path = scratch.path().to_string_lossy().into_owned();
@@ -208,7 +203,7 @@ async fn who_takes_the_most_is_answered_beside_the_rounds() {
     node.batch_with(|b| value(b, &series) >= Some(1e6)).await;
     let key = hale_model::SeriesKey::parse(&series).unwrap();
     let query = ConsumersQuery::for_series(&key, None).unwrap();
-    let ask = |query: ConsumersQuery| async {
+    let top = |query: ConsumersQuery| async {
         call_t!(
             node.actor,
             |reply| Message::TopConsumers(query, reply),
@@ -216,7 +211,7 @@ async fn who_takes_the_most_is_answered_beside_the_rounds() {
         )
         .unwrap()
     };
-    let disk: Vec<Consumer> = ask(query).await;
+    let disk: Vec<Consumer> = top(query).await;
     assert!(
         disk[0].text.starts_with("run.log 1.0 MB under "),
         "{disk:?}"
@@ -227,14 +222,14 @@ async fn who_takes_the_most_is_answered_beside_the_rounds() {
         service: None,
         limit: 3,
     };
-    // How many matter depends on what else runs on the machine.
-    let memory = ask(memory).await;
+    // The number of results depends on the host's other processes.
+    let memory = top(memory).await;
     assert!((1..=3).contains(&memory.len()), "{memory:?}");
     assert!(memory[0].amount >= memory[memory.len() - 1].amount);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_line_is_told_long_before_a_long_interval_ends() {
+async fn a_log_line_is_reported_before_a_long_interval_ends() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("app.log");
     std::fs::write(&path, "start\n").unwrap();
@@ -251,7 +246,7 @@ async fn a_log_line_is_told_long_before_a_long_interval_ends() {
 }
 
 #[tokio::test]
-async fn a_configuration_that_makes_no_sense_is_refused_with_what_to_write() {
+async fn an_invalid_configuration_is_refused_with_the_expected_value() {
     let config: TelemetryConfig = serde_json::from_value(json!({"interval": "1ms"})).unwrap();
     let arguments = Arguments {
         config,

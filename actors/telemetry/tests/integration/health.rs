@@ -32,24 +32,24 @@ fn up(found: &Found, check: &str) -> Option<f64> {
         .map(|s| s.value)
 }
 
-/// Answers each connection with the next of `answers`, then ends.
-fn server(answers: Vec<&'static [u8]>) -> (u16, JoinHandle<()>) {
+/// Serves one of `responses` per connection, and then exits.
+fn server(responses: Vec<&'static [u8]>) -> (u16, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let serve = move || {
-        for answer in answers {
+        for response in responses {
             let (mut stream, _) = listener.accept().unwrap();
             let mut request = [0; 512];
             let n = stream.read(&mut request).unwrap();
             assert!(request[..n].starts_with(b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1:"));
-            stream.write_all(answer).unwrap();
+            stream.write_all(response).unwrap();
         }
     };
     (port, std::thread::spawn(serve))
 }
 
 #[tokio::test]
-async fn an_http_check_judges_the_status_and_tells_after_two_failures() {
+async fn an_http_check_tests_the_status_and_reports_the_second_failure() {
     let (port, server) = server(vec![
         b"HTTP/1.1 200 OK\r\n\r\n",
         b"HTTP/1.1 503 Service Unavailable\r\n\r\n",
@@ -89,7 +89,7 @@ async fn an_http_check_judges_the_status_and_tells_after_two_failures() {
 }
 
 #[tokio::test]
-async fn a_service_that_accepts_and_never_answers_is_down_and_holds_up_no_other_check() {
+async fn a_hung_service_is_down_and_does_not_block_other_checks() {
     let hung = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = hung.local_addr().unwrap().port();
     let mut health = health(&format!(
@@ -110,15 +110,19 @@ async fn a_service_that_accepts_and_never_answers_is_down_and_holds_up_no_other_
 }
 
 #[tokio::test]
-async fn a_wait_that_outlasts_a_round_counts_as_two_failures() {
+async fn a_timeout_that_spans_two_cycles_counts_as_two_failures() {
     let hung = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = hung.local_addr().unwrap().port();
     let json = format!(
         r#"[{{"service": "hung", "http": "http://127.0.0.1:{port}/", "timeout": "200ms"}}]"#
     );
-    for (interval, told) in [(100, 1), (60_000, 0)] {
+    for (interval, events) in [(100, 1), (60_000, 0)] {
         let mut health = health_each(Duration::from_millis(interval), &json);
-        assert_eq!(read(&mut health).await.events.len(), told, "{interval} ms");
+        assert_eq!(
+            read(&mut health).await.events.len(),
+            events,
+            "{interval} ms"
+        );
     }
 }
 
@@ -146,7 +150,7 @@ async fn sockets_and_processes_are_checked() {
         [Some(1.0), Some(1.0), Some(0.0), Some(0.0)]
     );
     child.kill().unwrap();
-    // Dead and not yet waited for: a zombie.
+    // The process is a zombie until it is reaped.
     let why = |found: &Found| {
         found
             .events
@@ -170,7 +174,7 @@ async fn sockets_and_processes_are_checked() {
 }
 
 #[tokio::test]
-async fn a_check_with_an_interval_lets_rounds_go_by() {
+async fn a_check_with_an_interval_skips_cycles() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let mut health = health(&format!(

@@ -1,4 +1,4 @@
-//! Real log files: rotated, truncated, restarted upon, and full of what no log should hold.
+//! The log sensor on real files: rotation, truncation, restarts and malformed content.
 
 use hale_model::{ServiceName, SourceState, Timestamp};
 use hale_telemetry::config::{LimitsConfig, LogConfig};
@@ -33,14 +33,14 @@ impl Host {
         file.write_all(text).unwrap();
     }
 
-    /// Reads, and says that what was found was handed on. The messages with their counts.
+    /// Reads and commits. Returns the messages with their counts.
     async fn read(&mut self) -> Vec<(String, u64)> {
         let found = self.logs.read(Timestamp::from_secs(1)).await;
         self.logs.commit().await;
         messages(&found)
     }
 
-    /// The node goes down without a word and comes up again.
+    /// Simulates a crash and restart of the node.
     fn restart(&mut self, pattern: &str) {
         self.logs = follow(self.directory.path(), pattern, LimitsConfig::default());
     }
@@ -65,22 +65,22 @@ fn messages(found: &Found) -> Vec<(String, u64)> {
     all
 }
 
-fn said(all: &[(&str, u64)]) -> Vec<(String, u64)> {
+fn messages(all: &[(&str, u64)]) -> Vec<(String, u64)> {
     all.iter().map(|(m, n)| ((*m).to_owned(), *n)).collect()
 }
 
 #[tokio::test]
-async fn only_what_is_written_from_now_on_is_told() {
+async fn only_new_lines_are_reported() {
     let mut host = Host::new("app.log");
     host.write("app.log", b"ERROR: old\nERROR: ha");
-    assert_eq!(host.read().await, said(&[]));
+    assert_eq!(host.read().await, messages(&[]));
     host.write("app.log", b"lf\nERROR: new 1\nINFO: fine\nERROR: new 2\n");
-    assert_eq!(host.read().await, said(&[("half", 1), ("new 1", 2)]));
-    assert_eq!(host.read().await, said(&[]));
+    assert_eq!(host.read().await, messages(&[("half", 1), ("new 1", 2)]));
+    assert_eq!(host.read().await, messages(&[]));
 }
 
 #[tokio::test]
-async fn nothing_is_lost_or_told_twice_when_a_log_is_rotated() {
+async fn rotation_loses_and_repeats_no_line() {
     let mut host = Host::new("app.log*");
     host.write("app.log", b"start\n");
     host.read().await;
@@ -91,17 +91,17 @@ async fn nothing_is_lost_or_told_twice_when_a_log_is_rotated() {
     host.write("app.log", b"ERROR: first in the new file\n");
     assert_eq!(
         host.read().await,
-        said(&[
+        messages(&[
             ("before the rotation", 1),
             ("first in the new file", 1),
             ("late to the old file", 1)
         ])
     );
     host.write("app.log.1", b"ERROR: later still\n");
-    assert_eq!(host.read().await, said(&[("later still", 1)]));
+    assert_eq!(host.read().await, messages(&[("later still", 1)]));
     fs::remove_file(host.path("app.log.1")).unwrap();
     host.write("app.log", b"ERROR: and on\n");
-    assert_eq!(host.read().await, said(&[("and on", 1)]));
+    assert_eq!(host.read().await, messages(&[("and on", 1)]));
 }
 
 #[tokio::test]
@@ -115,7 +115,7 @@ async fn a_rotation_out_of_the_pattern_is_followed_to_its_end() {
         host.write("app.log", b"ERROR: new file\n");
         assert_eq!(
             host.read().await,
-            said(&[("new file", 1), ("old file", 1)]),
+            messages(&[("new file", 1), ("old file", 1)]),
             "{round}"
         );
     }
@@ -127,40 +127,43 @@ async fn a_truncated_log_is_read_from_its_beginning() {
     host.write("app.log", &b"a long line of the past\n".repeat(100));
     host.read().await;
     fs::write(host.path("app.log"), "ERROR: short\n").unwrap();
-    assert_eq!(host.read().await, said(&[("short", 1)]));
-    // Truncated and already longer than before: its first bytes tell.
+    assert_eq!(host.read().await, messages(&[("short", 1)]));
+    // The truncated file is already longer than before, so only its first bytes reveal that.
     fs::write(
         host.path("app.log"),
         format!("ERROR: longer\n{}", "x\n".repeat(5_000)),
     )
     .unwrap();
-    assert_eq!(host.read().await, said(&[("longer", 1)]));
+    assert_eq!(host.read().await, messages(&[("longer", 1)]));
 }
 
 #[tokio::test]
-async fn a_restarted_node_goes_on_where_it_was() {
+async fn a_restarted_node_resumes_at_its_position() {
     let mut host = Host::new("app.log");
     host.write("app.log", b"start\n");
     host.read().await;
     host.write("app.log", b"ERROR: one\nERROR: in the mid");
-    assert_eq!(host.read().await, said(&[("one", 1)]));
+    assert_eq!(host.read().await, messages(&[("one", 1)]));
     host.write("app.log", b"dle\nERROR: two\n");
     host.restart("app.log");
-    assert_eq!(host.read().await, said(&[("in the middle", 1), ("two", 1)]));
+    assert_eq!(
+        host.read().await,
+        messages(&[("in the middle", 1), ("two", 1)])
+    );
 }
 
 #[tokio::test]
-async fn lines_that_were_not_handed_on_are_told_again_after_a_crash() {
+async fn undelivered_lines_are_read_again_after_a_crash() {
     let mut host = Host::new("app.log");
     host.write("app.log", b"start\n");
     host.read().await;
     host.write("app.log", b"ERROR: one\n");
     assert_eq!(
         messages(&host.logs.read(Timestamp::from_secs(1)).await),
-        said(&[("one", 1)])
+        messages(&[("one", 1)])
     );
     host.restart("app.log");
-    assert_eq!(host.read().await, said(&[("one", 1)]));
+    assert_eq!(host.read().await, messages(&[("one", 1)]));
 }
 
 #[tokio::test]
@@ -172,7 +175,10 @@ async fn a_log_rotated_while_the_node_was_down_is_read_to_its_end_and_then_its_s
     fs::rename(host.path("app.log"), host.path("app.log.1")).unwrap();
     host.write("app.log", b"ERROR: successor\n");
     host.restart("app.log");
-    assert_eq!(host.read().await, said(&[("successor", 1), ("unseen", 1)]));
+    assert_eq!(
+        host.read().await,
+        messages(&[("successor", 1), ("unseen", 1)])
+    );
 }
 
 #[tokio::test]
@@ -182,22 +188,22 @@ async fn a_new_file_of_a_known_pattern_is_read_from_its_beginning_after_a_restar
     host.read().await;
     host.write("tuesday.log", b"ERROR: new day\n");
     host.restart("*.log");
-    assert_eq!(host.read().await, said(&[("new day", 1)]));
+    assert_eq!(host.read().await, messages(&[("new day", 1)]));
 }
 
 #[tokio::test]
-async fn spoilt_positions_are_no_reason_to_fail() {
+async fn a_corrupt_positions_file_is_ignored() {
     let mut host = Host::new("app.log");
     fs::write(host.path("positions.json"), b"\xff{not json").unwrap();
     host.write("app.log", b"ERROR: old\n");
     host.restart("app.log");
-    assert_eq!(host.read().await, said(&[]));
+    assert_eq!(host.read().await, messages(&[]));
     host.write("app.log", b"ERROR: new\n");
-    assert_eq!(host.read().await, said(&[("new", 1)]));
+    assert_eq!(host.read().await, messages(&[("new", 1)]));
 }
 
 #[tokio::test]
-async fn a_line_of_a_megabyte_and_invalid_utf8_are_told_cut_and_readable() {
+async fn a_huge_line_is_truncated_and_invalid_utf8_is_replaced() {
     let mut host = Host::new("app.log");
     host.write("app.log", b"start\n");
     host.read().await;
@@ -223,7 +229,7 @@ async fn a_line_of_a_megabyte_and_invalid_utf8_are_told_cut_and_readable() {
 }
 
 #[tokio::test]
-async fn a_log_that_runs_away_is_skipped_and_counted() {
+async fn an_excessive_backlog_is_skipped_and_counted() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("app.log");
     fs::write(&path, "start\n").unwrap();
@@ -247,16 +253,16 @@ async fn a_log_that_runs_away_is_skipped_and_counted() {
 }
 
 #[tokio::test]
-async fn files_over_the_limit_and_what_is_no_file_are_left_alone() {
+async fn special_files_and_files_over_the_limit_are_skipped() {
     let directory = tempfile::tempdir().unwrap();
     for i in 0..5 {
         fs::write(directory.path().join(format!("{i}.log")), "x\n").unwrap();
     }
-    // A FIFO would block whoever opens it.
-    let made = std::process::Command::new("mkfifo")
+    // Opening a FIFO would block.
+    let created = std::process::Command::new("mkfifo")
         .arg(directory.path().join("0.pipe.log"))
         .status();
-    assert!(made.is_ok_and(|s| s.success()));
+    assert!(created.is_ok_and(|s| s.success()));
     let limits = LimitsConfig {
         files: 3,
         ..LimitsConfig::default()
@@ -287,7 +293,7 @@ async fn copytruncate_repeats_no_line_and_loses_none() {
                 host.restart(pattern);
             }
             assert_eq!(host.read().await, expected, "{pattern} {restarts}");
-            assert_eq!(host.read().await, said(&[]));
+            assert_eq!(host.read().await, messages(&[]));
         }
     }
 }
@@ -299,9 +305,9 @@ async fn a_copy_that_is_seen_before_the_truncation_is_not_read() {
     host.read().await;
     fs::copy(host.path("app.log"), host.path("app-20260304.log")).unwrap();
     host.write("app-2.log", b"ERROR: another worker\n");
-    assert_eq!(host.read().await, said(&[("another worker", 1)]));
+    assert_eq!(host.read().await, messages(&[("another worker", 1)]));
     fs::write(host.path("app.log"), "").unwrap();
-    assert_eq!(host.read().await, said(&[]));
+    assert_eq!(host.read().await, messages(&[]));
 }
 
 #[tokio::test]
@@ -315,7 +321,7 @@ async fn a_writer_that_does_not_append_loses_no_line_to_the_hole() {
     writer
         .write_all_at(b"FATAL gone\n", (100 << 20) + 100)
         .unwrap();
-    assert_eq!(host.read().await, said(&[("gone", 1)]));
+    assert_eq!(host.read().await, messages(&[("gone", 1)]));
 }
 
 #[tokio::test]
@@ -327,7 +333,7 @@ async fn a_directory_stands_for_its_logs_but_not_for_links_or_other_files() {
     }
     std::os::unix::fs::symlink(host.path("orders.csv"), host.path("link.log")).unwrap();
     let expected = [("in app.log", 1), ("in error_log", 1)];
-    assert_eq!(host.read().await, said(&expected));
+    assert_eq!(host.read().await, messages(&expected));
 }
 
 #[tokio::test]
@@ -340,11 +346,11 @@ async fn a_file_without_the_configured_format_is_a_failing_source() {
     let config = serde_json::from_value(config).unwrap();
     host.logs = Logs::new(vec![config], LimitsConfig::default(), None);
     let found = host.logs.read(Timestamp::default()).await;
-    assert_eq!(messages(&found), said(&[("text", 1)]));
+    assert_eq!(messages(&found), messages(&[("text", 1)]));
     assert!(found.status[0].detail.contains("the format json"));
     let line = r#"{"log":"{\"level\":50,\"msg\":\"inner\"}\n","stream":"stdout","time":"t"}"#;
     host.write("app.log", format!("{line}\n").as_bytes());
     let found = host.logs.read(Timestamp::default()).await;
-    assert_eq!(messages(&found), said(&[("inner", 1)]));
+    assert_eq!(messages(&found), messages(&[("inner", 1)]));
     assert_eq!(found.status[0].state, SourceState::Working);
 }

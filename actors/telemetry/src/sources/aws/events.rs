@@ -131,7 +131,7 @@ fn health(event: &Value) -> Report<'_> {
     if resources.is_empty() {
         resources.insert("");
     }
-    // AWS sends each update with a new ID. Only a new date or the end is news.
+    // AWS sends each update with a new ID. Only a new date or the end makes it a new event.
     let arn = detail["eventArn"].as_str();
     let identity = arn.map(|arn| text(&format!("{is_closed} {start} {arn}")));
     Report {

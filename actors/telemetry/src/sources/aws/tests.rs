@@ -64,7 +64,7 @@ fn events_become_signals_on_their_instances() {
 }
 
 #[test]
-fn a_health_update_is_news_only_if_its_date_or_status_changes() {
+fn a_health_update_is_new_only_if_its_date_or_status_changes() {
     let key = |from, to| signals(&HEALTH.replace(from, to)).remove(0).key;
     let first = signals(HEALTH);
     assert_ne!(first[0].key, first[1].key);
@@ -255,6 +255,6 @@ async fn read_from_a_scripted_server() {
 }
 
 #[test]
-fn any_response_is_survived() {
+fn arbitrary_responses_are_handled() {
     hale_hostile::hold(&fuzz::PARSER);
 }

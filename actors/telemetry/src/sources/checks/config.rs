@@ -6,25 +6,24 @@ use hale_model::{ConfigDuration, ServiceName};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
-/// A program that checks something and speaks as monitoring plugins do: it exits with 0 if all is
-/// well, 1 for a warning, 2 if it is critical, 3 if it can't find out; its first line is for people,
-/// and what follows `|` are values.
+/// A monitoring plugin. It exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown). Its first
+/// line is a summary, and performance data follows a `|`.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckConfig {
-    /// What to call it; becomes the label `check`.
+    /// The value of the label `check`.
     pub name: String,
-    /// The service it is about.
+    /// The service that it checks.
     #[serde(default)]
     pub service: Option<ServiceName>,
     /// The program and its arguments.
     pub argv: Vec<String>,
-    /// How often it runs, and not more often than the host is read: if unset as often, but for at most once
-    /// a second and at least every ten. One that fails runs again a second later.
+    /// The time between runs, limited by how often sensors are read. The default is the collection
+    /// interval, clamped to between 1 s and 10 s. A failing check is repeated after 1 s.
     #[serde(default)]
     pub interval: Option<ConfigDuration>,
-    /// How long it may take.
-    #[serde(default = "five_seconds")]
+    /// The time limit of a run.
+    #[serde(default = "default_timeout")]
     pub timeout: ConfigDuration,
 }
 
@@ -38,12 +37,12 @@ pub(crate) fn validate(config: &TelemetryConfig) -> Result<(), Error> {
                 "a unique name for each check",
             ));
         }
-        own_check(i, check)?;
+        validate_check(i, check)?;
     }
     Ok(())
 }
 
-fn own_check(i: usize, check: &CheckConfig) -> Result<(), Error> {
+fn validate_check(i: usize, check: &CheckConfig) -> Result<(), Error> {
     let wrong = |field: &str, why: &str, expected: &str| {
         Err(Error::config(format!("checks[{i}].{field}"), why, expected))
     };
@@ -51,7 +50,7 @@ fn own_check(i: usize, check: &CheckConfig) -> Result<(), Error> {
     if check.name.is_empty() || check.name.len() > 100 {
         return wrong("name", "empty or longer than 100 bytes", "a short name");
     }
-    // A program's name alone is looked up where the system keeps its programs.
+    // A bare program name is looked up in the system's directories.
     let is_relative = program.contains('/') && !program.starts_with('/');
     if program.is_empty() || is_relative || check.argv.iter().any(|a| a.contains('\0')) {
         return wrong(
@@ -70,6 +69,6 @@ fn own_check(i: usize, check: &CheckConfig) -> Result<(), Error> {
     Ok(())
 }
 
-fn five_seconds() -> ConfigDuration {
+fn default_timeout() -> ConfigDuration {
     ConfigDuration::secs(5)
 }

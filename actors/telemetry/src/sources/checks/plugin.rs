@@ -1,33 +1,32 @@
-//! What a monitoring plugin says: a line for people and, behind a bar, performance data.
+//! Parses the output of a monitoring plugin: a summary, and performance data after a `|`.
 //!
-//! The format is that of the Monitoring Plugins Development Guidelines ("Plugin Output for Nagios"),
-//! with which most checks of the field are written: `DISK OK - free 40% | /=2643MB;5948;5958;0;5968`.
+//! The Monitoring Plugins Development Guidelines ("Plugin Output for Nagios") define the format:
+//! `DISK OK - free 40% | /=2643MB;5948;5958;0;5968`.
 
 use hale_model::{Bounds, Harm, SeriesKind};
 
-/// Values of one answer beyond these are left out.
+/// Further values of one run are dropped.
 const MAX_VALUES: usize = 50;
 const MAX_LABEL_BYTES: usize = 128;
 
-/// How a plugin says that it stands.
+/// The result of a plugin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
-    Fine,
+    Ok,
     Warning,
     Critical,
-    /// It could not find out.
     Unknown,
 }
 
 impl State {
-    /// By the exit code. A program that is no plugin says only that it failed: it ends with 1 and speaks of
-    /// no warning, or with a code that plugins don't have, as `curl --fail` does.
-    pub(crate) fn of(exit: Option<i32>, said: &str, is_silent: bool) -> Self {
-        let is_plugin = || said.contains('|') || said.to_ascii_lowercase().contains("warn");
+    /// Interprets an exit code. Other programs than plugins report only failure: they exit with 1
+    /// without mentioning a warning, or with a code that plugins do not use, as `curl --fail` does.
+    pub(crate) fn of(exit: Option<i32>, output: &str, is_silent: bool) -> Self {
+        let is_plugin = || output.contains('|') || output.to_ascii_lowercase().contains("warn");
         match exit {
-            Some(0) => Self::Fine,
+            Some(0) => Self::Ok,
             Some(1) if !is_silent && is_plugin() => Self::Warning,
-            // The last two mean that it could not be run, for whoever ran it.
+            // A shell or wrapper exits with the last 2 codes if it cannot run the program.
             Some(3 | 126 | 127) | None => Self::Unknown,
             Some(_) => Self::Critical,
         }
@@ -44,17 +43,17 @@ pub(crate) struct Value {
     pub(crate) harm: Harm,
 }
 
-/// Returns the line for people, the values, and the number of those that were left out.
+/// Returns the summary, the values, and the number of dropped values.
 pub(crate) fn parse(text: &str) -> (String, Vec<Value>, usize) {
     let mut lines = text.lines();
-    // Some draw a line before they speak.
-    let says = |line: &&str| line.chars().any(char::is_alphanumeric);
-    let first = lines.find(says).unwrap_or_default();
+    // Some programs print a separator line first.
+    let has_text = |line: &&str| line.chars().any(char::is_alphanumeric);
+    let first = lines.find(has_text).unwrap_or_default();
     let (line, mut data) = match first.split_once('|') {
         Some((line, data)) => (line, data.to_owned()),
         None => (first, String::new()),
     };
-    // Of a longer answer the second bar begins more values.
+    // In multi-line output, more values follow the second `|`.
     if let Some((_, more)) = lines.collect::<Vec<_>>().join(" ").split_once('|') {
         data.push(' ');
         data.push_str(more);
@@ -71,14 +70,13 @@ pub(crate) fn parse(text: &str) -> (String, Vec<Value>, usize) {
     (line.trim().to_owned(), values, dropped)
 }
 
-/// The line of a program's standard error that says what is wrong. Clients of databases say first what they
-/// were asked.
-pub(crate) fn complaint(text: &str) -> Option<&str> {
-    let complains = |line: &&str| {
+/// Returns the line of standard error with the error. Database clients echo the query first.
+pub(crate) fn error_line(text: &str) -> Option<&str> {
+    let is_error = |line: &&str| {
         let line = line.to_ascii_lowercase();
         line.contains("error") || line.contains("fatal")
     };
-    text.lines().find(complains).map(str::trim)
+    text.lines().find(is_error).map(str::trim)
 }
 
 /// Splits at spaces, except those in single quotes or around `=`.
@@ -139,8 +137,8 @@ fn value(item: &str) -> Option<Value> {
     })
 }
 
-/// Which way the trouble lies, by a range: `80` and `0:80` alert above, `20:` below, `10:80` on both
-/// sides. Without a range nothing is said to be trouble.
+/// Derives the unhealthy direction from a range: `80` and `0:80` alert above, `20:` below, and
+/// `10:80` on both sides. Without a range, neither direction is unhealthy.
 fn harm(range: &str) -> Harm {
     let range = range.trim();
     let is_number = |t: &str| t.parse::<f64>().is_ok();
@@ -159,24 +157,24 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_client_complains_after_its_question() {
-        let said = "--------------\nUPDATE orders SET n = 1\n--------------\n\n\
+    fn the_error_is_found_after_an_echoed_query() {
+        let output = "--------------\nUPDATE orders SET n = 1\n--------------\n\n\
                     ERROR 1205 (HY000) at line 1: Lock wait timeout exceeded\n";
-        assert!(complaint(said).is_some_and(|line| line.starts_with("ERROR 1205")));
-        assert_eq!(complaint("curl: (7) Failed to connect"), None);
+        assert!(error_line(output).is_some_and(|line| line.starts_with("ERROR 1205")));
+        assert_eq!(error_line("curl: (7) Failed to connect"), None);
     }
 
     #[test]
-    fn a_line_and_its_values() {
+    fn the_summary_and_the_values_are_parsed() {
         let (line, values, _) = parse(
             "DISK OK - free 40% | /=2643MB;5948;5958;0;5968 'my var'=40%;20:;10:\nmore\n| a=1c",
         );
         assert_eq!(line, "DISK OK - free 40%");
-        let told = values
+        let reported = values
             .iter()
             .map(|v| (v.label.as_str(), v.value, v.kind, v.harm));
         assert_eq!(
-            told.collect::<Vec<_>>(),
+            reported.collect::<Vec<_>>(),
             [
                 ("/", 2643.0, SeriesKind::Gauge, Harm::High),
                 ("my var", 40.0, SeriesKind::Gauge, Harm::Low),
@@ -201,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_value_is_left_out() {
+    fn invalid_values_are_skipped() {
         for bad in ["a", "a=", "=1", "a=U", "a=1e999", "| | |", "a=nan"] {
             assert_eq!(parse(&format!("OK|{bad}")).1, [], "{bad}");
         }

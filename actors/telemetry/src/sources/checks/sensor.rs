@@ -1,4 +1,4 @@
-//! The operator's own checks: programs that speak as monitoring plugins do.
+//! Runs the configured monitoring plugins concurrently.
 
 use super::plugin::{self, State};
 use crate::config::CheckConfig;
@@ -24,12 +24,12 @@ struct Check {
     due: Instant,
     /// Fails while the check cannot run or its result is unknown.
     status: Status,
-    /// It did not end in time when it last ran.
+    /// Whether the last run timed out.
     was_late: bool,
 }
 
 impl Checks {
-    /// The configured checks, on a host that is read at this interval.
+    /// Creates the sensor for the given collection interval.
     pub fn new(configs: &[CheckConfig], interval: Duration) -> Self {
         let usual = interval.clamp(MIN_DEFAULT_INTERVAL, MAX_DEFAULT_INTERVAL);
         let check = |config: &CheckConfig| Check {
@@ -52,20 +52,20 @@ impl Sensor for Checks {
             if now < check.due {
                 continue;
             }
-            // A little early rather than a round late.
+            // The margin keeps jitter from delaying the check by a whole cycle.
             check.due = now + check.interval.mul_f64(0.9);
             let (argv, timeout) = (check.config.argv.clone(), check.config.timeout.0);
             running.spawn(async move {
-                let began = Instant::now();
-                (i, program::run(&argv, timeout).await, began.elapsed())
+                let started_at = Instant::now();
+                (i, program::run(&argv, timeout).await, started_at.elapsed())
             });
         }
         let mut found = Found::default();
         while let Some(done) = running.join_next().await {
-            if let Ok((i, said, took)) = done
+            if let Ok((i, output, elapsed)) = done
                 && let Some(check) = self.0.get_mut(i)
             {
-                check.tell(at, said, took, &mut found);
+                check.report(at, output, elapsed, &mut found);
             }
         }
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
@@ -95,26 +95,26 @@ impl Sensor for Checks {
 }
 
 impl Check {
-    fn tell(
+    fn report(
         &mut self,
         at: Timestamp,
-        said: Result<program::ProgramOutput, String>,
-        took: Duration,
+        output: Result<program::ProgramOutput, String>,
+        elapsed: Duration,
         found: &mut Found,
     ) {
-        // Once the machine may be busy; who asks in vain again and again waits for something that hangs.
-        let is_late = said.is_err() && took >= self.config.timeout.0;
+        // One timeout may be due to a busy host. Repeated timeouts indicate a hang.
+        let is_late = output.is_err() && elapsed >= self.config.timeout.0;
         let was_late = std::mem::replace(&mut self.was_late, is_late);
-        let (state, (cause, line), values) = match said {
-            Ok(said) => {
-                let (line, values, dropped) = plugin::parse(&said.text);
+        let (state, (cause, line), values) = match output {
+            Ok(output) => {
+                let (line, values, dropped) = plugin::parse(&output.text);
                 found.drops.add("check_values", dropped as u64);
-                let complaint = plugin::complaint(&said.text).filter(|_| said.is_silent);
-                let line = complaint.map_or(line, str::to_owned);
-                let state = State::of(said.exit, &said.text, said.is_silent);
-                // A script that says what does not work mostly leaves it to its programs to say why.
-                let line = match said.last_error.as_str() {
-                    "" if line.is_empty() => silence(&self.config.argv, said.exit),
+                let error_line = plugin::error_line(&output.text).filter(|_| output.is_silent);
+                let line = error_line.map_or(line, str::to_owned);
+                let state = State::of(output.exit, &output.text, output.is_silent);
+                // A script usually prints what failed, and its commands print the cause.
+                let line = match output.last_error.as_str() {
+                    "" if line.is_empty() => describe_exit(&self.config.argv, output.exit),
                     "" => ("output", line),
                     why if line.contains(why) => ("output", line),
                     why => ("output", format!("{line} ({why})")),
@@ -125,16 +125,16 @@ impl Check {
             Err(why) => (State::Unknown, ("silent", why), vec![]),
         };
         let name = self.config.name.as_str();
-        // From its beginning, as the rounds are counted: else what takes a tenth of a second would miss the next.
-        let soon = (took * 4).max(MIN_DEFAULT_INTERVAL).min(self.interval);
-        let soon = soon.mul_f64(0.9).saturating_sub(took);
+        // Measure from the start, as cycles do. Otherwise a run of 100 ms would miss the next cycle.
+        let soon = (elapsed * 4).max(MIN_DEFAULT_INTERVAL).min(self.interval);
+        let soon = soon.mul_f64(0.9).saturating_sub(elapsed);
         let series = |metric: &str| SeriesKey::new(metric).with("check", name);
         let of = |sample: Sample| match &self.config.service {
             Some(service) => sample.of(service),
             None => sample,
         };
-        let took = Sample::gauge(series("check.seconds"), took.as_secs_f64());
-        found.samples.push(of(took.harm(Harm::High)));
+        let elapsed = Sample::gauge(series("check.seconds"), elapsed.as_secs_f64());
+        found.samples.push(of(elapsed.harm(Harm::High)));
         for v in values {
             let sample = Sample {
                 kind: v.kind,
@@ -143,12 +143,12 @@ impl Check {
             };
             found.samples.push(of(sample.harm(v.harm)));
         }
-        // So that its end is seen soon, and a longer work of its own is no burden.
+        // Repeat a failing check soon to detect recovery, but less often if it is expensive.
         if matches!(state, State::Warning | State::Critical) {
             self.due = Instant::now() + soon;
         }
         let (number, level) = match state {
-            State::Fine => (0.0, None),
+            State::Ok => (0.0, None),
             State::Warning => (1.0, Some(Level::Warning)),
             State::Critical => (2.0, Some(Level::Critical)),
             State::Unknown => {
@@ -181,7 +181,7 @@ impl Check {
 }
 
 /// Returns the cause and the text for the exit code of a silent program, such as `curl --silent`.
-fn silence(argv: &[String], exit: Option<i32>) -> (&'static str, String) {
+fn describe_exit(argv: &[String], exit: Option<i32>) -> (&'static str, String) {
     let runs = |program: &str| {
         argv.iter()
             .any(|word| word.rsplit('/').next() == Some(program))
@@ -258,23 +258,23 @@ mod tests {
     }
 
     #[test]
-    fn the_exit_code_speaks_for_who_is_silent() {
-        let said = |argv: &[&str], exit| {
+    fn the_exit_code_explains_a_failure_without_output() {
+        let output = |argv: &[&str], exit| {
             let argv: Vec<String> = argv.iter().map(|word| (*word).to_owned()).collect();
-            silence(&argv, exit).1
+            describe_exit(&argv, exit).1
         };
         assert_eq!(
-            said(&["/usr/bin/curl", "-sf", "x"], Some(7)),
+            output(&["/usr/bin/curl", "-sf", "x"], Some(7)),
             "connection refused"
         );
         assert_eq!(
-            said(&["timeout", "2", "shop-check"], Some(124)),
+            output(&["timeout", "2", "shop-check"], Some(124)),
             "timed out"
         );
         assert_eq!(
-            said(&["shop-check"], Some(7)),
+            output(&["shop-check"], Some(7)),
             "it says nothing and ends with 7"
         );
-        assert_eq!(said(&["shop-check"], None), "it says nothing");
+        assert_eq!(output(&["shop-check"], None), "it says nothing");
     }
 }

@@ -1,4 +1,4 @@
-//! The sizes of the directories that the configuration names.
+//! Measures the configured directories.
 
 use crate::config::DirectoryConfig;
 use crate::sensors::walk::{Budget, walk};
@@ -13,12 +13,11 @@ const BUDGET: Budget = Budget {
     time: Duration::from_secs(2),
 };
 
-/// A directory that grows by less has not changed: a block or a short log is no trouble.
+/// Less growth, such as a block or a short log, is noise.
 const MIN_GROWTH_BYTES: f64 = 4_194_304.0;
-/// The same in files.
 const MIN_GROWTH_FILES: f64 = 100.0;
-/// A walk that took a second is not done again for this many: at most 2 % of a core are spent.
-const REST: u32 = 50;
+/// The pause after a walk, as a multiple of its duration. This limits walks to 2% of a core.
+const PAUSE_FACTOR: u32 = 50;
 
 /// The watched directories.
 #[derive(Debug)]
@@ -30,12 +29,12 @@ pub struct Directories {
 struct Watched {
     config: DirectoryConfig,
     next: Option<Instant>,
-    /// The last sizes, told again while a large tree rests.
+    /// The last sizes, which are repeated during the pause.
     last: Option<(u64, u64)>,
 }
 
 impl Directories {
-    /// Watches these.
+    /// Creates the sensor.
     pub fn new(configs: &[DirectoryConfig]) -> Self {
         let watched = |config: &DirectoryConfig| Watched {
             config: config.clone(),
@@ -64,11 +63,11 @@ impl Sensor for Directories {
 
 impl Watched {
     fn read(&mut self, found: &mut Found) {
-        let began = Instant::now();
-        if self.next.is_none_or(|next| began >= next) {
+        let started_at = Instant::now();
+        if self.next.is_none_or(|next| started_at >= next) {
             let walked = walk(&[PathBuf::from(&self.config.path)], BUDGET);
-            self.next = Some(Instant::now() + began.elapsed() * REST);
-            // Half of a tree is no size.
+            self.next = Some(Instant::now() + started_at.elapsed() * PAUSE_FACTOR);
+            // A partial walk would understate the size.
             self.last = walked.complete.then_some((walked.bytes, walked.files));
             if !walked.complete {
                 found.drops.add("directory_too_large", 1);

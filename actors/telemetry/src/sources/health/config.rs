@@ -8,46 +8,45 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// A health check of a service. Exactly one of `http`, `tcp`, `unix` and `pid_file` says what is
-/// asked.
+/// A health check of a service. Its target is exactly one of `http`, `tcp`, `unix` and `pid_file`.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HealthConfig {
     /// The service.
     pub service: ServiceName,
-    /// What to call the check; `SERVICE-http`, `SERVICE-tcp`, … if unset.
+    /// The check's name. The default is `SERVICE-http`, `SERVICE-tcp` and so on.
     #[serde(default)]
     pub name: Option<String>,
-    /// `http://host:port/path`, or https: it must answer with the expected status.
+    /// An HTTP or HTTPS URL that must respond with the expected status.
     #[serde(default, alias = "url")]
     pub http: Option<String>,
     /// `host:port`: it must accept a connection.
     #[serde(default)]
     pub tcp: Option<String>,
-    /// What `tcp` is asked once it is connected; found by itself where the software is known.
+    /// The protocol with which `tcp` is probed. It is inferred if the software is known.
     #[serde(default)]
     pub speaks: Option<Protocol>,
     /// The path of a socket: it must accept a connection.
     #[serde(default)]
     pub unix: Option<PathBuf>,
-    /// A file with a process id: the process must be alive and no zombie.
+    /// A PID file, whose process must exist and must not be a zombie.
     #[serde(default)]
     pub pid_file: Option<PathBuf>,
     /// The service's unit, whose processes `pid_file` may name. It is not a configuration key.
     #[serde(skip)]
     pub unit: Option<String>,
-    /// The status that `http` must answer with; any of 200 to 399 if unset.
+    /// The expected HTTP status. The default is any from 200 to 399.
     #[serde(default)]
     pub expect_status: Option<u16>,
-    /// How often it asks; in each round if unset, and not more often.
+    /// The time between probes. The default and minimum is one cycle.
     #[serde(default)]
     pub interval: Option<ConfigDuration>,
-    /// How long it may take.
-    #[serde(default = "two_seconds")]
+    /// The time limit of a probe.
+    #[serde(default = "default_timeout")]
     pub timeout: ConfigDuration,
-    /// In how many rounds in a row it has to fail before that is told. One that waits in vain for longer
-    /// than a round fails in all that it takes.
-    #[serde(default = "two")]
+    /// The number of consecutive failed cycles before an event. A probe that spans several cycles
+    /// fails in each of them.
+    #[serde(default = "default_failures")]
     pub failures: u32,
 }
 
@@ -65,15 +64,15 @@ impl HealthConfig {
             unit: None,
             expect_status: None,
             interval: None,
-            timeout: two_seconds(),
-            failures: two(),
+            timeout: default_timeout(),
+            failures: default_failures(),
         }
     }
 
-    /// What the check asks; `i` is its place in the list, for the error.
+    /// Returns the probe. `i` is the check's index, for error messages.
     ///
     /// # Errors
-    /// If none or several of its targets are set, or the target makes no sense.
+    /// Fails unless exactly one target is set and valid.
     pub fn probe(&self, i: usize) -> Result<Probe, Error> {
         let at = |field: &str| format!("health[{i}].{field}");
         if self.timeout > ConfigDuration::secs(60)
@@ -105,7 +104,7 @@ impl HealthConfig {
         }
     }
 
-    /// The check's name, as its series and events carry it.
+    /// Returns the check's name in series and events.
     pub fn label(&self, probe: &Probe) -> String {
         match &self.name {
             Some(name) => name.clone(),
@@ -129,10 +128,10 @@ pub(crate) fn validate(config: &TelemetryConfig) -> Result<(), Error> {
     Ok(())
 }
 
-fn two_seconds() -> ConfigDuration {
+fn default_timeout() -> ConfigDuration {
     ConfigDuration::secs(2)
 }
 
-fn two() -> u32 {
+fn default_failures() -> u32 {
     2
 }

@@ -1,4 +1,4 @@
-//! Health checks of the host's services: HTTP, TCP, Unix sockets, processes.
+//! Runs the health checks concurrently.
 
 use crate::config::{HealthConfig, Probe};
 use crate::error::Error;
@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 
-/// Less of a difference, in seconds, is the machine and not the service.
+/// A smaller change in latency is noise from the host.
 const LATENCY_GRAIN_S: f64 = 0.005;
-/// For so many seconds a service has to be slow before that matters.
-const SLOW_LASTS_S: u32 = 15;
+/// High latency is anomalous only after this many seconds.
+const LATENCY_PERSISTENCE_S: u32 = 15;
 
 /// Returns the runtime of the checks. On the actors' threads, a check would measure Hale's own
 /// diagnoses as the service's latency, and the resulting incidents would cause more diagnoses.
@@ -43,22 +43,22 @@ struct Check {
     probe: Probe,
     expect_status: Option<u16>,
     timeout: Duration,
-    /// How often it asks.
+    /// The expected time between probes.
     interval: Duration,
-    /// How long it lets rounds go by.
+    /// The minimum time between probes.
     pause: Duration,
     due: Instant,
     /// When an extra cycle may repeat a check that passes.
     quick_due: Instant,
-    failures_to_tell: u32,
+    failure_threshold: u32,
     failures: u32,
 }
 
 impl Health {
-    /// The configured checks, which are read at this interval.
+    /// Creates a sensor that is read every `interval`.
     ///
     /// # Errors
-    /// If a check makes no sense.
+    /// Fails if a check is invalid.
     pub fn new(configs: &[HealthConfig], interval: Duration) -> Result<Self, Error> {
         let check = |(i, config): (usize, &HealthConfig)| {
             let probe = config.probe(i)?;
@@ -69,13 +69,13 @@ impl Health {
                 expect_status: config.expect_status,
                 timeout: config.timeout.0,
                 interval: config.interval.map_or(interval, |own| own.0.max(interval)),
-                // A little early rather than a round late.
+                // The margin keeps jitter from delaying the check by a whole cycle.
                 pause: config
                     .interval
                     .map_or(Duration::ZERO, |own| own.0.mul_f64(0.9)),
                 due: Instant::now(),
                 quick_due: Instant::now(),
-                failures_to_tell: config.failures.max(1),
+                failure_threshold: config.failures.max(1),
                 failures: 0,
             })
         };
@@ -101,10 +101,10 @@ impl Health {
         }
         let mut found = Found::default();
         while let Some(done) = running.join_next().await {
-            if let Ok((i, (result, took))) = done
+            if let Ok((i, (result, elapsed))) = done
                 && let Some(check) = self.checks.get_mut(i)
             {
-                check.tell(at, result, took, &mut found);
+                check.report(at, result, elapsed, &mut found);
             }
         }
         found.is_unconfirmed = self.checks.iter().any(Check::is_unconfirmed);
@@ -145,31 +145,30 @@ impl Sensor for Health {
 
 impl Check {
     fn is_unconfirmed(&self) -> bool {
-        (1..self.failures_to_tell).contains(&self.failures)
+        (1..self.failure_threshold).contains(&self.failures)
     }
 
     async fn run(&self) -> (Result<(), Failure>, Duration) {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let attempt = Attempt {
             expect_status: self.expect_status,
             timeout: self.timeout,
             reads_body: false,
         };
-        (self.probe.run(attempt).await, began.elapsed())
+        (self.probe.run(attempt).await, started_at.elapsed())
     }
 
-    /// In how many rounds a check that took so long has failed: those that it kept from asking
-    /// again count.
-    fn rounds_in(&self, took: Duration) -> u32 {
-        let rounds = took.as_millis() / self.interval.as_millis().max(1);
-        u32::try_from(rounds).unwrap_or(u32::MAX).max(1)
+    /// Returns the number of cycles that a probe has spanned, each of which counts as a failure.
+    fn cycles_in(&self, elapsed: Duration) -> u32 {
+        let cycles = elapsed.as_millis() / self.interval.as_millis().max(1);
+        u32::try_from(cycles).unwrap_or(u32::MAX).max(1)
     }
 
-    fn tell(
+    fn report(
         &mut self,
         at: Timestamp,
         result: Result<(), Failure>,
-        took: Duration,
+        elapsed: Duration,
         found: &mut Found,
     ) {
         let series = |name: &str| SeriesKey::new(name).with("check", self.label.as_str());
@@ -177,15 +176,15 @@ impl Check {
         let up = Sample::gauge(series("health.up"), up)
             .up_to(1.0)
             .harm(Harm::Low);
-        let latency = Sample::gauge(series("health.latency_seconds"), took.as_secs_f64())
+        let latency = Sample::gauge(series("health.latency_seconds"), elapsed.as_secs_f64())
             .harm(Harm::High)
             .grained(LATENCY_GRAIN_S);
-        // Who answers, only later than usual, may be busy for a moment.
-        let timed_out = took >= self.timeout;
+        // A service that responds slowly may only be busy for a moment.
+        let timed_out = elapsed >= self.timeout;
         let latency = match result {
-            Ok(()) => latency.lasting(SLOW_LASTS_S),
-            // It can't be worse.
-            Err(_) if timed_out => latency.up_to(took.as_secs_f64()),
+            Ok(()) => latency.lasting(LATENCY_PERSISTENCE_S),
+            // The timeout is the upper bound of the latency.
+            Err(_) if timed_out => latency.up_to(elapsed.as_secs_f64()),
             Err(_) => latency,
         };
         found
@@ -194,8 +193,8 @@ impl Check {
         match result {
             Ok(()) => self.failures = 0,
             Err(why) => {
-                self.failures = self.failures.saturating_add(self.rounds_in(took));
-                if self.failures >= self.failures_to_tell {
+                self.failures = self.failures.saturating_add(self.cycles_in(elapsed));
+                if self.failures >= self.failure_threshold {
                     let (label, service) = (self.label.as_str(), &self.service);
                     let message =
                         format!("health check {label} of {service} fails: {}", why.message);

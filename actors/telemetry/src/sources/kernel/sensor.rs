@@ -1,4 +1,4 @@
-//! The kernel's messages from /dev/kmsg: OOM kills, disk errors, hung tasks.
+//! Reads and classifies the kernel's messages.
 
 use crate::config::ServiceConfig;
 use crate::log_line::syslog_level;
@@ -9,9 +9,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::sync::{Arc, Mutex};
 
-/// The most records read in one round; the kernel keeps more than that only in a flood.
+/// The maximum number of records per cycle. Only a flood exceeds it.
 const MAX_RECORDS: usize = 1_000;
-/// What is told whatever level the kernel gave it.
+/// These messages are reported at any priority.
 const SEVERE_PHRASES: [&str; 9] = [
     "Out of memory",
     "out of memory",
@@ -32,7 +32,7 @@ pub struct Kernel {
 }
 
 impl Kernel {
-    /// Listens from now on. A host (or container) where /dev/kmsg may not be read tells nothing.
+    /// Starts at the end of the log. If that is unreadable, as in a container, there are no events.
     pub fn new(services: Vec<ServiceConfig>) -> Self {
         let log = hale_host::proc::kernel_log::open().inspect_err(
             |e| tracing::info!(error = %e, "kernel log is not readable; kernel events are disabled"),
@@ -57,15 +57,15 @@ impl Sensor for Kernel {
         }
         for (level, message) in lines.unwrap_or_default() {
             let service = victim(&message, &self.services);
-            let mut told = kernel_event(at, service, level, &message);
+            let mut new = kernel_event(at, service, level, &message);
             match found
                 .events
                 .iter_mut()
-                .find(|e| e.template == told.template && e.service == told.service)
+                .find(|e| e.template == new.template && e.service == new.service)
             {
                 Some(same) => same.count += 1,
                 None => {
-                    found.events.push(told);
+                    found.events.push(new);
                 }
             }
         }
@@ -111,7 +111,7 @@ fn oom_kill(message: &str) -> Option<(u32, &str)> {
     Some((pid.parse().ok()?, rest.split_once(')')?.0))
 }
 
-/// One record a read; EPIPE says that some were overwritten before we came.
+/// Reads the pending records. `EPIPE` means that some were overwritten before they were read.
 fn drain(log: &mut File) -> Vec<(Level, String)> {
     let mut out = Vec::new();
     let mut buffer = [0; 8_192];
@@ -130,7 +130,7 @@ fn drain(log: &mut File) -> Vec<(Level, String)> {
     out
 }
 
-/// `priority,sequence,microseconds,flags;message`, if it is the kernel's own and grave.
+/// Parses `priority,sequence,microseconds,flags;message`, and keeps only the kernel's own errors.
 pub(crate) fn record(text: &str) -> Option<(Level, String)> {
     let (head, message) = text.split_once(';')?;
     let priority: u32 = head.split(',').next()?.parse().ok()?;
@@ -149,7 +149,7 @@ pub(crate) fn record(text: &str) -> Option<(Level, String)> {
     (level >= Level::Error && !message.is_empty()).then(|| (level, message.to_owned()))
 }
 
-/// The service of a process that the OOM killer took: `Killed process 4711 (postgres)`.
+/// Returns the service of the OOM killer's victim: `Killed process 4711 (postgres)`.
 pub(crate) fn victim<'a>(message: &str, services: &'a [ServiceConfig]) -> Option<&'a ServiceName> {
     let (_, rest) = message.split_once("Killed process ")?;
     let (_, rest) = rest.split_once('(')?;
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_oom_kill_is_told_with_the_service_it_hit() {
+    fn an_oom_kill_is_attributed_to_its_service() {
         let text = "3,812,5140900,-;Out of memory: Killed process 4711 (postgres) total-vm:1kB\n SUBSYSTEM=x";
         let (level, message) = record(text).unwrap();
         assert_eq!(level, Level::Error);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_grave_or_not_the_kernels_is_left_out() {
+    fn minor_and_user_space_messages_are_ignored() {
         assert_eq!(record("6,1,2,-;eth0: renamed"), None);
         assert_eq!(record("11,1,2,-;systemd[1]: failed"), None);
         assert_eq!(record("garbage"), None);
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_host_without_kernel_messages_tells_nothing() {
+    async fn an_unreadable_kernel_log_yields_no_events() {
         let mut kernel = Kernel {
             log: Arc::new(Mutex::new(None)),
             services: Vec::new(),

@@ -240,6 +240,6 @@ fn bad_settings_and_files_are_named() {
 }
 
 #[test]
-fn any_response_is_survived() {
+fn arbitrary_responses_are_handled() {
     hale_hostile::hold(&fuzz::PARSER);
 }

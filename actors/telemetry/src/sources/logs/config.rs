@@ -14,7 +14,7 @@ pub struct LogConfig {
     /// The service that writes them.
     #[serde(default)]
     pub service: Option<ServiceName>,
-    /// Lines below this level are counted and not told.
+    /// Lines below this level are only counted.
     #[serde(default = "warning")]
     pub min_level: Level,
     /// Whether to read files from their beginning when they are first seen, not their end.

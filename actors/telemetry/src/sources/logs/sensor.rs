@@ -1,5 +1,4 @@
-//! Log files, followed by what they are (device and inode), not by what they are called: through
-//! rotation, truncation and restarts of this node.
+//! Follows log files by device and inode, across rotation, truncation and restarts of the node.
 
 mod find;
 mod positions;
@@ -21,9 +20,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use tail::Tail;
 
-/// Rounds for which a file that was renamed away or deleted is still read: whoever wrote it may
-/// have it open until it is told to open the new one.
-const FAREWELL_ROUNDS: u32 = 10;
+/// A renamed or deleted file is read for this many cycles, until its writer has reopened the log.
+const GRACE_CYCLES: u32 = 10;
 
 /// All followed files.
 #[derive(Debug)]
@@ -39,8 +37,8 @@ struct Follower {
     /// One for each of `configs`.
     status: Vec<Status>,
     tails: BTreeMap<FileId, Followed>,
-    /// Where to keep the positions, and what was kept there before this node started.
-    kept_in: Option<PathBuf>,
+    /// The file that stores the positions, and its contents when the sensor started.
+    positions_file: Option<PathBuf>,
     before: Positions,
     saved: Positions,
     started: bool,
@@ -52,7 +50,7 @@ struct Followed {
     /// The index of the file's configuration.
     config: usize,
     lines: Lines,
-    /// Rounds since it was last found under a configured path.
+    /// The number of cycles since a configured path last matched the file.
     gone: u32,
 }
 
@@ -64,10 +62,16 @@ impl Followed {
 }
 
 impl Logs {
-    /// Follows what `configs` name. Positions are kept in the file `kept_in`; without one, a
-    /// restarted node begins at the end of each file.
-    pub fn new(configs: Vec<LogConfig>, limits: LimitsConfig, kept_in: Option<PathBuf>) -> Self {
-        let before = kept_in.as_deref().map(Positions::load).unwrap_or_default();
+    /// Creates the sensor. Without a `positions_file`, a restart begins at the end of each log.
+    pub fn new(
+        configs: Vec<LogConfig>,
+        limits: LimitsConfig,
+        positions_file: Option<PathBuf>,
+    ) -> Self {
+        let before = positions_file
+            .as_deref()
+            .map(Positions::load)
+            .unwrap_or_default();
         let sink = Sink::new(&configs, &limits);
         let status = configs.iter().map(|c| Status::new("logs", &c.path));
         let follower = Follower {
@@ -76,7 +80,7 @@ impl Logs {
             limits,
             sink,
             tails: BTreeMap::new(),
-            kept_in,
+            positions_file,
             saved: before.clone(),
             before,
             started: false,
@@ -130,7 +134,7 @@ impl Follower {
                 failures[followed.config] = Some(failure);
             }
         }
-        self.bid_farewell(at);
+        self.close_removed(at);
         self.started = true;
         self.sink.flush(at, &mut found);
         for (i, (status, failure)) in self.status.iter_mut().zip(failures).enumerate() {
@@ -277,11 +281,11 @@ impl Follower {
         }
     }
 
-    /// Lets go of files that are gone for a while and say nothing more.
-    fn bid_farewell(&mut self, at: Timestamp) {
+    /// Closes the files that have been gone for a while and are fully read.
+    fn close_removed(&mut self, at: Timestamp) {
         let (sink, configs) = (&mut self.sink, &self.configs);
         self.tails.retain(|_, followed| {
-            let stays = followed.gone < FAREWELL_ROUNDS || !followed.tail.is_at_end();
+            let stays = followed.gone < GRACE_CYCLES || !followed.tail.is_at_end();
             if !stays {
                 let (config, lines) = (&configs[followed.config], &mut followed.lines);
                 followed
@@ -293,7 +297,9 @@ impl Follower {
     }
 
     fn commit(&mut self) {
-        let Some(path) = &self.kept_in else { return };
+        let Some(path) = &self.positions_file else {
+            return;
+        };
         let files = self
             .tails
             .iter()

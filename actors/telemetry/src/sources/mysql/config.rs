@@ -5,22 +5,22 @@ use crate::error::Error;
 use hale_model::{ConfigDuration, ServiceName};
 use serde::Deserialize;
 
-/// A MariaDB or MySQL server, asked by its own client program.
+/// A MariaDB or MySQL server, which is queried through its client program.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MysqlConfig {
-    /// What to call it where there are several; becomes the label `instance`.
+    /// The value of the label `instance`, which distinguishes several servers.
     pub name: Option<String>,
     /// The client program.
     pub client: String,
-    /// How it reaches the server and logs in: `["--defaults-file=/etc/hale/mysql.cnf"]`. By the usual socket as the
-    /// user that the node runs as, if unset.
+    /// The client's connection options, such as `["--defaults-file=/etc/hale/mysql.cnf"]`. By
+    /// default it uses the standard socket and the node's account.
     pub connect: Vec<String>,
-    /// The service it is.
+    /// The server's service.
     pub service: Option<ServiceName>,
-    /// How long it may take to answer.
+    /// The response timeout.
     pub timeout: ConfigDuration,
-    /// Whether it was found on the host, and nobody asked for it to be watched.
+    /// Whether discovery added this sensor.
     #[serde(skip)]
     pub is_found: bool,
     /// Whether this sensor, although it was found, must report that the server is down.

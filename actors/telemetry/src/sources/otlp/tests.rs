@@ -374,7 +374,7 @@ fn protobuf_and_json_decode_to_the_same_request() {
 }
 
 #[test]
-fn a_request_may_be_anything() {
+fn arbitrary_requests_are_handled() {
     let parser = crate::fuzz::PARSERS.iter().find(|p| p.name == "otlp");
     hale_hostile::hold(parser.unwrap());
 }

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct PostgresConfig {
-    /// What to call it where there are several; becomes the label `instance`.
+    /// The value of the label `instance`, which distinguishes several servers.
     pub name: Option<String>,
     /// `postgres://user@host:port/dbname`, instead of the single fields.
     pub url: Option<Secret>,
@@ -36,12 +36,11 @@ pub struct PostgresConfig {
     pub password_env: Option<String>,
     /// The file that holds the password.
     pub password_file: Option<PathBuf>,
-    /// The service it is.
+    /// The server's service.
     pub service: Option<ServiceName>,
-    /// How long it may take to answer.
+    /// The response timeout.
     pub timeout: ConfigDuration,
-    /// How long a query of an application may run before that is told. If unset, only what is longer
-    /// than usual is.
+    /// An application's query that runs longer causes an event. If unset, only the baseline applies.
     pub longest_query: Option<ConfigDuration>,
     /// Whether a node that runs as root connects as the owner of the socket, for peer authentication.
     pub peer: bool,

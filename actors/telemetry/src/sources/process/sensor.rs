@@ -1,9 +1,9 @@
-//! Processes: how many in which state, and who uses the most CPU and memory.
+//! Reads the process table, and attributes CPU and memory to names and services.
 
 use crate::config::{MAX_COMM_BYTES, ServiceConfig, kernel_name};
 use crate::consumers;
 use crate::discovery::running;
-use crate::sensors::{Evidence, Found, Sensor, WORK_LASTS_S, blocking, lock};
+use crate::sensors::{CPU_PERSISTENCE_S, Evidence, Found, Sensor, blocking, lock};
 use hale_host::belonging::{account_of, is_in_unit};
 use hale_host::proc;
 use hale_model::{Harm, Sample, SeriesKey, ServiceName, Timestamp};
@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// How many of the largest are told.
+/// The number of top consumers that are reported.
 const TOP: usize = 10;
-/// Names with series of their own at a time. A name that was once among the largest keeps its
-/// series for a while, so that its baseline has no gaps.
+/// The maximum number of names with their own series. A former top consumer keeps its series for a
+/// while, so that its baseline has no gaps.
 const MAX_NAMES: usize = 40;
-const KEPT_ROUNDS: u64 = 240;
-/// The most processes read in one round.
+const RETENTION_CYCLES: u64 = 240;
+/// The maximum number of processes read per cycle.
 const MAX_PROCESSES: usize = 50_000;
 /// A script's path is among this many of its interpreter's arguments.
 const MAX_SCRIPT_POSITION: usize = 4;
@@ -35,12 +35,10 @@ struct Table {
     ticks: HashMap<(i32, u64), u64>,
     read_at: Option<Instant>,
     names: BTreeMap<String, u64>,
-    round: u64,
+    cycle: u64,
     services: Vec<ServiceConfig>,
-    /// All CPUs together.
-    cpu_percent_most: f64,
-    /// All of the host's memory.
-    memory_bytes_most: f64,
+    max_cpu_percent: f64,
+    max_memory_bytes: f64,
 }
 
 #[derive(Debug, Clone)]
@@ -66,23 +64,23 @@ struct Census {
     zombie_parents: BTreeMap<i32, u64>,
     /// How many live processes have each name.
     names: HashMap<String, u64>,
-    /// Names of which a process was there in the round before.
+    /// The names of the processes that also existed in the previous cycle.
     old: HashSet<String>,
     processes: Vec<Process>,
 }
 
 impl Processes {
-    /// Begins to watch; `services` says whose processes are whose.
+    /// Takes the first reading. Processes are attributed to `services`.
     pub fn new(services: Vec<ServiceConfig>, evidence: Arc<Evidence>) -> Self {
         let mut table = Table {
             ticks: HashMap::new(),
             read_at: None,
             names: BTreeMap::new(),
-            round: 0,
+            cycle: 0,
             services,
-            cpu_percent_most: 100.0
+            max_cpu_percent: 100.0
                 * std::thread::available_parallelism().map_or(1.0, |n| n.get() as f64),
-            memory_bytes_most: proc::system::memory().map_or(0.0, |m| m.mem_total as f64),
+            max_memory_bytes: proc::system::memory().map_or(0.0, |m| m.mem_total as f64),
         };
         table.census();
         Self {
@@ -104,14 +102,14 @@ impl Sensor for Processes {
 
 impl Table {
     fn read(&mut self, evidence: &Evidence) -> Found {
-        self.round += 1;
+        self.cycle += 1;
         let census = self.census();
         let by_cpu = largest(&census.processes, |p| p.cpu_percent);
         let by_memory = largest(&census.processes, |p| p.memory_bytes);
-        *lock(&evidence.cpu) = that_matter(&by_cpu, |p| p.cpu_percent)
+        *lock(&evidence.cpu) = significant(&by_cpu, |p| p.cpu_percent)
             .map(|p| consumers::of_cpu(&p.name, p.pid, p.cpu_percent))
             .collect();
-        *lock(&evidence.memory) = that_matter(&by_memory, |p| p.memory_bytes)
+        *lock(&evidence.memory) = significant(&by_memory, |p| p.memory_bytes)
             .map(|p| consumers::of_memory(&p.name, p.pid, p.memory_bytes))
             .collect();
         let mut found = Found {
@@ -133,9 +131,9 @@ impl Table {
             ..Found::default()
         };
         self.remember(by_cpu.iter().chain(&by_memory).map(|p| p.name.as_str()));
-        self.tell_names(&census, &mut found.samples);
-        self.tell_services(&census, &mut found.samples);
-        tell_counts(&census, &mut found.samples);
+        self.report_names(&census, &mut found.samples);
+        self.report_services(&census, &mut found.samples);
+        report_counts(&census, &mut found.samples);
         found
     }
 
@@ -149,7 +147,7 @@ impl Table {
         let before = std::mem::take(&mut self.ticks);
         let pids = proc::list().unwrap_or_default().into_iter();
         for pid in pids.take(MAX_PROCESSES) {
-            // It may have ended since the directory was read.
+            // The process may have exited since it was listed.
             let Ok(stat) = proc::of(pid).stat() else {
                 continue;
             };
@@ -172,8 +170,7 @@ impl Table {
             if before.contains_key(&key) && !census.old.contains(&stat.name) {
                 census.old.insert(stat.name.clone());
             }
-            // A process first seen has used all of its time since the last round, or it is the
-            // first round and nothing is known.
+            // A new process has used all of its CPU time since the previous read, if there was one.
             let then =
                 before
                     .get(&key)
@@ -194,8 +191,8 @@ impl Table {
         census
     }
 
-    /// Returns the configured names that the kernel would cut to `comm` and that this process has. Its
-    /// program or script tells them apart, unless it has overwritten its arguments.
+    /// Returns the configured names that the kernel would cut to `comm` and that this process has.
+    /// Its program or script distinguishes them, unless it has overwritten its arguments.
     fn long_names(&self, pid: i32, comm: &str) -> BTreeSet<String> {
         let is_cut = |name: &&String| name.len() > MAX_COMM_BYTES && kernel_name(name) == comm;
         let configured = self.services.iter().flat_map(|service| &service.processes);
@@ -215,19 +212,19 @@ impl Table {
     }
 
     fn remember<'a>(&mut self, names: impl Iterator<Item = &'a str>) {
-        let oldest = self.round.saturating_sub(KEPT_ROUNDS);
+        let oldest = self.cycle.saturating_sub(RETENTION_CYCLES);
         self.names.retain(|_, seen| *seen >= oldest);
         for name in names {
             if let Some(seen) = self.names.get_mut(name) {
-                *seen = self.round;
+                *seen = self.cycle;
             } else if self.names.len() < MAX_NAMES {
-                self.names.insert(name.to_owned(), self.round);
+                self.names.insert(name.to_owned(), self.cycle);
             }
         }
     }
 
-    /// All processes of a name together; a name whose processes are gone is told as zero.
-    fn tell_names(&self, census: &Census, out: &mut Vec<Sample>) {
+    /// Reports the sum over the processes of each name, or 0 if they have all exited.
+    fn report_names(&self, census: &Census, out: &mut Vec<Sample>) {
         let mut sums: BTreeMap<&str, Sum> = self
             .names
             .keys()
@@ -249,26 +246,22 @@ impl Table {
         }
         for (name, sum) in sums {
             let service = self.service_of(name).or_else(|| self.service_running(&sum));
-            // What there is to take is the range: a process that wakes up is not a runaway.
-            let of = |metric: &str, value: f64, most: f64| {
+            // The range is the host's capacity, so that an idle process that wakes is not anomalous.
+            let of = |metric: &str, value: f64, max: f64| {
                 let series = SeriesKey::new(metric).with("name", name);
-                let sample = Sample::gauge(series, value).up_to(most.max(value));
-                owned(sample.harm(Harm::High), service)
+                let sample = Sample::gauge(series, value).up_to(max.max(value));
+                attributed(sample.harm(Harm::High), service)
             };
-            let cpu = of(
-                "process.cpu_percent",
-                sum.cpu_percent,
-                self.cpu_percent_most,
-            );
+            let cpu = of("process.cpu_percent", sum.cpu_percent, self.max_cpu_percent);
             out.push(Sample {
-                // What runs for longer may have worked unseen.
+                // An older process may have been busy before it had a series.
                 from_zero: !census.old.contains(name),
-                ..cpu.lasting(WORK_LASTS_S)
+                ..cpu.lasting(CPU_PERSISTENCE_S)
             });
             out.push(of(
                 "process.memory_bytes",
                 sum.memory_bytes,
-                self.memory_bytes_most,
+                self.max_memory_bytes,
             ));
         }
     }
@@ -296,7 +289,7 @@ impl Table {
         namesakes
     }
 
-    fn tell_services(&self, census: &Census, out: &mut Vec<Sample>) {
+    fn report_services(&self, census: &Census, out: &mut Vec<Sample>) {
         for service in self.services.iter().filter(|s| !s.processes.is_empty()) {
             let n: u64 = service
                 .processes
@@ -308,8 +301,8 @@ impl Table {
         }
     }
 
-    /// The service whose unit the largest process of a name is in, if that one is most of them: a `python3`
-    /// may be anybody's.
+    /// Returns the service whose unit runs the largest process of a name, if that process has most
+    /// of the name's memory. A name such as `python3` can belong to any service.
     fn service_running(&self, sum: &Sum) -> Option<&ServiceName> {
         let mut of_units = self.services.iter().filter(|s| s.unit.is_some()).peekable();
         of_units.peek()?;
@@ -325,19 +318,18 @@ impl Table {
     }
 }
 
-fn owned(sample: Sample, service: Option<&ServiceName>) -> Sample {
+fn attributed(sample: Sample, service: Option<&ServiceName>) -> Sample {
     match service {
         Some(service) => sample.of(service),
         None => sample,
     }
 }
 
-fn tell_counts(census: &Census, out: &mut Vec<Sample>) {
+fn report_counts(census: &Census, out: &mut Vec<Sample>) {
     let count = |state: &str| census.states.get(state).copied().unwrap_or(0) as f64;
     for state in ["running", "sleeping", "disk_sleep", "stopped", "zombie"] {
         let series = SeriesKey::new("process.count").with("state", state);
-        // How many there are is told with trouble; those that hang are trouble. Zombies have a
-        // series of their own.
+        // Only blocked processes indicate a fault. Zombies have a separate series.
         let harm = if state == "disk_sleep" {
             Harm::High
         } else {
@@ -355,7 +347,7 @@ fn tell_counts(census: &Census, out: &mut Vec<Sample>) {
     out.push(Sample::gauge(SeriesKey::new("process.zombies"), count("zombie")).harm(Harm::High));
 }
 
-/// proc(5): the idle threads of the kernel (`I`) sleep, traced ones are stopped.
+/// Names a state of proc(5). Idle kernel threads count as sleeping, and traced ones as stopped.
 fn state(letter: char) -> &'static str {
     match letter {
         'R' => "running",
@@ -372,10 +364,10 @@ fn largest(all: &[Process], by: impl Fn(&Process) -> f64) -> Vec<Process> {
     sorted.into_iter().take(TOP).cloned().collect()
 }
 
-/// Whoever takes less than a tenth of what the first takes has no part in a shortage.
-fn that_matter(sorted: &[Process], by: impl Fn(&Process) -> f64) -> impl Iterator<Item = &Process> {
-    let most = sorted.first().map_or(0.0, &by);
-    sorted.iter().take_while(move |p| by(p) * 10.0 >= most)
+/// Omits the processes that use less than 10% of what the largest uses.
+fn significant(sorted: &[Process], by: impl Fn(&Process) -> f64) -> impl Iterator<Item = &Process> {
+    let max = sorted.first().map_or(0.0, &by);
+    sorted.iter().take_while(move |p| by(p) * 10.0 >= max)
 }
 
 fn top(processes: &[Process]) -> Value {
@@ -445,7 +437,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn long_names_that_the_kernel_cuts_alike_are_told_apart() {
+    async fn long_names_with_the_same_kernel_name_are_distinguished() {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join("payment-gateway-worker");
         std::os::unix::fs::symlink("/bin/sleep", &program).unwrap();
@@ -471,13 +463,13 @@ mod tests {
     }
 
     #[test]
-    fn names_that_come_and_go_stay_within_their_limit() {
+    fn short_lived_names_stay_within_the_limit() {
         let evidence = Arc::new(Evidence::default());
         let processes = Processes::new(Vec::new(), evidence);
         let mut table = lock(&processes.table);
-        for round in 0..2_000u64 {
-            table.round = round;
-            let name = format!("job-{round}");
+        for cycle in 0..2_000u64 {
+            table.cycle = cycle;
+            let name = format!("job-{cycle}");
             table.remember([name.as_str(), "steady"].into_iter());
             assert!(table.names.len() <= MAX_NAMES);
             assert!(table.names.contains_key("steady"));

@@ -124,7 +124,7 @@ impl Families {
         self.declare_as(Sender::Trusted, family, family_type);
     }
 
-    /// Returns who declared a family's type.
+    /// Returns the sender that declared a family's type.
     pub(crate) fn sender(&self, family: &str) -> Sender {
         self.0.get(family).map_or(Sender::Trusted, |known| known.1)
     }

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RedisConfig {
-    /// What to call it where there are several; becomes the label `instance`.
+    /// The value of the label `instance`, which distinguishes several servers.
     pub name: Option<String>,
     /// `host:port`, the path of a socket, or a URL, which can contain a password.
     pub address: Secret,
@@ -34,9 +34,9 @@ pub struct RedisConfig {
     pub password_env: Option<String>,
     /// The file that holds the password.
     pub password_file: Option<PathBuf>,
-    /// The service it is.
+    /// The server's service.
     pub service: Option<ServiceName>,
-    /// How long it may take to answer.
+    /// The response timeout.
     pub timeout: ConfigDuration,
     /// Whether discovery added this sensor.
     #[serde(skip)]

@@ -1,4 +1,4 @@
-//! Metrics of one interval come together to samples of the group `custom`.
+//! Aggregates the metrics of one interval into samples of the group `custom`.
 
 use super::notices::{self, Notice};
 use super::{Dialect, Kind, Metric, Value};
@@ -10,22 +10,22 @@ use std::collections::hash_map::DefaultHasher;
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{Hash, Hasher};
 
-/// Values kept of one distribution in one interval; of more, every second, fourth, … is kept.
+/// The values kept per distribution and interval. Beyond it, every 2nd, 4th and so on is kept.
 const MAX_KEPT: usize = 1_024;
-/// Different members of a set told apart in one interval.
+/// The maximum number of distinct members of a set per interval.
 const MAX_MEMBERS: usize = 10_000;
-/// Rounds for which a silent counter or gauge is still told.
-const KEPT_ROUNDS: u64 = 120;
+/// The number of cycles for which a silent counter or gauge is still reported.
+const RETENTION_CYCLES: u64 = 120;
 
-/// The most kinds of events and service checks in one interval, and of checks without a result.
+/// The limit on distinct events and service checks per interval, and on checks without a result.
 const MAX_NOTICES: usize = 100;
 
-/// What was received, by series.
+/// The received metrics, by series.
 #[derive(Debug)]
 pub struct Aggregate {
     max: usize,
     series: BTreeMap<SeriesKey, Entry>,
-    round: u64,
+    cycle: u64,
     drops: Drops,
     malformed: u64,
     received: u64,
@@ -47,10 +47,10 @@ struct Entry {
 
 #[derive(Debug)]
 enum State {
-    /// A total since the node started, and whether it ever fell.
+    /// The total since the node started, and whether it has ever decreased.
     Counter {
         total: f64,
-        fell: bool,
+        has_decreased: bool,
     },
     Gauge(f64),
     Distribution(Distribution),
@@ -62,20 +62,20 @@ struct Distribution {
     kept: Vec<f64>,
     stride: u64,
     skipped: u64,
-    /// Of this interval, what was not sent because of its sample rate included.
+    /// The sum in this interval, corrected for the sample rate.
     sum: f64,
     weight: f64,
-    /// Since the node started.
+    /// The total since the node started.
     total: f64,
 }
 
 impl Aggregate {
-    /// An aggregate of at most `max` series.
+    /// Creates an aggregate of at most `max` series.
     pub fn new(max: usize) -> Self {
         Self {
             max,
             series: BTreeMap::new(),
-            round: 0,
+            cycle: 0,
             drops: Drops::default(),
             malformed: 0,
             received: 0,
@@ -85,7 +85,7 @@ impl Aggregate {
         }
     }
 
-    /// Sets what a gauge's value with a sign means.
+    /// Sets the meaning of a signed gauge value.
     #[must_use]
     pub fn with_dialect(self, dialect: Dialect) -> Self {
         Self { dialect, ..self }
@@ -113,7 +113,7 @@ impl Aggregate {
             Some((name, 3)) if self.unknown.len() < MAX_NOTICES => {
                 let mut message = hale_model::redact::text(&notice.message).into_owned();
                 crate::template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
-                self.unknown.insert(name.clone(), (message, self.round));
+                self.unknown.insert(name.clone(), (message, self.cycle));
             }
             Some((name, 0..3)) => drop(self.unknown.remove(name)),
             _ => {}
@@ -173,14 +173,14 @@ impl Aggregate {
             self.drops.add("statsd_series", 1);
             return;
         }
-        let round = self.round;
+        let cycle = self.cycle;
         let entry = self.series.entry(key).or_insert_with(|| Entry {
             state: State::new(metric.kind),
-            seen: round,
+            seen: cycle,
             has_risen: false,
             is_doubtful: None,
         });
-        entry.seen = round;
+        entry.seen = cycle;
         if !entry.state.is(metric.kind) {
             // The type of a name may change with a deployment: the newer wins.
             entry.state = State::new(metric.kind);
@@ -195,13 +195,13 @@ impl Aggregate {
                 Value::Change(number) if is_absolute => &Value::Number(*number),
                 value => value,
             };
-            let falls = matches!(value, Value::Change(_)) && !entry.has_risen;
-            entry.is_doubtful = Some(falls && entry.is_doubtful != Some(false));
+            let decreases = matches!(value, Value::Change(_)) && !entry.has_risen;
+            entry.is_doubtful = Some(decreases && entry.is_doubtful != Some(false));
             entry.state.take(value, metric.rate);
         }
     }
 
-    /// Ends an interval: its samples, and what was dropped in it.
+    /// Ends an interval, and returns its samples and drops.
     pub fn flush(&mut self) -> (Vec<Sample>, Drops) {
         let mut samples = vec![
             Sample::counter(
@@ -217,8 +217,8 @@ impl Aggregate {
         for (key, entry) in &mut self.series {
             entry.state.flush(key, &mut samples);
         }
-        self.round += 1;
-        let oldest = self.round.saturating_sub(KEPT_ROUNDS);
+        self.cycle += 1;
+        let oldest = self.cycle.saturating_sub(RETENTION_CYCLES);
         self.series.retain(|_, e| e.seen >= oldest);
         self.unknown.retain(|_, (_, seen)| *seen >= oldest);
         (samples, std::mem::take(&mut self.drops))
@@ -230,7 +230,7 @@ impl State {
         match kind {
             Kind::Counter => Self::Counter {
                 total: 0.0,
-                fell: false,
+                has_decreased: false,
             },
             Kind::Gauge => Self::Gauge(0.0),
             Kind::Distribution => Self::Distribution(Distribution::default()),
@@ -250,9 +250,15 @@ impl State {
 
     fn take(&mut self, value: &Value<'_>, rate: f64) {
         match (self, value) {
-            (Self::Counter { total, fell }, Value::Number(n)) => {
+            (
+                Self::Counter {
+                    total,
+                    has_decreased,
+                },
+                Value::Number(n),
+            ) => {
                 *total = finite(*total + n / rate);
-                *fell |= *n < 0.0;
+                *has_decreased |= *n < 0.0;
             }
             (Self::Gauge(now), Value::Number(n)) => *now = *n,
             (Self::Gauge(now), Value::Change(by)) => *now = finite(*now + by),
@@ -268,8 +274,11 @@ impl State {
 
     fn flush(&mut self, key: &SeriesKey, out: &mut Vec<Sample>) {
         match self {
-            // A counter that also falls is a level: its fall is no restart.
-            Self::Counter { total, fell: true } => out.push(sample(key, "", *total)),
+            // A counter that decreases is a gauge. The decrease is not a reset.
+            Self::Counter {
+                total,
+                has_decreased: true,
+            } => out.push(sample(key, "", *total)),
             Self::Counter { total, .. } => {
                 let s = Sample::counter(key.clone(), *total).harm(Harm::Both);
                 out.push(with_service(s));
@@ -337,7 +346,7 @@ impl Distribution {
     }
 }
 
-/// Sums of finite values may still overflow; a value that stays at the edge can be told.
+/// Clamps a sum that has overflowed, so that it can still be reported.
 fn finite(value: f64) -> f64 {
     value.clamp(f64::MIN, f64::MAX)
 }
@@ -351,7 +360,7 @@ fn sample(key: &SeriesKey, statistic: &str, value: f64) -> Sample {
     with_service(Sample::gauge(series, value))
 }
 
-/// The tag `service` says whose metric it is.
+/// Attributes a sample to the service in its `service` tag.
 fn with_service(sample: Sample) -> Sample {
     let service = sample.series.labels.get("service").map(String::as_str);
     match service.map(ServiceName::new) {
@@ -374,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_comes_together_as_it_should() {
+    fn every_metric_type_is_aggregated() {
         let mut a = Aggregate::new(100);
         a.datagram(
             b"hits:2|c|@0.5\nhits:1|c\ntemp:20|g\ntemp:-5|g\ntemp:+1|g\nu:a|s\nu:b|s\nu:a|s",
@@ -428,9 +437,9 @@ mod tests {
         a.datagram("_e{4,4}:a|é|lost|t:error|#service:shop\n_e{1,0}:b|\n_e{9,9}:c|d".as_bytes());
         a.datagram(b"_sc|db|2|#service:shop|m:a|b\n_sc|cache|3|m:no socket\n_sc|x|7");
         let events = a.take_events(Timestamp::from_secs(1));
-        let told: Vec<_> = events.iter().map(|e| (e.level, &*e.message)).collect();
+        let reported: Vec<_> = events.iter().map(|e| (e.level, &*e.message)).collect();
         assert_eq!(
-            told,
+            reported,
             [
                 (Level::Critical, "service check db fails: a|b"),
                 (Level::Error, "a|é: lost")
@@ -450,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_that_falls_is_a_gauge_from_then_on() {
+    fn a_counter_that_decreases_becomes_a_gauge() {
         let mut a = Aggregate::new(10);
         a.datagram(b"x:5|c");
         assert_eq!(a.flush().0[2].kind, SeriesKind::Counter);
@@ -463,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_names_is_bounded_and_silent_ones_make_room() {
+    fn a_flood_of_names_is_bounded_and_silent_ones_are_evicted() {
         let mut a = Aggregate::new(3);
         for i in 0..10 {
             a.datagram(format!("n{i}:1|c").as_bytes());
@@ -471,7 +480,7 @@ mod tests {
         let (samples, drops) = a.flush();
         assert_eq!(samples.len(), 2 + 3);
         assert_eq!(drops.by_reason().get("statsd_series"), Some(&7));
-        for _ in 0..=KEPT_ROUNDS {
+        for _ in 0..=RETENTION_CYCLES {
             a.flush();
         }
         a.datagram(b"new:1|c");
@@ -493,7 +502,7 @@ mod tests {
         }
 
         #[test]
-        fn no_stream_makes_it_panic_or_tell_what_is_not_finite(
+        fn arbitrary_streams_yield_only_finite_values(
             lines in proptest::collection::vec("[ab]:[-+]?[0-9]{1,3}(e308)?\\|(c|g|ms|s)(\\|@0\\.[0-9])?", 0..40),
         ) {
             let mut a = Aggregate::new(4);

@@ -1,4 +1,4 @@
-//! The StatsD socket: a task takes datagrams as they come, each round tells what came together.
+//! The StatsD socket. A task aggregates datagrams as they arrive, and each cycle reports them.
 
 use super::{Aggregate, Dialect};
 use crate::error::Error;
@@ -21,8 +21,7 @@ pub struct Statsd {
 }
 
 impl Statsd {
-    /// A listener on `address` for at most `max_series` series. It binds when it is first read,
-    /// and tries again each round while the address is taken.
+    /// Creates a listener. Each read tries to bind `address` until that succeeds.
     pub fn new(address: SocketAddr, max_series: usize, dialect: Dialect) -> Self {
         Self {
             address,
@@ -31,10 +30,7 @@ impl Statsd {
         }
     }
 
-    /// Starts listening, if it does not yet.
-    ///
-    /// # Errors
-    /// If the address can't be bound.
+    /// Binds the address, unless it is bound already.
     pub async fn listen(&mut self) -> Result<(), Error> {
         if self.task.as_ref().is_some_and(|t| !t.0.is_finished()) {
             return Ok(());
@@ -105,7 +101,7 @@ async fn receive(socket: UdpSocket, aggregate: Arc<Mutex<Aggregate>>) {
     loop {
         match socket.recv(&mut buffer).await {
             Ok(n) => lock(&aggregate).datagram(&buffer[..n]),
-            // An unconnected socket only fails if the host is in trouble; the next read binds anew.
+            // An unconnected socket fails only on a faulty host. The next read binds it again.
             Err(e) => {
                 tracing::warn!(error = %e, "StatsD socket failed; reopening");
                 return;

@@ -1,28 +1,27 @@
-//! Rates from counters: how fast a total has risen since it was last seen.
+//! Derives rates from counters.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// The last total of each counter, and when it was read. Counters that were not read in two
-/// rounds are forgotten, so that devices which come and go leave nothing behind.
+/// The last value and time of each counter. One that is not read for 2 cycles is forgotten, so that
+/// removed devices use no memory.
 #[derive(Debug, Default)]
 pub(super) struct Rates {
     last: HashMap<String, (f64, Duration, u64)>,
-    round: u64,
+    cycle: u64,
 }
 
 impl Rates {
-    /// Begins a round; what neither this nor the last one asked for is forgotten.
-    pub(super) fn next_round(&mut self) {
-        self.round += 1;
-        let keep = self.round.saturating_sub(2);
+    /// Starts a cycle, and forgets the counters that were not read in the previous one.
+    pub(super) fn next_cycle(&mut self) {
+        self.cycle += 1;
+        let keep = self.cycle.saturating_sub(2);
         self.last.retain(|_, (_, _, seen)| *seen >= keep);
     }
 
-    /// The rise per second since the counter was last read. `None` the first time, when no time
-    /// has passed, and when the counter fell (it was reset).
+    /// Returns the rate since the last read. There is none at first, in zero time or after a reset.
     pub(super) fn per_second(&mut self, counter: &str, total: f64, now: Duration) -> Option<f64> {
-        let entry = (total, now, self.round);
+        let entry = (total, now, self.cycle);
         let (before, then, _) = match self.last.get_mut(counter) {
             Some(last) => std::mem::replace(last, entry),
             None => {
@@ -40,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_needs_two_reads_and_a_counter_that_did_not_fall() {
+    fn a_rate_needs_two_reads_without_a_reset() {
         let mut rates = Rates::default();
         let at = Duration::from_secs;
         assert_eq!(rates.per_second("a", 10.0, at(1)), None);
@@ -51,11 +50,11 @@ mod tests {
     }
 
     #[test]
-    fn counters_of_devices_that_left_are_forgotten() {
+    fn counters_of_removed_devices_are_forgotten() {
         let mut rates = Rates::default();
         rates.per_second("gone", 1.0, Duration::ZERO);
         for _ in 0..4 {
-            rates.next_round();
+            rates.next_cycle();
         }
         assert!(rates.last.is_empty());
     }

@@ -1,11 +1,10 @@
-//! The one home of procfs, with `process.rs` and `mounts.rs`: CPU, memory, load, pressure, disk
-//! I/O, network and file descriptors from /proc.
+//! Converts the kernel's host-wide counters to samples.
 
 mod links;
 mod mounts;
 
 use super::rates::Rates;
-use crate::sensors::{Found, Hint, Sensor, WORK_LASTS_S, blocking};
+use crate::sensors::{CPU_PERSISTENCE_S, Found, Hint, Sensor, blocking};
 use hale_host::proc::system::{self, CpuTime, PressureRecord};
 use hale_host::proc::{self, sysctl};
 use hale_model::{Harm, Sample, SeriesKey, Timestamp};
@@ -14,37 +13,37 @@ use mounts::Mounts;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// /proc/diskstats counts sectors of 512 bytes, whatever the disk's own are.
+/// The kernel counts sectors of this size, regardless of the disk's own.
 const SECTOR_BYTES: f64 = 512.0;
-/// The most disks and the most interfaces that are told of, each.
+/// The maximum number of reported disks, and of reported interfaces.
 const MAX_DEVICES: usize = 64;
 
-/// The host's own figures.
+/// The sensor for the host's resources.
 #[derive(Debug)]
 pub struct System {
-    figures: Arc<Mutex<Figures>>,
+    counters: Arc<Mutex<Counters>>,
     mounts: Mounts,
     links: Links,
 }
 
 #[derive(Debug)]
-struct Figures {
+struct Counters {
     cpu: Option<CpuTime>,
     rates: Rates,
-    began: Instant,
+    started_at: Instant,
 }
 
 impl System {
-    /// Begins to watch: reads once, so that the first round already knows differences.
+    /// Takes a first reading, so that the first cycle has rates.
     pub fn new() -> Self {
-        let mut figures = Figures {
+        let mut counters = Counters {
             cpu: None,
             rates: Rates::default(),
-            began: Instant::now(),
+            started_at: Instant::now(),
         };
-        figures.read();
+        counters.read();
         Self {
-            figures: Arc::new(Mutex::new(figures)),
+            counters: Arc::new(Mutex::new(counters)),
             mounts: Mounts::default(),
             links: Links::default(),
         }
@@ -59,7 +58,7 @@ impl Sensor for System {
         found.samples.extend(links.samples);
         found.events.extend(links.events);
         found.is_unconfirmed = links.is_unconfirmed;
-        let samples = blocking(&self.figures, Figures::read).await;
+        let samples = blocking(&self.counters, Counters::read).await;
         found.samples.extend(samples.unwrap_or_default());
         found
     }
@@ -76,11 +75,11 @@ impl Default for System {
     }
 }
 
-impl Figures {
+impl Counters {
     fn read(&mut self) -> Vec<Sample> {
         let mut out = Vec::with_capacity(64);
-        let now = self.began.elapsed();
-        self.rates.next_round();
+        let now = self.started_at.elapsed();
+        self.rates.next_cycle();
         self.cpu(&mut out);
         memory(&mut out);
         connections_tracked(&mut out);
@@ -92,7 +91,7 @@ impl Figures {
         out
     }
 
-    /// Shares of the time since the last read, by mode. `user` holds guests' time already.
+    /// Reports each mode's share of the time since the last read. `user` includes guest time.
     fn cpu(&mut self, out: &mut Vec<Sample>) {
         let Ok(stats) = system::cpu() else {
             return;
@@ -123,7 +122,7 @@ impl Figures {
                 ("idle", t.idle),
             ]
         };
-        // iowait may fall by the kernel's own account; a fall is no time at all.
+        // The kernel's iowait counter can decrease, which counts as 0.
         let spent: Vec<(&str, u64)> = modes(&stats.total)
             .into_iter()
             .zip(modes(&before))
@@ -140,10 +139,10 @@ impl Figures {
             .filter(|(m, _)| !resting(m))
             .map(|(_, t)| t)
             .sum();
-        out.push(percent("cpu_percent", share(busy)).lasting(WORK_LASTS_S));
+        out.push(percent("cpu_percent", share(busy)).lasting(CPU_PERSISTENCE_S));
         for (mode, ticks) in spent.into_iter().filter(|(m, _)| *m != "idle") {
             let series = SeriesKey::new("system.cpu_mode_percent").with("mode", mode);
-            // Work of any kind is judged as `cpu_percent`; what is taken or waited for is trouble.
+            // `cpu_percent` covers work. Only stolen time and I/O waits are unhealthy by themselves.
             let harm = match mode {
                 "iowait" | "steal" => Harm::High,
                 _ => Harm::Neither,
@@ -175,7 +174,7 @@ impl Figures {
                 ("disk_write_bytes_per_second", written),
                 ("disk_operations_per_second", operations),
             ] {
-                // Throughput is work, not trouble: it is told with trouble, and makes none alone.
+                // Throughput is context for an incident, and never opens one.
                 out.extend(value.map(|v| Sample::gauge(series(name), v).harm(Harm::Neither)));
             }
             out.extend(
@@ -233,7 +232,7 @@ fn percent(name: &str, value: f64) -> Sample {
     Sample::percent(series(name), value)
 }
 
-/// Used is what is not available: what the kernel could give without swapping counts as free.
+/// Reports memory use. Memory that the kernel can reclaim without swapping counts as free.
 fn memory(out: &mut Vec<Sample>) {
     let Ok(m) = system::memory() else { return };
     let total = m.mem_total as f64;
@@ -258,8 +257,8 @@ fn memory(out: &mut Vec<Sample>) {
     ));
 }
 
-/// How full the kernel's table of connections is, where a firewall has one: when it is full, packets of
-/// new ones are dropped, and services look ill that are well.
+/// Reports the use of the connection tracking table. When it is full, the kernel drops new
+/// connections, and healthy services appear to fail.
 fn connections_tracked(out: &mut Vec<Sample>) {
     let read =
         |name| sysctl::number(&format!("net.netfilter.nf_conntrack_{name}")).map(|n| n as f64);
@@ -279,8 +278,7 @@ fn load(out: &mut Vec<Sample>) {
     }
 }
 
-/// Pressure stall information: the share of time in which some or all tasks waited. Kernels
-/// without it tell nothing.
+/// Reports pressure stall information, if the kernel has it.
 fn pressure(out: &mut Vec<Sample>) {
     let sample = |name: &str, record: PressureRecord| {
         percent(&format!("psi_{name}_avg10"), record.avg10.into())
@@ -315,11 +313,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn this_host_tells_of_itself() {
+    async fn this_host_reports_its_resources() {
         let mut system = System::new();
         // Some CPU time must pass between two reads; ticks are 10 ms.
-        let began = Instant::now();
-        while began.elapsed() < Duration::from_millis(60) {
+        let started_at = Instant::now();
+        while started_at.elapsed() < Duration::from_millis(60) {
             std::hint::spin_loop();
         }
         let found = system.read(Timestamp::from_secs(1)).await;

@@ -194,7 +194,7 @@ impl Units {
                 };
                 found.samples.push(share.of(service));
             }
-            if files.are_used_up() {
+            if files.are_exhausted() {
                 found
                     .events
                     .push(open_files_event(at, service, &unit, files));

@@ -55,7 +55,7 @@ pub(super) async fn run(config: &AwsConfig, url: &str, outbox: Outbox) {
 
 impl Queue<'_> {
     async fn poll(&mut self, wait: u32) -> Result<(), String> {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let request = json!({
             "QueueUrl": self.url,
             "MaxNumberOfMessages": MAX_MESSAGES,
@@ -76,7 +76,7 @@ impl Queue<'_> {
         }
         self.store().await;
         if messages.is_empty() {
-            sleep_until(began + MIN_EMPTY_POLL_INTERVAL).await;
+            sleep_until(started_at + MIN_EMPTY_POLL_INTERVAL).await;
         } else {
             self.undeleted = self.delete(messages).await.err();
             self.store().await;

@@ -1,5 +1,4 @@
-//! What a service has said to systemd's journal shortly before its trouble was told. It is asked for
-//! only then, so that a host in good health pays nothing for it.
+//! Queries the latest journal lines of a failing service. A healthy host runs no query.
 
 use crate::config::TelemetryConfig;
 use crate::log_line;
@@ -14,12 +13,12 @@ use tokio::task::JoinSet;
 
 /// The minimum period of the journal that is read.
 const MIN_LOOKBACK: Duration = Duration::from_secs(30);
-/// The trouble itself is told without it when it takes longer.
+/// After this time, the failure is reported without the lines.
 const TIMEOUT: Duration = Duration::from_millis(700);
 const MAX_LINES: usize = 50;
-/// So much of one service's words is told.
+/// The maximum number of error lines per service.
 const MAX_EVENTS: usize = 3;
-/// So many services are asked after at a time.
+/// The maximum number of concurrent queries.
 const MAX_SERVICES: usize = 4;
 
 /// The journal of this host's services.
@@ -27,54 +26,59 @@ const MAX_SERVICES: usize = 4;
 pub struct Journal {
     units: BTreeMap<ServiceName, String>,
     span: Duration,
-    /// When it was last asked after whom, and whether he had failed for good then.
-    asked: BTreeMap<(ServiceName, bool), Instant>,
+    /// The time of the last query, by service and by whether its unit had failed.
+    queried_at: BTreeMap<(ServiceName, bool), Instant>,
 }
 
 impl Journal {
-    /// For the services that have a unit and no log file that is followed.
+    /// Covers the services that have a unit but no followed log file.
     pub fn new(config: &TelemetryConfig) -> Self {
         let logs = config.named_logs().filter_map(|l| l.service.as_ref());
         let followed: BTreeSet<_> = logs.collect();
-        let is_there = config.systemd.unwrap_or_else(systemd::is_booted);
-        let services = config.services.iter().filter(|_| is_there);
+        let has_systemd = config.systemd.unwrap_or_else(systemd::is_booted);
+        let services = config.services.iter().filter(|_| has_systemd);
         let silent = services.filter(|s| !followed.contains(&s.name));
         Self {
             units: silent
                 .filter_map(|s| Some((s.name.clone(), s.unit.clone()?)))
                 .collect(),
             span: MIN_LOOKBACK.max(config.interval.0 * 2),
-            asked: BTreeMap::new(),
+            queried_at: BTreeMap::new(),
         }
     }
 
-    /// The last complaints of each service that these events tell trouble of.
-    pub async fn explain(&mut self, told: &[Event], at: Timestamp) -> Vec<Event> {
+    /// Returns the latest error lines of each service that the events report as failing.
+    pub async fn explain(&mut self, reported: &[Event], at: Timestamp) -> Vec<Event> {
         let mut running = JoinSet::new();
-        for (service, (unit, ended_badly)) in self.due(told) {
+        for (service, (unit, exited_with_error)) in self.due(reported) {
             // systemd's own messages about the unit are already known.
             let query = Query::latest(MAX_LINES)
                 .matching(&[&format!("_SYSTEMD_UNIT={unit}")])
                 .newest_first_within(self.span);
             running.spawn(async move {
                 let journal = hale_host::Journal::new(Runner::isolated().timeout(TIMEOUT));
-                (service, unit, ended_badly, journal.messages(&query).await)
+                (
+                    service,
+                    unit,
+                    exited_with_error,
+                    journal.messages(&query).await,
+                )
             });
         }
         let mut events = vec![];
         while let Some(done) = running.join_next().await {
             match done {
-                Ok((service, unit, ended_badly, Ok(messages))) => {
+                Ok((service, unit, exited_with_error, Ok(messages))) => {
                     let mut text: Vec<&str> = messages.lines().collect();
                     text.reverse();
                     let text = text.join("\n");
-                    let mut complaints = complaints(&text);
-                    if ended_badly {
-                        let words = last_words(&text, &complaints);
-                        complaints.extend(words);
+                    let mut errors = errors(&text);
+                    if exited_with_error {
+                        let words = final_lines(&text, &errors);
+                        errors.extend(words);
                     }
-                    let complaints = complaints.into_iter();
-                    events.extend(complaints.map(|(level, line)| {
+                    let errors = errors.into_iter();
+                    events.extend(errors.map(|(level, line)| {
                         event(at, EventKind::Log, Some(&service), level, line, &unit)
                     }));
                 }
@@ -87,54 +91,54 @@ impl Journal {
         events
     }
 
-    /// Whose words are wanted and were not read lately, with the unit and whether it has ended with an error.
-    fn due(&mut self, told: &[Event]) -> BTreeMap<ServiceName, (String, bool)> {
+    /// Returns the services to query, each with its unit and whether that exited with an error.
+    fn due(&mut self, reported: &[Event]) -> BTreeMap<ServiceName, (String, bool)> {
         let now = Instant::now();
-        self.asked
+        self.queried_at
             .retain(|_, at| now.duration_since(*at) < self.span);
-        let in_trouble = told.iter().filter(|e| {
-            let is_news = !matches!(e.source, EventSource::Log | EventSource::Kernel);
-            is_news && e.level >= Level::Warning
+        let failures = reported.iter().filter(|e| {
+            let is_relevant = !matches!(e.source, EventSource::Log | EventSource::Kernel);
+            is_relevant && e.level >= Level::Warning
         });
-        // Why a unit failed may be said after its service was missed.
-        let asks = in_trouble.filter_map(|e| {
+        // A unit may log the cause after its check has failed, so its failure is queried again.
+        let wanted = failures.filter_map(|e| {
             let has_failed = e.source == EventSource::Unit;
-            // Who was killed has no last words.
-            let ended_badly = has_failed && e.message.contains("exit-code");
-            Some(((e.service.clone()?, has_failed), ended_badly))
+            // A killed process logs no reason.
+            let exited_with_error = has_failed && e.message.contains("exit-code");
+            Some(((e.service.clone()?, has_failed), exited_with_error))
         });
         let mut due = BTreeMap::new();
-        for (ask, ended_badly) in asks {
-            if let Some(unit) = self.units.get(&ask.0)
+        for (key, exited_with_error) in wanted {
+            if let Some(unit) = self.units.get(&key.0)
                 && due.len() < MAX_SERVICES
-                && !self.asked.contains_key(&ask)
+                && !self.queried_at.contains_key(&key)
             {
-                due.entry(ask.0.clone())
-                    .and_modify(|(_, ended)| *ended |= ended_badly)
-                    .or_insert_with(|| (unit.clone(), ended_badly));
-                self.asked.insert(ask, now);
+                due.entry(key.0.clone())
+                    .and_modify(|(_, ended)| *ended |= exited_with_error)
+                    .or_insert_with(|| (unit.clone(), exited_with_error));
+                self.queried_at.insert(key, now);
             }
         }
         due
     }
 }
 
-/// The last lines that complain, each kind once, in their order; with them the last that names a cause.
-fn complaints(text: &str) -> Vec<(Level, &str)> {
+/// Returns the last distinct warnings and errors in order, including the last OS error.
+fn errors(text: &str) -> Vec<(Level, &str)> {
     let mut last: Vec<(Level, &str)> = vec![];
     for line in text.lines().rev() {
         let parsed = log_line::parse(line);
-        let says_nothing = line.starts_with("Traceback (most recent call last)");
-        if parsed.continues || parsed.level < Level::Warning || says_nothing {
+        let is_header = line.starts_with("Traceback (most recent call last)");
+        if parsed.continues || parsed.level < Level::Warning || is_header {
             continue;
         }
         let template = crate::template::template(line);
-        let is_news = last
+        let is_relevant = last
             .iter()
             .all(|(_, l)| crate::template::template(l) != template);
-        if is_news && last.len() < MAX_EVENTS {
+        if is_relevant && last.len() < MAX_EVENTS {
             last.push((parsed.level, line));
-        } else if is_news && is_os_error(line) {
+        } else if is_relevant && is_os_error(line) {
             last.pop();
             last.push((parsed.level, line));
         }
@@ -142,7 +146,7 @@ fn complaints(text: &str) -> Vec<(Level, &str)> {
             break;
         }
     }
-    // Not all call a cause a complaint.
+    // Some programs log an OS error without a level.
     if last.is_empty()
         && let Some(line) = text.lines().rev().find(|line| is_os_error(line))
     {
@@ -152,17 +156,14 @@ fn complaints(text: &str) -> Vec<(Level, &str)> {
     last
 }
 
-/// What a program said last before it ended with an error, after what it had complained of: not all call a
-/// complaint one.
-fn last_words<'a>(text: &'a str, complaints: &[(Level, &str)]) -> Vec<(Level, &'a str)> {
-    let after = complaints
-        .last()
-        .and_then(|(_, line)| text.rsplit_once(line));
+/// Returns the last lines after the errors. Some programs log why they exit without a level.
+fn final_lines<'a>(text: &'a str, errors: &[(Level, &str)]) -> Vec<(Level, &'a str)> {
+    let after = errors.last().and_then(|(_, line)| text.rsplit_once(line));
     let after = after.map_or(text, |(_, after)| after);
-    let says_something =
+    let has_content =
         |line: &&str| line.contains(char::is_alphabetic) && !log_line::parse(line).continues;
-    let said = after.lines().rev().filter(says_something);
-    let mut last: Vec<_> = said.take(2).map(|line| (Level::Warning, line)).collect();
+    let lines = after.lines().rev().filter(has_content);
+    let mut last: Vec<_> = lines.take(2).map(|line| (Level::Warning, line)).collect();
     last.reverse();
     last
 }
@@ -172,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_complaints_are_told_once_each() {
+    fn the_last_errors_are_reported_once_each() {
         let text = "listening on 8080\n\
             ERROR old\n\
             WARNING cache is cold\n\
@@ -180,9 +181,9 @@ mod tests {
             PermissionError: [Errno 13] Permission denied: '/srv/shop/1'\n\
             PermissionError: [Errno 13] Permission denied: '/srv/shop/2'\n\
             ERROR gave up\n";
-        let told: Vec<_> = complaints(text).into_iter().map(|(_, l)| l).collect();
+        let reported: Vec<_> = errors(text).into_iter().map(|(_, l)| l).collect();
         assert_eq!(
-            told,
+            reported,
             [
                 "WARNING cache is cold",
                 "PermissionError: [Errno 13] Permission denied: '/srv/shop/2'",
@@ -192,20 +193,23 @@ mod tests {
         let text = "[ERROR] InnoDB: Operating system error number 13: Permission denied\n\
             [ERROR] InnoDB: Cannot open datafile\n[ERROR] Plugin 'InnoDB' init failed\n\
             [ERROR] Unknown storage engine\n[ERROR] Aborting\n";
-        let told: Vec<_> = complaints(text).into_iter().map(|(_, l)| l).collect();
-        assert!(told.len() == MAX_EVENTS && told[0].ends_with("Permission denied"));
-        assert_eq!(told[2], "[ERROR] Aborting");
-        assert_eq!(complaints(""), []);
+        let reported: Vec<_> = errors(text).into_iter().map(|(_, l)| l).collect();
+        assert!(reported.len() == MAX_EVENTS && reported[0].ends_with("Permission denied"));
+        assert_eq!(reported[2], "[ERROR] Aborting");
+        assert_eq!(errors(""), []);
         let text = "begins\n\nrepository is in use by another\n\nit goes on tomorrow\n";
-        assert_eq!(complaints(text), []);
-        let words: Vec<_> = last_words(text, &[]).into_iter().map(|(_, l)| l).collect();
+        assert_eq!(errors(text), []);
+        let words: Vec<_> = final_lines(text, &[]).into_iter().map(|(_, l)| l).collect();
         assert_eq!(
             words,
             ["repository is in use by another", "it goes on tomorrow"]
         );
         let text = "begins\nERROR a client is gone\n-----\nshop.pid exists: another is running\n";
-        let (told, words) = (complaints(text), last_words(text, &complaints(text)));
-        assert_eq!((told[0].1, told.len()), ("ERROR a client is gone", 1));
+        let (reported, words) = (errors(text), final_lines(text, &errors(text)));
+        assert_eq!(
+            (reported[0].1, reported.len()),
+            ("ERROR a client is gone", 1)
+        );
         assert_eq!(
             words,
             [(Level::Warning, "shop.pid exists: another is running")]
@@ -213,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_in_trouble_is_asked_after_once_in_a_while() {
+    fn a_failing_service_is_queried_once_per_period() {
         let config = serde_json::json!({
             "systemd": true,
             "services": [
@@ -224,26 +228,32 @@ mod tests {
         });
         let config: TelemetryConfig = serde_json::from_value(config).unwrap();
         let mut journal = Journal::new(&config);
-        let told = |service: &str, kind: EventKind| {
+        let reported = |service: &str, kind: EventKind| {
             let service = ServiceName::new(service).unwrap();
             let at = Timestamp::from_secs(1);
             event(at, kind, Some(&service), Level::Error, "it fails", "x")
         };
         let is_due = |journal: &mut Journal, event: Event| !journal.due(&[event]).is_empty();
-        assert!(!is_due(&mut journal, told("shop", EventKind::Log)));
+        assert!(!is_due(&mut journal, reported("shop", EventKind::Log)));
         assert!(!is_due(
             &mut journal,
-            told("till", EventKind::HealthCheckFailed)
+            reported("till", EventKind::HealthCheckFailed)
         ));
         assert!(is_due(
             &mut journal,
-            told("shop", EventKind::HealthCheckFailed)
+            reported("shop", EventKind::HealthCheckFailed)
         ));
         assert!(!is_due(
             &mut journal,
-            told("shop", EventKind::HealthCheckFailed)
+            reported("shop", EventKind::HealthCheckFailed)
         ));
-        assert!(is_due(&mut journal, told("shop", EventKind::UnitFailed)));
-        assert!(!is_due(&mut journal, told("shop", EventKind::UnitFailed)));
+        assert!(is_due(
+            &mut journal,
+            reported("shop", EventKind::UnitFailed)
+        ));
+        assert!(!is_due(
+            &mut journal,
+            reported("shop", EventKind::UnitFailed)
+        ));
     }
 }

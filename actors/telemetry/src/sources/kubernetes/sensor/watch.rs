@@ -96,7 +96,7 @@ impl<'a> Watcher<'a> {
 
     pub(super) async fn run(&mut self) {
         loop {
-            let began = Instant::now();
+            let started_at = Instant::now();
             match self.attempt().await {
                 Ok(()) => {}
                 // A watch expires in normal operation; twice in a row is a failure.
@@ -107,7 +107,7 @@ impl<'a> Watcher<'a> {
                 }
             }
             self.flush().await;
-            sleep_until(began + MIN_WATCH_INTERVAL).await;
+            sleep_until(started_at + MIN_WATCH_INTERVAL).await;
         }
     }
 

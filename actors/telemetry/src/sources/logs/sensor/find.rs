@@ -1,4 +1,4 @@
-//! Which files a configured path names at the moment.
+//! Finds the files that a configured path matches.
 
 use crate::config::LogConfig;
 use hale_host::path::{self, Last};
@@ -8,9 +8,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Directory entries looked at for one pattern.
+/// The maximum number of directory entries examined per pattern.
 const MAX_ENTRIES: usize = 20_000;
-/// Rotated files that were compressed hold no lines any more.
+/// The extensions of compressed logs, which cannot be followed.
 const COMPRESSED: [&str; 4] = [".gz", ".xz", ".bz2", ".zst"];
 /// The names of the files in a `log_dir` that are followed.
 const LOG_NAMES: &str = "{*.log,*_log,*-log,*.err,*.out,*.jsonl,*.ndjson,*.log.json,*.log.txt,\
@@ -18,7 +18,7 @@ const LOG_NAMES: &str = "{*.log,*_log,*-log,*.err,*.out,*.jsonl,*.ndjson,*.log.j
 /// All services write here, so a `log_dir` of this name stands for the files named after its own.
 const SHARED_DIRECTORY: &str = "/var/log";
 
-/// What a file is, whatever it is called.
+/// The identity of a file, independent of its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct FileId {
     pub(super) device: u64,

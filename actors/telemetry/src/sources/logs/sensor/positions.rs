@@ -1,16 +1,16 @@
-//! Up to where each file's lines were handed on, kept over restarts in a small JSON file.
+//! Stores the offset of the last delivered line of each log across restarts, as JSON.
 
 use super::find::FileId;
 use crate::error::Error;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-/// The most bytes such a file may have; one position takes some 200.
+/// The maximum size of the file. One position takes about 200 bytes.
 const MAX_FILE_BYTES: u64 = 8 << 20;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Positions {
-    /// The configured patterns, to know a new file of an old pattern from an old file of a new one.
+    /// The configured patterns, which distinguish a new file from a newly configured one.
     patterns: Vec<String>,
     files: Vec<Position>,
 }
@@ -20,9 +20,9 @@ pub(super) struct Position {
     pub(super) path: String,
     pub(super) device: u64,
     pub(super) inode: u64,
-    /// Where the last whole line ended.
+    /// The end of the last complete line.
     pub(super) offset: u64,
-    /// The file's first bytes, to know it from another that got its inode.
+    /// The file's first bytes, which reveal a reused inode.
     pub(super) head: Vec<u8>,
 }
 
@@ -40,8 +40,7 @@ impl Positions {
         Self { patterns, files }
     }
 
-    /// What was kept. A file that is missing or spoilt is as good as none: the node begins at
-    /// the end of each log, and says so.
+    /// Loads the positions. A missing file yields none; so does a corrupt one, with a warning.
     pub(super) fn load(path: &Path) -> Self {
         let too_large = std::fs::metadata(path).is_ok_and(|m| m.len() > MAX_FILE_BYTES);
         let text = match std::fs::read(path) {
@@ -58,7 +57,7 @@ impl Positions {
         })
     }
 
-    /// Replaces the file at once, so that a crash leaves the old one or the new one.
+    /// Replaces the file atomically.
     pub(super) fn save(&self, path: &Path) -> Result<(), Error> {
         let write = || {
             let text = serde_json::to_vec(self).map_err(std::io::Error::other)?;

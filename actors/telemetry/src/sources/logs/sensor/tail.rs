@@ -1,4 +1,4 @@
-//! One file that grows: what was added since the last look, as lines.
+//! Reads the lines that are appended to one file.
 
 use super::find::{Candidate, FileId};
 use super::positions::Position;
@@ -11,20 +11,20 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-/// How many of its first bytes tell a file from another in its place.
+/// The number of leading bytes that distinguish a file from its replacement.
 const HEAD_BYTES: usize = 128;
 const CHUNK_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct Tail {
     file: File,
-    /// Where the file was when it was opened.
+    /// The path at which the file was opened.
     path: PathBuf,
     max_line: usize,
     offset: u64,
     splitter: Splitter,
     head: Vec<u8>,
-    /// Length and time of change when it was last looked at.
+    /// The length and modification time at the last read.
     seen: (u64, i64, i64),
 }
 
@@ -101,7 +101,7 @@ impl Tail {
         (!self.head.is_empty() && starts_with(&tail.file, &self.head)).then_some(tail)
     }
 
-    /// Gives each line that was added, at most as many bytes as one round may read.
+    /// Emits the appended lines, up to the byte limit of one cycle.
     pub(super) fn read(
         &mut self,
         limits: &LimitsConfig,
@@ -148,8 +148,7 @@ impl Tail {
         Ok(())
     }
 
-    /// A file that grows faster than it can be read would take ever more time: what is too old
-    /// is left out, and counted.
+    /// Skips and counts the oldest data of a file that grows faster than it can be read.
     fn skip_backlog(&mut self, length: u64, limits: &LimitsConfig, drops: &mut Drops) {
         if length.saturating_sub(self.offset) > limits.backlog_bytes {
             drops.add("log_backlog", 1);
@@ -158,14 +157,14 @@ impl Tail {
         }
     }
 
-    /// Whether all of it was read.
+    /// Returns whether the file is fully read.
     pub(super) fn is_at_end(&self) -> bool {
         self.file
             .metadata()
             .map_or(true, |m| m.len() <= self.offset)
     }
 
-    /// Ends the last line, though no newline came.
+    /// Emits the unterminated last line.
     pub(super) fn finish(&mut self, sink: &mut impl FnMut(&str)) {
         self.splitter.finish(sink);
     }
@@ -180,7 +179,7 @@ impl Tail {
         }
     }
 
-    /// Bytes before the offset don't change any more, unless the file is another.
+    /// Records the first bytes. Those before the offset change only if the file is replaced.
     fn remember_head(&mut self) {
         let want = usize::try_from(self.offset)
             .unwrap_or(HEAD_BYTES)
@@ -194,7 +193,7 @@ impl Tail {
     }
 }
 
-/// A file first met at its end may end within a line: that line is read when it is whole.
+/// Finds the end of the last complete line, so that a partial line is read once it is complete.
 fn end_of_last_line(file: &File, length: u64) -> u64 {
     let mut buffer = vec![0; CHUNK_BYTES];
     let from = length.saturating_sub(CHUNK_BYTES as u64);

@@ -1,6 +1,7 @@
-//! Network interfaces that were in use and were set down. Whoever is to do without one for good takes its
-//! address away as well, as `ifdown` does; `ip link set down` leaves it there. And the routes that went with
-//! one: the kernel forgets those over a gateway, and does not put them back when the link is up again.
+//! Detects interfaces that were set down while in use, and the routes that were lost with them.
+//!
+//! A permanent shutdown, as by `ifdown`, also removes the address; `ip link set down` keeps it. The
+//! kernel removes a link's gateway routes, and does not restore them when the link comes back.
 
 use crate::sensors::{Found, event, program};
 use hale_host::proc::links::{self, LinkState, RouteEntry};
@@ -9,64 +10,62 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-/// A link that was up for so many looks was in use.
+/// A link counts as in use after it was up for this many polls.
 const MIN_UP_POLLS: u32 = 3;
-/// Whoever configures a link anew sets it down for a moment.
+/// Reconfiguring a link sets it down briefly.
 const MAX_DOWN_POLLS: u32 = 2;
-/// Its address is looked for again after so many looks.
-const ADDRESS_EVERY: u32 = 10;
+/// The number of polls between 2 checks of a down link's address.
+const ADDRESS_POLLS: u32 = 10;
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// So many lost routes are told of.
+/// The maximum number of routes tracked per link.
 const MAX_ROUTES: usize = 32;
-/// So many routes that did not come back are ever told of: as many as a playbook is shown.
+/// The maximum number of series for missing routes, which is as many as a playbook receives.
 const MAX_MISSED: usize = 20;
-/// A route that nobody has missed for so many looks is not missed.
-const MISSED_FOR: u32 = 600;
+/// A missing route is forgotten after this many polls.
+const MAX_MISSING_POLLS: u32 = 600;
 
-/// The host's links.
 #[derive(Debug, Default)]
 pub(super) struct Links {
     by_name: BTreeMap<String, Link>,
-    /// The routes that were ever told as missed: of those that are back that is told.
-    told: BTreeSet<SeriesKey>,
+    /// The routes that were ever reported as missing. Their series drop to 0 when they return.
+    reported: BTreeSet<SeriesKey>,
 }
 
-/// A link as it was seen.
+/// The observed history of a link.
 #[derive(Debug, Default, Clone)]
 struct Link {
     ups: u32,
     downs: u32,
     routes: BTreeSet<Route>,
     has_address: bool,
-    /// How often its carrier has come or gone.
+    /// The number of carrier changes.
     changes: u64,
-    /// Routes that did not come back with it, and for how many looks.
+    /// The routes that did not return with the link, and the number of polls since.
     lost: BTreeMap<Route, u32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Route {
     destination: String,
-    /// None where its hosts are on the link itself.
+    /// `None` for a directly connected network.
     gateway: Option<Ipv4Addr>,
 }
 
 impl Links {
-    /// Looks at the links of this host.
     pub(super) async fn read(&mut self, at: Timestamp) -> Found {
         let states = links::states().unwrap_or_default();
         let down = self.follow(&states, &links::routes().unwrap_or_default());
         for name in &down {
             if let Some(link) = self.by_name.get_mut(name)
-                && link.downs % ADDRESS_EVERY == MAX_DOWN_POLLS
+                && link.downs % ADDRESS_POLLS == MAX_DOWN_POLLS
             {
                 link.has_address = has_address(name).await;
             }
         }
-        self.tell(at, &down)
+        self.report(at, &down)
     }
 
-    /// Takes in what is seen, and says which links are down that were in use.
+    /// Records a poll, and returns the links that are down after being in use.
     fn follow(&mut self, seen: &BTreeMap<String, LinkState>, routes: &[RouteEntry]) -> Vec<String> {
         self.by_name.retain(|name, _| seen.contains_key(name));
         let reached: BTreeSet<String> = routes.iter().map(|r| Route::of(r).destination).collect();
@@ -74,9 +73,9 @@ impl Links {
         for (name, seen) in seen {
             let link = self.by_name.entry(name.clone()).or_default();
             if seen.is_up {
-                link.miss(seen.changes, &reached);
-                let its = routes.iter().filter(|route| route.iface == *name);
-                link.routes = its.take(MAX_ROUTES).map(Route::of).collect();
+                link.update_lost(seen.changes, &reached);
+                let own = routes.iter().filter(|route| route.iface == *name);
+                link.routes = own.take(MAX_ROUTES).map(Route::of).collect();
                 (link.ups, link.downs) = (link.ups.saturating_add(1), 0);
                 continue;
             }
@@ -89,13 +88,13 @@ impl Links {
         down
     }
 
-    fn tell(&mut self, at: Timestamp, down: &[String]) -> Found {
+    fn report(&mut self, at: Timestamp, down: &[String]) -> Found {
         let mut found = Found {
             samples: self.missed(),
             ..Found::default()
         };
         for (name, link) in down.iter().filter_map(|n| self.by_name.get_key_value(n)) {
-            // The kernel has forgotten them with the link.
+            // The kernel removed these routes with the link.
             for route in &link.routes {
                 let series = route.series("system.network_route_lost", name);
                 let sample = Sample::gauge(series, 1.0);
@@ -116,37 +115,41 @@ impl Links {
         found
     }
 
-    /// 1 for each route that did not come back with its link, 0 for those that were missed before.
+    /// Returns 1 for each missing route, and 0 for each that was missing earlier.
     fn missed(&mut self) -> Vec<Sample> {
         let up = self.by_name.iter().filter(|(_, link)| link.downs == 0);
         let routes = up.flat_map(|(name, link)| link.lost.keys().map(move |route| (name, route)));
         let missed = routes.map(|(name, route)| route.series("system.network_route_missed", name));
         let missed: BTreeSet<SeriesKey> = missed.collect();
-        let room = MAX_MISSED.saturating_sub(self.told.len());
-        let new: Vec<_> = missed.difference(&self.told).take(room).cloned().collect();
-        self.told.extend(new);
+        let capacity = MAX_MISSED.saturating_sub(self.reported.len());
+        let new: Vec<_> = missed
+            .difference(&self.reported)
+            .take(capacity)
+            .cloned()
+            .collect();
+        self.reported.extend(new);
         let sample = |series: &SeriesKey| {
             let value = f64::from(u8::from(missed.contains(series)));
             Sample::gauge(series.clone(), value).harm(Harm::Neither)
         };
-        self.told.iter().map(sample).collect()
+        self.reported.iter().map(sample).collect()
     }
 }
 
 impl Link {
-    /// It is up. Where it was away since it was last seen so, what it led to and nothing leads to now is lost; a
-    /// route that goes while its link stays was taken away on purpose.
-    fn miss(&mut self, changes: u64, reached: &BTreeSet<String>) {
+    /// Updates the lost routes of a link that is up. A route is lost if its destination became
+    /// unreachable during a flap. One that disappears from a stable link was removed on purpose.
+    fn update_lost(&mut self, changes: u64, reached: &BTreeSet<String>) {
         let has_flapped = std::mem::replace(&mut self.changes, changes) != changes;
         if self.ups >= MIN_UP_POLLS && (has_flapped || self.downs > 0) {
-            let room = MAX_ROUTES.saturating_sub(self.lost.len());
-            let had = self.routes.iter().filter(|route| route.gateway.is_some());
+            let capacity = MAX_ROUTES.saturating_sub(self.lost.len());
+            let previous = self.routes.iter().filter(|route| route.gateway.is_some());
             self.lost
-                .extend(had.take(room).map(|route| (route.clone(), 0)));
+                .extend(previous.take(capacity).map(|route| (route.clone(), 0)));
         }
-        self.lost.retain(|route, looks| {
-            *looks += 1;
-            *looks <= MISSED_FOR && !reached.contains(&route.destination)
+        self.lost.retain(|route, polls| {
+            *polls += 1;
+            *polls <= MAX_MISSING_POLLS && !reached.contains(&route.destination)
         });
     }
 }
@@ -175,8 +178,8 @@ impl Route {
 
 async fn has_address(interface: &str) -> bool {
     let argv = ["ip", "-oneline", "-4", "address", "show", "dev", interface];
-    let said = program::run(&argv.map(str::to_owned), TIMEOUT).await;
-    said.is_ok_and(|said| said.text.contains(" inet "))
+    let output = program::run(&argv.map(str::to_owned), TIMEOUT).await;
+    output.is_ok_and(|output| output.text.contains(" inet "))
 }
 
 #[cfg(test)]
@@ -187,7 +190,7 @@ mod tests {
         lan0\t00000000\t0100090A\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
         lan0\t0000090A\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0\n";
 
-    fn look(links: &mut Links, lan0: Option<bool>, has_routes: bool) -> Vec<String> {
+    fn poll(links: &mut Links, lan0: Option<bool>, has_routes: bool) -> Vec<String> {
         let routes = links::parse_routes(ROUTES.as_bytes()).unwrap();
         let states = lan0
             .map(|is_up| ("lan0".to_owned(), LinkState { is_up, changes: 0 }))
@@ -197,39 +200,44 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_was_in_use_and_is_set_down_is_told_with_its_routes() {
+    fn a_used_link_that_is_set_down_is_reported_with_its_routes() {
         let mut links = Links::default();
         for _ in 0..MIN_UP_POLLS {
-            assert!(look(&mut links, Some(true), true).is_empty());
+            assert!(poll(&mut links, Some(true), true).is_empty());
         }
-        let mut tell = |has_address| {
-            let down = look(&mut links, Some(false), false);
+        let mut report = |has_address| {
+            let down = poll(&mut links, Some(false), false);
             if let Some(link) = links.by_name.get_mut("lan0") {
                 link.has_address = has_address;
             }
-            links.tell(Timestamp::from_secs(1), &down)
+            links.report(Timestamp::from_secs(1), &down)
         };
-        assert!(tell(true).events.is_empty(), "it may come up at once");
-        assert!(tell(false).events.is_empty(), "its address is gone too");
-        let told = tell(true);
-        assert_eq!((told.events.len(), told.samples.len()), (1, 2));
-        assert_eq!(told.events[0].check_against_kind(), Ok(()));
-        let lost = format!("{:?}", told.samples);
+        assert!(report(true).events.is_empty(), "it may come up at once");
+        assert!(report(false).events.is_empty(), "its address is gone too");
+        let reported = report(true);
+        assert_eq!((reported.events.len(), reported.samples.len()), (1, 2));
+        assert_eq!(reported.events[0].check_against_kind(), Ok(()));
+        let lost = format!("{:?}", reported.samples);
         assert!(
             lost.contains("default") && lost.contains("10.9.0.1"),
             "{lost}"
         );
-        assert!(look(&mut links, Some(true), true).is_empty());
-        assert!(links.tell(Timestamp::from_secs(2), &[]).samples.is_empty());
+        assert!(poll(&mut links, Some(true), true).is_empty());
+        assert!(
+            links
+                .report(Timestamp::from_secs(2), &[])
+                .samples
+                .is_empty()
+        );
     }
 
     #[test]
-    fn a_route_is_lost_if_it_went_with_a_flap_and_until_it_is_back() {
+    fn a_route_removed_by_a_flap_is_lost_until_it_returns() {
         let routes = links::parse_routes(ROUTES.as_bytes()).unwrap();
         let (all, on_link) = (&routes[..], &routes[1..]);
-        let lost_after = |looks: &[(u64, &[RouteEntry])]| {
+        let lost_after = |polls: &[(u64, &[RouteEntry])]| {
             let mut links = Links::default();
-            for (changes, routes) in [(2, all); MIN_UP_POLLS as usize].iter().chain(looks) {
+            for (changes, routes) in [(2, all); MIN_UP_POLLS as usize].iter().chain(polls) {
                 let (is_up, changes) = (true, *changes);
                 links.follow(
                     &[("lan0".into(), LinkState { is_up, changes })].into(),
@@ -242,20 +250,23 @@ mod tests {
         assert_eq!(lost_after(&[(4, on_link), (4, on_link)]), 1);
         assert_eq!(lost_after(&[(4, on_link), (4, all)]), 0);
         assert_eq!(lost_after(&[(2, on_link), (4, on_link)]), 0, "on purpose");
-        assert_eq!(lost_after(&[(4, on_link); MISSED_FOR as usize + 1]), 0);
+        assert_eq!(
+            lost_after(&[(4, on_link); MAX_MISSING_POLLS as usize + 1]),
+            0
+        );
     }
 
     #[test]
-    fn a_link_that_was_not_in_use_or_is_gone_is_missed_by_nobody() {
+    fn an_unused_or_removed_link_is_not_reported() {
         let mut links = Links::default();
         for is_up in [false, true, true, true, false, false, false] {
             assert!(
-                look(&mut links, Some(is_up), false).is_empty(),
+                poll(&mut links, Some(is_up), false).is_empty(),
                 "it never had a route"
             );
         }
         for is_up in [Some(true), Some(true), None, Some(false), Some(false)] {
-            assert!(look(&mut links, is_up, true).is_empty(), "it was made anew");
+            assert!(poll(&mut links, is_up, true).is_empty(), "it was recreated");
         }
     }
 

@@ -1,5 +1,5 @@
-//! Disk usage and inodes of each mounted file system. One that hangs (a dead NFS server, a
-//! frozen disk) is left alone and never holds up the others.
+//! Reports the disk and inode usage of each file system. One that hangs, such as a dead NFS mount,
+//! does not delay the others.
 
 use crate::sensors::{Found, event};
 use hale_host::proc::system::{self, StatVfs};
@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// How long a round waits for the file systems. A healthy one takes microseconds.
+/// How long a cycle waits for the file systems. A healthy one takes microseconds.
 const STAT_TIMEOUT: Duration = Duration::from_millis(500);
-/// One that has not answered for so long is told of.
-const STUCK: Duration = Duration::from_secs(2);
-/// The most file systems told of.
+/// A file system is reported as unresponsive after this time.
+const UNRESPONSIVE_DELAY: Duration = Duration::from_secs(2);
+/// The maximum number of reported file systems.
 const MAX_MOUNTS: usize = 64;
-/// File systems that hold no files of anybody, or that are full by nature.
+/// File systems that store no user data, or are always full.
 const PSEUDO: [&str; 27] = [
     "autofs",
     "binfmt_misc",
@@ -47,10 +47,9 @@ const PSEUDO: [&str; 27] = [
     "fuse.gvfsd-fuse",
 ];
 
-/// The host's file systems.
 #[derive(Debug, Default)]
 pub(super) struct Mounts {
-    asked: BTreeMap<String, (Instant, JoinHandle<Option<StatVfs>>)>,
+    pending: BTreeMap<String, (Instant, JoinHandle<Option<StatVfs>>)>,
     writable: BTreeSet<String>,
     stuck: BTreeSet<String>,
 }
@@ -64,7 +63,7 @@ struct Mount {
 }
 
 impl Mounts {
-    /// Asks every file system how full it is, all at once.
+    /// Queries all file systems concurrently.
     pub(super) async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let table = tokio::task::spawn_blocking(table::all).await;
@@ -73,42 +72,43 @@ impl Mounts {
         let excess = mounts.len().saturating_sub(MAX_MOUNTS);
         found.drops.add("mounts", excess as u64);
         mounts.truncate(MAX_MOUNTS);
-        self.asked.retain(|_, (_, asked)| !asked.is_finished());
+        self.pending
+            .retain(|_, (_, pending)| !pending.is_finished());
         let deadline = tokio::time::Instant::now() + STAT_TIMEOUT;
         for mount in &mounts {
-            self.tell_read_only(mount, at, &mut found);
-            if !self.asked.contains_key(&mount.point) {
+            self.report_read_only(mount, at, &mut found);
+            if !self.pending.contains_key(&mount.point) {
                 let path = mount.path.clone();
-                let ask = tokio::task::spawn_blocking(move || system::file_system(&path).ok());
-                let asked = (Instant::now(), ask);
-                self.asked.insert(mount.point.clone(), asked);
+                let query = tokio::task::spawn_blocking(move || system::file_system(&path).ok());
+                let pending = (Instant::now(), query);
+                self.pending.insert(mount.point.clone(), pending);
             }
         }
-        let (mut late, mut has_answer) = (vec![], mounts.len() == 1);
+        let (mut late, mut has_response) = (vec![], mounts.len() == 1);
         for mount in &mounts {
             if self.hidden(mount) {
                 continue;
             }
-            let Some((since, asked)) = self.asked.get_mut(&mount.point) else {
+            let Some((since, pending)) = self.pending.get_mut(&mount.point) else {
                 continue;
             };
             let since = *since;
-            match tokio::time::timeout_at(deadline, asked).await {
-                Ok(answer) => {
-                    self.asked.remove(&mount.point);
+            match tokio::time::timeout_at(deadline, pending).await {
+                Ok(response) => {
+                    self.pending.remove(&mount.point);
                     self.stuck.remove(&mount.point);
-                    has_answer = true;
-                    if let Ok(Some(usage)) = answer {
+                    has_response = true;
+                    if let Ok(Some(usage)) = response {
                         found.samples.extend(samples(&mount.point, &usage));
                     }
                 }
-                // Its thread waits on; nobody asks again until it has come back.
-                Err(_) if since.elapsed() >= STUCK => late.push(&mount.point),
+                // The thread stays blocked, and no new query starts until it returns.
+                Err(_) if since.elapsed() >= UNRESPONSIVE_DELAY => late.push(&mount.point),
                 Err(_) => {}
             }
         }
-        // Where none answers the machine is busy, and its file systems are not the cause.
-        for point in late.into_iter().filter(|_| has_answer) {
+        // If none responds, the cause is an overloaded host.
+        for point in late.into_iter().filter(|_| has_response) {
             if self.stuck.insert(point.clone()) {
                 let message = format!("the file system at {point} does not answer");
                 let kind = EventKind::FilesystemUnresponsive;
@@ -118,13 +118,13 @@ impl Mounts {
         found
     }
 
-    /// Read-only from the start: an image, which is as full as it is.
+    /// Returns whether a mount has always been read-only, like an image whose usage cannot change.
     fn hidden(&self, mount: &Mount) -> bool {
         mount.read_only && !self.writable.contains(&mount.point)
     }
 
-    /// Tells of one that was writable and is no longer: the kernel does that after an I/O error.
-    fn tell_read_only(&mut self, mount: &Mount, at: Timestamp, found: &mut Found) {
+    /// Reports a file system that has become read-only, as after an I/O error.
+    fn report_read_only(&mut self, mount: &Mount, at: Timestamp, found: &mut Found) {
         if !mount.read_only {
             self.writable.insert(mount.point.clone());
         } else if self.writable.contains(&mount.point) {
@@ -166,7 +166,7 @@ fn list(table: &[table::Mount], watched: &BTreeSet<String>) -> Vec<Mount> {
     visible.into_iter().map(|(_, mount)| mount).collect()
 }
 
-/// Percent as `df` shows them: of what anybody may use.
+/// Computes usage as `df` does, excluding the blocks reserved for root.
 fn samples(point: &str, usage: &StatVfs) -> Vec<Sample> {
     let series = |name: &str| SeriesKey::new(format!("system.{name}")).with("mount", point);
     let block_bytes = match usage.f_frsize {
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_file_system_that_hangs_is_told_once_and_holds_up_nobody() {
+    async fn a_hung_file_system_is_reported_once_and_does_not_block_the_read() {
         let mut mounts = Mounts::default();
         let root = list(&table::all().unwrap(), &BTreeSet::new())
             .into_iter()
@@ -209,10 +209,10 @@ mod tests {
             hale_hostile::skipped("no root file system to be seen here");
             return;
         };
-        // A question that never comes back stands in for a frozen disk.
+        // A query that never returns simulates a frozen disk.
         let hang = tokio::spawn(std::future::pending::<Option<StatVfs>>());
-        let since = Instant::now() - STUCK;
-        mounts.asked.insert(root.clone(), (since, hang));
+        let since = Instant::now() - UNRESPONSIVE_DELAY;
+        mounts.pending.insert(root.clone(), (since, hang));
         let first = mounts.read(Timestamp::from_secs(1)).await;
         assert!(
             first
@@ -222,14 +222,14 @@ mod tests {
         );
         let second = mounts.read(Timestamp::from_secs(2)).await;
         assert!(second.events.is_empty());
-        let told = |f: &Found| {
+        let has_root = |f: &Found| {
             f.samples
                 .iter()
                 .any(|s| s.series.labels.get("mount") == Some(&root))
         };
-        assert!(!told(&first) && !told(&second));
-        if let Some((_, asked)) = mounts.asked.get(&root) {
-            asked.abort();
+        assert!(!has_root(&first) && !has_root(&second));
+        if let Some((_, pending)) = mounts.pending.get(&root) {
+            pending.abort();
         }
     }
 
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_system_that_turns_read_only_is_told() {
+    fn a_file_system_that_turns_read_only_is_reported() {
         let mut mounts = Mounts::default();
         let mut found = Found::default();
         let mut mount = Mount {
@@ -263,10 +263,10 @@ mod tests {
             path: "/data".into(),
             read_only: false,
         };
-        mounts.tell_read_only(&mount, Timestamp::from_secs(1), &mut found);
+        mounts.report_read_only(&mount, Timestamp::from_secs(1), &mut found);
         assert!(found.events.is_empty());
         mount.read_only = true;
-        mounts.tell_read_only(&mount, Timestamp::from_secs(2), &mut found);
+        mounts.report_read_only(&mount, Timestamp::from_secs(2), &mut found);
         assert_eq!(found.events[0].check_against_kind(), Ok(()));
         assert_eq!(
             found.events[0].message,

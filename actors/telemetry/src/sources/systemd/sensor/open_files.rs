@@ -1,11 +1,11 @@
-//! How near the processes of a unit are to their limit of open files (getrlimit(2), `RLIMIT_NOFILE`).
+//! Measures how close a unit's processes are to `RLIMIT_NOFILE` (getrlimit(2)).
 
 use hale_host::proc;
 
 /// Limit on the processes of a unit that are inspected, starting with the main process.
 const MAX_PROCESSES: usize = 16;
 
-/// The process of a unit that has used up the most of its limit.
+/// The process of a unit that is closest to its limit.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct OpenFiles {
     pub(super) pid: i32,
@@ -14,7 +14,7 @@ pub(super) struct OpenFiles {
 }
 
 impl OpenFiles {
-    /// Of the processes in a unit's control group, as far as they may be looked at.
+    /// Inspects the visible processes of a unit's control group.
     pub(super) fn of_unit(group: &str, main_pid: i32) -> Option<Self> {
         let others = proc::cgroup::members(group).unwrap_or_default().into_iter();
         let others = others.filter(|pid| *pid != main_pid);
@@ -29,13 +29,13 @@ impl OpenFiles {
         (limit > 0).then_some(Self { pid, open, limit })
     }
 
-    /// The share of the limit, at most 100.
+    /// Returns the share of the limit, at most 100.
     pub(super) fn percent(&self) -> f64 {
         (100.0 * self.open as f64 / self.limit as f64).min(100.0)
     }
 
-    /// Whether the next connection or file may be refused.
-    pub(super) fn are_used_up(&self) -> bool {
+    /// Returns whether opening another connection or file may fail.
+    pub(super) fn are_exhausted(&self) -> bool {
         self.percent() >= 98.0
     }
 }
@@ -45,12 +45,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_found_with_what_it_has_open() {
+    fn the_open_files_of_a_process_are_counted() {
         let own = i32::try_from(std::process::id()).unwrap();
         let before = OpenFiles::of_unit("/no/such.service", own).unwrap();
         assert_eq!(before.pid, own);
         assert!(before.open >= 3 && before.open <= before.limit);
-        assert!(!before.are_used_up());
+        assert!(!before.are_exhausted());
         assert_eq!(OpenFiles::of_unit("/no/such.service", 0), None);
     }
 }

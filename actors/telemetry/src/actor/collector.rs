@@ -1,9 +1,8 @@
-//! The rounds: at each interval all sensors are read at once, each on its own, and what came
-//! back in time is handed on. A sensor that takes longer is told as soon as it is done, and is
-//! not asked again before.
+//! The collection loop. Each cycle reads all sensors concurrently and delivers the results that
+//! arrive in time. A late result is delivered separately, and its sensor is not read until then.
 //!
-//! Between 2 rounds, extra cycles read the sources of events: every 2 s if one must be polled, when
-//! a source wakes the loop, and every second while a failure is unconfirmed or an incident is followed.
+//! Between 2 regular cycles, extra cycles read the sources of events: every 2 s if one must be
+//! polled, when one wakes the loop, and every second for an unconfirmed failure or an incident.
 
 use super::{Arguments, Reconfigure, Shared, followed};
 use crate::config::{QUICK_INTERVAL, TelemetryConfig};
@@ -26,17 +25,16 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout, timeout_at};
 
-/// How long a round waits for its sensors, at most.
+/// How long a cycle waits for its sensors.
 const SENSOR_TIMEOUT: Duration = Duration::from_millis(750);
-/// How long the next actor may take with a batch before the round gives it up.
+/// A batch is dropped if the next actor does not accept it within this time.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The shortest time from one cycle to an extra one.
 const FAST_INTERVAL: Duration = Duration::from_secs(1);
-/// Rounds for which a silent sensor's last values stay in the snapshot.
-const STALE_ROUNDS: u64 = 5;
+/// The number of cycles for which a silent sensor's last values stay in the snapshot.
+const STALE_CYCLES: u64 = 5;
 
-/// All that goes the rounds.
-pub(super) struct Rounds {
+pub(super) struct Collector {
     shared: Arc<Shared>,
     hand_on: super::Port<Batch, ()>,
     quiet_cycle: super::Port<(Timestamp, Vec<Sample>), ()>,
@@ -47,15 +45,15 @@ pub(super) struct Rounds {
     gate: Gate,
     journal: Journal,
     duplicates: Duplicates,
-    round: u64,
+    cycle: u64,
     /// Jobs that have started since the last batch.
     jobs: BTreeSet<String>,
 }
 
-/// The most jobs of one batch.
+/// The maximum number of jobs in one batch.
 const MAX_JOBS: usize = 64;
 
-/// A sensor, and what it last told.
+/// A sensor and its latest result.
 struct Slot {
     spec: Spec,
     info: Info,
@@ -69,7 +67,7 @@ struct Slot {
     waker: Option<Waker>,
     /// The second instance, while an incident follows one of the sensor's series.
     spare: Option<Arc<Mutex<followed::Spare>>>,
-    told_in: u64,
+    read_in: u64,
     status: Vec<SourceStatus>,
     samples: Vec<Sample>,
     extra: Vec<(&'static str, Value)>,
@@ -131,7 +129,7 @@ enum Cycle {
     Requested,
 }
 
-/// What came back since the last batch.
+/// The results since the last batch.
 #[derive(Default)]
 struct Gathered {
     samples: Vec<Sample>,
@@ -142,10 +140,10 @@ struct Gathered {
     is_regular: bool,
 }
 
-impl Rounds {
+impl Collector {
     pub(super) async fn new(arguments: Arguments, shared: Arc<Shared>) -> Result<Self, Error> {
         let config = &arguments.config;
-        let mut rounds = Self {
+        let mut collector = Self {
             shared,
             hand_on: arguments.hand_on,
             quiet_cycle: arguments.quiet_cycle,
@@ -156,11 +154,11 @@ impl Rounds {
             gate: Gate::new(config.limits.series),
             journal: Journal::new(config),
             duplicates: Duplicates::default(),
-            round: 0,
+            cycle: 0,
             jobs: BTreeSet::new(),
         };
-        rounds.configure(config).await?;
-        Ok(rounds)
+        collector.configure(config).await?;
+        Ok(collector)
     }
 
     /// Keeps the sensors whose settings are unchanged and replaces the others.
@@ -221,7 +219,7 @@ impl Rounds {
                 is_listener: !source.listeners(config).is_empty(),
                 sensor: Arc::new(Mutex::new(sensor)),
                 reading: None,
-                told_in: 0,
+                read_in: 0,
                 status: Vec::new(),
                 samples: Vec::new(),
                 extra: Vec::new(),
@@ -247,7 +245,7 @@ impl Rounds {
 
     /// Collects until a new configuration arrives, and returns it.
     async fn collect(&mut self, reloads: &mut mpsc::Receiver<Reconfigure>) -> Reconfigure {
-        // The first round comes soon: an operator who starts a node wants to see it.
+        // The first cycle starts early, so that a new node shows data at once.
         let first = Instant::now() + self.interval.min(Duration::from_millis(500));
         let mut ticks = interval_at(first, self.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -274,16 +272,16 @@ impl Rounds {
                     lock(&self.shared.stats).skipped_rounds += u64::try_from(missed).unwrap_or(0);
                     due = tick + self.interval;
                     (last, is_woken) = (Instant::now(), false);
-                    self.go(Cycle::Full).await;
+                    self.run_cycle(Cycle::Full).await;
                 }
                 Some(reload) = reloads.recv() => return reload,
                 () = self.shared.wake.notified(), if has_extra_cycles && !is_woken => is_woken = true,
                 // Just before a regular cycle, an extra one would only keep its sensors busy.
                 () = sleep_until(next_extra), if wants_extra && next_extra + SENSOR_TIMEOUT < due => {
                     (last, is_woken) = (Instant::now(), false);
-                    self.go(Cycle::Quick).await;
+                    self.run_cycle(Cycle::Quick).await;
                 }
-                () = self.shared.collect_now.notified() => self.go(Cycle::Requested).await,
+                () = self.shared.collect_now.notified() => self.run_cycle(Cycle::Requested).await,
                 Some(done) = self.running.join_next_with_id(), if !self.running.is_empty() => {
                     let mut late = Gathered::default();
                     self.gather(done, &mut late);
@@ -291,18 +289,17 @@ impl Rounds {
                         continue;
                     }
                     self.complete(&mut late.events, now()).await;
-                    self.ship(late, now()).await;
+                    self.deliver(late, now()).await;
                 }
             }
         }
     }
 
-    /// Runs one collection cycle.
-    async fn go(&mut self, cycle: Cycle) {
+    async fn run_cycle(&mut self, cycle: Cycle) {
         let (at, quick) = (now(), cycle != Cycle::Full);
         if !quick {
-            self.round += 1;
-            self.gate.next_round();
+            self.cycle += 1;
+            self.gate.next_cycle();
             lock(&self.shared.stats).rounds += 1;
         }
         let followed = lock(&self.shared.followed).series().map(Arc::new);
@@ -323,12 +320,12 @@ impl Rounds {
             }
         }
         self.complete(&mut gathered.events, at).await;
-        let has_news = gathered.is_regular || !gathered.events.is_empty() || followed.is_some();
-        if cycle == Cycle::Quick && !has_news {
+        let must_deliver = gathered.is_regular || !gathered.events.is_empty() || followed.is_some();
+        if cycle == Cycle::Quick && !must_deliver {
             lock(&self.shared.stats).drops.merge(&gathered.drops);
             (self.quiet_cycle)((at, gathered.samples)).await;
         } else {
-            self.ship(gathered, at).await;
+            self.deliver(gathered, at).await;
         }
     }
 
@@ -340,7 +337,7 @@ impl Rounds {
         events.extend(queried);
     }
 
-    /// Starts the sensors that are due and not still at it; which.
+    /// Starts to read the sensors that are due and idle, and returns their indexes.
     fn start(
         &mut self,
         quick: bool,
@@ -393,7 +390,7 @@ impl Rounds {
         started
     }
 
-    /// Takes in what a sensor found; which it was.
+    /// Records a sensor's result, and returns the index of its slot.
     fn gather(
         &mut self,
         done: Result<(Id, Found), tokio::task::JoinError>,
@@ -435,13 +432,13 @@ impl Rounds {
         }
         if let Some(found) = found {
             into.drops.merge(&found.drops);
-            // Told with the next batch, and once: a quick round that ships nothing loses none.
+            // Jobs wait for the next batch, because an extra cycle may not deliver one.
             self.jobs.extend(found.jobs);
             while self.jobs.len() > MAX_JOBS {
                 self.jobs.pop_last();
             }
             let samples = self.gate.admit(found.samples, &mut into.drops);
-            slot.told_in = self.round;
+            slot.read_in = self.cycle;
             slot.remember(&samples, found.extra);
             into.samples.extend(samples);
             into.samples.extend(found.external);
@@ -453,7 +450,7 @@ impl Rounds {
         Some(i)
     }
 
-    async fn ship(&mut self, gathered: Gathered, at: Timestamp) {
+    async fn deliver(&mut self, gathered: Gathered, at: Timestamp) {
         let Gathered {
             samples,
             events,
@@ -502,9 +499,9 @@ impl Rounds {
         }
     }
 
-    /// The host from what each sensor last told.
+    /// Builds the snapshot from each sensor's latest result.
     fn snapshot(&self, jobs: &BTreeSet<String>) -> Value {
-        let fresh = |s: &&Slot| self.round.saturating_sub(s.told_in) <= STALE_ROUNDS;
+        let fresh = |s: &&Slot| self.cycle.saturating_sub(s.read_in) <= STALE_CYCLES;
         let samples = self.slots.iter().filter(fresh).flat_map(|s| &s.samples);
         let extra = self.slots.iter().filter(fresh).flat_map(|s| &s.extra);
         let extra = extra.map(|(path, value)| (*path, value.clone()));
