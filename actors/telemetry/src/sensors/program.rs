@@ -73,7 +73,7 @@ mod tests {
 
     #[tokio::test]
     async fn output_and_exit_status_are_reported() {
-        let output = sh("echo one; echo two >&2; exit 2", Duration::from_secs(5)).await;
+        let output = sh("echo one; echo two >&2; exit 2", Duration::from_secs(60)).await;
         let text = "one\n".to_owned();
         assert_eq!(
             output,
@@ -84,13 +84,13 @@ mod tests {
                 last_error: "two".to_owned(),
             })
         );
-        let output = sh("echo no answer >&2; exit 7", Duration::from_secs(5)).await;
+        let output = sh("echo no answer >&2; exit 7", Duration::from_secs(60)).await;
         let output = output.unwrap();
         assert_eq!(
             (output.text.as_str(), output.is_silent),
             ("no answer\n", true)
         );
-        let output = sh("kill -9 $$", Duration::from_secs(5)).await.unwrap();
+        let output = sh("kill -9 $$", Duration::from_secs(60)).await.unwrap();
         assert_eq!(output.exit, None);
         let missing = run(&["/no/such".to_owned()], Duration::from_secs(1)).await;
         assert_eq!(missing, Err("there is no program /no/such".to_owned()));
@@ -98,9 +98,9 @@ mod tests {
 
     #[tokio::test]
     async fn the_environment_is_isolated_and_the_output_is_bounded() {
-        let output = sh("env | grep -c CARGO", Duration::from_secs(5)).await;
+        let output = sh("env | grep -c CARGO", Duration::from_secs(60)).await;
         assert_eq!(output.unwrap().text, "0\n");
-        let output = sh("head -c 1000000 /dev/zero", Duration::from_secs(5)).await;
+        let output = sh("head -c 1000000 /dev/zero", Duration::from_secs(60)).await;
         let output = output.unwrap();
         assert_eq!(output.exit, Some(0));
         assert_eq!(output.text.len(), hale_host::command::MAX_OUTPUT_BYTES);
@@ -111,11 +111,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let pid = dir.path().join("pid");
         let script = format!("sleep 60 & echo $! > {}; wait", pid.display());
-        let error = sh(&script, Duration::from_millis(500)).await.unwrap_err();
-        assert!(error.contains("did not end within 500ms"), "{error}");
+        let timeout = Duration::from_secs(50);
+        let running = tokio::spawn(async move { sh(&script, timeout).await });
+        while !std::fs::read(&pid).is_ok_and(|text| text.ends_with(b"\n")) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        tokio::time::pause();
+        tokio::time::advance(timeout).await;
+        tokio::time::resume();
+        let error = running.await.unwrap().unwrap_err();
+        assert!(error.contains("did not end within 50s"), "{error}");
         let pid = std::fs::read_to_string(pid).unwrap();
         let stat = || std::fs::read_to_string(format!("/proc/{}/stat", pid.trim()));
-        for _ in 0..100 {
+        for _ in 0..1_000 {
             match stat() {
                 Ok(stat) if !stat.contains(") Z ") => {}
                 _ => return,

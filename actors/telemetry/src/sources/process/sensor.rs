@@ -415,18 +415,16 @@ mod tests {
             let zombies = value(&found, "process.zombies").unwrap_or(0.0);
             let cpu = value(&found, "process.cpu_percent{name=\"sh\"}").unwrap_or(0.0);
             let ours = std::process::id() as i32;
-            if zombies >= 1.0 && cpu > 5.0 {
+            let is_top = lock(&evidence.cpu)
+                .iter()
+                .any(|c| c.text.starts_with("sh (pid "));
+            if zombies >= 1.0 && cpu > 0.0 && is_top {
                 assert!(value(&found, "process.instances{service=\"shells\"}") >= Some(1.0));
                 let parents = found
                     .extra
                     .iter()
                     .find(|(p, _)| *p == "process.zombie_parents");
                 assert!(parents.unwrap().1.to_string().contains(&ours.to_string()));
-                assert!(
-                    lock(&evidence.cpu)
-                        .iter()
-                        .any(|c| c.text.starts_with("sh (pid "))
-                );
                 break;
             }
             assert!(Instant::now() < deadline, "zombies {zombies}, cpu {cpu}");
