@@ -10,9 +10,9 @@ pub(crate) mod source;
 pub(crate) mod status;
 pub mod top;
 mod waker;
-pub mod walk;
+pub(crate) mod walk;
 
-pub(crate) use events::{chain, event};
+pub(crate) use events::{attributed, chain, event};
 pub use evidence::{Evidence, Holders};
 pub use runtime::now;
 pub(crate) use runtime::{Task, blocking, lock};

@@ -4,24 +4,24 @@
 //! the parsers are pure.
 
 pub mod aws;
-pub mod checks;
-pub mod directories;
+pub(crate) mod checks;
+pub(crate) mod directories;
 pub mod health;
 pub mod journal;
-pub mod kernel;
+pub(crate) mod kernel;
 pub mod kubernetes;
 pub mod logs;
 pub mod mysql;
 pub mod otlp;
 pub mod postgres;
-pub mod process;
+pub(crate) mod process;
 pub mod prometheus;
 pub mod redis;
-pub mod remote_write;
-pub mod statsd;
-pub mod syslog;
-pub mod system;
-pub mod systemd;
+pub(crate) mod remote_write;
+pub(crate) mod statsd;
+pub(crate) mod syslog;
+pub(crate) mod system;
+pub(crate) mod systemd;
 
 pub(crate) use crate::sensors::source::{Context, Schedule};
 pub use crate::sensors::source::{Info, Listener, Protocol, Source, Spec, Trial};

@@ -1,7 +1,7 @@
-//! Builds the events of sensors.
+//! Builds the events and samples of sensors.
 
 use crate::template;
-use hale_model::{Event, EventKind, EventSource, Level, ServiceName, Timestamp};
+use hale_model::{Event, EventKind, EventSource, Level, Sample, ServiceName, Timestamp};
 use std::error::Error as StdError;
 
 /// Creates an event with a redacted message and its template.
@@ -55,4 +55,12 @@ pub(crate) fn chain(error: &dyn StdError) -> String {
         source = cause.source();
     }
     text
+}
+
+/// Attributes a sample to a service, if there is one.
+pub(crate) fn attributed(sample: Sample, service: Option<&ServiceName>) -> Sample {
+    match service {
+        Some(service) => sample.of(service),
+        None => sample,
+    }
 }

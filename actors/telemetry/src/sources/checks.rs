@@ -2,7 +2,7 @@
 
 mod config;
 mod plugin;
-pub mod sensor;
+mod sensor;
 
 pub use config::CheckConfig;
 

@@ -1,7 +1,7 @@
 //! The sizes of configured directories.
 
 mod config;
-pub mod sensor;
+mod sensor;
 
 pub use config::DirectoryConfig;
 

@@ -11,7 +11,7 @@ mod logs;
 mod messages;
 mod metrics;
 mod points;
-pub mod receiver;
+mod receiver;
 mod replicas;
 mod resource;
 mod response;

@@ -1,6 +1,6 @@
 //! Process counts by state, and the largest users of CPU and memory.
 
-pub mod sensor;
+mod sensor;
 
 use super::{Info, Source, Spec};
 use crate::TelemetryConfig;

@@ -7,7 +7,7 @@ pub(crate) mod filter;
 pub(crate) mod fuzz;
 mod ownership;
 mod scrape;
-pub mod sensor;
+mod sensor;
 mod text;
 
 pub use config::ScrapeConfig;

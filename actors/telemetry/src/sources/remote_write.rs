@@ -5,7 +5,7 @@ mod config;
 pub(crate) mod fuzz;
 mod ingester;
 mod native;
-pub mod receiver;
+mod receiver;
 mod wire;
 
 pub use config::RemoteWriteConfig;

@@ -3,7 +3,7 @@
 
 mod aggregate;
 mod notices;
-pub mod receiver;
+mod receiver;
 
 pub use aggregate::Aggregate;
 

@@ -3,7 +3,7 @@
 mod config;
 mod framing;
 mod message;
-pub mod receiver;
+mod receiver;
 
 pub use config::SyslogConfig;
 pub use framing::Framer;

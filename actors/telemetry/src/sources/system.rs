@@ -1,7 +1,7 @@
 //! CPU, memory, load, pressure, disks, file systems and network interfaces.
 
 mod rates;
-pub mod sensor;
+mod sensor;
 
 use super::{Info, Source, Spec};
 use crate::TelemetryConfig;

@@ -1,6 +1,6 @@
 //! The state of systemd units.
 
-pub mod sensor;
+mod sensor;
 
 use super::{Info, Schedule, Source, Spec};
 use crate::TelemetryConfig;

@@ -3,7 +3,7 @@
 use super::plugin::{self, State};
 use crate::config::CheckConfig;
 use crate::sensors::status::Status;
-use crate::sensors::{Found, Sensor, event, program};
+use crate::sensors::{Found, Sensor, attributed, event, program};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, SourceStatus, Timestamp};
 use std::any::Any;
 use std::time::{Duration, Instant};
@@ -129,10 +129,7 @@ impl Check {
         let soon = (elapsed * 4).max(MIN_DEFAULT_INTERVAL).min(self.interval);
         let soon = soon.mul_f64(0.9).saturating_sub(elapsed);
         let series = |metric: &str| SeriesKey::new(metric).with("check", name);
-        let of = |sample: Sample| match &self.config.service {
-            Some(service) => sample.of(service),
-            None => sample,
-        };
+        let of = |sample: Sample| attributed(sample, self.config.service.as_ref());
         let elapsed = Sample::gauge(series("check.seconds"), elapsed.as_secs_f64());
         found.samples.push(of(elapsed.harm(Harm::High)));
         for v in values {

@@ -2,7 +2,7 @@
 
 use crate::config::DirectoryConfig;
 use crate::sensors::walk::{Budget, walk};
-use crate::sensors::{Found, Sensor, blocking};
+use crate::sensors::{Found, Sensor, attributed, blocking};
 use hale_model::{Harm, Sample, SeriesKey, Timestamp};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -85,10 +85,9 @@ impl Watched {
             let sample = Sample::gauge(series, value as f64)
                 .harm(Harm::High)
                 .grained(grain);
-            found.samples.push(match &self.config.service {
-                Some(service) => sample.of(service),
-                None => sample,
-            });
+            found
+                .samples
+                .push(attributed(sample, self.config.service.as_ref()));
         }
     }
 }

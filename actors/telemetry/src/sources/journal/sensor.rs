@@ -3,7 +3,7 @@
 
 mod follow;
 mod position;
-pub mod recent;
+pub(crate) mod recent;
 
 use super::{Filter, JournalConfig, SOURCE};
 use crate::config::LimitsConfig;

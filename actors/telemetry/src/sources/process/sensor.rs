@@ -3,8 +3,8 @@
 use crate::config::{MAX_COMM_BYTES, ServiceConfig, kernel_name};
 use crate::consumers;
 use crate::discovery::running;
-use crate::sensors::{CPU_PERSISTENCE_S, Evidence, Found, Sensor, blocking, lock};
-use hale_host::belonging::{account_of, is_in_unit};
+use crate::sensors::{CPU_PERSISTENCE_S, Evidence, Found, Sensor, attributed, blocking, lock};
+use hale_host::belonging::account_of;
 use hale_host::proc;
 use hale_model::{Harm, Sample, SeriesKey, ServiceName, Timestamp};
 use serde_json::{Value, json};
@@ -276,7 +276,8 @@ impl Table {
                 service.has_process(&p.name) && self.service_of(&p.name) == Some(&service.name)
             };
             let named = census.processes.iter().filter(is_named).map(|p| p.pid);
-            let (own, others): (Vec<_>, Vec<_>) = named.partition(|pid| is_in_unit(*pid, unit));
+            let (own, others): (Vec<_>, Vec<_>) =
+                named.partition(|pid| proc::of(*pid).is_in_unit(unit) == Ok(true));
             if own.is_empty() || others.is_empty() {
                 continue;
             }
@@ -315,13 +316,6 @@ impl Table {
     fn service_of(&self, process: &str) -> Option<&ServiceName> {
         let owns = |s: &&ServiceConfig| s.has_process(process);
         self.services.iter().find(owns).map(|s| &s.name)
-    }
-}
-
-fn attributed(sample: Sample, service: Option<&ServiceName>) -> Sample {
-    match service {
-        Some(service) => sample.of(service),
-        None => sample,
     }
 }
 

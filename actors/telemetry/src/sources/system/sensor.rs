@@ -69,12 +69,6 @@ impl Sensor for System {
     }
 }
 
-impl Default for System {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl Counters {
     fn read(&mut self) -> Vec<Sample> {
         let mut out = Vec::with_capacity(64);
