@@ -3,10 +3,15 @@
 use crate::ReadError;
 use procfs::FromRead;
 use std::fs;
+use std::io::Read;
 use std::path::PathBuf;
 
 pub(super) fn bytes(path: &str) -> Result<Vec<u8>, ReadError> {
-    fs::read(path).map_err(|e| ReadError::io(path, &e))
+    // These files report a size of 0, so `fs::read` would need many small reads. `take` omits the
+    // query for the size. The process sensor reads one file per process in every cycle.
+    let mut bytes = Vec::with_capacity(4096);
+    let read = fs::File::open(path).and_then(|file| file.take(u64::MAX).read_to_end(&mut bytes));
+    read.map(|_| bytes).map_err(|e| ReadError::io(path, &e))
 }
 
 /// Replaces invalid UTF-8: any user can put it in the name of a process or socket.
