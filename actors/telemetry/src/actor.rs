@@ -197,7 +197,7 @@ impl State {
         };
         let evidence = Arc::clone(&self.shared.evidence);
         tokio::spawn(async move {
-            respond(reply, top::respond(evidence, query).await);
+            respond(reply, top::answer(evidence, query).await);
             drop(permit);
         });
     }

@@ -15,7 +15,7 @@ mod tests;
 
 pub use envelope::Unwrapper;
 pub use levels::{level, syslog_level};
-pub use multiline::{Entry, Joiner};
+pub use multiline::Joiner;
 
 use hale_model::Level;
 use serde::Deserialize;
@@ -52,7 +52,6 @@ pub enum Format {
 /// How to parse the lines of a source.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options<'a> {
-    /// The format.
     pub format: Format,
     /// The JSON or logfmt field with the level. Dots separate the names of nested fields.
     pub level_field: Option<&'a str>,
@@ -63,9 +62,7 @@ pub struct Options<'a> {
 /// A line's level and its message, without timestamp, host, process and level.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Parsed<'a> {
-    /// The level.
     pub level: Level,
-    /// The message.
     pub message: Cow<'a, str>,
     /// Whether it continues the previous line, as a stack frame or a detail does.
     pub continues: bool,

@@ -67,7 +67,6 @@ pub struct Point<'a> {
     pub at: Timestamp,
     /// When a cumulative stream was last 0, or when a delta's interval began.
     pub start: Option<Timestamp>,
-    /// The value.
     pub value: Value<'a>,
 }
 

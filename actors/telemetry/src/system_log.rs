@@ -27,12 +27,7 @@ pub enum Writer<'a> {
     /// Another program of this host.
     Program(&'a str),
     /// A program of another host.
-    Remote {
-        /// The host.
-        host: &'a str,
-        /// The program.
-        program: &'a str,
-    },
+    Remote { host: &'a str, program: &'a str },
 }
 
 /// The records of one source since its last flush.

@@ -166,18 +166,10 @@ impl Collector {
         let hosts = own_names::all(&self.shared.host, &config.aliases).await;
         let mut specs = Vec::new();
         for source in sources::ALL {
-            specs.extend(
-                source
-                    .specs(config, &hosts)
-                    .into_iter()
-                    .map(|s| (source, s)),
-            );
+            let enabled = source.specs(config, &hosts).into_iter();
+            specs.extend(enabled.map(|spec| (*source, spec)));
         }
-        let is_wanted = |slot: &Slot| {
-            specs
-                .iter()
-                .any(|(source, spec)| slot.runs(source.info(), spec))
-        };
+        let is_wanted = |slot: &Slot| specs.iter().any(|(s, spec)| slot.runs(s.info(), spec));
         let (mut kept, mut retired): (Vec<_>, Vec<_>) = self.slots.drain(..).partition(is_wanted);
         for read in retired.iter().filter_map(|slot| slot.reading.as_ref()) {
             read.abort();

@@ -50,13 +50,11 @@ pub fn running_units() -> Vec<RunningUnit> {
         unit.programs.extend(program_of(process));
         let directory = process.cwd().ok().filter(|d| d != Path::new("/"));
         unit.directories.extend(directory);
-        // A process that rewrites its title leaves empty arguments behind.
-        let trim = |all: Vec<String>| {
-            all.into_iter()
-                .filter(|a| !a.is_empty())
-                .collect::<Vec<_>>()
-        };
-        unit.commands.extend(process.arguments().map(trim));
+        if let Ok(mut command) = process.arguments() {
+            // A process that rewrites its title leaves empty arguments behind.
+            command.retain(|argument| !argument.is_empty());
+            unit.commands.insert(command);
+        }
         for fd in process.descriptors().unwrap_or_default() {
             if let Some(inode) = fd.socket_inode() {
                 unit.listens.extend(listening.get(&inode));
@@ -92,8 +90,8 @@ pub fn behind_alias(unit: &str) -> Option<String> {
 
 /// Returns whether this process is a systemd service that may start other units.
 pub fn is_a_unit() -> bool {
-    let may_ask = hale_host::systemd::is_booted() && rustix::process::geteuid().is_root();
-    may_ask && unit_of(proc::own()).is_some()
+    let is_privileged = hale_host::systemd::is_booted() && rustix::process::geteuid().is_root();
+    is_privileged && unit_of(proc::own()).is_some()
 }
 
 fn listening() -> HashMap<u64, SocketAddr> {

@@ -32,7 +32,6 @@ const FRAMES: [&str; 11] = [
 /// A line with the exceptions that followed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// The level.
     pub level: Level,
     first: String,
     causes: Vec<String>,

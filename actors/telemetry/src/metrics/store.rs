@@ -43,7 +43,6 @@ pub struct Store {
 }
 
 impl Store {
-    /// Returns an empty store.
     pub fn new(limits: Limits) -> Self {
         Self {
             series: Vec::new(),

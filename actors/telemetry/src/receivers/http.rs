@@ -65,7 +65,6 @@ pub struct Request {
     pub body: Vec<u8>,
     /// Whether the sender connected from this host.
     pub is_local: bool,
-    /// The sender.
     pub sender: Sender,
     /// The time of arrival.
     pub at: Timestamp,
@@ -74,11 +73,8 @@ pub struct Request {
 /// A response. Of the response to a gRPC call, only the body is used.
 #[derive(Debug)]
 pub struct Response {
-    /// The status.
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The body.
     pub body: Vec<u8>,
 }
 

@@ -75,7 +75,6 @@ pub enum Kind {
 /// One value of a metric.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value<'a> {
-    /// A number.
     Number(f64),
     /// A gauge's change: it was written with a sign.
     Change(f64),
@@ -88,7 +87,6 @@ pub enum Value<'a> {
 pub struct Metric<'a> {
     /// Its name, with invalid characters replaced by `_`.
     pub name: String,
-    /// Its kind.
     pub kind: Kind,
     /// Its values, at least one.
     pub values: Vec<Value<'a>>,

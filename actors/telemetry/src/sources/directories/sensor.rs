@@ -34,7 +34,6 @@ struct Watched {
 }
 
 impl Directories {
-    /// Creates the sensor.
     pub fn new(configs: &[DirectoryConfig]) -> Self {
         let watched = |config: &DirectoryConfig| Watched {
             config: config.clone(),

@@ -57,7 +57,7 @@ impl Sensor for Kernel {
         }
         for (level, message) in lines.unwrap_or_default() {
             let service = victim(&message, &self.services);
-            let mut new = kernel_event(at, service, level, &message);
+            let new = kernel_event(at, service, level, &message);
             match found
                 .events
                 .iter_mut()

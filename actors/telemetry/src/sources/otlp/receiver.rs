@@ -15,7 +15,6 @@ use std::sync::{Arc, Mutex};
 const PROTOBUF: &str = "application/x-protobuf";
 const JSON: &str = "application/json";
 
-/// The receiver.
 #[derive(Debug)]
 pub struct Otlp {
     listeners: Vec<Receiver>,

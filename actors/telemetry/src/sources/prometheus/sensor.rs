@@ -15,7 +15,6 @@ const NAME: &str = "prometheus";
 const FORMATS: &str =
     "text/plain;version=0.0.4,application/openmetrics-text;version=1.0.0;q=0.5,*/*;q=0.1";
 
-/// The sensor.
 #[derive(Debug)]
 pub struct Scraper {
     config: ScrapeConfig,

@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex};
 const NAME: &str = "remote_write";
 const PATH: &str = "/api/v1/write";
 
-/// The receiver.
 #[derive(Debug)]
 pub struct RemoteWrite {
     receiver: Receiver,

@@ -12,7 +12,6 @@ use tokio::net::UdpSocket;
 /// The longest datagram UDP can carry.
 const MAX_DATAGRAM_BYTES: usize = 65_536;
 
-/// The listener.
 #[derive(Debug)]
 pub struct Statsd {
     address: SocketAddr,

@@ -19,7 +19,6 @@ pub struct Message<'a> {
     pub host: &'a str,
     /// The program name that the sender claims.
     pub program: &'a str,
-    /// The text.
     pub text: &'a str,
 }
 

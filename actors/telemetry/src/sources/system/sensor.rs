@@ -19,7 +19,6 @@ const SECTOR_BYTES: f64 = 512.0;
 const MAX_DEVICES: usize = 64;
 
 /// The sensor for the host's resources.
-#[derive(Debug)]
 pub struct System {
     counters: Arc<Mutex<Counters>>,
     mounts: Mounts,

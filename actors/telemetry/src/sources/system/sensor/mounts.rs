@@ -47,7 +47,7 @@ const PSEUDO: [&str; 27] = [
     "fuse.gvfsd-fuse",
 ];
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Mounts {
     pending: BTreeMap<String, (Instant, JoinHandle<Option<StatVfs>>)>,
     writable: BTreeSet<String>,
