@@ -10,15 +10,15 @@ use hale_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum length of an event's message.
-pub const MAX_MESSAGE_BYTES: usize = 1024;
+pub(crate) const MAX_MESSAGE_BYTES: usize = 1024;
 /// The maximum number of jobs per cycle.
 const MAX_JOBS: usize = 32;
 /// The origin that counts the lines of all origins beyond the limit.
-pub const OTHER_ORIGINS: &str = "other";
+pub(crate) const OTHER_ORIGINS: &str = "other";
 
 /// The origin of log lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Origin {
+pub(crate) struct Origin {
     /// The file as it is configured or found, or another source such as `syslog:sshd`.
     pub path: String,
     /// The service that writes it.
@@ -71,7 +71,7 @@ struct Counts {
 
 /// Folds lines, and counts them for each file since the node started.
 #[derive(Debug)]
-pub struct Folder {
+pub(crate) struct Folder {
     table: Templates,
     pending: BTreeMap<(String, String), Event>,
     counts: BTreeMap<String, Counts>,
@@ -89,7 +89,7 @@ impl Folder {
     const RETENTION_CYCLES: u64 = 2_000;
 
     /// Creates a folder with limits on the templates and on the events per cycle.
-    pub fn new(templates: usize, max_events: usize) -> Self {
+    pub(crate) fn new(templates: usize, max_events: usize) -> Self {
         Self {
             table: Templates::new(templates),
             pending: BTreeMap::new(),
@@ -106,7 +106,7 @@ impl Folder {
     /// Limits the origins that have their own series. Further origins still produce events, but
     /// are counted together as [`OTHER_ORIGINS`].
     #[must_use]
-    pub fn with_max_origins(self, max_origins: usize) -> Self {
+    pub(crate) fn with_max_origins(self, max_origins: usize) -> Self {
         Self {
             max_origins,
             ..self
@@ -114,7 +114,7 @@ impl Folder {
     }
 
     /// Registers a file, so that its counts start at 0 before its first line.
-    pub fn follow(&mut self, origin: &Origin) {
+    pub(crate) fn follow(&mut self, origin: &Origin) {
         self.counts_of(origin);
     }
 
@@ -133,18 +133,25 @@ impl Folder {
     }
 
     /// Takes one line of any format.
-    pub fn take(&mut self, origin: &Origin, line: &str, at: Timestamp) {
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn take(&mut self, origin: &Origin, line: &str, at: Timestamp) {
         self.take_parsed(origin, line, &log_line::parse(line), at);
     }
 
     /// Takes one line and the result of parsing it.
-    pub fn take_parsed(&mut self, origin: &Origin, line: &str, parsed: &Parsed<'_>, at: Timestamp) {
+    pub(crate) fn take_parsed(
+        &mut self,
+        origin: &Origin,
+        line: &str,
+        parsed: &Parsed<'_>,
+        at: Timestamp,
+    ) {
         self.count_line(origin, line, parsed);
         self.join(origin, line, parsed, at);
     }
 
     /// Takes one record of syslog, the journal, OTLP or DogStatsD.
-    pub fn take_record(&mut self, origin: &Origin, record: Record<'_>, at: Timestamp) {
+    pub(crate) fn take_record(&mut self, origin: &Origin, record: Record<'_>, at: Timestamp) {
         let default = match record.severity {
             Severity::Exact(level) | Severity::Default(level) => Some(level),
             Severity::Unknown => None,
@@ -248,12 +255,12 @@ impl Folder {
     }
 
     /// Returns the jobs whose start was logged since the last call.
-    pub fn take_jobs(&mut self) -> BTreeSet<String> {
+    pub(crate) fn take_jobs(&mut self) -> BTreeSet<String> {
         std::mem::take(&mut self.jobs)
     }
 
     /// Ends a cycle. Returns the counts as samples, the events by descending level, and the drops.
-    pub fn flush(&mut self) -> (Vec<Sample>, Vec<Event>, Drops) {
+    pub(crate) fn flush(&mut self) -> (Vec<Sample>, Vec<Event>, Drops) {
         for open in std::mem::take(&mut self.open).into_values() {
             self.close(open);
         }

@@ -5,7 +5,7 @@ use hale_model::HostName;
 
 /// Returns whether `claim`, a host name or address with an optional port, names a host other than
 /// `own`. A loopback address and a container's default host name do not.
-pub fn is_other(claim: &str, own: &HostName) -> bool {
+pub(crate) fn is_other(claim: &str, own: &HostName) -> bool {
     let (claim, own) = (without_port(claim).trim_end_matches('.'), own.as_str());
     if claim.is_empty() || claim.eq_ignore_ascii_case(own) || is_container_id(claim) {
         return false;
@@ -20,7 +20,7 @@ pub fn is_other(claim: &str, own: &HostName) -> bool {
 }
 
 /// Returns whether `host` means a different machine on each host, as `localhost` does.
-pub fn is_relative(host: &str) -> bool {
+pub(crate) fn is_relative(host: &str) -> bool {
     let address = host.parse::<IpAddr>().map(|address| address.to_canonical());
     host.is_empty()
         || is_container_id(host)
@@ -29,12 +29,12 @@ pub fn is_relative(host: &str) -> bool {
 }
 
 /// Returns whether `name` has the form of a container id, which is a container's default host name.
-pub fn is_container_id(name: &str) -> bool {
+pub(crate) fn is_container_id(name: &str) -> bool {
     matches!(name.len(), 12 | 64) && name.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
 /// Returns the host of `host:port` or `[address]:port`, or all of a text that has no port.
-pub fn without_port(claim: &str) -> &str {
+pub(crate) fn without_port(claim: &str) -> &str {
     let host = match claim.rsplit_once(':') {
         Some((host, _)) if claim.parse::<SocketAddr>().is_ok() => host,
         Some((host, port)) if !host.contains(':') && port.parse::<u16>().is_ok() => host,

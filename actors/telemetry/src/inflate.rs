@@ -5,7 +5,7 @@ use std::io::{self, Read};
 
 /// A supported `Content-Encoding`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Encoding {
+pub(crate) enum Encoding {
     /// Not compressed.
     Identity,
     /// One or more gzip members.
@@ -16,7 +16,7 @@ pub enum Encoding {
 
 /// The reason why a body cannot be inflated.
 #[derive(Debug, PartialEq, Eq)]
-pub enum InflateError {
+pub(crate) enum InflateError {
     /// The result exceeds the limit.
     TooLarge,
     /// The body does not have the declared encoding.
@@ -25,7 +25,7 @@ pub enum InflateError {
 
 impl Encoding {
     /// Parses the value of a `Content-Encoding` header, in lower case.
-    pub fn parse(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         match name {
             "" | "identity" => Some(Self::Identity),
             "gzip" | "x-gzip" => Some(Self::Gzip),
@@ -38,7 +38,7 @@ impl Encoding {
     ///
     /// # Errors
     /// Fails if the body is corrupt, or as soon as the result exceeds the limit.
-    pub fn inflate(self, body: Vec<u8>, max_bytes: usize) -> Result<Vec<u8>, InflateError> {
+    pub(crate) fn inflate(self, body: Vec<u8>, max_bytes: usize) -> Result<Vec<u8>, InflateError> {
         let inflated = match self {
             Self::Identity => body,
             Self::Gzip => {
@@ -67,7 +67,7 @@ impl Encoding {
 ///
 /// # Errors
 /// Fails if the body is corrupt, or as soon as the size exceeds `max_bytes`.
-pub fn gzip_size(body: &[u8], max_bytes: usize) -> Result<usize, InflateError> {
+pub(crate) fn gzip_size(body: &[u8], max_bytes: usize) -> Result<usize, InflateError> {
     let mut limited = MultiGzDecoder::new(body).take(max_bytes as u64 + 1);
     let size = io::copy(&mut limited, &mut io::sink()).map_err(corrupt_gzip)?;
     let size = usize::try_from(size).ok().filter(|size| *size <= max_bytes);

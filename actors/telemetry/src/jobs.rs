@@ -10,7 +10,7 @@ pub(crate) const MAX_NAME_BYTES: usize = 80;
 /// anacron[12]: Job `cron.daily' started
 /// systemd[1]: Starting backup.service - Nightly backup...
 /// ```
-pub fn started<'a>(line: &str, message: &'a str) -> Option<&'a str> {
+pub(crate) fn started<'a>(line: &str, message: &'a str) -> Option<&'a str> {
     let message = message.trim();
     let name = if let Some((user, command)) = message.split_once(") CMD (") {
         let is_cron = user.starts_with('(') && (is_from(line, "cron") || is_from(line, "crond"));

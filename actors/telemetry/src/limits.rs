@@ -37,7 +37,7 @@ impl Drops {
 /// Limits the number of series. A known series always passes. A new one needs free capacity, or
 /// replaces one that has had no sample for [`Gate::SILENT_CYCLES`].
 #[derive(Debug)]
-pub struct Gate {
+pub(crate) struct Gate {
     max: usize,
     known: HashMap<SeriesKey, u64>,
     cycle: u64,
@@ -46,10 +46,10 @@ pub struct Gate {
 
 impl Gate {
     /// The number of cycles without a sample after which a series can be evicted.
-    pub const SILENT_CYCLES: u64 = 120;
+    pub(crate) const SILENT_CYCLES: u64 = 120;
 
     /// Creates a gate for at most `max` series.
-    pub fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self {
             max,
             known: HashMap::new(),
@@ -59,27 +59,22 @@ impl Gate {
     }
 
     /// Changes the limit. Series that are already known keep their places.
-    pub fn set_limit(&mut self, max: usize) {
+    pub(crate) fn set_limit(&mut self, max: usize) {
         self.max = max;
     }
 
     /// Starts a cycle.
-    pub fn next_cycle(&mut self) {
+    pub(crate) fn next_cycle(&mut self) {
         self.cycle += 1;
     }
 
     /// Returns the number of known series.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.known.len()
     }
 
-    /// Returns whether no series is known.
-    pub fn is_empty(&self) -> bool {
-        self.known.is_empty()
-    }
-
     /// Returns the admitted samples, and counts the others in `drops`.
-    pub fn admit(&mut self, mut samples: Vec<Sample>, drops: &mut Drops) -> Vec<Sample> {
+    pub(crate) fn admit(&mut self, mut samples: Vec<Sample>, drops: &mut Drops) -> Vec<Sample> {
         for sample in &mut samples {
             // Clients choose the names and tags of StatsD series.
             if !self.known.contains_key(&sample.series) {

@@ -2,7 +2,7 @@
 
 /// Assembles lines from chunks. To bound memory, it keeps only the first `max` bytes of each line.
 #[derive(Debug)]
-pub struct Splitter {
+pub(crate) struct Splitter {
     max: usize,
     partial: Vec<u8>,
     unfinished: u64,
@@ -12,7 +12,7 @@ pub struct Splitter {
 
 impl Splitter {
     /// Creates a splitter for lines of at most `max` bytes.
-    pub fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self {
             max,
             partial: Vec::new(),
@@ -23,7 +23,7 @@ impl Splitter {
     }
 
     /// Emits each completed, non-empty line without its terminator. Invalid UTF-8 becomes `U+FFFD`.
-    pub fn feed(&mut self, bytes: &[u8], sink: &mut impl FnMut(&str)) {
+    pub(crate) fn feed(&mut self, bytes: &[u8], sink: &mut impl FnMut(&str)) {
         let mut rest = bytes;
         while let Some(end) = rest.iter().position(|b| *b == b'\n') {
             self.push(&rest[..end]);
@@ -34,7 +34,7 @@ impl Splitter {
     }
 
     /// Emits the unterminated last line of a file that no longer grows.
-    pub fn finish(&mut self, sink: &mut impl FnMut(&str)) {
+    pub(crate) fn finish(&mut self, sink: &mut impl FnMut(&str)) {
         self.cut += u64::from(std::mem::take(&mut self.is_cut));
         while self.partial.last().is_some_and(|b| *b == b'\r') {
             self.partial.pop();
@@ -47,12 +47,12 @@ impl Splitter {
     }
 
     /// Returns the number of bytes since the last complete line, including skipped ones.
-    pub fn unfinished(&self) -> u64 {
+    pub(crate) fn unfinished(&self) -> u64 {
         self.unfinished
     }
 
     /// Returns the number of truncated lines since the last call.
-    pub fn take_cut(&mut self) -> u64 {
+    pub(crate) fn take_cut(&mut self) -> u64 {
         std::mem::take(&mut self.cut)
     }
 

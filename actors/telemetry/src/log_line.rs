@@ -13,9 +13,9 @@ mod postgres;
 #[cfg(test)]
 mod tests;
 
-pub use envelope::Unwrapper;
-pub use levels::{level, syslog_level};
-pub use multiline::Joiner;
+pub(crate) use envelope::Unwrapper;
+pub(crate) use levels::{level, syslog_level};
+pub(crate) use multiline::Joiner;
 
 use hale_model::Level;
 use serde::Deserialize;
@@ -51,7 +51,7 @@ pub enum Format {
 
 /// How to parse the lines of a source.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Options<'a> {
+pub(crate) struct Options<'a> {
     pub format: Format,
     /// The JSON or logfmt field with the level. Dots separate the names of nested fields.
     pub level_field: Option<&'a str>,
@@ -61,7 +61,7 @@ pub struct Options<'a> {
 
 /// A line's level and its message, without timestamp, host, process and level.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Parsed<'a> {
+pub(crate) struct Parsed<'a> {
     pub level: Level,
     pub message: Cow<'a, str>,
     /// Whether it continues the previous line, as a stack frame or a detail does.
@@ -96,12 +96,12 @@ impl<'a> Parsed<'a> {
 }
 
 /// Parses a line of any format, outside an envelope.
-pub fn parse(line: &str) -> Parsed<'_> {
+pub(crate) fn parse(line: &str) -> Parsed<'_> {
     parse_with(line, Options::default())
 }
 
 /// Parses a line outside an envelope. A line that lacks the configured format is read as any other.
-pub fn parse_with<'a>(line: &'a str, options: Options<'_>) -> Parsed<'a> {
+pub(crate) fn parse_with<'a>(line: &'a str, options: Options<'_>) -> Parsed<'a> {
     let mut parsed = match colors::remove(line) {
         Cow::Borrowed(line) => without_colors(line, options),
         Cow::Owned(line) => without_colors(&line, options).into_owned(),

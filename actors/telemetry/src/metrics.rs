@@ -4,7 +4,7 @@
 //! *series*, and [`Store::flush`] turns each series with new points into samples. Rates use the
 //! sender's timestamps, so they do not depend on when Hale collects.
 
-pub mod buckets;
+pub(crate) mod buckets;
 mod evaluation;
 mod naming;
 mod quota;
@@ -14,15 +14,15 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
-pub use buckets::Bucket;
-pub use quota::Limits;
-pub use store::{Store, Stream};
+pub(crate) use buckets::Bucket;
+pub(crate) use quota::Limits;
+pub(crate) use store::{Store, Stream};
 
 use hale_model::{ServiceName, Timestamp};
 
 /// The meaning of a stream's points.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A current value.
     Gauge,
     /// A value of unknown type. It is read as a gauge.
@@ -49,7 +49,7 @@ pub enum Kind {
 
 /// Describes a new stream.
 #[derive(Debug, Clone, Copy)]
-pub struct Descriptor<'a> {
+pub(crate) struct Descriptor<'a> {
     /// The sender's name for the metric.
     pub metric: &'a str,
     /// The labels. Of two with the same name, the later one applies. Empty values are left out.
@@ -62,7 +62,7 @@ pub struct Descriptor<'a> {
 
 /// One measurement.
 #[derive(Debug, Clone, Copy)]
-pub struct Point<'a> {
+pub(crate) struct Point<'a> {
     /// The time on the sender's clock.
     pub at: Timestamp,
     /// When a cumulative stream was last 0, or when a delta's interval began.
@@ -72,7 +72,7 @@ pub struct Point<'a> {
 
 /// The value of a [`Point`].
 #[derive(Debug, Clone, Copy)]
-pub enum Value<'a> {
+pub(crate) enum Value<'a> {
     /// The value of any kind except the two histograms.
     Number(f64),
     /// A distribution.
@@ -90,7 +90,7 @@ pub enum Value<'a> {
 
 /// The reason why a stream or point was dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     /// The source has too many series.
     #[error("the source has reached telemetry.limits.source_series")]
     SourceSeries,
@@ -113,7 +113,7 @@ pub enum Refusal {
 
 impl Refusal {
     /// Returns the name under which such drops are counted.
-    pub const fn reason(self) -> &'static str {
+    pub(crate) const fn reason(self) -> &'static str {
         match self {
             Self::SourceSeries => "source_series",
             Self::MetricSeries => "metric_series",

@@ -1,4 +1,4 @@
 //! The access control and the HTTP listener that the receivers of all sources share.
 
-pub mod access;
-pub mod http;
+pub(crate) mod access;
+pub(crate) mod http;

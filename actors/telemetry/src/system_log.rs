@@ -4,8 +4,8 @@ mod duplicates;
 mod noise;
 mod services;
 
-pub use duplicates::Duplicates;
-pub use services::Services;
+pub(crate) use duplicates::Duplicates;
+pub(crate) use services::Services;
 
 use crate::config::LimitsConfig;
 use crate::fold::{Folder, Origin, Record};
@@ -15,7 +15,7 @@ use hale_model::{Harm, Level, ServiceName, Timestamp};
 use noise::Noise;
 
 /// The maximum number of programs without a service that have their own series.
-pub const MAX_PROGRAMS: usize = 100;
+pub(crate) const MAX_PROGRAMS: usize = 100;
 /// The maximum length of a host or program name in an origin, in bytes.
 const MAX_NAME_BYTES: usize = 64;
 

@@ -6,14 +6,14 @@
 use std::collections::HashMap;
 
 /// The replacement for a variable part.
-pub const PLACEHOLDER: &str = "<*>";
+pub(crate) const PLACEHOLDER: &str = "<*>";
 /// The maximum length of a template.
-pub const MAX_TEMPLATE_BYTES: usize = 300;
+pub(crate) const MAX_TEMPLATE_BYTES: usize = 300;
 /// The template of the lines that arrive while the table is full.
-pub const OVERFLOW: &str = "<lines of other kinds>";
+pub(crate) const OVERFLOW: &str = "<lines of other kinds>";
 
 /// Returns the template of a message.
-pub fn template(message: &str) -> String {
+pub(crate) fn template(message: &str) -> String {
     let mut out = String::with_capacity(message.len().min(MAX_TEMPLATE_BYTES));
     let mut rest = message.trim();
     let mut before = ' ';
@@ -44,7 +44,7 @@ pub fn template(message: &str) -> String {
 }
 
 /// Truncates a string to at most `max` bytes, at a character boundary.
-pub fn truncate(text: &mut String, max: usize) {
+pub(crate) fn truncate(text: &mut String, max: usize) {
     if text.len() > max {
         let mut end = max;
         while !text.is_char_boundary(end) {
@@ -56,7 +56,7 @@ pub fn truncate(text: &mut String, max: usize) {
 
 /// The templates in use. A full table evicts those that were not seen in the last cycles.
 #[derive(Debug)]
-pub struct Templates {
+pub(crate) struct Templates {
     max: usize,
     seen: HashMap<String, u64>,
     cycle: u64,
@@ -67,7 +67,7 @@ impl Templates {
     const RETENTION_CYCLES: u64 = 10;
 
     /// Creates a table of at most `max` templates.
-    pub fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self {
             max,
             seen: HashMap::new(),
@@ -76,7 +76,7 @@ impl Templates {
     }
 
     /// Starts a cycle.
-    pub fn next_cycle(&mut self) {
+    pub(crate) fn next_cycle(&mut self) {
         self.cycle += 1;
         if self.seen.len() >= self.max {
             let oldest = self.cycle.saturating_sub(Self::RETENTION_CYCLES);
@@ -84,18 +84,8 @@ impl Templates {
         }
     }
 
-    /// Returns the number of templates.
-    pub fn len(&self) -> usize {
-        self.seen.len()
-    }
-
-    /// Returns whether the table is empty.
-    pub fn is_empty(&self) -> bool {
-        self.seen.is_empty()
-    }
-
     /// Returns the message's template, or [`OVERFLOW`] if it is new and the table is full.
-    pub fn name(&mut self, message: &str) -> String {
+    pub(crate) fn name(&mut self, message: &str) -> String {
         let name = template(message);
         if let Some(seen) = self.seen.get_mut(&name) {
             *seen = self.cycle;
@@ -253,7 +243,7 @@ mod tests {
             for (i, line) in lines.iter().enumerate() {
                 if i % 9 == 0 { templates.next_cycle(); }
                 let name = templates.name(line);
-                prop_assert!(templates.len() <= 8);
+                prop_assert!(templates.seen.len() <= 8);
                 prop_assert!(name == OVERFLOW || templates.seen.contains_key(&name));
             }
         }

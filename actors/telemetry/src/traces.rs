@@ -12,7 +12,7 @@ mod span;
 #[cfg(test)]
 mod tests;
 
-pub use span::{Attributes, Span};
+pub(crate) use span::{Attributes, Span};
 
 use crate::limits::Drops;
 use crate::sensors::Found;
@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 /// The path of the dependency graph in the snapshot.
 const GRAPH: &str = "trace.graph";
 /// The path of each local service's [`TraceEvidence`] in the snapshot.
-pub const EVIDENCE: &str = "trace.evidence";
+pub(crate) const EVIDENCE: &str = "trace.evidence";
 
 const MAX_SERVICES: usize = 256;
 /// The number of recent spans that all services share equally.

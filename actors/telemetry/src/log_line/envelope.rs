@@ -18,7 +18,7 @@ struct Fragment<'a> {
 
 /// Returns the lines of one file to the form in which their program wrote them.
 #[derive(Debug)]
-pub struct Unwrapper {
+pub(crate) struct Unwrapper {
     format: Format,
     max_bytes: usize,
     /// The start of the unfinished line of standard output, and of standard error.
@@ -29,7 +29,7 @@ pub struct Unwrapper {
 
 impl Unwrapper {
     /// Creates an unwrapper that cuts a joined line at `max_bytes`.
-    pub fn new(format: Format, max_bytes: usize) -> Self {
+    pub(crate) fn new(format: Format, max_bytes: usize) -> Self {
         Self {
             format,
             max_bytes,
@@ -40,7 +40,7 @@ impl Unwrapper {
 
     /// Calls `take` with each line that `line` completes. Returns false if it lacks the configured
     /// envelope; it is then passed on unchanged.
-    pub fn unwrap(&mut self, line: &str, mut take: impl FnMut(&str)) -> bool {
+    pub(crate) fn unwrap(&mut self, line: &str, mut take: impl FnMut(&str)) -> bool {
         let fragment = match self.format {
             Format::Plain => None,
             Format::Docker => docker(line),

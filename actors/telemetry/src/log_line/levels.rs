@@ -6,7 +6,7 @@ use hale_model::Level;
 const MAX_NAME_BYTES: usize = 13;
 
 /// Returns the level that a name stands for, in any case.
-pub fn level(name: &str) -> Option<Level> {
+pub(crate) fn level(name: &str) -> Option<Level> {
     let mut buffer = [0; MAX_NAME_BYTES];
     let lower = buffer.get_mut(..name.len())?;
     lower.copy_from_slice(name.as_bytes());
@@ -39,7 +39,7 @@ pub(super) fn of_field(value: &str) -> Option<Level> {
 }
 
 /// Returns the level of a syslog severity (RFC 5424 section 6.2.1). 0 is the most severe.
-pub fn syslog_level(severity: u32) -> Level {
+pub(crate) fn syslog_level(severity: u32) -> Level {
     match severity & 7 {
         0..=2 => Level::Critical,
         3 => Level::Error,

@@ -31,7 +31,7 @@ const FRAMES: [&str; 11] = [
 
 /// A line with the exceptions that followed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     pub level: Level,
     first: String,
     causes: Vec<String>,
@@ -52,7 +52,7 @@ impl Entry {
     }
 
     /// Returns the message, with each part redacted before it is shortened.
-    pub fn message(self) -> String {
+    pub(crate) fn message(self) -> String {
         if self.causes.is_empty() {
             return self.first;
         }
@@ -86,14 +86,14 @@ enum State {
 
 /// The entry of one source that further lines can still extend.
 #[derive(Debug)]
-pub struct Joiner {
+pub(crate) struct Joiner {
     entry: Entry,
     state: State,
 }
 
 impl Joiner {
     /// Starts an entry, unless no trace can belong to the line.
-    pub fn start(line: &Parsed<'_>) -> Option<Self> {
+    pub(crate) fn start(line: &Parsed<'_>) -> Option<Self> {
         let state = match &*line.message {
             _ if line.continues || line.level < Level::Warning => return None,
             text if text.starts_with(TRACEBACK) => State::Traceback,
@@ -106,7 +106,7 @@ impl Joiner {
 
     /// Adds a line to the entry. Returns false if it starts another. `raw` is the whole line,
     /// because an exception's name can look like a level or a program.
-    pub fn extend(&mut self, line: &Parsed<'_>, raw: &str) -> bool {
+    pub(crate) fn extend(&mut self, line: &Parsed<'_>, raw: &str) -> bool {
         let raw = raw.trim();
         let is_frame = line.continues || is_frame(raw);
         let cause = raw
@@ -148,7 +148,7 @@ impl Joiner {
     }
 
     /// Returns the entry, and an exception after it that no frame followed.
-    pub fn finish(self) -> impl Iterator<Item = Entry> {
+    pub(crate) fn finish(self) -> impl Iterator<Item = Entry> {
         let separate = match self.state {
             State::Exception(entry) => Some(entry),
             _ => None,

@@ -1,11 +1,11 @@
 //! Histogram buckets of any layout, and the quantiles that they imply.
 
 /// The maximum number of buckets in one histogram.
-pub const MAX_BUCKETS: usize = 512;
+pub(crate) const MAX_BUCKETS: usize = 512;
 
 /// The observations above `lower` and up to `upper`. The outer bounds can be infinite.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Bucket {
+pub(crate) struct Bucket {
     /// The lower bound.
     pub lower: f64,
     /// The upper bound.
@@ -17,7 +17,7 @@ pub struct Bucket {
 impl Bucket {
     /// Returns a positive bucket of an exponential histogram. `index` is OTLP's, which is 1 less
     /// than that of Prometheus.
-    pub fn exponential(scale: i32, index: i32, count: f64) -> Self {
+    pub(crate) fn exponential(scale: i32, index: i32, count: f64) -> Self {
         let width = (-f64::from(scale)).exp2();
         Self {
             lower: (f64::from(index) * width).exp2(),
@@ -27,7 +27,7 @@ impl Bucket {
     }
 
     /// Returns the bucket around 0 of an exponential histogram.
-    pub fn zero(threshold: f64, count: f64) -> Self {
+    pub(crate) fn zero(threshold: f64, count: f64) -> Self {
         Self {
             lower: -threshold.abs(),
             upper: threshold.abs(),
@@ -37,7 +37,7 @@ impl Bucket {
 
     /// Mirrors the bucket at 0.
     #[must_use]
-    pub fn negated(self) -> Self {
+    pub(crate) fn negated(self) -> Self {
         Self {
             lower: -self.upper,
             upper: -self.lower,
@@ -62,7 +62,7 @@ impl Bucket {
 }
 
 /// Appends the buckets between ascending `bounds`. `counts` has one more item, for the overflow.
-pub fn explicit(bounds: &[f64], counts: impl Iterator<Item = f64>, out: &mut Vec<Bucket>) {
+pub(crate) fn explicit(bounds: &[f64], counts: impl Iterator<Item = f64>, out: &mut Vec<Bucket>) {
     let mut lower = f64::NEG_INFINITY;
     for (upper, count) in bounds.iter().copied().chain([f64::INFINITY]).zip(counts) {
         out.push(Bucket {

@@ -21,14 +21,14 @@ const MAX_STREAMS: usize = 1024;
 
 /// Refers to a stream until the next flush.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Stream {
+pub(crate) struct Stream {
     series: usize,
     index: usize,
 }
 
 /// The series of one source.
 #[derive(Debug)]
-pub struct Store {
+pub(crate) struct Store {
     series: Vec<Series>,
     by_id: HashMap<Arc<[u8]>, Stream>,
     by_key: HashMap<(SeriesKey, Shape), usize>,
@@ -43,7 +43,7 @@ pub struct Store {
 }
 
 impl Store {
-    pub fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         Self {
             series: Vec::new(),
             by_id: HashMap::new(),
@@ -58,28 +58,28 @@ impl Store {
     }
 
     /// Sets the sender of the streams and points that follow.
-    pub fn sent_by(&mut self, sender: Sender) -> &mut Self {
+    pub(crate) fn sent_by(&mut self, sender: Sender) -> &mut Self {
         self.sender = sender;
         self
     }
 
     /// Returns the number of series. A histogram counts as 5.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.quota.series
     }
 
     /// Returns whether the store has no series.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.series.is_empty()
     }
 
     /// Describes a stream that was refused recently.
-    pub fn last_refusal(&self) -> Option<&str> {
+    pub(crate) fn last_refusal(&self) -> Option<&str> {
         self.refusal.as_ref().map(|(text, _)| text.as_str())
     }
 
     /// Finds a stream without allocating.
-    pub fn find(&mut self, id: &[u8]) -> Option<Stream> {
+    pub(crate) fn find(&mut self, id: &[u8]) -> Option<Stream> {
         let Stream { series, index } = self.cursor;
         let successors = [(series, index + 1), (series + 1, 0)];
         let mut successors = successors
@@ -91,7 +91,7 @@ impl Store {
     }
 
     /// Returns the kind of a stream.
-    pub fn kind(&self, stream: Stream) -> Option<Kind> {
+    pub(crate) fn kind(&self, stream: Stream) -> Option<Kind> {
         self.state(stream).map(|state| state.kind)
     }
 
@@ -103,7 +103,11 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the stream is beyond a limit. The drop is counted.
-    pub fn insert(&mut self, id: &[u8], descriptor: &Descriptor<'_>) -> Result<Stream, Refusal> {
+    pub(crate) fn insert(
+        &mut self,
+        id: &[u8],
+        descriptor: &Descriptor<'_>,
+    ) -> Result<Stream, Refusal> {
         self.admit(id, descriptor).inspect_err(|refusal| {
             self.drops.add(refusal.reason(), 1);
             if self.refusal.as_ref().is_none_or(|(_, at)| at.is_some()) {
@@ -168,7 +172,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the point is invalid or out of order. The drop is counted.
-    pub fn record(&mut self, stream: Stream, point: &Point<'_>) -> Result<(), Refusal> {
+    pub(crate) fn record(&mut self, stream: Stream, point: &Point<'_>) -> Result<(), Refusal> {
         self.apply(stream, point)
             .inspect_err(|refusal| self.drops.add(refusal.reason(), 1))
     }
@@ -199,7 +203,7 @@ impl Store {
     }
 
     /// Returns the samples of the series that have new points, and the drops since the last call.
-    pub fn flush(&mut self, now: Timestamp) -> (Vec<Sample>, Drops) {
+    pub(crate) fn flush(&mut self, now: Timestamp) -> (Vec<Sample>, Drops) {
         let mut samples = Vec::new();
         for series in &mut self.series {
             series.flush(now, &mut samples);

@@ -106,7 +106,7 @@ fn read(key: &str, path: &Path) -> Result<Vec<u8>, String> {
 }
 
 /// The token that senders must present.
-pub struct Token {
+pub(crate) struct Token {
     access: Access,
     /// Comparing hashes hides the token's length. `None` while the token is unreadable.
     hash: Mutex<Option<Digest>>,
@@ -120,7 +120,7 @@ impl fmt::Debug for Token {
 
 impl Token {
     /// Reads the token. Returns `None` if none is configured.
-    pub fn new(access: &Access) -> Option<Self> {
+    pub(crate) fn new(access: &Access) -> Option<Self> {
         let hash = access.read_token().transpose()?.ok();
         Some(Self {
             access: access.clone(),
@@ -132,19 +132,19 @@ impl Token {
     ///
     /// # Errors
     /// Fails if it is unreadable or empty. Nothing matches until a later call succeeds.
-    pub fn reload(&self) -> Result<(), String> {
+    pub(crate) fn reload(&self) -> Result<(), String> {
         let hash = self.access.read_token();
         *lock(&self.hash) = hash.as_ref().ok().copied().flatten();
         hash.map(drop)
     }
 
     /// Returns whether the last read succeeded.
-    pub fn is_loaded(&self) -> bool {
+    pub(crate) fn is_loaded(&self) -> bool {
         lock(&self.hash).is_some()
     }
 
     /// Compares `presented` with the token in constant time.
-    pub fn matches(&self, presented: &[u8]) -> bool {
+    pub(crate) fn matches(&self, presented: &[u8]) -> bool {
         let presented = Digest::of(presented);
         lock(&self.hash).is_some_and(|hash| hash.same_as(&presented))
     }
@@ -152,7 +152,7 @@ impl Token {
 
 /// A rate limit that allows bursts (a token bucket).
 #[derive(Debug)]
-pub struct Rate {
+pub(crate) struct Rate {
     per_second: f64,
     burst: f64,
     available: f64,
@@ -161,7 +161,7 @@ pub struct Rate {
 
 impl Rate {
     /// Returns a limit of `per_second` on average and `burst` at once.
-    pub fn new(per_second: u32, burst: u32) -> Self {
+    pub(crate) fn new(per_second: u32, burst: u32) -> Self {
         Self {
             per_second: per_second.into(),
             burst: burst.into(),
@@ -171,7 +171,7 @@ impl Rate {
     }
 
     /// Takes `n` units and returns true, or takes none if that would exceed the limit.
-    pub fn take(&mut self, n: u32, now: Instant) -> bool {
+    pub(crate) fn take(&mut self, n: u32, now: Instant) -> bool {
         let elapsed = now.saturating_duration_since(self.updated_at.unwrap_or(now));
         self.updated_at = self.updated_at.max(Some(now));
         self.available = (self.available + elapsed.as_secs_f64() * self.per_second).min(self.burst);

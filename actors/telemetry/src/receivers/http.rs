@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 
 /// The maximum size of a request body, both before and after inflating.
-pub const MAX_BODY_BYTES: usize = 16 << 20;
+pub(crate) const MAX_BODY_BYTES: usize = 16 << 20;
 /// The maximum size of all bodies that are being received or wait for a decoder.
 const MAX_BUFFERED_BYTES: usize = 2 * MAX_BODY_BYTES;
 /// The maximum number of requests in flight.
@@ -34,7 +34,7 @@ const BIND_ATTEMPTS: u32 = 10;
 const BIND_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// A push protocol.
-pub trait Handler: Send + Sync {
+pub(crate) trait Handler: Send + Sync {
     /// Checks a request before its body is read. `content_type` is in lower case, without spaces.
     ///
     /// # Errors
@@ -56,7 +56,7 @@ pub trait Handler: Send + Sync {
 
 /// An authenticated `POST` request.
 #[derive(Debug)]
-pub struct Request {
+pub(crate) struct Request {
     /// The path, without the query.
     pub path: String,
     /// The content type, in lower case and without spaces.
@@ -72,7 +72,7 @@ pub struct Request {
 
 /// A response. Of the response to a gRPC call, only the body is used.
 #[derive(Debug)]
-pub struct Response {
+pub(crate) struct Response {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Vec<u8>,
@@ -80,7 +80,7 @@ pub struct Response {
 
 impl Response {
     /// Returns a response with a body.
-    pub fn new(status: StatusCode, content_type: &'static str, body: Vec<u8>) -> Self {
+    pub(crate) fn new(status: StatusCode, content_type: &'static str, body: Vec<u8>) -> Self {
         let headers =
             HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(content_type))]);
         Self {
@@ -91,7 +91,7 @@ impl Response {
     }
 
     /// Returns a response without a body.
-    pub fn empty(status: StatusCode) -> Self {
+    pub(crate) fn empty(status: StatusCode) -> Self {
         Self {
             status,
             headers: HeaderMap::new(),
@@ -102,7 +102,7 @@ impl Response {
 
 /// The reason why a whole request is refused.
 #[derive(Debug, Clone)]
-pub struct Refusal {
+pub(crate) struct Refusal {
     /// The HTTP status. A gRPC call gets the corresponding code.
     pub status: StatusCode,
     /// The reason under which the drop is counted.
@@ -113,7 +113,11 @@ pub struct Refusal {
 
 impl Refusal {
     /// Returns a refusal. The message can quote the request, so it is cut and made printable.
-    pub fn new(status: StatusCode, reason: &'static str, message: impl Into<String>) -> Self {
+    pub(crate) fn new(
+        status: StatusCode,
+        reason: &'static str,
+        message: impl Into<String>,
+    ) -> Self {
         let printable = |c: &char| !c.is_control();
         let message = message.into().chars().filter(printable).take(300).collect();
         Self {
@@ -177,7 +181,7 @@ impl Shared {
 }
 
 /// A listener on one address. Dropping it closes the socket and all connections.
-pub struct Receiver {
+pub(crate) struct Receiver {
     name: &'static str,
     address: SocketAddr,
     shared: Arc<Shared>,
@@ -193,7 +197,7 @@ impl fmt::Debug for Receiver {
 
 impl Receiver {
     /// Returns a receiver that does not listen yet. `name` is the source's name in its status.
-    pub fn new(
+    pub(crate) fn new(
         name: &'static str,
         address: SocketAddr,
         access: Access,
@@ -220,13 +224,14 @@ impl Receiver {
     }
 
     /// Returns the address. Once the receiver listens, a port of 0 is replaced by the actual one.
-    pub fn address(&self) -> SocketAddr {
+    #[cfg(test)]
+    pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Reads the token and the certificate, and binds the address unless it is bound already.
     /// A failure is logged once and appears in the status.
-    pub async fn listen(&mut self) {
+    pub(crate) async fn listen(&mut self) {
         let shared = Arc::clone(&self.shared);
         let loaded = tokio::task::spawn_blocking(move || shared.reload()).await;
         let loaded = loaded.unwrap_or_else(|e| Err(e.to_string()));
@@ -267,7 +272,7 @@ impl Receiver {
     }
 
     /// Calls [`Self::listen`], and adds the status and the drops since the last call to `found`.
-    pub async fn report(&mut self, found: &mut Found) {
+    pub(crate) async fn report(&mut self, found: &mut Found) {
         self.listen().await;
         let mut tally = lock(&self.shared.tally);
         found.drops.merge(&std::mem::take(&mut tally.drops));

@@ -14,7 +14,7 @@ const BLOCK_BYTES: u64 = 512;
 
 /// The limits of a walk.
 #[derive(Debug, Clone, Copy)]
-pub struct Budget {
+pub(crate) struct Budget {
     /// The maximum number of entries.
     pub entries: usize,
     /// The time limit.
@@ -23,7 +23,7 @@ pub struct Budget {
 
 /// The result of a walk.
 #[derive(Debug, Default)]
-pub struct Walk {
+pub(crate) struct Walk {
     /// The disk usage of the files.
     pub bytes: u64,
     /// The number of files.
@@ -36,7 +36,7 @@ pub struct Walk {
 
 /// Walks each root in turn, breadth first, without following links or leaving a root's file
 /// system. A directory reached from two roots is counted once.
-pub fn walk(roots: &[PathBuf], budget: Budget) -> Walk {
+pub(crate) fn walk(roots: &[PathBuf], budget: Budget) -> Walk {
     let mut out = Walk {
         complete: true,
         ..Walk::default()

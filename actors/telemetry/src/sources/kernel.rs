@@ -1,6 +1,6 @@
 //! The kernel's messages: OOM kills, disk errors and hung tasks.
 
-pub mod sensor;
+pub(crate) mod sensor;
 
 use super::{Info, Schedule, Source, Spec};
 use crate::TelemetryConfig;

@@ -8,8 +8,8 @@ mod native;
 mod receiver;
 mod wire;
 
-pub use config::RemoteWriteConfig;
-pub use ingester::{Ingester, Outcome, Version};
+pub(crate) use config::RemoteWriteConfig;
+pub(crate) use ingester::{Ingester, Outcome, Version};
 
 use super::prometheus::Ownership;
 use super::{Info, Listener, Protocol, Source, Spec};

@@ -5,7 +5,7 @@ mod aggregate;
 mod notices;
 mod receiver;
 
-pub use aggregate::Aggregate;
+pub(crate) use aggregate::Aggregate;
 
 use super::{Info, Listener, Protocol, Source, Spec};
 use crate::TelemetryConfig;
@@ -40,11 +40,11 @@ impl Source for Definition {
 }
 
 /// The maximum length of a name. It leaves room in a label for the group and a statistic's suffix.
-pub const MAX_NAME_BYTES: usize = 200;
+pub(crate) const MAX_NAME_BYTES: usize = 200;
 /// The maximum number of tags of one metric.
-pub const MAX_TAGS: usize = hale_model::series::MAX_LABELS;
+pub(crate) const MAX_TAGS: usize = hale_model::series::MAX_LABELS;
 /// The maximum number of values in one line (`name:1:2:3|ms`).
-pub const MAX_VALUES: usize = 1_000;
+pub(crate) const MAX_VALUES: usize = 1_000;
 
 /// The meaning of a signed gauge value.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -61,7 +61,7 @@ pub enum Dialect {
 
 /// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// `c`: adds to a total.
     Counter,
     /// `g`: sets a value, or moves it if signed.
@@ -74,7 +74,7 @@ pub enum Kind {
 
 /// One value of a metric.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Value<'a> {
+pub(crate) enum Value<'a> {
     Number(f64),
     /// A gauge's change: it was written with a sign.
     Change(f64),
@@ -84,7 +84,7 @@ pub enum Value<'a> {
 
 /// One line of a datagram.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Metric<'a> {
+pub(crate) struct Metric<'a> {
     /// Its name, with invalid characters replaced by `_`.
     pub name: String,
     pub kind: Kind,
@@ -100,7 +100,7 @@ pub struct Metric<'a> {
 
 /// The reason why a line is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Malformed {
+pub(crate) enum Malformed {
     /// It is not UTF-8.
     NotUtf8,
     /// It has no `:value`, or no name.
@@ -121,7 +121,7 @@ pub enum Malformed {
 
 impl Malformed {
     /// Returns the reason under which the drop is counted.
-    pub fn reason(self) -> &'static str {
+    pub(crate) fn reason(self) -> &'static str {
         match self {
             Self::NotUtf8 => "statsd_not_utf8",
             Self::NoValue => "statsd_no_value",
@@ -136,7 +136,8 @@ impl Malformed {
 }
 
 /// Parses each non-empty line of a datagram.
-pub fn datagram(bytes: &[u8]) -> impl Iterator<Item = Result<Metric<'_>, Malformed>> {
+#[cfg(any(test, fuzzing))]
+pub(crate) fn datagram(bytes: &[u8]) -> impl Iterator<Item = Result<Metric<'_>, Malformed>> {
     lines(bytes).map(|line| parse(line?))
 }
 
@@ -149,7 +150,7 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = Result<&str, Malformed>> {
 }
 
 /// Parses `name:value|type|@rate|#tag:value,tag`.
-pub fn parse(line: &str) -> Result<Metric<'_>, Malformed> {
+pub(crate) fn parse(line: &str) -> Result<Metric<'_>, Malformed> {
     let (name, rest) = line.split_once(':').ok_or(Malformed::NoValue)?;
     let mut fields = rest.split('|');
     let text = fields

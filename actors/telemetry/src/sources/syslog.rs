@@ -5,9 +5,9 @@ mod framing;
 mod message;
 mod receiver;
 
-pub use config::SyslogConfig;
-pub use framing::Framer;
-pub use message::{Message, take_token};
+pub(crate) use config::SyslogConfig;
+pub(crate) use framing::Framer;
+pub(crate) use message::{Message, take_token};
 
 use super::{Info, Listener, Protocol, Schedule, Source, Spec};
 use crate::fold::{Record, Severity};
@@ -53,7 +53,7 @@ impl Source for Definition {
 }
 
 /// The name of the source, and the start of its origins.
-pub const SOURCE: &str = "syslog";
+pub(crate) const SOURCE: &str = "syslog";
 
 /// Decides which host and service wrote a message.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

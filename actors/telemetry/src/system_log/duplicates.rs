@@ -15,14 +15,14 @@ type Reported = BTreeMap<(ServiceName, String), Timestamp>;
 
 /// The services' recently reported lines.
 #[derive(Debug, Default)]
-pub struct Duplicates {
+pub(crate) struct Duplicates {
     from_journal: Reported,
     from_elsewhere: Reported,
 }
 
 impl Duplicates {
     /// Removes the followed journal's events that a log file or a receiver also reports.
-    pub fn remove_followed(&mut self, events: &mut Vec<Event>, at: Timestamp) {
+    pub(crate) fn remove_followed(&mut self, events: &mut Vec<Event>, at: Timestamp) {
         for reported in [&mut self.from_journal, &mut self.from_elsewhere] {
             reported.retain(|_, last| at.since(*last) < WINDOW);
         }
@@ -39,7 +39,7 @@ impl Duplicates {
     }
 
     /// Removes the lines, queried for a failing service, that the followed journal has reported.
-    pub fn remove_queried(&self, events: &mut Vec<Event>) {
+    pub(crate) fn remove_queried(&self, events: &mut Vec<Event>) {
         events.retain(|event| {
             let template = template::template(&log_line::parse(&event.message).message);
             let key = event.service.clone().map(|service| (service, template));

@@ -65,7 +65,7 @@ fn messages(found: &Found) -> Vec<(String, u64)> {
     all
 }
 
-fn expected(all: &[(&str, u64)]) -> Vec<(String, u64)> {
+fn counted(all: &[(&str, u64)]) -> Vec<(String, u64)> {
     all.iter().map(|(m, n)| ((*m).to_owned(), *n)).collect()
 }
 
@@ -73,10 +73,10 @@ fn expected(all: &[(&str, u64)]) -> Vec<(String, u64)> {
 async fn only_new_lines_are_reported() {
     let mut host = Host::new("app.log");
     host.write("app.log", b"ERROR: old\nERROR: ha");
-    assert_eq!(host.read().await, expected(&[]));
+    assert_eq!(host.read().await, counted(&[]));
     host.write("app.log", b"lf\nERROR: new 1\nINFO: fine\nERROR: new 2\n");
-    assert_eq!(host.read().await, expected(&[("half", 1), ("new 1", 2)]));
-    assert_eq!(host.read().await, expected(&[]));
+    assert_eq!(host.read().await, counted(&[("half", 1), ("new 1", 2)]));
+    assert_eq!(host.read().await, counted(&[]));
 }
 
 #[tokio::test]
@@ -91,17 +91,17 @@ async fn rotation_loses_and_repeats_no_line() {
     host.write("app.log", b"ERROR: first in the new file\n");
     assert_eq!(
         host.read().await,
-        expected(&[
+        counted(&[
             ("before the rotation", 1),
             ("first in the new file", 1),
             ("late to the old file", 1)
         ])
     );
     host.write("app.log.1", b"ERROR: later still\n");
-    assert_eq!(host.read().await, expected(&[("later still", 1)]));
+    assert_eq!(host.read().await, counted(&[("later still", 1)]));
     fs::remove_file(host.path("app.log.1")).unwrap();
     host.write("app.log", b"ERROR: and on\n");
-    assert_eq!(host.read().await, expected(&[("and on", 1)]));
+    assert_eq!(host.read().await, counted(&[("and on", 1)]));
 }
 
 #[tokio::test]
@@ -115,7 +115,7 @@ async fn a_rotation_out_of_the_pattern_is_followed_to_its_end() {
         host.write("app.log", b"ERROR: new file\n");
         assert_eq!(
             host.read().await,
-            expected(&[("new file", 1), ("old file", 1)]),
+            counted(&[("new file", 1), ("old file", 1)]),
             "{round}"
         );
     }
@@ -127,14 +127,14 @@ async fn a_truncated_log_is_read_from_its_beginning() {
     host.write("app.log", &b"a long line of the past\n".repeat(100));
     host.read().await;
     fs::write(host.path("app.log"), "ERROR: short\n").unwrap();
-    assert_eq!(host.read().await, expected(&[("short", 1)]));
+    assert_eq!(host.read().await, counted(&[("short", 1)]));
     // The truncated file is already longer than before, so only its first bytes reveal that.
     fs::write(
         host.path("app.log"),
         format!("ERROR: longer\n{}", "x\n".repeat(5_000)),
     )
     .unwrap();
-    assert_eq!(host.read().await, expected(&[("longer", 1)]));
+    assert_eq!(host.read().await, counted(&[("longer", 1)]));
 }
 
 #[tokio::test]
@@ -143,12 +143,12 @@ async fn a_restarted_node_resumes_at_its_position() {
     host.write("app.log", b"start\n");
     host.read().await;
     host.write("app.log", b"ERROR: one\nERROR: in the mid");
-    assert_eq!(host.read().await, expected(&[("one", 1)]));
+    assert_eq!(host.read().await, counted(&[("one", 1)]));
     host.write("app.log", b"dle\nERROR: two\n");
     host.restart("app.log");
     assert_eq!(
         host.read().await,
-        expected(&[("in the middle", 1), ("two", 1)])
+        counted(&[("in the middle", 1), ("two", 1)])
     );
 }
 
@@ -160,10 +160,10 @@ async fn undelivered_lines_are_read_again_after_a_crash() {
     host.write("app.log", b"ERROR: one\n");
     assert_eq!(
         messages(&host.logs.read(Timestamp::from_secs(1)).await),
-        expected(&[("one", 1)])
+        counted(&[("one", 1)])
     );
     host.restart("app.log");
-    assert_eq!(host.read().await, expected(&[("one", 1)]));
+    assert_eq!(host.read().await, counted(&[("one", 1)]));
 }
 
 #[tokio::test]
@@ -177,7 +177,7 @@ async fn a_log_rotated_while_the_node_was_down_is_read_to_its_end_and_then_its_s
     host.restart("app.log");
     assert_eq!(
         host.read().await,
-        expected(&[("successor", 1), ("unseen", 1)])
+        counted(&[("successor", 1), ("unseen", 1)])
     );
 }
 
@@ -188,7 +188,7 @@ async fn a_new_file_of_a_known_pattern_is_read_from_its_beginning_after_a_restar
     host.read().await;
     host.write("tuesday.log", b"ERROR: new day\n");
     host.restart("*.log");
-    assert_eq!(host.read().await, expected(&[("new day", 1)]));
+    assert_eq!(host.read().await, counted(&[("new day", 1)]));
 }
 
 #[tokio::test]
@@ -197,9 +197,9 @@ async fn a_corrupt_positions_file_is_ignored() {
     fs::write(host.path("positions.json"), b"\xff{not json").unwrap();
     host.write("app.log", b"ERROR: old\n");
     host.restart("app.log");
-    assert_eq!(host.read().await, expected(&[]));
+    assert_eq!(host.read().await, counted(&[]));
     host.write("app.log", b"ERROR: new\n");
-    assert_eq!(host.read().await, expected(&[("new", 1)]));
+    assert_eq!(host.read().await, counted(&[("new", 1)]));
 }
 
 #[tokio::test]
@@ -293,7 +293,7 @@ async fn copytruncate_repeats_no_line_and_loses_none() {
                 host.restart(pattern);
             }
             assert_eq!(host.read().await, expected, "{pattern} {restarts}");
-            assert_eq!(host.read().await, expected(&[]));
+            assert_eq!(host.read().await, counted(&[]));
         }
     }
 }
@@ -305,9 +305,9 @@ async fn a_copy_that_is_seen_before_the_truncation_is_not_read() {
     host.read().await;
     fs::copy(host.path("app.log"), host.path("app-20260304.log")).unwrap();
     host.write("app-2.log", b"ERROR: another worker\n");
-    assert_eq!(host.read().await, expected(&[("another worker", 1)]));
+    assert_eq!(host.read().await, counted(&[("another worker", 1)]));
     fs::write(host.path("app.log"), "").unwrap();
-    assert_eq!(host.read().await, expected(&[]));
+    assert_eq!(host.read().await, counted(&[]));
 }
 
 #[tokio::test]
@@ -321,7 +321,7 @@ async fn a_writer_that_does_not_append_loses_no_line_to_the_hole() {
     writer
         .write_all_at(b"FATAL gone\n", (100 << 20) + 100)
         .unwrap();
-    assert_eq!(host.read().await, expected(&[("gone", 1)]));
+    assert_eq!(host.read().await, counted(&[("gone", 1)]));
 }
 
 #[tokio::test]
@@ -333,7 +333,7 @@ async fn a_directory_stands_for_its_logs_but_not_for_links_or_other_files() {
     }
     std::os::unix::fs::symlink(host.path("orders.csv"), host.path("link.log")).unwrap();
     let expected = [("in app.log", 1), ("in error_log", 1)];
-    assert_eq!(host.read().await, messages(&expected));
+    assert_eq!(host.read().await, counted(&expected));
 }
 
 #[tokio::test]
@@ -346,11 +346,11 @@ async fn a_file_without_the_configured_format_is_a_failing_source() {
     let config = serde_json::from_value(config).unwrap();
     host.logs = Logs::new(vec![config], LimitsConfig::default(), None);
     let found = host.logs.read(Timestamp::default()).await;
-    assert_eq!(messages(&found), expected(&[("text", 1)]));
+    assert_eq!(messages(&found), counted(&[("text", 1)]));
     assert!(found.status[0].detail.contains("the format json"));
     let line = r#"{"log":"{\"level\":50,\"msg\":\"inner\"}\n","stream":"stdout","time":"t"}"#;
     host.write("app.log", format!("{line}\n").as_bytes());
     let found = host.logs.read(Timestamp::default()).await;
-    assert_eq!(messages(&found), expected(&[("inner", 1)]));
+    assert_eq!(messages(&found), counted(&[("inner", 1)]));
     assert_eq!(found.status[0].state, SourceState::Working);
 }

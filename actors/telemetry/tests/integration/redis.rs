@@ -76,11 +76,11 @@ async fn memory_and_clients_of_a_real_server_and_its_outage_are_reported() {
     assert!(later.events[0].message.contains("master_link_status:down"));
     assert_eq!(later.events[0].check_against_kind(), Ok(()));
 
-    let mut stranger = Redis::new(RedisConfig {
+    let mut anonymous = Redis::new(RedisConfig {
         password_file: None,
         ..config
     });
-    let refused = stranger.read(Timestamp::from_secs(1)).await;
+    let refused = anonymous.read(Timestamp::from_secs(1)).await;
     let cause = &refused.status[0].detail;
     assert!(cause.contains("NOAUTH") && cause.contains("password_file"));
     assert_eq!(refused.events, [], "a missing password is no outage");

@@ -15,7 +15,7 @@ const MAX_DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// All checks of the host.
 #[derive(Debug)]
-pub struct Checks(Vec<Check>);
+pub(crate) struct Checks(Vec<Check>);
 
 #[derive(Debug)]
 struct Check {
@@ -30,7 +30,7 @@ struct Check {
 
 impl Checks {
     /// Creates the sensor for the given collection interval.
-    pub fn new(configs: &[CheckConfig], interval: Duration) -> Self {
+    pub(crate) fn new(configs: &[CheckConfig], interval: Duration) -> Self {
         let usual = interval.clamp(MIN_DEFAULT_INTERVAL, MAX_DEFAULT_INTERVAL);
         let check = |config: &CheckConfig| Check {
             config: config.clone(),

@@ -21,7 +21,7 @@ const PAUSE_FACTOR: u32 = 50;
 
 /// The watched directories.
 #[derive(Debug)]
-pub struct Directories {
+pub(crate) struct Directories {
     all: Arc<Mutex<Vec<Watched>>>,
 }
 
@@ -34,7 +34,7 @@ struct Watched {
 }
 
 impl Directories {
-    pub fn new(configs: &[DirectoryConfig]) -> Self {
+    pub(crate) fn new(configs: &[DirectoryConfig]) -> Self {
         let watched = |config: &DirectoryConfig| Watched {
             config: config.clone(),
             next: None,

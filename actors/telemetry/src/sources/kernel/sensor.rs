@@ -26,14 +26,14 @@ const SEVERE_PHRASES: [&str; 9] = [
 
 /// The kernel's log.
 #[derive(Debug)]
-pub struct Kernel {
+pub(crate) struct Kernel {
     log: Arc<Mutex<Option<File>>>,
     services: Vec<ServiceConfig>,
 }
 
 impl Kernel {
     /// Starts at the end of the log. If that is unreadable, as in a container, there are no events.
-    pub fn new(services: Vec<ServiceConfig>) -> Self {
+    pub(crate) fn new(services: Vec<ServiceConfig>) -> Self {
         let log = hale_host::proc::kernel_log::open().inspect_err(
             |e| tracing::info!(error = %e, "kernel log is not readable; kernel events are disabled"),
         );

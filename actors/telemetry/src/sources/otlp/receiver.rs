@@ -16,7 +16,7 @@ const PROTOBUF: &str = "application/x-protobuf";
 const JSON: &str = "application/json";
 
 #[derive(Debug)]
-pub struct Otlp {
+pub(crate) struct Otlp {
     listeners: Vec<Receiver>,
     inbox: Arc<Inbox>,
     /// The trace graph of the last full cycle, which stays in the snapshot during quick ones.
@@ -37,7 +37,7 @@ struct Inbox {
 
 impl Otlp {
     /// Starts to listen. An address that is in use is retried in each cycle.
-    pub async fn start(
+    pub(crate) async fn start(
         config: &OtlpConfig,
         limits: &LimitsConfig,
         hosts: &[HostName],

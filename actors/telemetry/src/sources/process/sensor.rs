@@ -25,7 +25,7 @@ const MAX_SCRIPT_POSITION: usize = 4;
 
 /// The host's processes.
 #[derive(Debug)]
-pub struct Processes {
+pub(crate) struct Processes {
     table: Arc<Mutex<Table>>,
     evidence: Arc<Evidence>,
 }
@@ -71,7 +71,7 @@ struct Census {
 
 impl Processes {
     /// Takes the first reading. Processes are attributed to `services`.
-    pub fn new(services: Vec<ServiceConfig>, evidence: Arc<Evidence>) -> Self {
+    pub(crate) fn new(services: Vec<ServiceConfig>, evidence: Arc<Evidence>) -> Self {
         let mut table = Table {
             ticks: HashMap::new(),
             read_at: None,

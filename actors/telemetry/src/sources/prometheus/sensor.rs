@@ -16,7 +16,7 @@ const FORMATS: &str =
     "text/plain;version=0.0.4,application/openmetrics-text;version=1.0.0;q=0.5,*/*;q=0.1";
 
 #[derive(Debug)]
-pub struct Scraper {
+pub(crate) struct Scraper {
     config: ScrapeConfig,
     /// The time after a scrape from which a collection cycle starts the next one.
     pause: Duration,
@@ -35,7 +35,7 @@ struct Page {
 
 impl Scraper {
     /// Returns a sensor that is read once per `cycle`.
-    pub fn new(
+    pub(crate) fn new(
         config: ScrapeConfig,
         cycle: Duration,
         limits: Limits,
@@ -178,7 +178,7 @@ fn too_large(max_bytes: usize) -> String {
 ///
 /// # Errors
 /// Names the file or variable and the cause.
-pub fn check(config: &ScrapeConfig) -> Result<(), String> {
+pub(crate) fn check(config: &ScrapeConfig) -> Result<(), String> {
     request(&new_client(config)?, config).map(drop)
 }
 

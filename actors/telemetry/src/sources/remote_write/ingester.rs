@@ -27,7 +27,7 @@ const NOTICE_DURATION: Duration = Duration::from_secs(300);
 
 /// A version of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Version {
+pub(crate) enum Version {
     /// `prometheus.WriteRequest`.
     V1,
     /// `io.prometheus.write.v2.Request`.
@@ -36,7 +36,7 @@ pub enum Version {
 
 impl Version {
     /// Parses a content type that is in lower case and has no spaces.
-    pub fn from_content_type(content_type: &str) -> Option<Self> {
+    pub(crate) fn from_content_type(content_type: &str) -> Option<Self> {
         let mut parts = content_type.split(';');
         parts
             .next()
@@ -52,7 +52,7 @@ impl Version {
 
 /// The result of a request. Series that Hale leaves out by design count as written.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// The number of samples written.
     pub samples: u64,
     /// The number of native histograms written.
@@ -63,7 +63,7 @@ pub struct Outcome {
 
 /// The state of the receiver.
 #[derive(Debug)]
-pub struct Ingester {
+pub(crate) struct Ingester {
     filter: Filter,
     ownership: Ownership,
     metadata_wait: Duration,
@@ -85,7 +85,7 @@ pub struct Ingester {
 
 impl Ingester {
     /// Returns a receiver's state without series.
-    pub fn new(config: &RemoteWriteConfig, limits: Limits, ownership: Ownership) -> Self {
+    pub(crate) fn new(config: &RemoteWriteConfig, limits: Limits, ownership: Ownership) -> Self {
         Self {
             filter: Filter {
                 include: config.include.clone(),
@@ -107,7 +107,7 @@ impl Ingester {
     }
 
     /// Sets the sender of the requests that follow.
-    pub fn sent_by(&mut self, sender: Sender) -> &mut Self {
+    pub(crate) fn sent_by(&mut self, sender: Sender) -> &mut Self {
         self.sender = sender;
         self.store.sent_by(sender);
         self
@@ -115,7 +115,7 @@ impl Ingester {
 
     /// Reads an inflated request. `is_local` says whether its sender runs on this host. Returns
     /// `None` if it is malformed.
-    pub fn write(
+    pub(crate) fn write(
         &mut self,
         body: &[u8],
         version: Version,
@@ -140,7 +140,7 @@ impl Ingester {
     }
 
     /// Returns the samples and drops since the last call.
-    pub fn flush(&mut self, now: Timestamp) -> (Vec<Sample>, Drops) {
+    pub(crate) fn flush(&mut self, now: Timestamp) -> (Vec<Sample>, Drops) {
         let expiry = self.metadata_wait.saturating_add(UNTYPED_EXPIRY);
         self.waiting.retain(|name, since| {
             now.since(*since) < expiry && self.families.member(name).is_none()
@@ -155,12 +155,12 @@ impl Ingester {
     }
 
     /// Returns whether series arrive, but only those of other hosts.
-    pub fn has_only_foreign_series(&self) -> bool {
+    pub(crate) fn has_only_foreign_series(&self) -> bool {
         self.foreign.is_some() && self.store.is_empty() && self.held_at.is_none()
     }
 
     /// Describes the series, and why others were dropped.
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let mut summary = format!("{} series", self.store.len());
         if let Some((_, label)) = &self.foreign {
             let host = self.ownership.0.first().map_or("", HostName::as_str);

@@ -13,7 +13,7 @@ const NAME: &str = "remote_write";
 const PATH: &str = "/api/v1/write";
 
 #[derive(Debug)]
-pub struct RemoteWrite {
+pub(crate) struct RemoteWrite {
     receiver: Receiver,
     ingester: Arc<Mutex<Ingester>>,
     has_only_foreign_series: bool,
@@ -21,7 +21,11 @@ pub struct RemoteWrite {
 
 impl RemoteWrite {
     /// Starts to listen. A failure appears in the status.
-    pub async fn start(config: &RemoteWriteConfig, limits: Limits, ownership: Ownership) -> Self {
+    pub(crate) async fn start(
+        config: &RemoteWriteConfig,
+        limits: Limits,
+        ownership: Ownership,
+    ) -> Self {
         let ingester = Arc::new(Mutex::new(Ingester::new(config, limits, ownership)));
         let handler = Arc::new(Protocol(Arc::clone(&ingester)));
         let mut receiver = Receiver::new(NAME, config.listen, config.access(), handler);

@@ -22,7 +22,7 @@ const MAX_NOTICES: usize = 100;
 
 /// The received metrics, by series.
 #[derive(Debug)]
-pub struct Aggregate {
+pub(crate) struct Aggregate {
     max: usize,
     series: BTreeMap<SeriesKey, Entry>,
     cycle: u64,
@@ -71,7 +71,7 @@ struct Distribution {
 
 impl Aggregate {
     /// Creates an aggregate of at most `max` series.
-    pub fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self {
             max,
             series: BTreeMap::new(),
@@ -87,12 +87,12 @@ impl Aggregate {
 
     /// Sets the meaning of a signed gauge value.
     #[must_use]
-    pub fn with_dialect(self, dialect: Dialect) -> Self {
+    pub(crate) fn with_dialect(self, dialect: Dialect) -> Self {
         Self { dialect, ..self }
     }
 
     /// Takes a datagram.
-    pub fn datagram(&mut self, bytes: &[u8]) {
+    pub(crate) fn datagram(&mut self, bytes: &[u8]) {
         for line in super::lines(bytes) {
             let taken = line.and_then(|line| match notices::parse(line) {
                 Some(notice) => notice.map(|notice| self.notice(&notice)),
@@ -139,7 +139,7 @@ impl Aggregate {
     }
 
     /// Returns the events and failing service checks since the last call.
-    pub fn take_events(&mut self, at: Timestamp) -> Vec<Event> {
+    pub(crate) fn take_events(&mut self, at: Timestamp) -> Vec<Event> {
         let (_, events, drops) = self.notices.flush();
         self.drops.merge(&drops);
         events
@@ -149,21 +149,21 @@ impl Aggregate {
     }
 
     /// Returns the name and the message of each service check whose result is unknown.
-    pub fn unknown_checks(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(crate) fn unknown_checks(&self) -> impl Iterator<Item = (&str, &str)> {
         self.unknown
             .iter()
             .map(|(name, (message, _))| (&**name, &**message))
     }
 
     /// Returns a gauge whose negative values may not be the changes that they were taken for.
-    pub fn doubtful_gauge(&self) -> Option<&str> {
+    pub(crate) fn doubtful_gauge(&self) -> Option<&str> {
         let mut all = self.series.iter().filter(|_| self.dialect == Dialect::Auto);
         let (key, _) = all.find(|(_, entry)| entry.is_doubtful == Some(true))?;
         Some(&key.metric)
     }
 
     /// Takes one metric.
-    pub fn take(&mut self, metric: &Metric<'_>) {
+    pub(crate) fn take(&mut self, metric: &Metric<'_>) {
         self.received += 1;
         let key = SeriesKey {
             metric: format!("custom.{}", metric.name),
@@ -202,7 +202,7 @@ impl Aggregate {
     }
 
     /// Ends an interval, and returns its samples and drops.
-    pub fn flush(&mut self) -> (Vec<Sample>, Drops) {
+    pub(crate) fn flush(&mut self) -> (Vec<Sample>, Drops) {
         let mut samples = vec![
             Sample::counter(
                 SeriesKey::new("statsd.metrics_received"),

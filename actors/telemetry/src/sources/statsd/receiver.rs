@@ -13,7 +13,7 @@ use tokio::net::UdpSocket;
 const MAX_DATAGRAM_BYTES: usize = 65_536;
 
 #[derive(Debug)]
-pub struct Statsd {
+pub(crate) struct Statsd {
     address: SocketAddr,
     aggregate: Arc<Mutex<Aggregate>>,
     task: Option<Task>,
@@ -21,7 +21,7 @@ pub struct Statsd {
 
 impl Statsd {
     /// Creates a listener. Each read tries to bind `address` until that succeeds.
-    pub fn new(address: SocketAddr, max_series: usize, dialect: Dialect) -> Self {
+    pub(crate) fn new(address: SocketAddr, max_series: usize, dialect: Dialect) -> Self {
         Self {
             address,
             aggregate: Arc::new(Mutex::new(Aggregate::new(max_series).with_dialect(dialect))),
@@ -30,7 +30,7 @@ impl Statsd {
     }
 
     /// Binds the address, unless it is bound already.
-    pub async fn listen(&mut self) -> Result<(), Error> {
+    pub(crate) async fn listen(&mut self) -> Result<(), Error> {
         if self.task.as_ref().is_some_and(|t| !t.0.is_finished()) {
             return Ok(());
         }

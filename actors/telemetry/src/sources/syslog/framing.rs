@@ -18,7 +18,7 @@ enum State {
 
 /// The unfinished frame of one connection.
 #[derive(Debug)]
-pub struct Framer {
+pub(crate) struct Framer {
     max_bytes: usize,
     state: State,
     frame: Vec<u8>,
@@ -26,7 +26,7 @@ pub struct Framer {
 
 impl Framer {
     /// Returns a framer that keeps the first `max_bytes` of each message.
-    pub fn new(max_bytes: usize) -> Self {
+    pub(crate) fn new(max_bytes: usize) -> Self {
         Self {
             max_bytes: max_bytes.max(MAX_LENGTH_DIGITS + 1),
             state: State::Digits,
@@ -35,7 +35,7 @@ impl Framer {
     }
 
     /// Passes each message that `bytes` complete to `sink`.
-    pub fn feed(&mut self, bytes: &[u8], sink: &mut dyn FnMut(&[u8])) {
+    pub(crate) fn feed(&mut self, bytes: &[u8], sink: &mut dyn FnMut(&[u8])) {
         for &byte in bytes {
             if self.state == State::Space && byte == b'<' {
                 let digits = self.frame.drain(..).filter(u8::is_ascii_digit);
@@ -63,7 +63,7 @@ impl Framer {
     }
 
     /// Ends the current frame, as at the end of the stream.
-    pub fn finish(&mut self, sink: &mut dyn FnMut(&[u8])) {
+    pub(crate) fn finish(&mut self, sink: &mut dyn FnMut(&[u8])) {
         if !self.frame.trim_ascii().is_empty() {
             sink(&self.frame);
         }

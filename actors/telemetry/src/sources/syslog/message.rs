@@ -93,7 +93,7 @@ fn split_tag(rest: &str) -> Option<(&str, &str)> {
 
 /// Removes every `[hale token="..."]` from a message, and returns the message and the first token.
 /// The element's name can have an enterprise number: `hale@32473`.
-pub fn take_token(raw: &str) -> (Cow<'_, str>, Option<&str>) {
+pub(crate) fn take_token(raw: &str) -> (Cow<'_, str>, Option<&str>) {
     let is_rfc5424 = split_priority(raw).1.starts_with("1 ");
     let (mut kept, mut rest, mut first) = (String::new(), raw, None);
     while let Some((before, token, after)) = find_token(rest) {

@@ -22,7 +22,7 @@ const BIND_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The UDP and TCP listeners.
 #[derive(Debug)]
-pub struct Syslog {
+pub(crate) struct Syslog {
     intake: Arc<Intake>,
     listeners: Vec<Listener>,
 }
@@ -87,7 +87,11 @@ impl Refusal {
 
 impl Syslog {
     /// Starts to listen. An address in use is reported and tried again in each cycle.
-    pub async fn start(config: &SyslogConfig, router: Router, limits: &LimitsConfig) -> Self {
+    pub(crate) async fn start(
+        config: &SyslogConfig,
+        router: Router,
+        limits: &LimitsConfig,
+    ) -> Self {
         let state = State {
             router,
             log: SystemLog::selected(SOURCE, config.min_level, limits),

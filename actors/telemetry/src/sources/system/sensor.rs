@@ -19,7 +19,7 @@ const SECTOR_BYTES: f64 = 512.0;
 const MAX_DEVICES: usize = 64;
 
 /// The sensor for the host's resources.
-pub struct System {
+pub(crate) struct System {
     counters: Arc<Mutex<Counters>>,
     mounts: Mounts,
     links: Links,
@@ -34,7 +34,7 @@ struct Counters {
 
 impl System {
     /// Takes a first reading, so that the first cycle has rates.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut counters = Counters {
             cpu: None,
             rates: Rates::default(),

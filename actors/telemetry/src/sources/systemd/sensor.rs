@@ -35,7 +35,7 @@ const MAX_FAILED: usize = 50;
 
 /// The systemd sensor.
 #[derive(Debug)]
-pub struct Units {
+pub(crate) struct Units {
     services: Vec<ServiceConfig>,
     checked: BTreeSet<ServiceName>,
     poll_interval: Duration,
@@ -56,7 +56,7 @@ pub struct Units {
 impl Units {
     /// Creates a sensor for failed units and for the units of `services`. A clean exit is not
     /// reported for the services in `checked`, because their checks show whether it matters.
-    pub fn new(
+    pub(crate) fn new(
         services: Vec<ServiceConfig>,
         checked: BTreeSet<ServiceName>,
         interval: Duration,

@@ -23,7 +23,7 @@ const MAX_SERVICES: usize = 4;
 
 /// The journal of this host's services.
 #[derive(Debug)]
-pub struct Journal {
+pub(crate) struct Journal {
     units: BTreeMap<ServiceName, String>,
     span: Duration,
     /// The time of the last query, by service and by whether its unit had failed.
@@ -32,7 +32,7 @@ pub struct Journal {
 
 impl Journal {
     /// Covers the services that have a unit but no followed log file.
-    pub fn new(config: &TelemetryConfig) -> Self {
+    pub(crate) fn new(config: &TelemetryConfig) -> Self {
         let logs = config.named_logs().filter_map(|l| l.service.as_ref());
         let followed: BTreeSet<_> = logs.collect();
         let has_systemd = config.systemd.unwrap_or_else(systemd::is_booted);
@@ -48,7 +48,7 @@ impl Journal {
     }
 
     /// Returns the latest error lines of each service that the events report as failing.
-    pub async fn explain(&mut self, reported: &[Event], at: Timestamp) -> Vec<Event> {
+    pub(crate) async fn explain(&mut self, reported: &[Event], at: Timestamp) -> Vec<Event> {
         let mut running = JoinSet::new();
         for (service, (unit, exited_with_error)) in self.due(reported) {
             // systemd's own messages about the unit are already known.
