@@ -2,7 +2,7 @@
 
 use crate::backend::Backend;
 use crate::call::{Call, now};
-use crate::problem::{Code, Problem};
+use crate::problem::Problem;
 use crate::routes::{Reach, Route};
 use hale_model::access::{Caller, Role, UserToken, role_refusal, scope_refusal};
 use hale_model::{HostName, ServiceName};
@@ -50,13 +50,8 @@ fn check_scope(
 
 impl Call {
     pub(crate) fn caller(&self) -> Result<&Caller, Problem> {
-        let missing = || {
-            Problem::new(
-                Code::Unauthorized,
-                "the request has no caller",
-                "send it to the node directly",
-            )
-        };
+        let missing =
+            || Problem::unauthorized("the request has no caller", "send it to the node directly");
         self.caller.as_ref().ok_or_else(missing)
     }
 

@@ -1,9 +1,8 @@
 //! Alertmanager's webhook: its message, and the conversion of alerts to signals.
 
-use crate::call::{Call, now};
+use crate::call::now;
 use crate::problem::Problem;
 use crate::request::{Validate, object};
-use axum::response::Response;
 use hale_model::signal::{Signal, SignalState};
 use hale_model::{Digest, Level, ServiceName, Timestamp};
 use schemars::JsonSchema;
@@ -165,10 +164,6 @@ fn host_part(target: &str) -> String {
         Ok(ip) => ip.to_string(),
         Err(_) => authority.split(':').next().unwrap_or_default().to_owned(),
     }
-}
-
-pub(crate) async fn receive(c: Call) -> Result<Response, Problem> {
-    c.json(&c.backend().receive_alerts(c.body()?).await?)
 }
 
 #[cfg(test)]

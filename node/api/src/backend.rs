@@ -1,4 +1,4 @@
-//! What the node answers with. The API knows this trait and nothing of the actors behind it.
+//! The node's interface to the API, with one trait per resource. The API knows no actor.
 
 use crate::events::Feed;
 use crate::identity::Identities;
@@ -18,208 +18,276 @@ use crate::response::{
     TokenView, TrustView, Verification, VotersView, WaitView, Why,
 };
 use crate::response::{ClusterSummary, Fleet, IncidentMatches, Incidents};
+use async_trait::async_trait;
 use hale_audit::log::Filter;
 use hale_model::ledger::{Lease, Note, SharedLease, Window};
-use hale_model::port::Later;
 use hale_model::stats::Stats;
 use hale_model::{ApprovalId, HostName, IncidentId, PlaybookName, Reading, SeriesKey, ServiceName};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// An answer that comes later, or why there is none.
-pub type Reply<T> = Later<Result<T, Problem>>;
+/// The result of a request.
+pub type Reply<T> = Result<T, Problem>;
+/// The pieces of a response body. An error aborts the response.
+pub type Pieces = mpsc::Receiver<Reply<Vec<u8>>>;
 
-/// A node, as its API sees it. Every call is under a time limit; a call whose time ran out is
-/// dropped.
-pub trait Backend: Identities + Notifications + Send + Sync + 'static {
-    /// Whether the node does its work, and if not, why.
-    fn readiness(&self) -> Later<Readiness>;
+/// A node as its API sees it. Every call has a timeout, after which it is dropped.
+#[async_trait]
+pub trait Backend:
+    HostBackend
+    + IncidentBackend
+    + PlaybookBackend
+    + PublishBackend
+    + AuditBackend
+    + FreezeBackend
+    + MaintenanceBackend
+    + ClusterBackend
+    + TokenBackend
+    + NoteBackend
+    + BudgetBackend
+    + Identities
+    + Notifications
+    + Send
+    + Sync
+    + 'static
+{
+    /// Returns whether the node is ready, and the reasons if it is not.
+    async fn readiness(&self) -> Readiness;
 
-    /// The node at a glance.
-    fn status(&self, consistency: Consistency) -> Reply<Status>;
+    /// Returns a summary of the node's state.
+    async fn status(&self, consistency: Consistency) -> Reply<Status>;
 
-    /// The hosts this node knows.
-    fn hosts(&self, consistency: Consistency) -> Reply<Vec<HostView>>;
+    /// Returns the live event feed.
+    fn feed(&self) -> Feed;
+
+    /// Returns the node's metrics. The API adds its own.
+    async fn metrics(&self) -> Vec<Family>;
+
+    /// Returns the maximum staleness of this node's copy of the ledger.
+    fn ledger_age(&self) -> Duration;
+}
+
+/// The hosts, with their facts, telemetry and baselines.
+#[async_trait]
+pub trait HostBackend {
+    /// Lists the hosts that this node knows.
+    async fn hosts(&self, consistency: Consistency) -> Reply<Vec<HostView>>;
 
     /// Returns the status of a host's node, from that node's copy of the ledger.
-    fn host_status(&self, host: HostName) -> Reply<Status>;
+    async fn host_status(&self, host: HostName) -> Reply<Status>;
 
     /// Reads the facts about a service of a host, or about the host alone.
-    fn facts(&self, host: HostName, service: Option<ServiceName>) -> Reply<crate::FactsView>;
+    async fn facts(&self, host: HostName, service: Option<ServiceName>) -> Reply<crate::FactsView>;
 
     /// Returns the cached state of every host, without [counting](Fleet::count_incidents).
-    fn fleet(&self) -> Reply<Fleet>;
-
-    /// Returns all cached incidents that match, newest first.
-    fn search_incidents(&self, search: IncidentSearch) -> Reply<IncidentMatches>;
-
-    /// The latest snapshot of a host: `{host, environment, tags, metrics: {…}}`.
-    fn telemetry(&self, host: HostName) -> Reply<serde_json::Value>;
-
-    /// The latest readings of a host with the baselines they were held against, by series.
-    fn baselines(&self, host: HostName, query: BaselineQuery) -> Reply<Vec<Reading>>;
-
-    /// One series of a host: its last readings, what was anomalous, and why it is judged as it is.
-    fn series(&self, host: HostName, series: SeriesKey) -> Reply<SeriesView>;
-
-    /// What a host's baselines know of some series, as states for a host of the same role.
-    fn states(&self, host: HostName, request: StatesRequest) -> Reply<States>;
-
-    /// Excludes a period of a host from what is normal.
-    fn exclude(&self, host: HostName, request: ExcludeRequest) -> Reply<Excluded>;
-
-    /// Incidents, newest first.
-    fn incidents(&self, query: IncidentQuery) -> Reply<Incidents>;
-
-    /// Lists incidents as the audit log records them.
-    fn recorded_incidents(&self, query: IncidentQuery) -> Reply<Incidents>;
-
-    /// Returns an incident as the audit log records it.
-    fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView>;
-
-    /// Lists the retained versions of the published playbooks.
-    fn playbook_versions(&self, consistency: Consistency) -> Reply<crate::PlaybookVersions>;
-
-    /// Lints and publishes playbooks.
-    fn publish(&self, request: crate::PublishRequest) -> Reply<crate::Published>;
-
-    /// Restores an earlier version of the published playbooks.
-    fn revert(&self, request: crate::RevertRequest) -> Reply<crate::Published>;
+    async fn fleet(&self) -> Reply<Fleet>;
 
     /// Summarizes the status of every host.
-    fn cluster_summary(&self) -> Reply<ClusterSummary>;
+    async fn cluster_summary(&self) -> Reply<ClusterSummary>;
 
-    /// One incident with all that belongs to it.
-    fn incident(&self, id: IncidentId, consistency: Consistency) -> Reply<IncidentView>;
+    /// Returns a host's latest snapshot: `{host, environment, tags, metrics: {…}}`.
+    async fn telemetry(&self, host: HostName) -> Reply<serde_json::Value>;
 
-    /// Why an incident was treated as it was.
-    fn why(&self, id: IncidentId, consistency: Consistency) -> Reply<Why>;
+    /// Lists a host's latest readings with their baselines, by series.
+    async fn baselines(&self, host: HostName, query: BaselineQuery) -> Reply<Vec<Reading>>;
 
-    /// The approvals that wait, oldest first.
-    fn approvals(&self, consistency: Consistency) -> Reply<Vec<ApprovalView>>;
+    /// Returns a series with its recent readings, its anomalies and the reasons for its score.
+    async fn series(&self, host: HostName, series: SeriesKey) -> Reply<SeriesView>;
 
-    /// A human's answer to one of them. Returns the approval as it stands afterwards.
-    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<ApprovalView>;
+    /// Exports baseline states for a host with the same role.
+    async fn states(&self, host: HostName, request: StatesRequest) -> Reply<States>;
 
-    /// The playbooks, by name.
-    fn playbooks(&self, consistency: Consistency) -> Reply<Vec<PlaybookRow>>;
+    /// Excludes a period from a host's baseline learning.
+    async fn exclude(&self, host: HostName, request: ExcludeRequest) -> Reply<Excluded>;
+}
 
-    /// One playbook with its text.
-    fn playbook(&self, name: PlaybookName, consistency: Consistency) -> Reply<PlaybookView>;
+/// Incidents, with their approval requests and executions.
+#[async_trait]
+pub trait IncidentBackend {
+    /// Lists incidents, newest first.
+    async fn incidents(&self, query: IncidentQuery) -> Reply<Incidents>;
 
-    /// Starts a playbook by hand, or with `dry_run` only settles its plan.
-    fn run(&self, name: PlaybookName, request: RunRequest) -> Reply<RunView>;
+    /// Returns all cached incidents that match, newest first.
+    async fn search_incidents(&self, search: IncidentSearch) -> Reply<IncidentMatches>;
 
-    /// What is wrong with a playbook's text; empty if nothing is.
-    fn lint(&self, text: String) -> Reply<Vec<FindingView>>;
+    /// Returns an incident with its decision, execution and outcome.
+    async fn incident(&self, id: IncidentId, consistency: Consistency) -> Reply<IncidentView>;
 
-    /// The leases that are not closed, by fence.
-    fn leases(&self, consistency: Consistency) -> Reply<Vec<Lease>>;
+    /// Explains how an incident was handled.
+    async fn why(&self, id: IncidentId, consistency: Consistency) -> Reply<Why>;
 
-    /// The shared leases, by fence.
-    fn looks(&self, consistency: Consistency) -> Reply<Vec<SharedLease>>;
+    /// Lists the pending approval requests, oldest first.
+    async fn approvals(&self, consistency: Consistency) -> Reply<Vec<ApprovalView>>;
 
-    /// The runs that wait for a lease, in the order in which they will be served.
-    fn waiting(&self, consistency: Consistency) -> Reply<Vec<WaitView>>;
+    /// Approves or denies a request, and returns its new state.
+    async fn answer(
+        &self,
+        id: ApprovalId,
+        approve: bool,
+        request: AnswerRequest,
+    ) -> Reply<ApprovalView>;
 
-    /// The executions that run now.
-    fn executions(&self, consistency: Consistency) -> Reply<Gathered<ExecutionView>>;
+    /// Lists the running executions.
+    async fn executions(&self, consistency: Consistency) -> Reply<Gathered<ExecutionView>>;
+}
+
+/// The loaded playbooks.
+#[async_trait]
+pub trait PlaybookBackend {
+    /// Lists the playbooks, by name.
+    async fn playbooks(&self, consistency: Consistency) -> Reply<Vec<PlaybookRow>>;
+
+    /// Returns a playbook with its source.
+    async fn playbook(&self, name: PlaybookName, consistency: Consistency) -> Reply<PlaybookView>;
+
+    /// Starts a manual run, or with `dry_run` only resolves its plan.
+    async fn run(&self, name: PlaybookName, request: RunRequest) -> Reply<RunView>;
+
+    /// Returns the lint findings of a playbook's source.
+    async fn lint(&self, text: String) -> Reply<Vec<FindingView>>;
+}
+
+/// The playbooks that are published to every host.
+#[async_trait]
+pub trait PublishBackend {
+    /// Lists the retained versions of the published playbooks.
+    async fn playbook_versions(&self, consistency: Consistency) -> Reply<crate::PlaybookVersions>;
+
+    /// Lints and publishes playbooks.
+    async fn publish(&self, request: crate::PublishRequest) -> Reply<crate::Published>;
+
+    /// Restores an earlier version of the published playbooks.
+    async fn revert(&self, request: crate::RevertRequest) -> Reply<crate::Published>;
+}
+
+/// The audit log.
+#[async_trait]
+pub trait AuditBackend {
+    /// Lists incidents as the audit log records them.
+    async fn recorded_incidents(&self, query: IncidentQuery) -> Reply<Incidents>;
+
+    /// Returns an incident as the audit log records it.
+    async fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView>;
 
     /// Returns a page of the audit log.
-    fn entries(&self, query: EntryQuery) -> Reply<EntryPage>;
+    async fn entries(&self, query: EntryQuery) -> Reply<EntryPage>;
 
     /// Returns one entry of the audit log.
-    fn entry(&self, index: u64, consistency: Consistency) -> Reply<EntryView>;
+    async fn entry(&self, index: u64, consistency: Consistency) -> Reply<EntryView>;
 
     /// Returns the audit log, or the entries that match, as JSON lines. An error item aborts the
     /// response, so that a client never takes a part for the whole.
-    fn export(&self, filter: Filter) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
+    async fn export(&self, filter: Filter) -> Reply<Pieces>;
 
     /// Verifies the entries that the node stores.
-    fn verify(&self) -> Reply<Verification>;
+    async fn verify(&self) -> Reply<Verification>;
 
     /// Returns the latest cosigned checkpoint.
-    fn checkpoint(&self, consistency: Consistency) -> Reply<CheckpointView>;
+    async fn checkpoint(&self, consistency: Consistency) -> Reply<CheckpointView>;
 
     /// Returns the trust file.
-    fn trust(&self) -> Reply<TrustView>;
+    async fn trust(&self) -> Reply<TrustView>;
 
     /// Returns the proof of an incident, in pieces.
-    fn proof(&self, id: IncidentId) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
+    async fn proof(&self, id: IncidentId) -> Reply<Pieces>;
 
     /// Returns a compliance report, in pieces.
-    fn report(&self, query: ReportQuery) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
+    async fn report(&self, query: ReportQuery) -> Reply<Pieces>;
 
     /// Returns statistics of incidents, runs and approvals.
-    fn stats(&self, query: StatsQuery) -> Reply<Stats>;
+    async fn stats(&self, query: StatsQuery) -> Reply<Stats>;
+}
 
-    /// Whether execution is frozen.
-    fn freeze_state(&self, consistency: Consistency) -> Reply<FreezeState>;
+/// The cluster-wide pause of remediation.
+#[async_trait]
+pub trait FreezeBackend {
+    /// Returns whether remediation is frozen.
+    async fn freeze_state(&self, consistency: Consistency) -> Reply<FreezeState>;
 
     /// Freezes or thaws. Returns the state afterwards.
-    fn freeze(&self, frozen: bool, request: FreezeRequest) -> Reply<FreezeState>;
+    async fn freeze(&self, frozen: bool, request: FreezeRequest) -> Reply<FreezeState>;
+}
 
+/// Maintenance windows.
+#[async_trait]
+pub trait MaintenanceBackend {
     /// Returns the active maintenance windows, oldest first.
-    fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>>;
+    async fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>>;
 
     /// Starts a maintenance window.
-    fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow>;
+    async fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow>;
 
     /// Ends an active maintenance window and returns it.
-    fn end_window(&self, id: String, request: ByRequest) -> Reply<Window>;
+    async fn end_window(&self, id: String, request: ByRequest) -> Reply<Window>;
+}
 
-    /// All who are on the roster, removed ones too, by host.
-    fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>>;
+/// Members, Raft roles and backups.
+#[async_trait]
+pub trait ClusterBackend {
+    /// Lists the members by host, including removed ones.
+    async fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>>;
 
-    /// Takes a member off the roster: it is shut out everywhere. Returns it as it is afterwards.
-    fn remove_member(&self, member: MemberName, request: RemoveRequest) -> Reply<MemberView>;
+    /// Removes a member, revokes its key, and returns its new state.
+    async fn remove_member(&self, member: MemberName, request: RemoveRequest) -> Reply<MemberView>;
 
-    /// Takes this node out of the cluster. Returns it as it is afterwards.
-    fn leave(&self, request: RemoveRequest) -> Reply<MemberView>;
+    /// Removes this node from the cluster, and returns its new state.
+    async fn leave(&self, request: RemoveRequest) -> Reply<MemberView>;
 
-    /// The Raft group as its leader knows it, or, where nobody leads, as this node knows it: it is
-    /// looked at most when there is no leader.
-    fn voters(&self) -> Reply<VotersView>;
+    /// Returns the leader's view of the Raft group. Without a leader, when operators need it most,
+    /// returns this node's view.
+    async fn voters(&self) -> Reply<VotersView>;
 
-    /// Who leads, as far as this node knows.
-    fn leader(&self) -> Reply<LeaderView>;
+    /// Returns the leader that this node knows.
+    async fn leader(&self) -> Reply<LeaderView>;
 
-    /// Hands the lead to another voter. Returns who leads afterwards.
-    fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView>;
+    /// Transfers leadership to another voter, and returns the new leader.
+    async fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView>;
 
-    /// The join tokens, by the time they expire.
-    fn tokens(&self, consistency: Consistency) -> Reply<Vec<TokenView>>;
+    /// Returns the ledger's state and the audit log as one file.
+    async fn backup(&self) -> Reply<Pieces>;
+}
 
-    /// Makes a join token.
-    fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken>;
+/// Join tokens.
+#[async_trait]
+pub trait TokenBackend {
+    /// Lists the join tokens, by expiry time.
+    async fn tokens(&self, consistency: Consistency) -> Reply<Vec<TokenView>>;
 
-    /// Takes a join token back. Returns it as it was.
-    fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView>;
+    /// Creates a join token.
+    async fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken>;
 
-    /// The root-cause notes, the open ones first, and of each kind the newest.
-    fn notes(&self, consistency: Consistency) -> Reply<Vec<Note>>;
+    /// Revokes a join token, and returns its previous state.
+    async fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView>;
+}
 
-    /// Closes the note that an incident opened. Returns it as it is afterwards.
-    fn close_note(&self, id: IncidentId, request: CloseNoteRequest) -> Reply<Note>;
+/// Problem records.
+#[async_trait]
+pub trait NoteBackend {
+    /// Lists the notes: open ones first, then the newest first.
+    async fn notes(&self, consistency: Consistency) -> Reply<Vec<Note>>;
 
-    /// The budgets, by name.
-    fn budgets(&self, consistency: Consistency) -> Reply<Vec<BudgetView>>;
+    /// Closes the note that an incident opened, and returns it.
+    async fn close_note(&self, id: IncidentId, request: CloseNoteRequest) -> Reply<Note>;
+}
 
-    /// Sets a budget, in place of one of the same name. Returns it as it is afterwards.
-    fn set_budget(&self, request: SetBudgetRequest) -> Reply<BudgetView>;
+/// Leases, and the budgets that limit them.
+#[async_trait]
+pub trait BudgetBackend {
+    /// Lists the leases that are not closed, by fencing token.
+    async fn leases(&self, consistency: Consistency) -> Reply<Vec<Lease>>;
 
-    /// Takes a budget away. Returns it as it was.
-    fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView>;
+    /// Lists the shared leases, by fencing token.
+    async fn looks(&self, consistency: Consistency) -> Reply<Vec<SharedLease>>;
 
-    /// The ledger's state and the chain as one file, piece by piece; an error item breaks it off.
-    fn backup(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>;
+    /// Lists the runs that wait for a lease, in the order in which they will be served.
+    async fn waiting(&self, consistency: Consistency) -> Reply<Vec<WaitView>>;
 
-    /// What happens, live.
-    fn feed(&self) -> Feed;
+    /// Lists the budgets, by name.
+    async fn budgets(&self, consistency: Consistency) -> Reply<Vec<BudgetView>>;
 
-    /// The node's metrics; the API adds its own.
-    fn metrics(&self) -> Later<Vec<Family>>;
+    /// Creates or replaces a budget, and returns it.
+    async fn set_budget(&self, request: SetBudgetRequest) -> Reply<BudgetView>;
 
-    /// How long ago this node last knew that its ledger's state was the group's.
-    fn ledger_age(&self) -> Duration;
+    /// Removes a budget, and returns it.
+    async fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView>;
 }

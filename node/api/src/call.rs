@@ -1,20 +1,20 @@
-//! One request on its way through: admitted, limited, handed to its handler, answered.
+//! Authenticates a request, applies the limits and runs its handler.
 
 use crate::admission::authorize;
-use crate::backend::Backend;
+use crate::backend::{Backend, Reply};
 use crate::console::{Credentials, LINK_LIFETIME, Secrets};
 use crate::guard::{Door, Peer};
 use crate::meter::Meter;
 use crate::problem::{Code, Problem};
 use crate::request::object::Object;
 use crate::request::{Consistency, Validate};
-use crate::response::{ErrorBody, ErrorView};
+use crate::response::ErrorBody;
 use crate::routes::{Access, MAX_QUERY_TEXT_BYTES, Pace, Route, ValueKind, Verb};
 use crate::throttle;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, RawPathParamsRejection};
 use axum::extract::{FromRequest, Query, RawPathParams, Request};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
 use hale_model::Timestamp;
 use hale_model::access::{AccessEvent, Caller, Method, Role};
@@ -29,16 +29,16 @@ use tokio::sync::{Semaphore, watch};
 
 /// The largest body accepted.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
-/// Requests worked on at once; more are told to come again.
+/// The maximum number of concurrent requests. Further ones get 503.
 const MAX_IN_FLIGHT: usize = 64;
 /// Logins in progress. They have their own limit, because anyone can start one.
 const MAX_LOGINS: usize = 32;
 /// The longest request line in an audit log entry, in characters.
 const MAX_LOGGED_CHARS: usize = 500;
-/// Clients that follow a stream at once.
+/// The maximum number of open streams.
 const MAX_STREAMS: usize = 64;
 
-/// What all requests share.
+/// The state that all requests share.
 pub(crate) struct Api {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) meter: Meter,
@@ -92,11 +92,11 @@ pub(crate) async fn dispatch(
     path: Result<RawPathParams, RawPathParamsRejection>,
     request: Request,
 ) -> Response {
-    let begun = Instant::now();
+    let started = Instant::now();
     let answered = admit(route, &api, path, request).await;
     let response = answered.unwrap_or_else(IntoResponse::into_response);
     api.meter
-        .count(route.path, response.status().as_u16(), begun.elapsed());
+        .count(route.path, response.status().as_u16(), started.elapsed());
     response
 }
 
@@ -111,7 +111,7 @@ async fn admit(
     api: &Arc<Api>,
     path: Result<RawPathParams, RawPathParamsRejection>,
     mut request: Request,
-) -> Result<Response, Problem> {
+) -> Reply<Response> {
     let peer = request.extensions().get::<Peer>().copied();
     // A member holds the ledger anyway, and has checked the caller of a read that it forwards.
     let is_read = route.verb == Verb::Get || route.permission.role <= Role::Viewer;
@@ -163,10 +163,10 @@ async fn answer(
     (backend, caller): (Arc<dyn Backend>, Option<Caller>),
     path: Result<RawPathParams, RawPathParamsRejection>,
     request: Request,
-) -> Result<Response, Problem> {
+) -> Reply<Response> {
     let path = path.map_err(|_| {
         let next = "use percent-encoded UTF-8";
-        Problem::new(Code::BadRequest, "a path segment is not valid UTF-8", next)
+        Problem::bad_request("a path segment is not valid UTF-8", next)
     })?;
     let path: BTreeMap<_, _> = path
         .iter()
@@ -180,12 +180,12 @@ async fn answer(
         false => known_query(route, request.uri())?,
     };
     // The open routes are not counted: a busy node is still a healthy one.
-    let places = match route.access {
+    let permits = match route.access {
         Access::Open => None,
         Access::Login => Some(api.logins.clone()),
         Access::Token => Some(api.in_flight.clone()),
     };
-    let permit = places.map(Semaphore::try_acquire_owned).transpose();
+    let permit = permits.map(Semaphore::try_acquire_owned).transpose();
     let permit = permit
         .map_err(|_| Problem::unavailable("too many concurrent requests", "retry in 1 second"))?;
     let peer = request.extensions().get::<Peer>().copied();
@@ -199,7 +199,7 @@ async fn answer(
         )
     };
     let (headers, uri) = (request.headers().clone(), request.uri().clone());
-    let begun = Instant::now();
+    let started = Instant::now();
     let body = tokio::time::timeout(route.pace.limit(), read_body(route, request));
     let body = body.await.map_err(|_| late())??;
     let call = Call {
@@ -213,9 +213,9 @@ async fn answer(
         query,
         body,
     };
-    let left = route.pace.limit().saturating_sub(begun.elapsed());
-    // On a task of its own: a handler that panics is an error of this request, and a client that
-    // hangs up does not cut a write in two.
+    let left = route.pace.limit().saturating_sub(started.elapsed());
+    // In a separate task, a panic fails only this request, and a client that disconnects does not
+    // interrupt a write.
     let task = tokio::spawn(async move {
         let _permit = permit;
         let answered = tokio::time::timeout(left, (route.handler)(call)).await;
@@ -233,7 +233,7 @@ async fn answer(
     }
 }
 
-async fn read_body(route: &'static Route, request: Request) -> Result<Bytes, Problem> {
+async fn read_body(route: &'static Route, request: Request) -> Reply<Bytes> {
     let Some(wanted) = &route.body else {
         return Ok(Bytes::new());
     };
@@ -265,8 +265,7 @@ async fn read_body(route: &'static Route, request: Request) -> Result<Bytes, Pro
             if rejection.status().as_u16() == Code::TooLarge.status().as_u16() {
                 too_large()
             } else {
-                Problem::new(
-                    Code::BadRequest,
+                Problem::bad_request(
                     "failed to read the complete request body",
                     "retry the request",
                 )
@@ -282,7 +281,7 @@ fn too_large() -> Problem {
     )
 }
 
-fn known_query(route: &Route, uri: &Uri) -> Result<BTreeMap<String, String>, Problem> {
+fn known_query(route: &Route, uri: &Uri) -> Reply<BTreeMap<String, String>> {
     let known = || {
         let names: Vec<_> = route.query.iter().map(|p| p.name).collect();
         match names.is_empty() {
@@ -290,7 +289,7 @@ fn known_query(route: &Route, uri: &Uri) -> Result<BTreeMap<String, String>, Pro
             false => format!("supported parameters: {}", names.join(", ")),
         }
     };
-    let bad = |message| Problem::new(Code::BadRequest, message, known());
+    let bad = |message| Problem::bad_request(message, known());
     let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri)
         .map_err(|_| bad("malformed query string; expected name=value&…".into()))?;
     let mut query = BTreeMap::new();
@@ -299,7 +298,7 @@ fn known_query(route: &Route, uri: &Uri) -> Result<BTreeMap<String, String>, Pro
         let Some(parameter) = route.query.iter().find(|p| p.name == name) else {
             return Err(bad(format!("unknown query parameter `{shown}`")));
         };
-        if let Some(wanted) = parameter.kind.unlike(&value) {
+        if let Some(wanted) = parameter.kind.mismatch(&value) {
             return Err(bad(format!("`{shown}` must be {wanted}")));
         }
         if query.insert(name, value).is_some() {
@@ -310,8 +309,8 @@ fn known_query(route: &Route, uri: &Uri) -> Result<BTreeMap<String, String>, Pro
 }
 
 impl ValueKind {
-    /// What a value should have been, if it is not.
-    fn unlike(self, value: &str) -> Option<String> {
+    /// Describes the expected value if this one is invalid.
+    fn mismatch(self, value: &str) -> Option<String> {
         match self {
             // The handler parses a name or time, and says what is wrong with it.
             Self::Text | Self::Name | Self::Time
@@ -341,38 +340,29 @@ impl Call {
         &*self.backend
     }
 
-    /// A part of the path, parsed as `T`.
-    pub(crate) fn part<T: FromStr<Err: std::fmt::Display>>(
-        &self,
-        name: &str,
-    ) -> Result<T, Problem> {
+    /// Parses a path parameter.
+    pub(crate) fn part<T: FromStr<Err: std::fmt::Display>>(&self, name: &str) -> Reply<T> {
         let text = self.path.get(name).map_or("", String::as_str);
         text.parse().map_err(|e: T::Err| {
-            Problem::new(
-                Code::BadRequest,
-                e.to_string(),
-                format!("correct {{{name}}} in the path"),
-            )
+            Problem::bad_request(e.to_string(), format!("correct {{{name}}} in the path"))
         })
     }
 
-    /// A query parameter as it was given.
+    /// Returns a query parameter.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
         self.query.get(name).map(String::as_str)
     }
 
-    /// A query parameter parsed as `T`.
+    /// Parses a query parameter.
     pub(crate) fn parsed<T: FromStr<Err: std::fmt::Display>>(
         &self,
         name: &str,
-    ) -> Result<Option<T>, Problem> {
+    ) -> Reply<Option<T>> {
         let parsed = self.text(name).map(str::parse).transpose();
-        parsed.map_err(|e: T::Err| {
-            Problem::new(Code::BadRequest, e.to_string(), format!("correct `{name}`"))
-        })
+        parsed.map_err(|e: T::Err| Problem::bad_request(e.to_string(), format!("correct `{name}`")))
     }
 
-    /// A number, checked against the route's table before.
+    /// Returns a numeric query parameter, whose range is already checked.
     pub(crate) fn number(&self, name: &str) -> Option<u64> {
         self.text(name)?.parse().ok()
     }
@@ -388,20 +378,19 @@ impl Call {
         }
     }
 
-    /// The body as it was sent.
-    pub(crate) fn body_text(&self) -> Result<String, Problem> {
+    /// Returns the body as text.
+    pub(crate) fn body_text(&self) -> Reply<String> {
         String::from_utf8(self.body.to_vec()).map_err(|e| {
             let at = e.utf8_error().valid_up_to();
-            Problem::new(
-                Code::BadRequest,
+            Problem::bad_request(
                 format!("the request body has invalid UTF-8 at byte {at}"),
                 "encode the body as UTF-8",
             )
         })
     }
 
-    /// The body as JSON: broken JSON is a 400, a field that is unknown, missing or wrong a 422.
-    pub(crate) fn body<T: DeserializeOwned + Validate>(&self) -> Result<T, Problem> {
+    /// Parses the body. Malformed JSON is a 400, and an unknown, missing or invalid field a 422.
+    pub(crate) fn body<T: DeserializeOwned + Validate>(&self) -> Reply<T> {
         let Object::<T>(value) = self.parse_body().map_err(|e| {
             let code = match e.classify() {
                 serde_json::error::Category::Data => Code::Invalid,
@@ -443,22 +432,14 @@ impl Call {
         }
     }
 
-    /// Answers with JSON; a stale answer says how old it is.
-    pub(crate) fn json<T: Serialize>(&self, value: &T) -> Result<Response, Problem> {
-        let mut response = axum::Json(value).into_response();
-        if self.consistency() == Consistency::Stale {
-            let age = millis(self.backend().ledger_age());
-            let headers = response.headers_mut();
-            headers.insert(
-                HeaderName::from_static("hale-consistency"),
-                HeaderValue::from_static("stale"),
-            );
-            headers.insert(
-                HeaderName::from_static("hale-age-ms"),
-                HeaderValue::from(age),
-            );
-        }
-        Ok(response)
+    /// Returns a request header, if it is text.
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// Returns the backend if the request is for a stale read.
+    pub(crate) fn stale_source(&self) -> Option<Arc<dyn Backend>> {
+        (self.consistency() == Consistency::Stale).then(|| self.backend.clone())
     }
 }
 
@@ -474,42 +455,40 @@ fn remove_zero_fractions(body: &mut Value) {
     }
 }
 
-fn millis(d: Duration) -> u64 {
-    u64::try_from(d.as_millis()).unwrap_or(u64::MAX)
+/// Responds with JSON. The response to a stale read states its age.
+pub(crate) async fn json_response<T: Serialize>(
+    stale_source: Option<Arc<dyn Backend>>,
+    value: impl Future<Output = Reply<T>>,
+) -> Reply<Response> {
+    let mut response = axum::Json(value.await?).into_response();
+    if let Some(backend) = stale_source {
+        let age = u64::try_from(backend.ledger_age().as_millis()).unwrap_or(u64::MAX);
+        let headers = response.headers_mut();
+        headers.insert("hale-consistency", HeaderValue::from_static("stale"));
+        headers.insert("hale-age-ms", HeaderValue::from(age));
+    }
+    Ok(response)
 }
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let body = ErrorBody {
-            error: ErrorView {
-                code: self.code.as_str().into(),
-                message: self.message,
-                next: self.next,
-            },
+        let code = self.code;
+        let body = ErrorBody { error: self.into() };
+        let mut response = (code.status(), axum::Json(body)).into_response();
+        let challenge = HeaderValue::from_static("Bearer realm=\"hale\"");
+        let (name, value) = match code {
+            Code::Unauthorized => (header::WWW_AUTHENTICATE, challenge),
+            Code::TooManyAttempts => (header::RETRY_AFTER, throttle::WINDOW.as_secs().into()),
+            Code::Unavailable => (header::RETRY_AFTER, HeaderValue::from_static("1")),
+            _ => return response,
         };
-        let mut response = (self.code.status(), axum::Json(body)).into_response();
-        let headers = response.headers_mut();
-        match self.code {
-            Code::Unauthorized => {
-                headers.insert(
-                    header::WWW_AUTHENTICATE,
-                    HeaderValue::from_static("Bearer realm=\"hale\""),
-                );
-            }
-            Code::TooManyAttempts => {
-                headers.insert(header::RETRY_AFTER, throttle::WINDOW.as_secs().into());
-            }
-            Code::Unavailable => {
-                headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-            }
-            _ => {}
-        }
+        response.headers_mut().insert(name, value);
         response
     }
 }
 
 impl Pace {
-    /// How long a handler may take until its answer begins.
+    /// Returns the timeout for the start of the response.
     pub(crate) const fn limit(self) -> Duration {
         match self {
             Self::Quick | Self::Stream => Duration::from_secs(30),

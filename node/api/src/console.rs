@@ -6,7 +6,7 @@ pub use crate::guard::Peer;
 pub use secrets::{Secrets, is_same_secret, new_secret};
 
 use crate::call::Api;
-use crate::problem::{Code, Problem};
+use crate::problem::Problem;
 use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
@@ -68,8 +68,7 @@ impl LocalApi {
     /// Fails if the link is unknown, used or expired.
     pub fn redeem(&self, code: &str) -> Result<Credentials, Problem> {
         self.api.links.take(code, Instant::now()).ok_or_else(|| {
-            Problem::new(
-                Code::Unauthorized,
+            Problem::unauthorized(
                 "the login link has expired or was already used",
                 "run `hale ui` for a new one",
             )

@@ -1,9 +1,10 @@
 //! The live event feed: a bounded ring buffer that each subscriber reads at its own pace. A slow
 //! subscriber never blocks the node; it misses evicted events and sees a gap in `seq`.
 
+use hale_model::sync::lock;
 use hale_model::{IncidentId, TimelineEvent};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// The number of retained events. An incident produces about 15.
@@ -103,7 +104,7 @@ impl Feed {
 
     fn ring(&self) -> MutexGuard<'_, VecDeque<Arc<Retained>>> {
         // Every operation leaves the buffer consistent, so a poisoned lock is safe to use.
-        self.0.ring.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.ring)
     }
 }
 

@@ -9,8 +9,9 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Uri, header};
 use hale_model::Digest;
 use hale_model::access::{Caller, UserToken};
+use hale_model::sync::lock;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Instant;
 
 /// Where a request arrives.
@@ -61,8 +62,7 @@ impl Door {
             return Ok(());
         };
         match peer.is_tls {
-            false if *has_tls && !peer.is_local => Err(Problem::new(
-                Code::BadRequest,
+            false if *has_tls && !peer.is_local => Err(Problem::bad_request(
                 "this node serves other hosts only over HTTPS",
                 "use https:// in the address, and rotate any token that was just sent in clear text",
             )),
@@ -91,11 +91,7 @@ impl Door {
             None => local.refusal("invalid bearer token for this node"),
             Some(token) => {
                 let refusal = |why: String| {
-                    Problem::new(
-                        Code::Unauthorized,
-                        why,
-                        "run `hale login`, or ask an admin for a new token",
-                    )
+                    Problem::unauthorized(why, "run `hale login`, or ask an admin for a new token")
                 };
                 match backend.find_user(&token, limit.is_ok()).await? {
                     Some(user) if user.is_expired(now()) => {
@@ -148,10 +144,7 @@ impl Door {
         let (Self::Listener { throttle, .. }, Some(peer)) = (self, peer) else {
             return false;
         };
-        use_it(
-            &mut throttle.lock().unwrap_or_else(PoisonError::into_inner),
-            peer.address,
-        )
+        use_it(&mut lock(throttle), peer.address)
     }
 }
 
@@ -159,7 +152,7 @@ impl Door {
 #[derive(Clone)]
 pub struct Token {
     digest: Digest,
-    /// Where an operator finds it.
+    /// The file that contains the token.
     found_in: String,
 }
 
@@ -170,7 +163,7 @@ impl std::fmt::Debug for Token {
 }
 
 impl Token {
-    /// A token, and the file that holds it and nothing else: a 401 names it.
+    /// Hashes a token. A 401 response names the file that contains it.
     pub fn new(token: &str, found_in: impl Into<String>) -> Self {
         Self {
             digest: Digest::of(token.as_bytes()),
@@ -180,8 +173,7 @@ impl Token {
 
     fn refusal(&self, what: &str) -> Problem {
         let file = &self.found_in;
-        Problem::new(
-            Code::Unauthorized,
+        Problem::unauthorized(
             format!("{what}; the node's local token is in {file}, readable by the node's user"),
             format!(
                 "use a token from `hale user add` or `hale login`, or on this host run \
@@ -202,7 +194,7 @@ impl Token {
         }
     }
 
-    /// Compares digests, each byte whatever the others are: the time tells nothing of the token.
+    /// Compares digests in constant time, so that timing reveals nothing about the token.
     fn is(&self, given: &str) -> bool {
         let given = Digest::of(given.as_bytes());
         let pairs = self.digest.as_bytes().iter().zip(given.as_bytes());

@@ -1,4 +1,4 @@
-//! What each route does: reads the call, asks the backend, shapes the answer.
+//! The handlers that do more than call the backend. The others are closures in the route table.
 
 mod audit;
 mod cluster;
@@ -16,57 +16,47 @@ pub(crate) use login::*;
 pub(crate) use maintenance::*;
 pub(crate) use users::*;
 
+use crate::backend::{Pieces, Reply};
 use crate::call::Call;
-use crate::problem::{Code, Problem};
-use crate::request::{
-    AnswerRequest, BaselineQuery, ExcludeRequest, FreezeRequest, RunRequest, StatesRequest,
-};
+use crate::problem::Problem;
+use crate::request::{AnswerRequest, BaselineQuery, RunRequest};
 use crate::response::envelopes::{
-    Approvals, Baselines, Executions, Findings, Health, Hosts, Leases, Notes, Playbooks,
+    Approvals, Baselines, Executions, Findings, Hosts, Leases, Notes, Playbooks,
 };
-use crate::response::{LeaseView, SharedLeaseView};
+use crate::response::{
+    ApprovalView, Excluded, FactsView, IncidentView, RunView, SeriesView, States, Why,
+};
 use crate::server::stopped;
-use crate::{metrics as prometheus, openapi as document, stream};
+use crate::{metrics as prometheus, stream};
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hale_model::{SeriesKey, TimelineEvent};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
-type Answered = Result<Response, Problem>;
-
-/// How often a follower hears something, so that both ends notice when the other is gone.
+/// The interval of keep-alives, with which both ends detect a lost connection.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The maximum number of events in one write.
 const MAX_BATCH_EVENTS: usize = 256;
 
-pub(crate) async fn status(c: Call) -> Answered {
-    c.json(&c.backend().status(c.consistency()).await?)
-}
-
-pub(crate) async fn hosts(c: Call) -> Answered {
+pub(crate) async fn hosts(c: Call) -> Reply<Hosts> {
     let mut hosts = c.backend().hosts(c.consistency()).await?;
     hosts.retain(|view| c.check_host(&view.host).is_ok());
-    c.json(&Hosts { hosts })
+    Ok(Hosts { hosts })
 }
 
-pub(crate) async fn facts(c: Call) -> Answered {
+pub(crate) async fn facts(c: Call) -> Reply<FactsView> {
     let service = c.parsed("service")?;
     let view = c
         .backend()
         .facts(c.backend().host(), service.clone())
         .await?;
     c.check_scope(&view.host, service.as_ref())?;
-    c.json(&view)
+    Ok(view)
 }
 
-pub(crate) async fn telemetry(c: Call) -> Answered {
-    c.json(&c.backend().telemetry(c.part("host")?).await?)
-}
-
-pub(crate) async fn baselines(c: Call) -> Answered {
+pub(crate) async fn baselines(c: Call) -> Reply<Baselines> {
     let query = BaselineQuery {
         series: c.text("series").map(str::to_owned),
         limit: size(&c, 1000),
@@ -75,124 +65,108 @@ pub(crate) async fn baselines(c: Call) -> Answered {
     let mut readings = c.backend().baselines(host.clone(), query.clone()).await?;
     readings.retain(|r| query.wants(&r.series.to_string()));
     readings.truncate(query.limit);
-    c.json(&Baselines {
+    Ok(Baselines {
         host,
         baselines: readings,
     })
 }
 
-pub(crate) async fn series(c: Call) -> Answered {
+pub(crate) async fn series(c: Call) -> Reply<SeriesView> {
     let text: String = c.part("series")?;
     let series = SeriesKey::parse(&text).filter(SeriesKey::is_within_limits);
     let series = series.ok_or_else(|| {
-        Problem::new(
-            Code::BadRequest,
+        Problem::bad_request(
             format!("invalid series name `{}`", text.chars().take(80).collect::<String>()),
             "use a percent-encoded name such as system.cpu_percent or system.disk_usage_percent{mount=\"/var\"}",
         )
     })?;
-    c.json(&c.backend().series(c.part("host")?, series).await?)
+    c.backend().series(c.part("host")?, series).await
 }
 
-pub(crate) async fn states(c: Call) -> Answered {
-    let request: StatesRequest = c.body()?;
-    c.json(&c.backend().states(c.part("host")?, request).await?)
+pub(crate) async fn states(c: Call) -> Reply<States> {
+    let request = c.body()?;
+    c.backend().states(c.part("host")?, request).await
 }
 
-pub(crate) async fn exclude(c: Call) -> Answered {
-    let request: ExcludeRequest = c.body()?;
-    c.json(&c.backend().exclude(c.part("host")?, request).await?)
+pub(crate) async fn exclude(c: Call) -> Reply<Excluded> {
+    let request = c.body()?;
+    c.backend().exclude(c.part("host")?, request).await
 }
 
-pub(crate) async fn incident(c: Call) -> Answered {
+pub(crate) async fn incident(c: Call) -> Reply<IncidentView> {
     let view = c.backend().incident(c.part("id")?, c.consistency()).await?;
     c.check_scope(&view.incident.host, view.incident.service.as_ref())?;
-    c.json(&view)
+    Ok(view)
 }
 
-pub(crate) async fn why(c: Call) -> Answered {
+pub(crate) async fn why(c: Call) -> Reply<Why> {
     let why = c.backend().why(c.part("id")?, c.consistency()).await?;
     c.check_scope(&why.incident.host, why.incident.service.as_ref())?;
-    c.json(&why)
+    Ok(why)
 }
 
-pub(crate) async fn approvals(c: Call) -> Answered {
+pub(crate) async fn approvals(c: Call) -> Reply<Approvals> {
     let mut approvals = c.backend().approvals(c.consistency()).await?;
     approvals.retain(|view| c.sees(&view.host, view.review.service.as_ref()));
-    c.json(&Approvals { approvals })
+    Ok(Approvals { approvals })
 }
 
-pub(crate) async fn approve(c: Call) -> Answered {
-    answer(c, true).await
-}
-
-pub(crate) async fn deny(c: Call) -> Answered {
-    answer(c, false).await
-}
-
-async fn answer(c: Call, approve: bool) -> Answered {
+pub(crate) async fn answer(c: Call, approve: bool) -> Reply<ApprovalView> {
     let request: AnswerRequest = c.body()?;
-    let approval = c.backend().answer(c.part("id")?, approve, request).await?;
-    c.json(&approval)
+    c.backend().answer(c.part("id")?, approve, request).await
 }
 
-pub(crate) async fn playbooks(c: Call) -> Answered {
+pub(crate) async fn playbooks(c: Call) -> Reply<Playbooks> {
     let playbooks = c.backend().playbooks(c.consistency()).await?;
-    c.json(&Playbooks { playbooks })
+    Ok(Playbooks { playbooks })
 }
 
-pub(crate) async fn playbook(c: Call) -> Answered {
-    c.json(
-        &c.backend()
-            .playbook(c.part("name")?, c.consistency())
-            .await?,
-    )
-}
-
-pub(crate) async fn run(c: Call) -> Answered {
+pub(crate) async fn run(c: Call) -> Reply<RunView> {
     let request: RunRequest = c.body()?;
     // The target host checks the service, once it has the plan.
     c.check_host(&request.host.clone().unwrap_or_else(|| c.backend().host()))?;
-    c.json(&c.backend().run(c.part("name")?, request).await?)
+    c.backend().run(c.part("name")?, request).await
 }
 
-pub(crate) async fn lint(c: Call) -> Answered {
+pub(crate) async fn lint(c: Call) -> Reply<Findings> {
     let findings = c.backend().lint(c.body_text()?).await?;
     let valid = findings.iter().all(|f| f.severity != "error");
-    c.json(&Findings { valid, findings })
+    Ok(Findings { valid, findings })
 }
 
-pub(crate) async fn leases(c: Call) -> Answered {
+pub(crate) async fn leases(c: Call) -> Reply<Leases> {
     let leases = c.backend().leases(c.consistency()).await?;
-    let leases: Vec<LeaseView> = leases.iter().map(Into::into).collect();
+    let leases = leases.iter().map(Into::into).collect();
     let waiting = c.backend().waiting(c.consistency()).await?;
     let shared = c.backend().looks(c.consistency()).await?;
-    let shared: Vec<SharedLeaseView> = shared.iter().map(Into::into).collect();
-    c.json(&Leases {
+    let shared = shared.iter().map(Into::into).collect();
+    Ok(Leases {
         leases,
         shared,
         waiting,
     })
 }
 
-pub(crate) async fn executions(c: Call) -> Answered {
+pub(crate) async fn executions(c: Call) -> Reply<Executions> {
     let mut found = c.backend().executions(c.consistency()).await?;
     found
         .items
         .retain(|run| c.sees(&run.host, run.service.as_ref()));
     found.silent.retain(|host| c.check_host(host).is_ok());
-    c.json(&Executions {
+    Ok(Executions {
         executions: found.items,
         silent: found.silent,
     })
 }
 
-/// A body of the backend's pieces; broken off if a piece is an error or the node stops.
-fn fed(
+/// Responds with a file that the backend produces in pieces. An error or a shutdown aborts it.
+async fn download(
     c: &Call,
-    permit: tokio::sync::OwnedSemaphorePermit,
-    mut from: mpsc::Receiver<Result<Vec<u8>, Problem>>,
-) -> Body {
+    media: &'static str,
+    file: impl Future<Output = Reply<Pieces>>,
+) -> Reply<Response> {
+    let permit = stream_permit(c)?;
+    let mut from = file.await?;
     let (pieces, body) = stream::channel();
     let mut stopping = c.api.stopping.clone();
     tokio::spawn(async move {
@@ -204,7 +178,7 @@ fn fed(
             };
             let gone = match piece {
                 Some(Ok(piece)) => !pieces.send(piece).await,
-                Some(Err(problem)) => return pieces.break_off(problem.message).await,
+                Some(Err(problem)) => return pieces.abort(problem.message).await,
                 None => true,
             };
             if gone {
@@ -212,51 +186,27 @@ fn fed(
             }
         }
     });
-    body
+    Ok(typed(media, body))
 }
 
-pub(crate) async fn notes(c: Call) -> Answered {
+pub(crate) async fn notes(c: Call) -> Reply<Notes> {
     let mut notes = c.backend().notes(c.consistency()).await?;
     notes.retain(|note| c.sees(&note.host, note.service.as_ref()));
-    c.json(&Notes { notes })
+    Ok(Notes { notes })
 }
 
-pub(crate) async fn close_note(c: Call) -> Answered {
-    c.json(&c.backend().close_note(c.part("id")?, c.body()?).await?)
-}
-
-pub(crate) async fn freeze_state(c: Call) -> Answered {
-    c.json(&c.backend().freeze_state(c.consistency()).await?)
-}
-
-pub(crate) async fn freeze(c: Call) -> Answered {
-    set_frozen(c, true).await
-}
-
-pub(crate) async fn thaw(c: Call) -> Answered {
-    set_frozen(c, false).await
-}
-
-async fn set_frozen(c: Call, frozen: bool) -> Answered {
-    let request: FreezeRequest = c.body()?;
-    c.json(&c.backend().freeze(frozen, request).await?)
-}
-
-pub(crate) async fn events(c: Call) -> Answered {
-    let permit = place(&c)?;
+pub(crate) async fn events(c: Call) -> Reply<Response> {
+    let permit = stream_permit(&c)?;
     let feed = c.backend().feed();
     let follow = c.flag("follow");
-    let accept = c
-        .headers
-        .get(header::ACCEPT)
-        .and_then(|v| v.to_str().ok())
-        .unwrap_or_default();
+    let accept = c.header("accept").unwrap_or_default();
     let sse = accept.contains("text/event-stream");
-    // A browser that lost the stream says where it was.
-    let resumed = c
-        .headers
-        .get("last-event-id")
-        .and_then(|v| v.to_str().ok()?.parse().ok());
+    let media = match sse {
+        true => "text/event-stream",
+        false => "application/x-ndjson",
+    };
+    // A browser that reconnects sends the last event that it received.
+    let resumed = c.header("last-event-id").and_then(|id| id.parse().ok());
     let mut seen = c
         .number("after")
         .or(resumed)
@@ -289,14 +239,7 @@ pub(crate) async fn events(c: Call) -> Answered {
         }
         api.meter.followers.fetch_sub(1, Ordering::Relaxed);
     });
-    Ok(typed(
-        if sse {
-            "text/event-stream"
-        } else {
-            "application/x-ndjson"
-        },
-        body,
-    ))
+    Ok(typed(media, body))
 }
 
 fn lines(batch: &[TimelineEvent], sse: bool) -> Vec<u8> {
@@ -323,8 +266,8 @@ fn lines(batch: &[TimelineEvent], sse: bool) -> Vec<u8> {
     out
 }
 
-/// A place among those that follow a stream.
-fn place(c: &Call) -> Result<tokio::sync::OwnedSemaphorePermit, Problem> {
+/// Reserves one of the limited streams.
+fn stream_permit(c: &Call) -> Reply<tokio::sync::OwnedSemaphorePermit> {
     c.api
         .streams
         .clone()
@@ -332,7 +275,7 @@ fn place(c: &Call) -> Result<tokio::sync::OwnedSemaphorePermit, Problem> {
         .map_err(|_| Problem::unavailable("too many open streams", "close a stream or retry later"))
 }
 
-pub(crate) async fn metrics(c: Call) -> Answered {
+pub(crate) async fn metrics(c: Call) -> Reply<Response> {
     let mut families = c.backend().metrics().await;
     families.extend(c.api.meter.families());
     Ok(typed(
@@ -341,21 +284,13 @@ pub(crate) async fn metrics(c: Call) -> Answered {
     ))
 }
 
-pub(crate) async fn healthz(c: Call) -> Answered {
-    c.json(&Health { status: "ok" })
-}
-
-pub(crate) async fn readyz(c: Call) -> Answered {
+pub(crate) async fn readyz(c: Call) -> Reply<Response> {
     let readiness = c.backend().readiness().await;
-    let mut response = c.json(&readiness)?;
+    let mut response = axum::Json(&readiness).into_response();
     if !readiness.ready {
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }
     Ok(response)
-}
-
-pub(crate) async fn openapi(c: Call) -> Answered {
-    c.json(&document::document())
 }
 
 fn typed(media: &'static str, body: Body) -> Response {

@@ -3,11 +3,11 @@
 use crate::backend::{Backend, Reply};
 use crate::problem::Problem;
 use crate::request::{Consistency, MAX_BY_BYTES, Validate, object, rules, validate_operator};
+use async_trait::async_trait;
 use hale_model::access::{
     self, AccessChange, AccessEvent, Caller, LocalTokenScope, MAX_APPROVERS, MAX_NAME_BYTES,
     Method, Policy, Role, Selector, User, UserToken,
 };
-use hale_model::port::Later;
 use hale_model::{HostName, ServiceName, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ pub const MAX_USER_TOKEN_SECONDS: u64 = 3650 * 86_400;
 const MAX_PROVIDER_TOKEN_BYTES: usize = 64 << 10;
 
 /// The part of a [`Backend`] that knows people.
+#[async_trait]
 pub trait Identities {
     /// Returns a backend whose writes are on behalf of a caller.
     fn acting(self: Arc<Self>, caller: Caller) -> Arc<dyn Backend>;
@@ -31,7 +32,7 @@ pub trait Identities {
 
     /// Returns the user of a token, which may have expired. If this node does not know the token,
     /// the leader is asked only if `may_ask`.
-    fn find_user(&self, token: &UserToken, may_ask: bool) -> Reply<Option<User>>;
+    async fn find_user(&self, token: &UserToken, may_ask: bool) -> Reply<Option<User>>;
 
     /// Returns whether a scope includes a target; see [`Selector::covers`].
     fn covers(
@@ -42,34 +43,34 @@ pub trait Identities {
     ) -> bool;
 
     /// Writes a refusal or an export to the audit log.
-    fn log_access(&self, event: AccessEvent) -> Later<()>;
+    async fn log_access(&self, event: AccessEvent);
 
     /// Returns the users and sessions, by name.
-    fn users(&self, consistency: Consistency) -> Reply<Vec<User>>;
+    async fn users(&self, consistency: Consistency) -> Reply<Vec<User>>;
 
     /// Returns the policies.
-    fn policies(&self, consistency: Consistency) -> Reply<Policies>;
+    async fn policies(&self, consistency: Consistency) -> Reply<Policies>;
 
     /// Changes users or policies. `by` is the claimed name.
-    fn change_access(&self, change: AccessChange, by: String) -> Reply<()>;
+    async fn change_access(&self, change: AccessChange, by: String) -> Reply<()>;
 
     /// Returns whether OIDC is configured.
     fn has_oidc(&self) -> bool;
 
     /// Returns the provider's URL at which a browser logs in.
-    fn login_url(&self, attempt: BrowserLogin) -> Reply<String>;
+    async fn login_url(&self, attempt: BrowserLogin) -> Reply<String>;
 
     /// Redeems a browser's authorization code.
-    fn finish_login(&self, attempt: BrowserLogin, code: String) -> Reply<NewUser>;
+    async fn finish_login(&self, attempt: BrowserLogin, code: String) -> Reply<NewUser>;
 
     /// Starts a device login.
-    fn start_device_login(&self) -> Reply<DeviceLogin>;
+    async fn start_device_login(&self) -> Reply<DeviceLogin>;
 
     /// Asks the provider whether a device login is confirmed.
-    fn poll_device_login(&self, device_code: String) -> Reply<DevicePoll>;
+    async fn poll_device_login(&self, device_code: String) -> Reply<DevicePoll>;
 
     /// Has the leader verify an ID token and start a session.
-    fn exchange_token(&self, request: ExchangeRequest) -> Reply<NewUser>;
+    async fn exchange_token(&self, request: ExchangeRequest) -> Reply<NewUser>;
 }
 
 /// One attempt of a browser to log in. Its values derive from a cookie, so any node can complete it.

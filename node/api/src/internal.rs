@@ -21,17 +21,17 @@ use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
-/// The largest piece of a streamed answer, in bytes: what a frame between members holds.
+/// The maximum size of a piece of a streamed response, which fits a frame between members.
 pub const MAX_PIECE_BYTES: usize = 64 << 10;
-/// How many pieces wait for whoever takes them.
+/// The number of pieces that are buffered for the receiver.
 const QUEUE: usize = 16;
 
-/// The API without a listener. Cloning shares it, its places for requests at once too; they are
-/// not those of the listener, so members that forward to each other can't use up one another's.
+/// The API without a listener. Clones share its concurrency limits. Those are separate from the
+/// listener's, so members that forward to each other cannot exhaust one another's.
 #[derive(Clone)]
 pub struct Internal(TowerToHyperService<Router>, Option<Caller>);
 
-/// A whole answer.
+/// A complete response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InternalResponse {
     /// The HTTP status.
@@ -42,9 +42,8 @@ pub struct InternalResponse {
     pub body: Vec<u8>,
 }
 
-/// An answer that comes in pieces: the HTTP status, the body's media type, and the body in pieces
-/// of at most [`MAX_PIECE_BYTES`]. An error piece says that the body was broken off, and is the
-/// last.
+/// A streamed response: the HTTP status, the media type, and the body in pieces of at most
+/// [`MAX_PIECE_BYTES`]. An error is the last piece of an aborted body.
 pub type InternalStream = (u16, String, mpsc::Receiver<Result<Vec<u8>, String>>);
 
 impl std::fmt::Debug for Internal {
@@ -54,7 +53,7 @@ impl std::fmt::Debug for Internal {
 }
 
 impl Internal {
-    /// Over a backend that answers by itself. Streams end when `stopping` turns true.
+    /// Serves a backend that does not forward. Streams end when `stopping` turns true.
     pub fn new(backend: Arc<dyn Backend>, stopping: watch::Receiver<bool>) -> Self {
         let api = Arc::new(Api::new(backend, Door::Member, stopping));
         Self(TowerToHyperService::new(routes::router(api, None)), None)
@@ -65,9 +64,8 @@ impl Internal {
         Self(self.0.clone(), caller)
     }
 
-    /// Answers one request, `path_and_query` as it stands in a request's line. What goes wrong is
-    /// an answer too, in the shape of every error; so is an answer of more than `limit_bytes`. One
-    /// that follows events never ends: it is for [`Self::call_streaming`].
+    /// Serves a request. A failure, or a body of more than `limit_bytes`, yields an error response.
+    /// A request that follows events never ends, and needs [`Self::call_streaming`].
     pub async fn call(
         &self,
         method: &str,
@@ -78,7 +76,7 @@ impl Internal {
         let answer = self.answer(method, path_and_query, body).await;
         match whole(answer, limit_bytes).await {
             Ok(answer) => answer,
-            // An error's text is a few hundred bytes: whatever the limit was, it is told.
+            // An error has a few hundred bytes, and is returned regardless of the limit.
             Err(problem) => whole(problem.into_response(), MAX_BODY_BYTES)
                 .await
                 .unwrap_or_else(|problem| InternalResponse {
@@ -89,8 +87,7 @@ impl Internal {
         }
     }
 
-    /// Answers one request piece by piece, for bodies without a bound: the export, the backup, the
-    /// live events. Dropping the receiver ends it.
+    /// Streams an unbounded response, such as an export. Dropping the receiver ends it.
     pub async fn call_streaming(
         &self,
         method: &str,
@@ -100,7 +97,7 @@ impl Internal {
         let answer = self.answer(method, path_and_query, body).await;
         let (status, content_type) = (answer.status().as_u16(), media_of(&answer));
         let (to, pieces) = mpsc::channel(QUEUE);
-        tokio::spawn(hand_on(answer.into_body(), to));
+        tokio::spawn(relay(answer.into_body(), to));
         (status, content_type, pieces)
     }
 
@@ -121,7 +118,7 @@ impl Internal {
 fn request(method: &str, path_and_query: &str, body: Vec<u8>) -> Result<Request<Body>, Problem> {
     let bad = |what: &str| {
         let next = "see GET /openapi.json for the paths and methods";
-        Problem::new(Code::BadRequest, what, next)
+        Problem::bad_request(what, next)
     };
     if path_and_query.len() > MAX_HEAD_BYTES || !path_and_query.starts_with('/') {
         return Err(bad("the path does not start with / or is too long"));
@@ -163,7 +160,7 @@ async fn whole(answer: Response, limit_bytes: usize) -> Result<InternalResponse,
     })
 }
 
-async fn hand_on(mut body: Body, to: mpsc::Sender<Result<Vec<u8>, String>>) {
+async fn relay(mut body: Body, to: mpsc::Sender<Result<Vec<u8>, String>>) {
     loop {
         let piece = tokio::select! {
             piece = next(&mut body) => piece,
@@ -186,13 +183,13 @@ async fn hand_on(mut body: Body, to: mpsc::Sender<Result<Vec<u8>, String>>) {
     }
 }
 
-/// The next bytes of a body; none at its end.
+/// Returns the next bytes of a body, or `None` at its end.
 async fn next(body: &mut Body) -> Option<Result<Bytes, String>> {
     loop {
         match poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await? {
             Ok(frame) => match frame.into_data() {
                 Ok(piece) => return Some(Ok(piece)),
-                // Trailers say nothing here.
+                // Trailers are ignored.
                 Err(_) => continue,
             },
             Err(error) => return Some(Err(error.to_string())),

@@ -6,7 +6,7 @@
 
 mod admission;
 mod alertmanager;
-mod backend;
+pub mod backend;
 mod call;
 pub mod console;
 mod events;
@@ -31,7 +31,7 @@ mod tls;
 pub use alertmanager::{
     AlertmanagerAlert, AlertmanagerMessage, AlertmanagerStatus, AlertsAccepted,
 };
-pub use backend::{Backend, Reply};
+pub use backend::{Backend, Pieces, Reply};
 pub use events::Feed;
 pub use guard::Token;
 pub use internal::{Internal, InternalResponse, InternalStream, MAX_PIECE_BYTES};

@@ -1,9 +1,10 @@
-//! What the API counts about itself: requests by route and status, and how long they took.
+//! The API's own metrics: requests by route and status, and their duration.
 
 use crate::metrics::{Family, Kind, Point};
+use hale_model::sync::lock;
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Upper bounds of the buckets, in seconds.
@@ -27,11 +28,11 @@ struct Times {
 
 impl Meter {
     pub(crate) fn count(&self, route: &'static str, status: u16, took: Duration) {
-        let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut requests = lock(&self.requests);
         *requests.entry((route, status)).or_default() += 1;
         drop(requests);
         let seconds = took.as_secs_f64();
-        let mut times = self.times.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut times = lock(&self.times);
         let times = times.entry(route).or_default();
         for (bucket, bound) in times.buckets.iter_mut().zip(BUCKETS) {
             *bucket += u64::from(seconds <= bound);
@@ -46,7 +47,7 @@ impl Meter {
             "hale_http_requests_total",
             "HTTP requests by route and status.",
         );
-        for ((route, status), n) in &*self.requests.lock().unwrap_or_else(PoisonError::into_inner) {
+        for ((route, status), n) in &*lock(&self.requests) {
             let status = status.to_string();
             requests = requests.point([("route", *route), ("status", &status)], *n as f64);
         }
@@ -75,7 +76,7 @@ impl Meter {
             "hale_http_request_duration_seconds",
             "Time from receiving the request headers to sending the response headers.",
         );
-        let times = self.times.lock().unwrap_or_else(PoisonError::into_inner);
+        let times = lock(&self.times);
         for (route, times) in &*times {
             let mut add = |suffix, le: Option<String>, value| {
                 let mut labels = vec![("route".to_owned(), (*route).to_owned())];

@@ -9,13 +9,13 @@ use std::fmt::Write;
 
 /// The media type of the text.
 pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// The most series one family may show: what is over it is left out and counted.
+/// The maximum number of series in a family. Further ones are omitted and counted.
 pub const MAX_SERIES: usize = 10_000;
 const HOST_PREFIX: &str = "hale_host_";
 /// Without a prefix of its own, an outside `health_up` would pass for `health.up`.
 const EXTERNAL_PREFIX: &str = "hale_external_";
 
-/// What a family measures.
+/// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A value that goes up and down.
@@ -39,7 +39,7 @@ impl Kind {
 /// One value of a family.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Point {
-    /// What is added to the family's name: empty, or a histogram's `_bucket`, `_sum`, `_count`.
+    /// The suffix of the family's name: empty, or a histogram's `_bucket`, `_sum` or `_count`.
     pub suffix: &'static str,
     /// Its labels, in order.
     pub labels: Vec<(String, String)>,
@@ -50,11 +50,11 @@ pub struct Point {
 /// A metric with all its series.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Family {
-    /// Its name; what is not allowed in one becomes `_`.
+    /// The name. Invalid characters become `_`.
     pub name: String,
-    /// What it says, for people.
+    /// The help text.
     pub help: String,
-    /// What it measures.
+    /// The type.
     pub kind: Kind,
     /// Its series.
     pub points: Vec<Point>,
@@ -81,7 +81,7 @@ impl Family {
         Self::new(Kind::Counter, name, help).point([], value)
     }
 
-    /// The same with one more series.
+    /// Adds a series.
     #[must_use]
     pub fn point<const N: usize>(mut self, labels: [(&str, &str); N], value: f64) -> Self {
         let labels = labels.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
@@ -266,7 +266,7 @@ mod tests {
     use hale_model::SeriesKey;
 
     #[test]
-    fn what_a_label_or_help_holds_can_not_break_the_page() {
+    fn labels_and_help_are_escaped() {
         let family = Family::new(Kind::Gauge, "a.b-c", "one\\two\nthree")
             .point(
                 [("mo-unt", "a\"b\\c\nd"), ("__name__", "x"), ("1", "y")],

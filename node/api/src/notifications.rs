@@ -3,75 +3,71 @@
 use crate::alertmanager::{AlertmanagerMessage, AlertsAccepted};
 use crate::backend::Reply;
 use crate::call::Call;
-use crate::problem::Problem;
 use crate::request::{
     AckRequest, ByRequest, Consistency, NotifyTestRequest, SilenceRequest, validate_name,
 };
 use crate::response::envelopes::{Alerts, NotifierTests, Notifiers, Silences};
 use crate::response::{AlertView, NotifierTest, NotifierView};
-use axum::response::Response;
+use async_trait::async_trait;
 use hale_model::notify::Silence;
 
 /// The notifications of a node.
+#[async_trait]
 pub trait Notifications {
     /// Returns the notifiers, by name.
     fn notifiers(&self) -> Vec<NotifierView>;
 
     /// Sends a test alert from this node.
-    fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>>;
+    async fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>>;
 
     /// Returns the open alerts, oldest first.
-    fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>>;
+    async fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>>;
 
     /// Acknowledges or resolves an alert, given its ID or that of one of its incidents.
-    fn acknowledge(&self, id: String, request: AckRequest) -> Reply<AlertView>;
+    async fn acknowledge(&self, id: String, request: AckRequest) -> Reply<AlertView>;
 
     /// Stores the alerts of an Alertmanager message.
-    fn receive_alerts(&self, message: AlertmanagerMessage) -> Reply<AlertsAccepted>;
+    async fn receive_alerts(&self, message: AlertmanagerMessage) -> Reply<AlertsAccepted>;
 
     /// Returns the active silences, oldest first.
-    fn silences(&self, consistency: Consistency) -> Reply<Vec<Silence>>;
+    async fn silences(&self, consistency: Consistency) -> Reply<Vec<Silence>>;
 
     /// Creates a silence.
-    fn add_silence(&self, request: SilenceRequest) -> Reply<Silence>;
+    async fn add_silence(&self, request: SilenceRequest) -> Reply<Silence>;
 
     /// Ends a silence.
-    fn end_silence(&self, id: String, request: ByRequest) -> Reply<Silence>;
+    async fn end_silence(&self, id: String, request: ByRequest) -> Reply<Silence>;
 }
 
-pub(crate) async fn notifiers(c: Call) -> Result<Response, Problem> {
+pub(crate) async fn notifiers(c: Call) -> Reply<Notifiers> {
     let notifiers = c.backend().notifiers();
-    c.json(&Notifiers { notifiers })
+    Ok(Notifiers { notifiers })
 }
 
-pub(crate) async fn test(c: Call) -> Result<Response, Problem> {
+pub(crate) async fn test(c: Call) -> Reply<NotifierTests> {
     let results = c.backend().test_notifiers(c.body()?).await?;
-    c.json(&NotifierTests { results })
+    Ok(NotifierTests { results })
 }
 
-pub(crate) async fn alerts(c: Call) -> Result<Response, Problem> {
+pub(crate) async fn alerts(c: Call) -> Reply<Alerts> {
     let mut alerts = c.backend().alerts(c.consistency()).await?;
     alerts.retain(|alert| (alert.hosts.iter()).any(|host| c.sees(host, alert.service.as_ref())));
-    c.json(&Alerts { alerts })
+    Ok(Alerts { alerts })
 }
 
-pub(crate) async fn acknowledge(c: Call) -> Result<Response, Problem> {
+pub(crate) async fn acknowledge(c: Call) -> Reply<AlertView> {
     let id: String = c.part("id")?;
     validate_name("alert ID", &id)?;
-    c.json(&c.backend().acknowledge(id, c.body()?).await?)
+    c.backend().acknowledge(id, c.body()?).await
 }
 
-pub(crate) async fn silences(c: Call) -> Result<Response, Problem> {
+pub(crate) async fn silences(c: Call) -> Reply<Silences> {
     let silences = c.backend().silences(c.consistency()).await?;
-    c.json(&Silences { silences })
+    Ok(Silences { silences })
 }
 
-pub(crate) async fn add_silence(c: Call) -> Result<Response, Problem> {
-    c.json(&c.backend().add_silence(c.body()?).await?)
-}
-
-pub(crate) async fn end_silence(c: Call) -> Result<Response, Problem> {
+pub(crate) async fn end_silence(c: Call) -> Reply<Silence> {
     let id: String = c.part("id")?;
     validate_name("silence ID", &id)?;
-    c.json(&c.backend().end_silence(id, c.body()?).await?)
+    c.backend().end_silence(id, c.body()?).await
 }

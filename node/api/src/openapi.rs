@@ -17,7 +17,7 @@ pub fn document() -> Value {
     // `/v1/events` streams these as lines, which OpenAPI 3.1 cannot refer to.
     schemas.response(&Content::json::<TimelineEvent>());
     let mut paths: Map<String, Value> = Map::new();
-    for route in ROUTES {
+    for route in ROUTES.iter() {
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         path[route.verb.as_str()] = operation(route, &mut schemas);
     }

@@ -1,5 +1,6 @@
 //! API errors. Each has a code, a message and a suggested next action.
 
+use crate::response::ErrorView;
 use axum::http::StatusCode;
 use hale_model::ledger::{LedgerError, Refusal};
 
@@ -125,6 +126,16 @@ impl Problem {
         Self::new(Code::NotFound, format!("{what} {name} not found"), next)
     }
 
+    /// Reports a malformed request.
+    pub fn bad_request(message: impl Into<String>, next: impl Into<String>) -> Self {
+        Self::new(Code::BadRequest, message, next)
+    }
+
+    /// Reports that the caller is not authenticated.
+    pub fn unauthorized(message: impl Into<String>, next: impl Into<String>) -> Self {
+        Self::new(Code::Unauthorized, message, next)
+    }
+
     /// Reports that the caller lacks a right.
     pub fn forbidden(message: impl Into<String>) -> Self {
         Self::new(Code::Forbidden, message, FORBIDDEN_NEXT)
@@ -202,6 +213,16 @@ impl From<LedgerError> for Problem {
             LedgerError::Busy => "retry in 1 second",
         };
         Self::unavailable(error.to_string(), next)
+    }
+}
+
+impl From<Problem> for ErrorView {
+    fn from(problem: Problem) -> Self {
+        Self {
+            code: problem.code.as_str().into(),
+            message: problem.message,
+            next: problem.next,
+        }
     }
 }
 

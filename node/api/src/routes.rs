@@ -23,6 +23,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The maximum length of a query parameter's value.
 pub(crate) const MAX_QUERY_TEXT_BYTES: usize = 512;
@@ -121,10 +122,9 @@ impl Content {
 }
 
 /// A request handler.
-pub(crate) type Handler = fn(Call) -> Later<Result<Response, Problem>>;
+pub(crate) type Handler = Box<dyn Fn(Call) -> Later<Result<Response, Problem>> + Send + Sync>;
 
 /// One method of one path.
-#[derive(Clone, Copy)]
 pub struct Route {
     /// The method.
     pub verb: Verb,
@@ -178,7 +178,7 @@ impl Verb {
 /// Builds the router from the route table, and adds the console's routes.
 pub(crate) fn router(api: Arc<Api>, console: Option<Mount>) -> Router {
     let mut paths: BTreeMap<&'static str, MethodRouter<Arc<Api>>> = BTreeMap::new();
-    for route in ROUTES {
+    for route in ROUTES.iter() {
         let handler =
             move |State(api): State<Arc<Api>>,
                   path: Result<RawPathParams, RawPathParamsRejection>,
@@ -221,30 +221,20 @@ async fn around(State(api): State<Arc<Api>>, request: Request, next: Next) -> Re
 }
 
 async fn unknown_path(State(api): State<Arc<Api>>, request: Request) -> Response {
-    api.meter.count(
-        "none",
-        Code::NotFound.status().as_u16(),
-        std::time::Duration::ZERO,
-    );
     let path: String = request.uri().path().chars().take(80).collect();
-    Problem::new(
-        Code::NotFound,
-        format!("unknown path {path}"),
-        "see GET /openapi.json for the paths, or open /ui/ for the console",
-    )
-    .into_response()
+    let next = "see GET /openapi.json for the paths, or open /ui/ for the console";
+    unrouted(&api, Code::NotFound, format!("unknown path {path}"), next)
 }
 
 async fn wrong_method(State(api): State<Arc<Api>>, request: Request) -> Response {
-    api.meter.count(
-        "none",
-        Code::MethodNotAllowed.status().as_u16(),
-        std::time::Duration::ZERO,
-    );
-    Problem::new(
-        Code::MethodNotAllowed,
-        format!("method {} is not allowed for this path", request.method()),
-        "use a method from the Allow header; see GET /openapi.json for details",
-    )
-    .into_response()
+    let message = format!("method {} is not allowed for this path", request.method());
+    let next = "use a method from the Allow header; see GET /openapi.json for details";
+    unrouted(&api, Code::MethodNotAllowed, message, next)
+}
+
+/// Counts and rejects a request that matches no route.
+fn unrouted(api: &Api, code: Code, message: String, next: &str) -> Response {
+    api.meter
+        .count("none", code.status().as_u16(), Duration::ZERO);
+    Problem::new(code, message, next).into_response()
 }

@@ -1,5 +1,4 @@
-//! The listener: connections, their limits and their end. axum's own server has no limit on slow
-//! heads, so this drives hyper itself.
+//! The listener. It drives hyper directly, because axum's server has no timeout for headers.
 
 use crate::backend::Backend;
 use crate::call::Api;
@@ -21,7 +20,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-/// Connections at once; the next waits in the kernel's queue.
+/// The maximum number of connections. Further ones wait in the kernel's queue.
 const MAX_CONNECTIONS: usize = 512;
 /// The largest head of a request: line and headers.
 pub(crate) const MAX_HEAD_BYTES: usize = 32 << 10;
@@ -40,7 +39,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub struct ApiConfig {
     /// The address; port 0 takes a free one.
     pub listen: SocketAddr,
-    /// What opens it.
+    /// The node's local token.
     pub token: Token,
     /// The certificate for HTTPS. With one, plain HTTP is served only to this host.
     pub certificate: Option<Arc<Certificate>>,
@@ -122,21 +121,21 @@ impl Server {
         };
         let api = Arc::new(Api::new(backend, door, stop.clone()));
         let router = routes::router(api.clone(), self.console);
-        let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let mut open = JoinSet::new();
         loop {
             while open.try_join_next().is_some() {}
             let accepted = tokio::select! {
                 () = stopped(&mut stop) => break,
-                accepted = accept(&self.listener, &places) => accepted,
+                accepted = accept(&self.listener, &permits) => accepted,
             };
-            let Some((stream, place)) = accepted else {
+            let Some((stream, permit)) = accepted else {
                 continue;
             };
             let (api, router, stop) = (api.clone(), router.clone(), stop.clone());
             let certificate = self.certificate.clone();
             open.spawn(async move {
-                let _place = place;
+                let _permit = permit;
                 api.meter.connections.fetch_add(1, Ordering::Relaxed);
                 if let Err(error) = connection(stream, certificate, router, stop).await {
                     tracing::debug!(%error, "failed to set up a connection");
@@ -152,20 +151,20 @@ impl Server {
     }
 }
 
-/// When the node stops, or nobody is left who could say so.
+/// Waits until the node stops or the sender is dropped.
 pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
     stop.wait_for(|stop| *stop).await.ok();
 }
 
 async fn accept(
     listener: &TcpListener,
-    places: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
 ) -> Option<(TcpStream, tokio::sync::OwnedSemaphorePermit)> {
-    let place = places.clone().acquire_owned().await.ok()?;
+    let permit = permits.clone().acquire_owned().await.ok()?;
     match listener.accept().await {
         Ok((stream, _)) => {
             stream.set_nodelay(true).ok();
-            Some((stream, place))
+            Some((stream, permit))
         }
         Err(error) => {
             // Out of file descriptors, most likely: trying again at once would spin.

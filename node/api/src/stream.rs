@@ -1,4 +1,4 @@
-//! A response body fed line by line by a task: the chain's export, the live events.
+//! A response body that a task writes in pieces, such as an export or the live events.
 
 use axum::body::Body;
 use hyper::body::{Bytes, Frame};
@@ -7,35 +7,35 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How many pieces wait for a slow client before its feeder waits too.
+/// The number of pieces that are buffered for a slow client.
 const QUEUE: usize = 16;
-/// A client that takes nothing for this long is let go.
+/// A client that reads nothing for this long is disconnected.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where the feeder puts its pieces.
+/// The writing end of a body.
 pub(crate) struct Pieces(mpsc::Sender<Result<Bytes, Broken>>);
 
-/// The body ended before its end: the connection is closed without the last chunk, so a client
-/// can't take a part for the whole.
+/// An aborted body. The connection closes without the last chunk, so that a client cannot mistake a
+/// part for the whole.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("the stream was aborted: {0}")]
 pub(crate) struct Broken(pub(crate) String);
 
 impl Pieces {
-    /// Hands on one piece. `false` if the client is gone or takes nothing any more.
+    /// Sends a piece. Returns `false` if the client has disconnected or stalled.
     pub(crate) async fn send(&self, piece: impl Into<Bytes>) -> bool {
         let sent = tokio::time::timeout(STALL_TIMEOUT, self.0.send(Ok(piece.into())));
         matches!(sent.await, Ok(Ok(())))
     }
 
-    /// Breaks the body off.
-    pub(crate) async fn break_off(&self, why: String) {
+    /// Aborts the body.
+    pub(crate) async fn abort(&self, why: String) {
         tokio::time::timeout(STALL_TIMEOUT, self.0.send(Err(Broken(why))))
             .await
             .ok();
     }
 
-    /// When the client is gone.
+    /// Waits until the client has disconnected.
     pub(crate) async fn closed(&self) {
         self.0.closed().await;
     }
@@ -56,7 +56,7 @@ impl hyper::body::Body for Lines {
     }
 }
 
-/// A body and where its pieces go.
+/// Creates a body and its writing end.
 pub(crate) fn channel() -> (Pieces, Body) {
     let (pieces, lines) = mpsc::channel(QUEUE);
     (Pieces(pieces), Body::new(Lines(lines)))

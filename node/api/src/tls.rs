@@ -1,10 +1,11 @@
 //! The API's certificate, which is read again when its files change.
 
+use hale_model::sync::lock;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio_rustls::TlsAcceptor;
 
@@ -88,7 +89,7 @@ impl Certificate {
 
     /// Returns an acceptor with the latest valid certificate. It may read the files.
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         if state.checked_at.elapsed() >= CHECK_INTERVAL {
             state.checked_at = Instant::now();
             let files = read(&self.paths);

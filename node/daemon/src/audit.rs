@@ -13,8 +13,9 @@ use hale_audit::archive::{Archive, ArchiveError};
 use hale_audit::log::Segments;
 use hale_consensus::{Consensus, SegmentChain};
 use hale_model::ledger::Receipt;
+use hale_model::sync::lock;
 use lag::Lag;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -48,11 +49,6 @@ impl Progress {
     fn archived(&self) -> u64 {
         self.cursor.as_ref().map_or(0, |cursor| cursor.end)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each update assigns whole fields, so the data is valid even after a panic.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the configured archives, the directory first because it is the cheaper to read.

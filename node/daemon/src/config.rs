@@ -6,7 +6,7 @@ pub mod audit;
 mod declared;
 mod discovery;
 pub mod embeddings;
-mod error;
+pub(crate) mod error;
 pub mod found;
 mod heartbeat;
 mod load;

@@ -14,13 +14,13 @@ use hale_api::{FindingView, PublishedStatus};
 use hale_decision::autonomy::Origin;
 use hale_decision::catalogue::Entry;
 use hale_model::ledger::Publication;
-use hale_model::{Digest, PlaybookName};
+use hale_model::{Digest, PlaybookName, sync};
 use hale_playbooks::{Finding, Header, Impact, LazyPlaybook, Playbook, Proof};
 use published::PUBLISHED_SOURCE;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 /// The `source` of built-in playbooks.
 const BUILT_IN_SOURCE: &str = "library";
@@ -162,11 +162,11 @@ impl SharedLibrary {
     }
 
     pub(crate) fn snapshot(&self) -> Arc<Library> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&sync::read(&self.0))
     }
 
     pub(crate) fn replace(&self, library: Arc<Library>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = library;
+        *sync::write(&self.0) = library;
     }
 }
 

@@ -85,7 +85,7 @@ pub struct PipelineError(String);
 /// The running pipeline.
 pub(crate) struct Pipeline {
     context: Arc<Context>,
-    slots: Slots,
+    pub(crate) slots: Slots,
     supervisor: ActorRef<supervisor::Restart>,
     /// Background tasks that run alongside the actors.
     background: JoinSet<()>,
@@ -170,11 +170,6 @@ impl Pipeline {
     /// Returns the handle for notifications.
     pub(crate) fn notifier(&self) -> Notifier {
         self.notifier.clone()
-    }
-
-    /// Returns the slot of each actor.
-    pub(crate) fn slots(&self) -> Slots {
-        self.slots.clone()
     }
 
     /// Stops the actors in data flow order, so that finished work is recorded before the audit

@@ -14,6 +14,7 @@ mod fleet;
 mod fleet_cache;
 mod forward;
 mod freeze;
+mod hosts;
 mod identities;
 mod incidents;
 mod maintenance;
@@ -38,13 +39,14 @@ use crate::audit::{AuditLog, Witnesses};
 use crate::cluster::{Shared, acting};
 use crate::config::SharedConfig;
 use crate::library::SharedLibrary;
-use crate::pipeline::Slots;
 use crate::pipeline::cache::Cache;
-use hale_api::{Consistency, Feed, Problem};
+use crate::pipeline::{CALL_TIMEOUT, Slots};
+use hale_api::{Consistency, Feed, Problem, Reply};
 use hale_consensus::{Consensus, Ledger, SegmentChain};
 use hale_model::access::Caller;
 use hale_model::ledger::{Answer, Command, EntryKind, Signed};
 use hale_model::{HostName, Keypair, Timestamp};
+use ractor::RpcReplyPort;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -92,41 +94,29 @@ impl NodeState {
         &self,
         consistency: Consistency,
         view: impl FnOnce(&Ledger) -> T,
-    ) -> Result<T, Problem> {
+    ) -> Reply<T> {
         match consistency {
             Consistency::Stale => Ok(self.consensus.read_stale(view)),
             Consistency::Linearizable => self.consensus.read(view).await.map_err(Problem::from),
         }
     }
 
-    /// Fails unless forwarding is allowed. A request from another node is never forwarded again.
-    pub(crate) fn check_forwarding(
+    /// Calls the baseline actor.
+    async fn call_baseline<T: Send + 'static>(
         &self,
-        may_forward: bool,
-        host: &HostName,
-    ) -> Result<(), Problem> {
-        if may_forward {
-            return Ok(());
-        }
-        Err(Problem::not_found("host", host, "hale members"))
+        message: impl FnOnce(RpcReplyPort<T>) -> hale_baseline::actor::Message,
+    ) -> Reply<T> {
+        let response = self.slots.baseline.call(CALL_TIMEOUT, message).await;
+        response.ok_or_else(|| timed_out("baseline actor"))
     }
 
     /// Signs an entry that names its actor.
-    pub(crate) fn signed_as(
-        &self,
-        caller: &Caller,
-        kind: EntryKind,
-        body: Value,
-    ) -> Result<Signed, Problem> {
+    pub(crate) fn signed_as(&self, caller: &Caller, kind: EntryKind, body: Value) -> Reply<Signed> {
         acting::sign(&self.consensus, &self.key, caller, kind, body)
     }
 
     /// Proposes a command on behalf of a caller.
-    pub(crate) async fn propose_as(
-        &self,
-        caller: &Caller,
-        command: Command,
-    ) -> Result<Answer, Problem> {
+    pub(crate) async fn propose_as(&self, caller: &Caller, command: Command) -> Reply<Answer> {
         acting::write(&self.consensus, caller, command).await
     }
 }

@@ -23,9 +23,10 @@ use hale_consensus::ledger::outbox::Counters;
 use hale_model::Timestamp;
 use hale_model::ledger::{Answer, LedgerError};
 use hale_model::notify::{Delivered, Notice, NoticeKind, OutboxChange, Receiver};
+use hale_model::sync::lock;
 use local::Local;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -138,10 +139,6 @@ enum Task {
     Report,
     Send(Receiver),
     Buttons(Receiver),
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Waits for a change, for at most `limit`.

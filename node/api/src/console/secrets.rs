@@ -2,9 +2,10 @@
 
 use crate::problem::Problem;
 use hale_model::access::UserToken;
+use hale_model::sync::lock;
 use hale_model::{Digest, NodeId};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 /// The most secrets of one owner. A further one replaces the oldest.
@@ -85,7 +86,7 @@ impl<T: Clone> Secrets<T> {
     }
 
     fn unexpired(&self, now: Instant) -> MutexGuard<'_, BTreeMap<Digest, Entry<T>>> {
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = lock(&self.entries);
         entries.retain(|_, entry| now.duration_since(entry.issued_at) < self.lifetime);
         entries
     }

@@ -1,16 +1,17 @@
 //! Handlers of the audit log's routes.
 
-use super::{Answered, fed, place, size, typed};
+use super::{download, size};
 use crate::backend::Reply;
 use crate::call::Call;
-use crate::problem::{Code, Problem};
+use crate::problem::Problem;
 use crate::request::{EntryQuery, ReportQuery, StatsQuery};
+use crate::response::EntryPage;
+use axum::response::Response;
 use hale_audit::log::Filter;
 use hale_audit::reports::Format;
-use hale_model::stats::Period;
-use tokio::sync::mpsc;
+use hale_model::stats::{Period, Stats};
 
-fn filter(c: &Call) -> Result<Filter, Problem> {
+fn filter(c: &Call) -> Reply<Filter> {
     let filter = Filter {
         from: c.parsed("since")?,
         until: c.parsed("until")?,
@@ -19,8 +20,7 @@ fn filter(c: &Call) -> Result<Filter, Problem> {
         incident: c.parsed("incident")?,
     };
     match filter.from.zip(filter.until) {
-        Some((from, until)) if from >= until => Err(Problem::new(
-            Code::BadRequest,
+        Some((from, until)) if from >= until => Err(Problem::bad_request(
             format!("the time range from {from} until {until} is empty"),
             "choose a start before the end",
         )),
@@ -28,17 +28,7 @@ fn filter(c: &Call) -> Result<Filter, Problem> {
     }
 }
 
-/// Responds with a file that the backend produces in pieces.
-async fn download(
-    c: &Call,
-    media: &'static str,
-    pieces: Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>>,
-) -> Answered {
-    let permit = place(c)?;
-    Ok(typed(media, fed(c, permit, pieces.await?)))
-}
-
-pub(crate) async fn entries(c: Call) -> Answered {
+pub(crate) async fn entries(c: Call) -> Reply<EntryPage> {
     let query = EntryQuery {
         from: c.number("from"),
         before: c.number("before"),
@@ -46,34 +36,18 @@ pub(crate) async fn entries(c: Call) -> Answered {
         filter: filter(&c)?,
         consistency: c.consistency(),
     };
-    c.json(&c.backend().entries(query).await?)
+    c.backend().entries(query).await
 }
 
-pub(crate) async fn entry(c: Call) -> Answered {
-    c.json(&c.backend().entry(c.part("index")?, c.consistency()).await?)
-}
-
-pub(crate) async fn export(c: Call) -> Answered {
+pub(crate) async fn export(c: Call) -> Reply<Response> {
     download(&c, "application/x-ndjson", c.backend().export(filter(&c)?)).await
 }
 
-pub(crate) async fn verify(c: Call) -> Answered {
-    c.json(&c.backend().verify().await?)
-}
-
-pub(crate) async fn checkpoint(c: Call) -> Answered {
-    c.json(&c.backend().checkpoint(c.consistency()).await?)
-}
-
-pub(crate) async fn trust(c: Call) -> Answered {
-    c.json(&c.backend().trust().await?)
-}
-
-pub(crate) async fn proof(c: Call) -> Answered {
+pub(crate) async fn proof(c: Call) -> Reply<Response> {
     download(&c, "application/json", c.backend().proof(c.part("id")?)).await
 }
 
-pub(crate) async fn report(c: Call) -> Answered {
+pub(crate) async fn report(c: Call) -> Reply<Response> {
     let Filter { from, until, .. } = filter(&c)?;
     let query = ReportQuery {
         framework: c.part("framework")?,
@@ -84,7 +58,7 @@ pub(crate) async fn report(c: Call) -> Answered {
     download(&c, query.format.media_type(), c.backend().report(query)).await
 }
 
-pub(crate) async fn stats(c: Call) -> Answered {
+pub(crate) async fn stats(c: Call) -> Reply<Stats> {
     let query = StatsQuery {
         filter: filter(&c)?,
         period: match c.text("period") {
@@ -95,5 +69,5 @@ pub(crate) async fn stats(c: Call) -> Answered {
         service: c.parsed("service")?,
         playbook: c.parsed("playbook")?,
     };
-    c.json(&c.backend().stats(query).await?)
+    c.backend().stats(query).await
 }

@@ -1,76 +1,47 @@
-//! What the cluster's routes do.
+//! Handlers of the routes of members, join tokens, budgets and backups.
 
-use super::{Answered, fed, place, typed};
+use super::download;
+use crate::backend::Reply;
 use crate::call::Call;
-use crate::request::{
-    ByRequest, CreateTokenRequest, RemoveRequest, SetBudgetRequest, TransferRequest, validate_name,
-};
+use crate::request::validate_name;
 use crate::response::envelopes::{Budgets, Members, Tokens};
+use crate::response::{BudgetView, MemberView, TokenView};
+use axum::response::Response;
 
-pub(crate) async fn members(c: Call) -> Answered {
+pub(crate) async fn members(c: Call) -> Reply<Members> {
     let members = c.backend().members(c.consistency()).await?;
-    c.json(&Members { members })
+    Ok(Members { members })
 }
 
-pub(crate) async fn remove_member(c: Call) -> Answered {
-    let request: RemoveRequest = c.body()?;
-    c.json(&c.backend().remove_member(c.part("node")?, request).await?)
+pub(crate) async fn remove_member(c: Call) -> Reply<MemberView> {
+    let request = c.body()?;
+    c.backend().remove_member(c.part("node")?, request).await
 }
 
-pub(crate) async fn leave(c: Call) -> Answered {
-    let request: RemoveRequest = c.body()?;
-    c.json(&c.backend().leave(request).await?)
-}
-
-pub(crate) async fn voters(c: Call) -> Answered {
-    c.json(&c.backend().voters().await?)
-}
-
-pub(crate) async fn leader(c: Call) -> Answered {
-    c.json(&c.backend().leader().await?)
-}
-
-pub(crate) async fn transfer(c: Call) -> Answered {
-    let request: TransferRequest = c.body()?;
-    c.json(&c.backend().transfer_leadership(request).await?)
-}
-
-pub(crate) async fn tokens(c: Call) -> Answered {
+pub(crate) async fn tokens(c: Call) -> Reply<Tokens> {
     let tokens = c.backend().tokens(c.consistency()).await?;
-    c.json(&Tokens { tokens })
+    Ok(Tokens { tokens })
 }
 
-pub(crate) async fn create_token(c: Call) -> Answered {
-    let request: CreateTokenRequest = c.body()?;
-    c.json(&c.backend().create_token(request).await?)
-}
-
-pub(crate) async fn revoke_token(c: Call) -> Answered {
+pub(crate) async fn revoke_token(c: Call) -> Reply<TokenView> {
     let id: String = c.part("id")?;
     validate_name("token id", &id)?;
-    let request: ByRequest = c.body()?;
-    c.json(&c.backend().revoke_token(id, request).await?)
+    let request = c.body()?;
+    c.backend().revoke_token(id, request).await
 }
 
-pub(crate) async fn budgets(c: Call) -> Answered {
+pub(crate) async fn budgets(c: Call) -> Reply<Budgets> {
     let budgets = c.backend().budgets(c.consistency()).await?;
-    c.json(&Budgets { budgets })
+    Ok(Budgets { budgets })
 }
 
-pub(crate) async fn set_budget(c: Call) -> Answered {
-    let request: SetBudgetRequest = c.body()?;
-    c.json(&c.backend().set_budget(request).await?)
-}
-
-pub(crate) async fn remove_budget(c: Call) -> Answered {
+pub(crate) async fn remove_budget(c: Call) -> Reply<BudgetView> {
     let name: String = c.part("name")?;
     validate_name("budget name", &name)?;
-    let request: ByRequest = c.body()?;
-    c.json(&c.backend().remove_budget(name, request).await?)
+    let request = c.body()?;
+    c.backend().remove_budget(name, request).await
 }
 
-pub(crate) async fn backup(c: Call) -> Answered {
-    let permit = place(&c)?;
-    let pieces = c.backend().backup().await?;
-    Ok(typed("application/octet-stream", fed(&c, permit, pieces)))
+pub(crate) async fn backup(c: Call) -> Reply<Response> {
+    download(&c, "application/octet-stream", c.backend().backup()).await
 }

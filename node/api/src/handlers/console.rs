@@ -1,12 +1,13 @@
 //! Handlers of the routes that serve the web console.
 
-use super::{Answered, size, typed};
+use super::{size, typed};
+use crate::backend::Reply;
 use crate::call::{Call, now};
 use crate::console::{Credentials, LINK_LIFETIME};
 use crate::request::{ByRequest, IncidentQuery, IncidentSearch};
-use crate::response::{IncidentMatches, LoginLink};
+use crate::response::{FactsView, Fleet, IncidentMatches, LoginLink, Status};
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use hale_model::HostName;
 
 /// The number of incidents of one host that a search covers.
@@ -14,17 +15,17 @@ const MAX_HOST_INCIDENTS: usize = 1000;
 const ROOT_PAGE: &str = "<!doctype html><html lang=\"en\"><title>Hale</title>\
     <meta http-equiv=\"refresh\" content=\"0; url=/ui/\"><a href=\"/ui/\">Open the console</a></html>\n";
 
-pub(crate) async fn fleet(c: Call) -> Answered {
+pub(crate) async fn fleet(c: Call) -> Reply<Fleet> {
     let mut fleet = c.backend().fleet().await?;
     fleet.hosts.retain(|view| c.check_host(&view.host).is_ok());
     fleet.count_incidents(|row| c.sees(&row.host, row.service.as_ref()));
     for view in fleet.hosts.iter_mut().filter(|h| !c.sees(&h.host, None)) {
         view.problems.clear();
     }
-    c.json(&fleet)
+    Ok(fleet)
 }
 
-pub(crate) async fn search_incidents(c: Call) -> Answered {
+pub(crate) async fn search_incidents(c: Call) -> Reply<IncidentMatches> {
     let query = super::fleet::incident_query(&c)?;
     let words = c.text("search").unwrap_or_default().split_whitespace();
     let search = IncidentSearch {
@@ -57,10 +58,10 @@ pub(crate) async fn search_incidents(c: Call) -> Answered {
     let offset = usize::try_from(c.number("offset").unwrap_or(0)).unwrap_or(usize::MAX);
     let page = found.incidents.into_iter().skip(offset);
     found.incidents = page.take(size(&c, 50)).collect();
-    c.json(&found)
+    Ok(found)
 }
 
-pub(crate) async fn host_status(c: Call) -> Answered {
+pub(crate) async fn host_status(c: Call) -> Reply<Status> {
     let host: HostName = c.part("host")?;
     c.check_host(&host)?;
     let mut status = c.backend().host_status(host.clone()).await?;
@@ -69,27 +70,27 @@ pub(crate) async fn host_status(c: Call) -> Answered {
         status.sources.clear();
         status.problems.clear();
     }
-    c.json(&status)
+    Ok(status)
 }
 
-pub(crate) async fn host_facts(c: Call) -> Answered {
-    let facts = c.backend().facts(c.part("host")?, c.parsed("service")?);
-    c.json(&facts.await?)
+pub(crate) async fn host_facts(c: Call) -> Reply<FactsView> {
+    let (host, service) = (c.part("host")?, c.parsed("service")?);
+    c.backend().facts(host, service).await
 }
 
-pub(crate) async fn create_login_link(c: Call) -> Answered {
+pub(crate) async fn create_login_link(c: Call) -> Reply<LoginLink> {
     let ByRequest { by } = c.body()?;
     let path = c.api.login_link(Credentials {
         token: c.api.door.bearer(&c.headers)?.to_owned(),
         claimed_name: c.caller()?.claiming(&by).actor.claimed_name,
     })?;
     let expires_at = now().plus(LINK_LIFETIME);
-    c.json(&LoginLink { path, expires_at })
+    Ok(LoginLink { path, expires_at })
 }
 
 /// Redirects a browser, which keeps the fragment of `/#token=…`. A probe of `/` still gets 200.
-pub(crate) async fn page(c: Call) -> Answered {
-    let accept = c.headers.get(header::ACCEPT).and_then(|v| v.to_str().ok());
+pub(crate) async fn page(c: Call) -> Reply<Response> {
+    let accept = c.header("accept");
     Ok(match accept.is_some_and(|a| a.contains("text/html")) {
         true => (StatusCode::FOUND, [(header::LOCATION, "/ui/")]).into_response(),
         false => typed("text/html; charset=utf-8", ROOT_PAGE.into()),

@@ -1,23 +1,24 @@
-//! Handlers of the routes that concern all hosts: summaries and published playbooks.
+//! Handlers of the routes that concern all hosts: summaries and incidents.
 
-use super::{Answered, size};
+use super::size;
+use crate::backend::Reply;
 use crate::call::Call;
-use crate::problem::Problem;
 use crate::request::{IncidentFilter, IncidentQuery};
+use crate::response::{ClusterSummary, Incidents};
 
 /// The number of incidents from which those in a limited scope are selected.
 const MAX_INCIDENTS: usize = 1000;
 
-pub(crate) async fn cluster_summary(c: Call) -> Answered {
+pub(crate) async fn cluster_summary(c: Call) -> Reply<ClusterSummary> {
     let mut summary = c.backend().cluster_summary().await?;
     summary.silent.retain(|host| c.check_host(host).is_ok());
     summary
         .unhealthy
         .retain(|view| c.check_host(&view.host).is_ok());
-    c.json(&summary)
+    Ok(summary)
 }
 
-pub(crate) async fn incidents(c: Call) -> Answered {
+pub(crate) async fn incidents(c: Call) -> Reply<Incidents> {
     let mut query = incident_query(&c)?;
     let limit = query.limit;
     if c.is_limited() {
@@ -31,18 +32,14 @@ pub(crate) async fn incidents(c: Call) -> Answered {
     for hosts in [&mut found.silent, &mut found.from_audit_log] {
         hosts.retain(|host| c.check_host(host).is_ok());
     }
-    c.json(&found)
+    Ok(found)
 }
 
-pub(crate) async fn recorded_incidents(c: Call) -> Answered {
-    c.json(&c.backend().recorded_incidents(incident_query(&c)?).await?)
+pub(crate) async fn recorded_incidents(c: Call) -> Reply<Incidents> {
+    c.backend().recorded_incidents(incident_query(&c)?).await
 }
 
-pub(crate) async fn recorded_incident(c: Call) -> Answered {
-    c.json(&c.backend().recorded_incident(c.part("id")?).await?)
-}
-
-pub(super) fn incident_query(c: &Call) -> Result<IncidentQuery, Problem> {
+pub(super) fn incident_query(c: &Call) -> Reply<IncidentQuery> {
     Ok(IncidentQuery {
         state: match c.text("state") {
             Some("resolved") => IncidentFilter::Resolved,
@@ -55,16 +52,4 @@ pub(super) fn incident_query(c: &Call) -> Result<IncidentQuery, Problem> {
         limit: size(c, 50),
         consistency: c.consistency(),
     })
-}
-
-pub(crate) async fn playbook_versions(c: Call) -> Answered {
-    c.json(&c.backend().playbook_versions(c.consistency()).await?)
-}
-
-pub(crate) async fn publish(c: Call) -> Answered {
-    c.json(&c.backend().publish(c.body()?).await?)
-}
-
-pub(crate) async fn revert(c: Call) -> Answered {
-    c.json(&c.backend().revert(c.body()?).await?)
 }

@@ -1,13 +1,15 @@
 //! Handlers of the OIDC logins: the code flow with PKCE for browsers, and the device flow.
 
-use super::Answered;
+use crate::backend::Reply;
 use crate::call::Call;
 use crate::console::{Credentials, new_secret};
-use crate::identity::{BrowserLogin, DevicePollRequest, Empty, LoginMethods};
-use crate::problem::{Code, Problem};
+use crate::identity::{
+    BrowserLogin, DeviceLogin, DevicePoll, DevicePollRequest, Empty, LoginMethods,
+};
+use crate::problem::Problem;
 use axum::extract::Query;
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use hale_model::{Digest, NodeId};
 use serde::Deserialize;
 
@@ -23,35 +25,30 @@ struct Callback {
     error: Option<String>,
 }
 
-pub(crate) async fn login_methods(c: Call) -> Answered {
+pub(crate) async fn login_methods(c: Call) -> Reply<LoginMethods> {
     let oidc = c.backend().has_oidc();
-    c.json(&LoginMethods { oidc })
+    Ok(LoginMethods { oidc })
 }
 
-pub(crate) async fn start_device_login(c: Call) -> Answered {
+pub(crate) async fn start_device_login(c: Call) -> Reply<DeviceLogin> {
     let Empty {} = c.body()?;
-    c.json(&c.backend().start_device_login().await?)
+    c.backend().start_device_login().await
 }
 
-pub(crate) async fn poll_device_login(c: Call) -> Answered {
+pub(crate) async fn poll_device_login(c: Call) -> Reply<DevicePoll> {
     let DevicePollRequest { device_code } = c.body()?;
-    c.json(&c.backend().poll_device_login(device_code).await?)
+    c.backend().poll_device_login(device_code).await
 }
 
-pub(crate) async fn exchange_token(c: Call) -> Answered {
-    c.json(&c.backend().exchange_token(c.body()?).await?)
-}
-
-pub(crate) async fn browser_login(c: Call) -> Answered {
+pub(crate) async fn browser_login(c: Call) -> Reply<Response> {
     let secret = new_secret()?;
     let url = c.backend().login_url(attempt(&c, &secret)).await?;
     Ok(redirect(&c, &url, &secret, LOGIN_SECONDS))
 }
 
-pub(crate) async fn browser_callback(c: Call) -> Answered {
+pub(crate) async fn browser_callback(c: Call) -> Reply<Response> {
     let failed = |why: &str| {
-        Problem::new(
-            Code::Unauthorized,
+        Problem::unauthorized(
             format!("the login failed: {why}"),
             "open /auth/login to try again",
         )
@@ -93,7 +90,7 @@ fn attempt(c: &Call, secret: &str) -> BrowserLogin {
         let digest = Digest::of_parts(&[purpose.as_bytes(), b"\0", secret.as_bytes()]);
         NodeId::from_bytes(*digest.as_bytes()).to_string()
     };
-    let host = c.headers.get(header::HOST).and_then(|v| v.to_str().ok());
+    let host = c.header("host");
     let scheme = if c.is_tls { "https" } else { "http" };
     BrowserLogin {
         // The provider accepts only registered URLs, so a forged Host header gains nothing.
@@ -104,7 +101,7 @@ fn attempt(c: &Call, secret: &str) -> BrowserLogin {
     }
 }
 
-fn redirect(c: &Call, url: &str, secret: &str, seconds: u32) -> axum::response::Response {
+fn redirect(c: &Call, url: &str, secret: &str, seconds: u32) -> Response {
     let secure = if c.is_tls { "; Secure" } else { "" };
     let cookie =
         format!("{COOKIE}={secret}; Path=/auth; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");

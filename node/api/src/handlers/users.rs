@@ -1,39 +1,35 @@
 //! Handlers of the routes of users and policies.
 
-use super::Answered;
+use crate::backend::Reply;
 use crate::call::{Call, now};
 use crate::identity::{
-    AddUserRequest, Empty, Identity, LocalTokenRequest, NewUser, RotateRequest, SetPolicyRequest,
-    SetRoleRequest, UserView, Users,
+    AddUserRequest, Empty, Identity, LocalTokenRequest, NewUser, Policies, RotateRequest,
+    SetPolicyRequest, SetRoleRequest, UserView, Users,
 };
 use crate::problem::Problem;
 use crate::request::{ByRequest, Consistency};
 use hale_model::access::{AccessChange, Method, Policy, User, UserToken, verifier_of};
 use std::time::Duration;
 
-fn new_token() -> Result<UserToken, Problem> {
+fn new_token() -> Reply<UserToken> {
     UserToken::generate().map_err(|e| Problem::internal(e.to_string()))
 }
 
 /// Returns the user that the path names.
-async fn named_user(c: &Call) -> Result<User, Problem> {
+async fn named_user(c: &Call) -> Reply<User> {
     let name: String = c.part("name")?;
     let users = c.backend().users(Consistency::Linearizable).await?;
     let found = users.into_iter().find(|user| user.name == name);
     found.ok_or_else(|| Problem::not_found("user", name.escape_debug(), "hale user ls"))
 }
 
-pub(crate) async fn whoami(c: Call) -> Answered {
-    c.json(&Identity::from(c.caller()?))
-}
-
-pub(crate) async fn users(c: Call) -> Answered {
+pub(crate) async fn users(c: Call) -> Reply<Users> {
     let users = c.backend().users(c.consistency()).await?;
     let users = users.iter().map(UserView::from).collect();
-    c.json(&Users { users })
+    Ok(Users { users })
 }
 
-pub(crate) async fn add_user(c: Call) -> Answered {
+pub(crate) async fn add_user(c: Call) -> Reply<NewUser> {
     let AddUserRequest {
         name,
         role,
@@ -55,10 +51,10 @@ pub(crate) async fn add_user(c: Call) -> Answered {
     c.backend()
         .change_access(AccessChange::UserAdded { user }, by)
         .await?;
-    c.json(&added)
+    Ok(added)
 }
 
-pub(crate) async fn set_role(c: Call) -> Answered {
+pub(crate) async fn set_role(c: Call) -> Reply<UserView> {
     let SetRoleRequest { role, scope, by } = c.body()?;
     let old = named_user(&c).await?;
     let user = User {
@@ -71,10 +67,10 @@ pub(crate) async fn set_role(c: Call) -> Answered {
     c.backend()
         .change_access(AccessChange::RoleChanged { name, role, scope }, by)
         .await?;
-    c.json(&view)
+    Ok(view)
 }
 
-pub(crate) async fn rotate_token(c: Call) -> Answered {
+pub(crate) async fn rotate_token(c: Call) -> Reply<NewUser> {
     let RotateRequest { ttl_seconds, by } = c.body()?;
     let old = named_user(&c).await?;
     let old_lifetime = old.expires_at.map(|at| at.since(old.issued_at));
@@ -89,7 +85,7 @@ pub(crate) async fn rotate_token(c: Call) -> Answered {
         expires_at,
     };
     c.backend().change_access(change, by).await?;
-    c.json(&NewUser::new(
+    Ok(NewUser::new(
         &User {
             verifier,
             issued_at,
@@ -100,17 +96,17 @@ pub(crate) async fn rotate_token(c: Call) -> Answered {
     ))
 }
 
-pub(crate) async fn remove_user(c: Call) -> Answered {
+pub(crate) async fn remove_user(c: Call) -> Reply<UserView> {
     let ByRequest { by } = c.body()?;
     let user = named_user(&c).await?;
     let name = user.name.clone();
     c.backend()
         .change_access(AccessChange::UserRemoved { name }, by)
         .await?;
-    c.json(&UserView::from(&user))
+    Ok(UserView::from(&user))
 }
 
-pub(crate) async fn logout(c: Call) -> Answered {
+pub(crate) async fn logout(c: Call) -> Reply<Identity> {
     let Empty {} = c.body()?;
     let caller = c.caller()?;
     let Some(key) = caller
@@ -130,35 +126,25 @@ pub(crate) async fn logout(c: Call) -> Answered {
     c.backend()
         .change_access(AccessChange::Logout { verifier }, String::new())
         .await?;
-    c.json(&Identity::from(caller))
+    Ok(Identity::from(caller))
 }
 
-pub(crate) async fn policies(c: Call) -> Answered {
-    c.json(&c.backend().policies(c.consistency()).await?)
-}
-
-pub(crate) async fn set_policy(c: Call) -> Answered {
-    let SetPolicyRequest {
-        name,
-        scope,
-        approvers,
-        exclude_requester,
-        by,
-    } = c.body()?;
+pub(crate) async fn set_policy(c: Call) -> Reply<Policy> {
+    let request: SetPolicyRequest = c.body()?;
     let policy = Policy {
-        name,
-        scope,
-        approvers,
-        exclude_requester,
+        name: request.name,
+        scope: request.scope,
+        approvers: request.approvers,
+        exclude_requester: request.exclude_requester,
     };
     let change = AccessChange::PolicySet {
         policy: policy.clone(),
     };
-    c.backend().change_access(change, by).await?;
-    c.json(&policy)
+    c.backend().change_access(change, request.by).await?;
+    Ok(policy)
 }
 
-pub(crate) async fn remove_policy(c: Call) -> Answered {
+pub(crate) async fn remove_policy(c: Call) -> Reply<Policy> {
     let (name, ByRequest { by }): (String, _) = (c.part("name")?, c.body()?);
     let all = c.backend().policies(Consistency::Linearizable).await?;
     let found = all.policies.into_iter().find(|policy| policy.name == name);
@@ -167,13 +153,13 @@ pub(crate) async fn remove_policy(c: Call) -> Answered {
     c.backend()
         .change_access(AccessChange::PolicyRemoved { name }, by)
         .await?;
-    c.json(&policy)
+    Ok(policy)
 }
 
-pub(crate) async fn set_local_token_scope(c: Call) -> Answered {
+pub(crate) async fn set_local_token_scope(c: Call) -> Reply<Policies> {
     let LocalTokenRequest { scope, by } = c.body()?;
     c.backend()
         .change_access(AccessChange::LocalTokenScope { scope }, by)
         .await?;
-    c.json(&c.backend().policies(Consistency::Linearizable).await?)
+    c.backend().policies(Consistency::Linearizable).await
 }

@@ -27,12 +27,6 @@ pub struct Permission {
 }
 
 impl Route {
-    /// Sets the route's permission. Without this, it needs an admin of the whole cluster.
-    pub(super) const fn needs(mut self, role: Role, reach: Reach) -> Self {
-        self.permission = Permission { role, reach };
-        self
-    }
-
     /// Returns whether the route hands out a copy of the audit log, which is itself logged.
     pub(crate) fn is_export(&self) -> bool {
         matches!(self.name, "export" | "proof" | "report" | "backup")

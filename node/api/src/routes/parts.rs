@@ -1,8 +1,12 @@
 //! Query parameters and constructors for the route table.
 
-use super::{Access, Content, Handler, Pace, Parameter, Permission, Reach, Route, ValueKind, Verb};
+use super::{Access, Content, Pace, Parameter, Permission, Reach, Route, ValueKind, Verb};
+use crate::backend::Reply;
+use crate::call::{Call, json_response};
+use axum::response::Response;
 use hale_model::access::Role;
 use schemars::JsonSchema;
+use serde::Serialize;
 
 pub(super) const fn parameter(
     name: &'static str,
@@ -18,18 +22,22 @@ pub(super) const CONSISTENCY: Parameter = parameter(
     "`linearizable` (default) is confirmed by a Raft quorum. `stale` reads this node's local state and returns its age in the `hale-age-ms` header.",
 );
 pub(super) const READ: &[Parameter] = &[CONSISTENCY];
-pub(super) const NONE: &[Parameter] = &[];
+const INDEX: ValueKind = ValueKind::Integer {
+    min: 0,
+    max: u64::MAX,
+};
 
 pub(super) const fn limit(max: u64, about: &'static str) -> Parameter {
     parameter("limit", ValueKind::Integer { min: 1, max }, about)
 }
 
+pub(super) const STATE: Parameter = parameter(
+    "state",
+    ValueKind::OneOf(&["open", "resolved", "all"]),
+    "Filters by state. Default: `open`.",
+);
 pub(super) const INCIDENTS: &[Parameter] = &[
-    parameter(
-        "state",
-        ValueKind::OneOf(&["open", "resolved", "all"]),
-        "Filters by state. Default: `open`.",
-    ),
+    STATE,
     parameter("service", ValueKind::Name, "Filters by service."),
     limit(1000, "The maximum number of results. Default: 50."),
     CONSISTENCY,
@@ -57,18 +65,12 @@ pub(super) const BASELINES: &[Parameter] = &[
 pub(super) const ENTRIES: &[Parameter] = &[
     parameter(
         "from",
-        ValueKind::Integer {
-            min: 0,
-            max: u64::MAX,
-        },
+        INDEX,
         "The first index. By default, the newest entries are returned.",
     ),
     parameter(
         "before",
-        ValueKind::Integer {
-            min: 0,
-            max: u64::MAX,
-        },
+        INDEX,
         "Selects entries below this index, for paging backward.",
     ),
     limit(1000, "The maximum number of results. Default: 50."),
@@ -147,83 +149,101 @@ pub(super) const EVENTS: &[Parameter] = &[
         ValueKind::Flag,
         "Keeps the connection open and streams new events. By default, the response ends after the retained events.",
     ),
-    parameter(
-        "after",
-        ValueKind::Integer {
-            min: 0,
-            max: u64::MAX,
-        },
-        "Returns only events with a higher `seq`.",
-    ),
+    parameter("after", INDEX, "Returns only events with a higher `seq`."),
 ];
 
 pub(super) const fn json<T: JsonSchema>() -> Content {
     Content::json::<T>()
 }
 
-pub(super) const fn get(
-    path: &'static str,
-    name: &'static str,
-    about: &'static str,
-    query: &'static [Parameter],
-    response: Content,
-    handler: Handler,
-) -> Route {
-    let (verb, access, pace, body) = (Verb::Get, Access::Token, Pace::Quick, None);
-    Route {
-        verb,
-        path,
-        name,
-        about,
-        access,
-        permission: Permission {
-            role: Role::Admin,
-            reach: Reach::Cluster,
-        },
-        pace,
-        query,
-        body,
-        response,
-        handler,
+pub(super) fn get(path: &'static str, name: &'static str) -> Builder {
+    Builder::new(Verb::Get, path, name)
+}
+
+pub(super) fn post(path: &'static str, name: &'static str) -> Builder {
+    Builder::new(Verb::Post, path, name)
+}
+
+pub(super) fn delete(path: &'static str, name: &'static str) -> Builder {
+    Builder::new(Verb::Delete, path, name)
+}
+
+/// A route without its handler. [`Self::json`] or [`Self::respond`] completes it.
+pub(super) struct Builder(Route);
+
+impl Builder {
+    fn new(verb: Verb, path: &'static str, name: &'static str) -> Self {
+        Self(Route {
+            verb,
+            path,
+            name,
+            about: "",
+            access: Access::Token,
+            permission: Permission {
+                role: Role::Admin,
+                reach: Reach::Cluster,
+            },
+            pace: Pace::Quick,
+            query: &[],
+            body: None,
+            response: json::<()>(),
+            handler: Box::new(|_| Box::pin(async { Ok(Response::default()) })),
+        })
+    }
+
+    pub(super) fn about(self, about: &'static str) -> Self {
+        Self(Route { about, ..self.0 })
+    }
+
+    pub(super) fn access(self, access: Access) -> Self {
+        Self(Route { access, ..self.0 })
+    }
+
+    pub(super) fn pace(self, pace: Pace) -> Self {
+        Self(Route { pace, ..self.0 })
+    }
+
+    pub(super) fn query(self, query: &'static [Parameter]) -> Self {
+        Self(Route { query, ..self.0 })
+    }
+
+    pub(super) fn body(mut self, body: Content) -> Self {
+        self.0.body = Some(body);
+        self
+    }
+
+    /// Sets the route's permission. Without this, it needs an admin of the whole cluster.
+    pub(super) fn needs(mut self, role: Role, reach: Reach) -> Self {
+        self.0.permission = Permission { role, reach };
+        self
+    }
+
+    /// Responds with the handler's result as JSON. Its type determines the documented schema.
+    pub(super) fn json<T, F>(self, handler: impl Fn(Call) -> F + Send + Sync + 'static) -> Route
+    where
+        T: Serialize + JsonSchema + 'static,
+        F: Future<Output = Reply<T>> + Send + 'static,
+    {
+        self.respond(json::<T>(), move |call| {
+            json_response(call.stale_source(), handler(call))
+        })
+    }
+
+    /// Sets a handler that builds its own response.
+    pub(super) fn respond<F: Future<Output = Reply<Response>> + Send + 'static>(
+        mut self,
+        response: Content,
+        handler: impl Fn(Call) -> F + Send + Sync + 'static,
+    ) -> Route {
+        self.0.handler = Box::new(move |call| Box::pin(handler(call)));
+        Route { response, ..self.0 }
     }
 }
 
-pub(super) const fn post(
-    path: &'static str,
-    name: &'static str,
-    about: &'static str,
-    body: Content,
-    response: Content,
-    handler: Handler,
-) -> Route {
-    Route {
-        verb: Verb::Post,
-        body: Some(body),
-        ..get(path, name, about, NONE, response, handler)
+impl Route {
+    /// Documents a response of free-form JSON with the schema of `T`.
+    pub(super) fn with_schema<T: JsonSchema>(mut self) -> Self {
+        self.response = json::<T>();
+        self
     }
-}
-
-pub(super) const fn delete(
-    path: &'static str,
-    name: &'static str,
-    about: &'static str,
-    body: Content,
-    response: Content,
-    handler: Handler,
-) -> Route {
-    Route {
-        verb: Verb::Delete,
-        ..post(path, name, about, body, response, handler)
-    }
-}
-
-pub(super) const fn open(route: Route) -> Route {
-    Route {
-        access: Access::Open,
-        ..route
-    }
-}
-
-pub(super) const fn paced(pace: Pace, route: Route) -> Route {
-    Route { pace, ..route }
 }

@@ -7,33 +7,16 @@ mod identity;
 mod incidents;
 
 use super::Route;
-
-const PARTS: &[&[Route]] = &[
-    incidents::ROUTES,
-    audit::ROUTES,
-    cluster::ROUTES,
-    console::ROUTES,
-    identity::ROUTES,
-];
+use std::sync::LazyLock;
 
 /// Every method of every path.
-pub static ROUTES: &[Route] = &{
-    let mut all = [PARTS[0][0]; count(PARTS)];
-    concatenate(PARTS, &mut all);
-    all
-};
-
-const fn count(parts: &[&[Route]]) -> usize {
-    match parts {
-        [] => 0,
-        [first, rest @ ..] => first.len() + count(rest),
-    }
-}
-
-const fn concatenate(parts: &[&[Route]], all: &mut [Route]) {
-    if let [first, rest @ ..] = parts {
-        let (head, tail) = all.split_at_mut(first.len());
-        head.copy_from_slice(first);
-        concatenate(rest, tail);
-    }
-}
+pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
+    let parts = [
+        incidents::routes(),
+        audit::routes(),
+        cluster::routes(),
+        console::routes(),
+        identity::routes(),
+    ];
+    parts.into_iter().flatten().collect()
+});

@@ -122,7 +122,7 @@ fn parse(all: &[u8]) -> Answer {
     Answer { status, head, body }
 }
 
-/// RFC 9112 section 7.1; what was broken off lacks its last chunk, which `head` can't tell.
+/// RFC 9112 section 7.1; an aborted body lacks its last chunk, which `head` does not show.
 fn dechunk(mut rest: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     while let Some(at) = rest.windows(2).position(|w| w == b"\r\n") {

@@ -5,7 +5,7 @@ use crate::error;
 use std::sync::atomic::Ordering;
 
 #[tokio::test]
-async fn what_is_asked_of_the_cluster_reaches_the_backend_whole() {
+async fn cluster_requests_reach_the_backend_unchanged() {
     let node = node().await;
     for (method, path, body) in [
         ("POST", "/v1/tokens", r#"{"by":"ana"}"#),
@@ -113,9 +113,9 @@ async fn a_backup_comes_as_bytes_and_does_not_look_whole_when_it_breaks_off() {
 
 #[tokio::test]
 async fn a_token_s_secret_is_not_in_a_log() {
-    let told = format!("{:?}", crate::fixtures::new_token());
+    let shown = format!("{:?}", crate::fixtures::new_token());
     assert!(
-        told.contains("tok_1") && !told.contains("a-secret"),
-        "{told}"
+        shown.contains("tok_1") && !shown.contains("a-secret"),
+        "{shown}"
     );
 }

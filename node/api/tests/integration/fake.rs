@@ -1,12 +1,12 @@
 //! A backend that knows one of each.
 
 use crate::fixtures::*;
+use async_trait::async_trait;
 use hale_api::metrics::Family;
 use hale_api::*;
 use hale_model::ledger::{
     ApprovalState, Lease, LedgerError, Note, Refusal, Scope, SharedLease, Window,
 };
-use hale_model::port::Later;
 use hale_model::series::SeriesKey;
 use hale_model::*;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ impl Fake {
     }
 
     /// One piece and the end; one piece and an error, if the node is not ready.
-    fn pieces(&self, piece: Vec<u8>) -> mpsc::Receiver<Result<Vec<u8>, Problem>> {
+    fn pieces(&self, piece: Vec<u8>) -> Pieces {
         let (tx, rx) = mpsc::channel(8);
         let ready = self.ready.load(Ordering::SeqCst);
         tokio::spawn(async move {
@@ -54,25 +54,23 @@ impl Fake {
     }
 }
 
-fn now<T: Send + 'static>(value: T) -> Reply<T> {
-    Box::pin(std::future::ready(Ok(value)))
-}
-fn no<T: Send + 'static>(problem: impl Into<Problem>) -> Reply<T> {
-    Box::pin(std::future::ready(Err(problem.into())))
+fn no<T>(problem: impl Into<Problem>) -> Reply<T> {
+    Err(problem.into())
 }
 
+#[async_trait]
 impl Backend for Fake {
-    fn readiness(&self) -> Later<Readiness> {
+    async fn readiness(&self) -> Readiness {
         let ready = self.ready.load(Ordering::SeqCst);
         let reasons = if ready {
             vec![]
         } else {
             vec!["the ledger has no leader".into()]
         };
-        Box::pin(std::future::ready(Readiness { ready, reasons }))
+        Readiness { ready, reasons }
     }
-    fn status(&self, _: Consistency) -> Reply<Status> {
-        now(Status {
+    async fn status(&self, _: Consistency) -> Reply<Status> {
+        Ok(Status {
             sources: vec![hale_model::SourceStatus::failing(
                 "journal",
                 "",
@@ -120,8 +118,24 @@ impl Backend for Fake {
             },
         })
     }
-    fn hosts(&self, _: Consistency) -> Reply<Vec<HostView>> {
-        now(vec![HostView {
+
+    fn feed(&self) -> Feed {
+        self.feed.clone()
+    }
+    async fn metrics(&self) -> Vec<Family> {
+        let family = Family::gauge("hale_incidents_open", "Incidents \\ open\nnow.", 1.0)
+            .point([("title", "a \"quoted\" one\nwith \\ a line")], 2.0);
+        vec![family]
+    }
+    fn ledger_age(&self) -> Duration {
+        Duration::from_millis(250)
+    }
+}
+
+#[async_trait]
+impl backend::HostBackend for Fake {
+    async fn hosts(&self, _: Consistency) -> Reply<Vec<HostView>> {
+        Ok(vec![HostView {
             host: host(),
             node: Some(key().node_id()),
             environment: "production".into(),
@@ -131,28 +145,12 @@ impl Backend for Fake {
             incidents_open: Some(0),
         }])
     }
-    fn host_status(&self, _: HostName) -> Reply<Status> {
-        self.status(Consistency::Stale)
+
+    async fn host_status(&self, _: HostName) -> Reply<Status> {
+        self.status(Consistency::Stale).await
     }
-    fn fleet(&self) -> Reply<hale_api::Fleet> {
-        let view = json!({
-            "hosts": [{"host": host(), "health": "healthy", "problems": [], "incidents_open": 0}],
-            "incidents": [IncidentRow::of(&incident(), None, None)],
-            "poll_interval_ms": 2000,
-        });
-        now(serde_json::from_value(view).unwrap())
-    }
-    fn search_incidents(
-        &self,
-        search: hale_api::IncidentSearch,
-    ) -> Reply<hale_api::IncidentMatches> {
-        let row = IncidentRow::of(&incident(), Some(&decision()), None);
-        now(hale_api::IncidentMatches {
-            incidents: Vec::from_iter(search.wants(&row).then_some(row)),
-            ..Default::default()
-        })
-    }
-    fn facts(
+
+    async fn facts(
         &self,
         _: HostName,
         service: Option<hale_model::ServiceName>,
@@ -161,27 +159,43 @@ impl Backend for Fake {
             "host": "db-01", "service": {"name": service}, "errors": {},
             "facts": {"host": {"has_systemd": true}},
         });
-        now(serde_json::from_value(view).unwrap())
+        Ok(serde_json::from_value(view).unwrap())
     }
-    fn telemetry(&self, host: HostName) -> Reply<Value> {
+
+    async fn fleet(&self) -> Reply<hale_api::Fleet> {
+        let view = json!({
+            "hosts": [{"host": host(), "health": "healthy", "problems": [], "incidents_open": 0}],
+            "incidents": [IncidentRow::of(&incident(), None, None)],
+            "poll_interval_ms": 2000,
+        });
+        Ok(serde_json::from_value(view).unwrap())
+    }
+
+    async fn cluster_summary(&self) -> Reply<hale_api::ClusterSummary> {
+        Ok(hale_api::ClusterSummary::default())
+    }
+
+    async fn telemetry(&self, host: HostName) -> Reply<Value> {
         if host.as_str() == "panics" {
-            return Box::pin(async { panic!("a bug in the node") });
+            panic!("a bug in the node");
         }
         if host.as_str() != "db-01" {
             return no(Problem::not_found("host", host, "hale metrics"));
         }
-        now(
+        Ok(
             json!({ "host": host, "environment": "production", "tags": {}, "metrics": { "system": { "cpu_percent": 42.3 } } }),
         )
     }
-    fn baselines(&self, _: HostName, _: BaselineQuery) -> Reply<Vec<Reading>> {
+
+    async fn baselines(&self, _: HostName, _: BaselineQuery) -> Reply<Vec<Reading>> {
         let other = Reading {
             series: SeriesKey::new("system.cpu_percent"),
             ..reading()
         };
-        now(vec![reading(), other])
+        Ok(vec![reading(), other])
     }
-    fn series(&self, host: HostName, series: SeriesKey) -> Reply<SeriesView> {
+
+    async fn series(&self, host: HostName, series: SeriesKey) -> Reply<SeriesView> {
         if series != reading().series {
             return no(Problem::not_found("series", series, "hale metrics"));
         }
@@ -198,7 +212,7 @@ impl Backend for Fake {
             until: None,
             severity: Severity::Critical,
         };
-        now(SeriesView {
+        Ok(SeriesView {
             host,
             reading: reading(),
             sensitivity: Some("medium".into()),
@@ -216,45 +230,45 @@ impl Backend for Fake {
             },
         })
     }
-    fn states(&self, _: HostName, request: StatesRequest) -> Reply<States> {
+
+    async fn states(&self, _: HostName, request: StatesRequest) -> Reply<States> {
         let state = |series: String| StateView {
             series,
             state: "02ff".into(),
         };
-        now(States {
+        Ok(States {
             states: request.series.into_iter().map(state).collect(),
         })
     }
-    fn exclude(&self, _: HostName, request: ExcludeRequest) -> Reply<Excluded> {
+
+    async fn exclude(&self, _: HostName, request: ExcludeRequest) -> Reply<Excluded> {
         self.hear(format!("{request:?}"));
-        now(Excluded { series: 2 })
+        Ok(Excluded { series: 2 })
     }
-    fn incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
+}
+
+#[async_trait]
+impl backend::IncidentBackend for Fake {
+    async fn incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
         self.hear(format!("{query:?}"));
-        now(hale_api::Incidents {
+        Ok(hale_api::Incidents {
             incidents: vec![IncidentRow::of(&incident(), Some(&decision()), None)],
             ..Default::default()
         })
     }
-    fn recorded_incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
-        self.incidents(query)
+
+    async fn search_incidents(
+        &self,
+        search: hale_api::IncidentSearch,
+    ) -> Reply<hale_api::IncidentMatches> {
+        let row = IncidentRow::of(&incident(), Some(&decision()), None);
+        Ok(hale_api::IncidentMatches {
+            incidents: Vec::from_iter(search.wants(&row).then_some(row)),
+            ..Default::default()
+        })
     }
-    fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView> {
-        self.incident(id, Consistency::Stale)
-    }
-    fn playbook_versions(&self, _: Consistency) -> Reply<hale_api::PlaybookVersions> {
-        now(hale_api::PlaybookVersions::default())
-    }
-    fn publish(&self, _: hale_api::PublishRequest) -> Reply<hale_api::Published> {
-        now(hale_api::Published::default())
-    }
-    fn revert(&self, _: hale_api::RevertRequest) -> Reply<hale_api::Published> {
-        now(hale_api::Published::default())
-    }
-    fn cluster_summary(&self) -> Reply<hale_api::ClusterSummary> {
-        now(hale_api::ClusterSummary::default())
-    }
-    fn incident(&self, id: IncidentId, _: Consistency) -> Reply<IncidentView> {
+
+    async fn incident(&self, id: IncidentId, _: Consistency) -> Reply<IncidentView> {
         if id != incident_id() {
             return no(Problem::not_found(
                 "incident",
@@ -262,7 +276,7 @@ impl Backend for Fake {
                 "hale incidents --state all",
             ));
         }
-        now(IncidentView {
+        Ok(IncidentView {
             recorded: None,
             incident: incident(),
             decision: Some(decision()),
@@ -272,8 +286,9 @@ impl Backend for Fake {
             entry: entry_ref(),
         })
     }
-    fn why(&self, _: IncidentId, _: Consistency) -> Reply<Why> {
-        now(Why {
+
+    async fn why(&self, _: IncidentId, _: Consistency) -> Reply<Why> {
+        Ok(Why {
             incident: IncidentRow::of(&incident(), Some(&decision()), Some(OutcomeStatus::Success)),
             decision: Some(decision()),
             story: vec![timeline_event("a story")],
@@ -281,10 +296,17 @@ impl Backend for Fake {
             entry: entry_ref(),
         })
     }
-    fn approvals(&self, _: Consistency) -> Reply<Vec<ApprovalView>> {
-        now(vec![approval(ApprovalState::Waiting, None)])
+
+    async fn approvals(&self, _: Consistency) -> Reply<Vec<ApprovalView>> {
+        Ok(vec![approval(ApprovalState::Waiting, None)])
     }
-    fn answer(&self, id: ApprovalId, approve: bool, request: AnswerRequest) -> Reply<ApprovalView> {
+
+    async fn answer(
+        &self,
+        id: ApprovalId,
+        approve: bool,
+        request: AnswerRequest,
+    ) -> Reply<ApprovalView> {
         if id != ApprovalId::at(at(), 3) {
             return no(Refusal::UnknownApproval(id));
         }
@@ -297,13 +319,22 @@ impl Backend for Fake {
         } else {
             ApprovalState::Denied
         };
-        now(approval(state, Some(request.by)))
+        Ok(approval(state, Some(request.by)))
     }
-    fn playbooks(&self, _: Consistency) -> Reply<Vec<PlaybookRow>> {
-        now(vec![playbook_row()])
+
+    async fn executions(&self, _: Consistency) -> Reply<Gathered<ExecutionView>> {
+        Ok(vec![execution()].into())
     }
-    fn playbook(&self, _: PlaybookName, _: Consistency) -> Reply<PlaybookView> {
-        now(PlaybookView {
+}
+
+#[async_trait]
+impl backend::PlaybookBackend for Fake {
+    async fn playbooks(&self, _: Consistency) -> Reply<Vec<PlaybookRow>> {
+        Ok(vec![playbook_row()])
+    }
+
+    async fn playbook(&self, _: PlaybookName, _: Consistency) -> Reply<PlaybookView> {
+        Ok(PlaybookView {
             row: playbook_row(),
             definition: json!({}),
             text: "name: x".into(),
@@ -312,8 +343,9 @@ impl Backend for Fake {
             requirements: vec![],
         })
     }
-    fn run(&self, _: PlaybookName, request: RunRequest) -> Reply<RunView> {
-        now(RunView {
+
+    async fn run(&self, _: PlaybookName, request: RunRequest) -> Reply<RunView> {
+        Ok(RunView {
             plan: plan(),
             plan_digest: plan().digest().unwrap(),
             steps: vec![PlannedStep {
@@ -331,8 +363,9 @@ impl Backend for Fake {
             next: "hale playbook run …".into(),
         })
     }
-    fn lint(&self, text: String) -> Reply<Vec<FindingView>> {
-        now(vec![FindingView {
+
+    async fn lint(&self, text: String) -> Reply<Vec<FindingView>> {
+        Ok(vec![FindingView {
             file: "stdin".into(),
             line: 1,
             column: 1,
@@ -341,72 +374,52 @@ impl Backend for Fake {
             instead: "steps: […]".into(),
         }])
     }
-    fn looks(&self, _: Consistency) -> Reply<Vec<SharedLease>> {
-        now(vec![])
+}
+
+#[async_trait]
+impl backend::PublishBackend for Fake {
+    async fn playbook_versions(&self, _: Consistency) -> Reply<hale_api::PlaybookVersions> {
+        Ok(hale_api::PlaybookVersions::default())
     }
 
-    fn leases(&self, _: Consistency) -> Reply<Vec<Lease>> {
-        now(vec![Lease {
-            fence: Fence(12),
-            scope: Scope::Service(host(), service().unwrap()),
-            holder: key().node_id(),
-            ttl_ms: 30_000,
-            generation: 2,
-            execution: ExecutionId::at(at(), 9),
-            plan_digest: Digest::of(b"plan"),
-            playbook: playbook(),
-            service: service(),
-            live: true,
-        }])
+    async fn publish(&self, _: hale_api::PublishRequest) -> Reply<hale_api::Published> {
+        Ok(hale_api::Published::default())
     }
-    fn waiting(&self, _: Consistency) -> Reply<Vec<WaitView>> {
-        now(vec![wait()])
+
+    async fn revert(&self, _: hale_api::RevertRequest) -> Reply<hale_api::Published> {
+        Ok(hale_api::Published::default())
     }
-    fn executions(&self, _: Consistency) -> Reply<Gathered<ExecutionView>> {
-        now(vec![execution()].into())
+}
+
+#[async_trait]
+impl backend::AuditBackend for Fake {
+    async fn recorded_incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
+        self.incidents(query).await
     }
-    fn entries(&self, query: EntryQuery) -> Reply<EntryPage> {
+
+    async fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView> {
+        self.incident(id, Consistency::Stale).await
+    }
+
+    async fn entries(&self, query: EntryQuery) -> Reply<EntryPage> {
         self.hear(format!("{query:?}"));
-        now(EntryPage {
+        Ok(EntryPage {
             entries: vec![(&entry(4)).into()],
             next: Some(5),
             total: 6,
         })
     }
-    fn entry(&self, index: u64, _: Consistency) -> Reply<EntryView> {
-        now((&entry(index)).into())
+
+    async fn entry(&self, index: u64, _: Consistency) -> Reply<EntryView> {
+        Ok((&entry(index)).into())
     }
-    fn checkpoint(&self, _: Consistency) -> Reply<CheckpointView> {
-        now(checkpoint())
+
+    async fn export(&self, _: hale_audit::log::Filter) -> Reply<Pieces> {
+        Ok(self.pieces(b"{\"index\":0}\n".to_vec()))
     }
-    fn trust(&self) -> Reply<TrustView> {
-        now(TrustView {
-            policy: "quorum voters\n".into(),
-            checkpoint: checkpoint(),
-            witnesses: vec![],
-            missing_witnesses: vec!["witness.example".into()],
-        })
-    }
-    fn proof(&self, id: IncidentId) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
-        let proof = json!({"format": "hale.audit.proof", "version": 1, "incident_id": id, "entries": [], "enrolments": [], "changes": []});
-        now(self.pieces(proof.to_string().into_bytes()))
-    }
-    fn report(&self, query: ReportQuery) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
-        self.hear(query.path());
-        now(self.pieces(b"{}".to_vec()))
-    }
-    fn stats(&self, query: StatsQuery) -> Reply<stats::Stats> {
-        self.hear(query.path());
-        now(hale_audit::stats::Collector::default().finish(query.filter.from, None))
-    }
-    fn export(
-        &self,
-        _: hale_audit::log::Filter,
-    ) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
-        now(self.pieces(b"{\"index\":0}\n".to_vec()))
-    }
-    fn verify(&self) -> Reply<Verification> {
-        now(Verification {
+
+    async fn verify(&self) -> Reply<Verification> {
+        Ok(Verification {
             valid: false,
             entries: 5,
             chain: 4,
@@ -419,94 +432,172 @@ impl Backend for Fake {
             }],
         })
     }
-    fn freeze_state(&self, _: Consistency) -> Reply<FreezeState> {
-        now(freeze(true, Some("ana".into())))
+
+    async fn checkpoint(&self, _: Consistency) -> Reply<CheckpointView> {
+        Ok(checkpoint())
     }
-    fn freeze(&self, frozen: bool, request: FreezeRequest) -> Reply<FreezeState> {
+
+    async fn trust(&self) -> Reply<TrustView> {
+        Ok(TrustView {
+            policy: "quorum voters\n".into(),
+            checkpoint: checkpoint(),
+            witnesses: vec![],
+            missing_witnesses: vec!["witness.example".into()],
+        })
+    }
+
+    async fn proof(&self, id: IncidentId) -> Reply<Pieces> {
+        let proof = json!({"format": "hale.audit.proof", "version": 1, "incident_id": id, "entries": [], "enrolments": [], "changes": []});
+        Ok(self.pieces(proof.to_string().into_bytes()))
+    }
+
+    async fn report(&self, query: ReportQuery) -> Reply<Pieces> {
+        self.hear(query.path());
+        Ok(self.pieces(b"{}".to_vec()))
+    }
+
+    async fn stats(&self, query: StatsQuery) -> Reply<stats::Stats> {
+        self.hear(query.path());
+        Ok(hale_audit::stats::Collector::default().finish(query.filter.from, None))
+    }
+}
+
+#[async_trait]
+impl backend::FreezeBackend for Fake {
+    async fn freeze_state(&self, _: Consistency) -> Reply<FreezeState> {
+        Ok(freeze(true, Some("ana".into())))
+    }
+
+    async fn freeze(&self, frozen: bool, request: FreezeRequest) -> Reply<FreezeState> {
         if request.reason == "no leader" {
             return no(LedgerError::NoLeader(5000));
         }
-        now(freeze(frozen, Some(request.by)))
+        Ok(freeze(frozen, Some(request.by)))
     }
-    fn members(&self, _: Consistency) -> Reply<Vec<MemberView>> {
-        now(vec![member(false)])
+}
+
+#[async_trait]
+impl backend::MaintenanceBackend for Fake {
+    async fn windows(&self, _: Consistency) -> Reply<Vec<Window>> {
+        Ok(vec![window(None)])
     }
-    fn remove_member(&self, name: MemberName, request: RemoveRequest) -> Reply<MemberView> {
+
+    async fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
         self.hear(format!("{request:?}"));
-        match name.among(&[member(false)]) {
-            Ok(_) => now(member(true)),
-            Err(problem) => no(problem),
-        }
-    }
-    fn leave(&self, request: RemoveRequest) -> Reply<MemberView> {
-        self.hear(format!("{request:?}"));
-        now(member(true))
-    }
-    fn voters(&self) -> Reply<VotersView> {
-        now(voters())
-    }
-    fn leader(&self) -> Reply<LeaderView> {
-        now(leader())
-    }
-    fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView> {
-        self.hear(format!("{request:?}"));
-        now(leader())
-    }
-    fn tokens(&self, _: Consistency) -> Reply<Vec<TokenView>> {
-        now(vec![token()])
-    }
-    fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken> {
-        self.hear(format!("{request:?}"));
-        now(new_token())
-    }
-    fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
-        self.hear(format!("{id} {request:?}"));
-        now(token())
-    }
-    fn windows(&self, _: Consistency) -> Reply<Vec<Window>> {
-        now(vec![window(None)])
-    }
-    fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
-        self.hear(format!("{request:?}"));
-        now(StartedWindow {
+        Ok(StartedWindow {
             window: window(None),
             warnings: vec!["service shop is not configured on any host".into()],
         })
     }
-    fn end_window(&self, _: String, request: ByRequest) -> Reply<Window> {
-        now(window(Some(request.by)))
+
+    async fn end_window(&self, _: String, request: ByRequest) -> Reply<Window> {
+        Ok(window(Some(request.by)))
     }
-    fn notes(&self, _: Consistency) -> Reply<Vec<Note>> {
-        now(vec![note(None)])
+}
+
+#[async_trait]
+impl backend::ClusterBackend for Fake {
+    async fn members(&self, _: Consistency) -> Reply<Vec<MemberView>> {
+        Ok(vec![member(false)])
     }
-    fn close_note(&self, _: IncidentId, request: CloseNoteRequest) -> Reply<Note> {
-        now(note(Some(request)))
-    }
-    fn budgets(&self, _: Consistency) -> Reply<Vec<BudgetView>> {
-        now(vec![budget(BudgetLimitView::Percent(20))])
-    }
-    fn set_budget(&self, request: SetBudgetRequest) -> Reply<BudgetView> {
-        match request.limit() {
-            Ok(limit) => now(budget(limit)),
+
+    async fn remove_member(&self, name: MemberName, request: RemoveRequest) -> Reply<MemberView> {
+        self.hear(format!("{request:?}"));
+        match name.among(&[member(false)]) {
+            Ok(_) => Ok(member(true)),
             Err(problem) => no(problem),
         }
     }
-    fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView> {
+
+    async fn leave(&self, request: RemoveRequest) -> Reply<MemberView> {
+        self.hear(format!("{request:?}"));
+        Ok(member(true))
+    }
+
+    async fn voters(&self) -> Reply<VotersView> {
+        Ok(voters())
+    }
+
+    async fn leader(&self) -> Reply<LeaderView> {
+        Ok(leader())
+    }
+
+    async fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView> {
+        self.hear(format!("{request:?}"));
+        Ok(leader())
+    }
+
+    async fn backup(&self) -> Reply<Pieces> {
+        Ok(self.pieces(vec![0, 159, 146, 150]))
+    }
+}
+
+#[async_trait]
+impl backend::TokenBackend for Fake {
+    async fn tokens(&self, _: Consistency) -> Reply<Vec<TokenView>> {
+        Ok(vec![token()])
+    }
+
+    async fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken> {
+        self.hear(format!("{request:?}"));
+        Ok(new_token())
+    }
+
+    async fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
+        self.hear(format!("{id} {request:?}"));
+        Ok(token())
+    }
+}
+
+#[async_trait]
+impl backend::NoteBackend for Fake {
+    async fn notes(&self, _: Consistency) -> Reply<Vec<Note>> {
+        Ok(vec![note(None)])
+    }
+
+    async fn close_note(&self, _: IncidentId, request: CloseNoteRequest) -> Reply<Note> {
+        Ok(note(Some(request)))
+    }
+}
+
+#[async_trait]
+impl backend::BudgetBackend for Fake {
+    async fn leases(&self, _: Consistency) -> Reply<Vec<Lease>> {
+        Ok(vec![Lease {
+            fence: Fence(12),
+            scope: Scope::Service(host(), service().unwrap()),
+            holder: key().node_id(),
+            ttl_ms: 30_000,
+            generation: 2,
+            execution: ExecutionId::at(at(), 9),
+            plan_digest: Digest::of(b"plan"),
+            playbook: playbook(),
+            service: service(),
+            live: true,
+        }])
+    }
+
+    async fn looks(&self, _: Consistency) -> Reply<Vec<SharedLease>> {
+        Ok(vec![])
+    }
+
+    async fn waiting(&self, _: Consistency) -> Reply<Vec<WaitView>> {
+        Ok(vec![wait()])
+    }
+
+    async fn budgets(&self, _: Consistency) -> Reply<Vec<BudgetView>> {
+        Ok(vec![budget(BudgetLimitView::Percent(20))])
+    }
+
+    async fn set_budget(&self, request: SetBudgetRequest) -> Reply<BudgetView> {
+        match request.limit() {
+            Ok(limit) => Ok(budget(limit)),
+            Err(problem) => no(problem),
+        }
+    }
+
+    async fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView> {
         self.hear(format!("{name} {request:?}"));
-        now(budget(BudgetLimitView::AtMost(1)))
-    }
-    fn backup(&self) -> Reply<mpsc::Receiver<Result<Vec<u8>, Problem>>> {
-        now(self.pieces(vec![0, 159, 146, 150]))
-    }
-    fn feed(&self) -> Feed {
-        self.feed.clone()
-    }
-    fn metrics(&self) -> Later<Vec<Family>> {
-        let family = Family::gauge("hale_incidents_open", "Incidents \\ open\nnow.", 1.0)
-            .point([("title", "a \"quoted\" one\nwith \\ a line")], 2.0);
-        Box::pin(std::future::ready(vec![family]))
-    }
-    fn ledger_age(&self) -> Duration {
-        Duration::from_millis(250)
+        Ok(budget(BudgetLimitView::AtMost(1)))
     }
 }

@@ -2,12 +2,11 @@
 
 use crate::fake::Fake;
 use crate::fixtures::{at, host};
+use async_trait::async_trait;
 use hale_api::identity::*;
 use hale_api::{Backend, Consistency, Reply};
 use hale_model::access::*;
-use hale_model::port::Later;
 use hale_model::{HostName, Keypair, ServiceName};
-use std::future::ready;
 use std::sync::Arc;
 
 /// The name that the tests fill into every path.
@@ -37,10 +36,7 @@ fn logged_in() -> NewUser {
     NewUser::new(&session(Role::Viewer), &token_of(Role::Viewer))
 }
 
-fn now<T: Send + 'static>(value: T) -> Reply<T> {
-    Box::pin(ready(Ok(value)))
-}
-
+#[async_trait]
 impl Identities for Fake {
     fn acting(self: Arc<Self>, _: Caller) -> Arc<dyn Backend> {
         self
@@ -51,8 +47,8 @@ impl Identities for Fake {
     fn local_caller(&self) -> Caller {
         Caller::local(&host(), LocalTokenScope::Cluster)
     }
-    fn find_user(&self, token: &UserToken, _: bool) -> Reply<Option<User>> {
-        now(Role::ALL
+    async fn find_user(&self, token: &UserToken, _: bool) -> Reply<Option<User>> {
+        Ok(Role::ALL
             .map(session)
             .into_iter()
             .find(|u| u.verifier == token.verifier()))
@@ -60,39 +56,38 @@ impl Identities for Fake {
     fn covers(&self, scope: &Selector, _: Option<&HostName>, _: Option<&ServiceName>) -> bool {
         scope.is_everything()
     }
-    fn log_access(&self, event: AccessEvent) -> Later<()> {
+    async fn log_access(&self, event: AccessEvent) {
         self.hear(format!("{event:?}"));
-        Box::pin(ready(()))
     }
-    fn users(&self, _: Consistency) -> Reply<Vec<User>> {
-        now(vec![session(Role::Viewer)])
+    async fn users(&self, _: Consistency) -> Reply<Vec<User>> {
+        Ok(vec![session(Role::Viewer)])
     }
-    fn policies(&self, _: Consistency) -> Reply<Policies> {
+    async fn policies(&self, _: Consistency) -> Reply<Policies> {
         let policy = Policy {
             name: NAME.into(),
             scope: Selector::default(),
             approvers: 2,
             exclude_requester: true,
         };
-        now(Policies {
+        Ok(Policies {
             policies: vec![policy],
             local_token_scope: LocalTokenScope::Cluster,
         })
     }
-    fn change_access(&self, _: AccessChange, _: String) -> Reply<()> {
-        now(())
+    async fn change_access(&self, _: AccessChange, _: String) -> Reply<()> {
+        Ok(())
     }
     fn has_oidc(&self) -> bool {
         true
     }
-    fn login_url(&self, attempt: BrowserLogin) -> Reply<String> {
-        now(format!("https://id.example/?state={}", attempt.state))
+    async fn login_url(&self, attempt: BrowserLogin) -> Reply<String> {
+        Ok(format!("https://id.example/?state={}", attempt.state))
     }
-    fn finish_login(&self, _: BrowserLogin, _: String) -> Reply<NewUser> {
-        now(logged_in())
+    async fn finish_login(&self, _: BrowserLogin, _: String) -> Reply<NewUser> {
+        Ok(logged_in())
     }
-    fn start_device_login(&self) -> Reply<DeviceLogin> {
-        now(DeviceLogin {
+    async fn start_device_login(&self) -> Reply<DeviceLogin> {
+        Ok(DeviceLogin {
             device_code: "secret".into(),
             user_code: "ABCD".into(),
             verification_uri: "https://id.example/device".into(),
@@ -101,13 +96,13 @@ impl Identities for Fake {
             interval: None,
         })
     }
-    fn poll_device_login(&self, _: String) -> Reply<DevicePoll> {
-        now(DevicePoll {
+    async fn poll_device_login(&self, _: String) -> Reply<DevicePoll> {
+        Ok(DevicePoll {
             session: Some(logged_in()),
             slow_down: false,
         })
     }
-    fn exchange_token(&self, _: ExchangeRequest) -> Reply<NewUser> {
-        now(logged_in())
+    async fn exchange_token(&self, _: ExchangeRequest) -> Reply<NewUser> {
+        Ok(logged_in())
     }
 }

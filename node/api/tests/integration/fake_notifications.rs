@@ -2,13 +2,10 @@
 
 use crate::fake::Fake;
 use crate::fixtures::{at, host, incident_id};
+use async_trait::async_trait;
 use hale_api::*;
 use hale_model::Severity;
 use hale_model::notify::{Acknowledgment, Silence};
-
-fn reply<T: Send + 'static>(value: T) -> Reply<T> {
-    Box::pin(std::future::ready(Ok(value)))
-}
 
 fn alert(by: Option<String>) -> AlertView {
     AlertView {
@@ -37,6 +34,7 @@ fn silence() -> Silence {
     }
 }
 
+#[async_trait]
 impl Notifications for Fake {
     fn notifiers(&self) -> Vec<NotifierView> {
         vec![NotifierView {
@@ -47,36 +45,36 @@ impl Notifications for Fake {
             error: Some("HTTP status 503".into()),
         }]
     }
-    fn test_notifiers(&self, _: NotifyTestRequest) -> Reply<Vec<NotifierTest>> {
-        reply(vec![NotifierTest {
+    async fn test_notifiers(&self, _: NotifyTestRequest) -> Reply<Vec<NotifierTest>> {
+        Ok(vec![NotifierTest {
             name: "slack.ops".into(),
             ok: true,
             error: None,
         }])
     }
-    fn alerts(&self, _: Consistency) -> Reply<Vec<AlertView>> {
-        reply(vec![alert(None)])
+    async fn alerts(&self, _: Consistency) -> Reply<Vec<AlertView>> {
+        Ok(vec![alert(None)])
     }
-    fn acknowledge(&self, _: String, request: AckRequest) -> Reply<AlertView> {
-        reply(alert(Some(request.by)))
+    async fn acknowledge(&self, _: String, request: AckRequest) -> Reply<AlertView> {
+        Ok(alert(Some(request.by)))
     }
-    fn receive_alerts(
+    async fn receive_alerts(
         &self,
         message: hale_api::AlertmanagerMessage,
     ) -> Reply<hale_api::AlertsAccepted> {
         let signals = message.alerts.iter().map(|alert| alert.signal(&[]));
-        reply(hale_api::AlertsAccepted {
+        Ok(hale_api::AlertsAccepted {
             routed: signals.filter(|s| s.is_within_limits()).count() as u64,
             unrouted: 0,
         })
     }
-    fn silences(&self, _: Consistency) -> Reply<Vec<Silence>> {
-        reply(vec![silence()])
+    async fn silences(&self, _: Consistency) -> Reply<Vec<Silence>> {
+        Ok(vec![silence()])
     }
-    fn add_silence(&self, _: SilenceRequest) -> Reply<Silence> {
-        reply(silence())
+    async fn add_silence(&self, _: SilenceRequest) -> Reply<Silence> {
+        Ok(silence())
     }
-    fn end_silence(&self, _: String, _: ByRequest) -> Reply<Silence> {
-        reply(silence())
+    async fn end_silence(&self, _: String, _: ByRequest) -> Reply<Silence> {
+        Ok(silence())
     }
 }

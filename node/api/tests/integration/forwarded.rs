@@ -177,7 +177,7 @@ async fn an_answer_over_the_limit_is_an_error_and_not_a_part() {
 }
 
 #[tokio::test]
-async fn a_stream_comes_in_pieces_and_says_when_it_broke_off() {
+async fn a_stream_arrives_in_pieces_and_reports_an_abort() {
     let (internal, fake, _stop) = internal();
     let (status, media, mut pieces) = internal.call_streaming("GET", "/v1/backup", vec![]).await;
     assert_eq!((status, media.as_str()), (200, "application/octet-stream"));

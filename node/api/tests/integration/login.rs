@@ -3,7 +3,7 @@
 use crate::client::{TOKEN, node};
 
 #[tokio::test]
-async fn guessing_is_limited_and_locks_nobody_out() {
+async fn guessing_is_limited_and_locks_no_user_out() {
     let node = node().await;
     let mut statuses = vec![];
     for n in 0..12 {

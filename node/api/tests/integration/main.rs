@@ -403,7 +403,7 @@ async fn a_body_over_a_mebibyte_is_refused_however_it_is_sent() {
 }
 
 #[tokio::test]
-async fn what_is_no_json_or_no_utf8_is_said_to_be_so() {
+async fn invalid_json_and_invalid_utf8_are_reported() {
     let node = node().await;
     let send = async |path: &str, media: &str, body: &[u8]| {
         let head = format!(
@@ -477,7 +477,7 @@ async fn a_name_that_was_bent_to_loopback_is_not_answered_to() {
 }
 
 #[tokio::test]
-async fn an_unknown_path_and_a_wrong_method_are_told_as_json() {
+async fn an_unknown_path_and_a_wrong_method_get_json_errors() {
     let node = node().await;
     let unknown = node.get("/v1/incident").await;
     assert_eq!(
@@ -508,7 +508,7 @@ async fn an_unknown_path_and_a_wrong_method_are_told_as_json() {
 }
 
 #[tokio::test]
-async fn what_an_error_shows_of_a_request_can_not_steer_a_terminal() {
+async fn errors_do_not_echo_control_characters() {
     let node = node().await;
     let answer = node.get("/v1/incidents?%1b%5b31m=1").await;
     assert!(!error(&answer).1.contains('\u{1b}'));
@@ -526,7 +526,7 @@ async fn a_handler_that_panics_is_an_error_of_its_request_alone() {
 }
 
 #[tokio::test]
-async fn a_stale_answer_says_how_old_it_is() {
+async fn a_stale_response_states_its_age() {
     let node = node().await;
     let stale = node.get("/v1/status?consistency=stale").await;
     assert!(
@@ -570,7 +570,7 @@ async fn metrics_are_escaped_and_hold_the_api_s_own() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_ready_says_what_is_missing() {
+async fn a_node_that_is_not_ready_lists_the_reasons() {
     let node = node().await;
     node.fake.ready.store(false, Ordering::SeqCst);
     let answer = node.get("/readyz").await;
@@ -599,7 +599,7 @@ async fn the_root_leads_browsers_to_the_console_and_serves_probes() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_taken_is_told_with_what_to_do() {
+async fn an_address_in_use_is_reported_with_a_fix() {
     let node = node().await;
     let token = hale_api::Token::new("t", "f");
     let taken = hale_api::bind(hale_api::ApiConfig {

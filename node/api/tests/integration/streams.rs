@@ -37,15 +37,15 @@ async fn until(reader: &mut BufReader<tokio::net::TcpStream>, what: &str) -> Str
 }
 
 #[tokio::test]
-async fn a_follower_hears_what_happens_as_it_happens() {
+async fn a_subscriber_receives_live_events() {
     let node = node().await;
     node.fake.feed.publish(timeline_event("before"));
     let mut lines = follow(&node, "*/*").await;
     let mut events = follow(&node, "text/event-stream").await;
     node.fake.feed.publish(timeline_event("after"));
     let line = until(&mut lines, "seq").await;
-    let told: hale_model::TimelineEvent = serde_json::from_str(&line).unwrap();
-    assert_eq!((told.seq, told.text.as_str()), (2, "after"));
+    let event: hale_model::TimelineEvent = serde_json::from_str(&line).unwrap();
+    assert_eq!((event.seq, event.text.as_str()), (2, "after"));
     assert_eq!(until(&mut events, "id: ").await, "id: 2\n");
     assert!(until(&mut events, "data: ").await.contains("\"after\""));
     assert_eq!(

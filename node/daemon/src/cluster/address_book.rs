@@ -3,12 +3,13 @@
 
 use crate::storage::data_dir::{DataDirError, io_error, write_private};
 use hale_model::NodeId;
+use hale_model::sync::lock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// A node's cluster settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,13 +80,13 @@ impl AddressBook {
 
     /// Returns a node's last known address.
     pub(crate) fn addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = lock(&self.known);
         known.get(node).copied()
     }
 
     /// Returns all known addresses.
     pub fn all(&self) -> Vec<(NodeId, SocketAddr)> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = lock(&self.known);
         known.iter().map(|(n, a)| (*n, *a)).collect()
     }
 
@@ -96,7 +97,7 @@ impl AddressBook {
         keep: impl Fn(&NodeId) -> bool,
     ) {
         let changed = {
-            let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = lock(&self.known);
             let before = known.clone();
             known.extend(seen);
             known.retain(|node, _| keep(node));

@@ -3,10 +3,10 @@
 
 use hale_consensus::{Alive, Peer};
 use hale_membership::{Contact, Counts, Member, State};
-use hale_model::{HostName, NodeId};
+use hale_model::{HostName, NodeId, sync};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{RwLock, RwLockReadGuard};
 use std::time::Instant;
 
 #[derive(Default)]
@@ -23,12 +23,12 @@ pub(crate) struct Members(RwLock<View>);
 
 impl Members {
     fn read(&self) -> RwLockReadGuard<'_, View> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        sync::read(&self.0)
     }
 
     /// Replaces the view.
     pub(crate) fn set(&self, members: Vec<Member>, counts: Counts) {
-        let mut view = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut view = sync::write(&self.0);
         let now = Instant::now();
         let alive: BTreeMap<NodeId, Instant> = members
             .iter()

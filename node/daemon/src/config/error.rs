@@ -54,7 +54,7 @@ impl ConfigError {
 }
 
 /// Returns the error for a field with an invalid value.
-pub(super) fn invalid(field: impl Into<String>, why: impl Into<String>) -> ConfigError {
+pub(crate) fn invalid(field: impl Into<String>, why: impl Into<String>) -> ConfigError {
     ConfigError::Field {
         field: field.into(),
         why: why.into(),

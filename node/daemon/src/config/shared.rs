@@ -3,8 +3,9 @@
 use super::Config;
 use crate::support::now;
 use hale_api::ConfigStatus;
+use hale_model::sync::lock;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 
 /// The configuration in force and the result of the last reload, shared between clones.
@@ -44,7 +45,7 @@ impl SharedConfig {
 
     /// Records a completed reload.
     pub(crate) fn record_success(&self, needs_restart: &[&str]) {
-        let mut status = self.lock();
+        let mut status = lock(&self.status);
         status.loaded_at = Some(now());
         status.reloads += 1;
         status.error = None;
@@ -53,14 +54,10 @@ impl SharedConfig {
 
     /// Records a rejected reload.
     pub(crate) fn record_failure(&self, error: String) {
-        self.lock().error = Some(error);
+        lock(&self.status).error = Some(error);
     }
 
     pub(crate) fn status(&self) -> ConfigStatus {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ConfigStatus> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.status).clone()
     }
 }

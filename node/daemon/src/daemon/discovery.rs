@@ -30,8 +30,8 @@ pub struct Discovery {
     inspected: Option<(Instant, Vec<Candidate>)>,
 }
 
-/// Returns whether a node discovers. One whose data an earlier version wrote must be told to, so
-/// that an upgrade does not make it act on services that its operator never named.
+/// Returns whether a node discovers. One whose data an earlier version wrote must opt in, so that
+/// an upgrade does not make it act on services that its operator never named.
 pub(super) fn is_enabled(config: &TelemetryConfig, data_dir: &Path) -> bool {
     let is_off = |value: String| matches!(value.as_str(), "false" | "0" | "no" | "off");
     let default = || !std::env::var(VARIABLE).is_ok_and(is_off) && data_dir::discovers(data_dir);

@@ -5,6 +5,7 @@ use super::check::check_playbook_settings;
 use super::playbooks::add_published;
 use super::setup::{join_token, ledger_config, open_data_dir, resolve_mode, settings};
 use crate::audit::{AuditLog, Witnesses};
+use crate::cluster::address_book::Settings;
 use crate::cluster::join::{self, JoinParams};
 use crate::cluster::{BoundPort, Cluster, NodeInfo};
 use crate::config::{Config, SharedConfig};
@@ -18,11 +19,11 @@ use crate::storage::ballast::Ballast;
 use crate::storage::data_dir::DataDir;
 use crate::storage::store::HostStore;
 use crate::support::now;
-use hale_api::{ApiConfig, Feed, Internal, Token};
+use hale_api::{ApiConfig, Feed, Internal, Server, Token};
 use hale_audit::log::Options;
 use hale_consensus::{Consensus, NoPeers, PeerTransport, SegmentChain};
 use hale_membership::join::JoinToken;
-use hale_model::HostName;
+use hale_model::{HostName, Keypair};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
@@ -67,53 +68,16 @@ impl Node {
             check_playbook_settings(&playbooks.1)?;
         }
         // Bind first, so that an address conflict fails before anything else is opened.
-        let token_path = data.join("api.token").to_string_lossy().into_owned();
-        config.check_credentials()?;
-        let api = ApiConfig {
-            certificate: config.api.certificate()?.map(Arc::new),
-            listen: config.node.listen,
-            token: Token::new(&api_token, token_path),
-        };
-        let has_tls = api.certificate.is_some();
-        let server = hale_api::bind(api).await?;
-        let server = server.with_console(hale_console::routes);
+        let (server, has_tls) = bind_api(&config, &data, &api_token).await?;
 
-        let mut settings = settings(&config, &data)?;
-        let cluster_id = match data.cluster()? {
-            Some(cluster_id) => cluster_id,
-            None if settings.seeds.is_empty() => data.cluster_or_create()?,
-            None => {
-                let token = join_token(&config, token)?;
-                let params = JoinParams {
-                    data: &data,
-                    key: &key,
-                    host: &host,
-                    settings: settings.clone(),
-                    token: &token,
-                    timeout: config.cluster.join_timeout.0,
-                };
-                join::join(params).await?;
-                settings = self::settings(&config, &data)?;
-                data.cluster_or_create()?
-            }
-        };
+        let cluster_id = join_or_create(&config, &data, &key, &host, token).await?;
+        let settings = settings(&config, &data)?;
         let port = match settings.bind {
             Some(_) => Some(BoundPort::open(&data, &key, cluster_id, &settings)?),
             None => None,
         };
         let store = HostStore::open(&data.join("state"))?;
-        let chain = SegmentChain::open(&data.join("chain"), Options::default());
-        let chain = Arc::new(chain.map_err(NodeError::Chain)?);
-        let torn = chain.segments().map_err(NodeError::Chain)?.torn().cloned();
-        if let Some(torn) = torn {
-            tracing::warn!(
-                bytes = torn.bytes,
-                "truncated an incomplete entry at the end of {} and saved a copy in {}; this \
-                 is expected after a crash, otherwise the file was modified",
-                torn.path.display(),
-                torn.kept.display()
-            );
-        }
+        let chain = open_audit_log(&data)?;
         let mut ledger = ledger_config(&config, &data, &key, &host, cluster_id);
         ledger.is_standalone = port.is_none();
         ledger.zone = settings.zone.clone().unwrap_or_default();
@@ -130,16 +94,7 @@ impl Node {
         let mut consensus = Consensus::start(ledger, chain.clone(), network).await?;
         consensus.start_checkpoints(witnesses.port());
         let consensus = Arc::new(consensus);
-        if !consensus.is_founded() {
-            // A node that joined must not create a second cluster with the same ID.
-            if !settings.seeds.is_empty() {
-                return Err(NodeError::LedgerMissing(data_dir));
-            }
-            consensus.found().await?;
-            tracing::info!(node = %key.node_id().short(), "created a single-node cluster");
-        } else if consensus.read_stale(|l| !l.is_enrolled(&key.node_id())) {
-            return Err(NodeError::Removed(data_dir));
-        }
+        found_or_resume(&consensus, &settings, &data_dir).await?;
         let info = NodeInfo {
             host: host.clone(),
             zone: settings.zone.clone().unwrap_or_default(),
@@ -195,7 +150,7 @@ impl Node {
             witnesses,
             fleet_watch: Arc::clone(&fleet_watch),
             fleet_cache: Default::default(),
-            slots: pipeline.slots(),
+            slots: pipeline.slots.clone(),
             notifier: pipeline.notifier(),
             library: library.clone(),
             cache,
@@ -208,13 +163,13 @@ impl Node {
         });
         let addr = server.addr();
         if let Some(cluster) = &cluster {
-            let backend = Arc::new(NodeBackend::local(&state));
+            let backend = NodeBackend::new(&state, false);
             let internal = Internal::new(backend, stopping.clone());
             cluster.serve_api(internal).await?;
             tokio::spawn(peer_baselines::learn(Arc::downgrade(&state)));
         }
         data.write_api_file(addr, &api_token)?;
-        let backend = Arc::new(NodeBackend::forwarding(&state));
+        let backend = NodeBackend::new(&state, true);
         let api = tokio::spawn(server.serve(backend, stopping));
         tracing::info!(%host, %addr, data = %data_dir.display(), "node started; check it with `hale status`");
         Ok(Self {
@@ -270,6 +225,83 @@ impl Node {
             Err(shared) => drop(shared),
         }
     }
+}
+
+/// Binds the API's address, and returns whether it serves HTTPS.
+async fn bind_api(
+    config: &Config,
+    data: &DataDir,
+    token: &str,
+) -> Result<(Server, bool), NodeError> {
+    let token_path = data.join("api.token").to_string_lossy().into_owned();
+    config.check_credentials()?;
+    let api = ApiConfig {
+        certificate: config.api.certificate()?.map(Arc::new),
+        listen: config.node.listen,
+        token: Token::new(token, token_path),
+    };
+    let has_tls = api.certificate.is_some();
+    let server = hale_api::bind(api).await?;
+    Ok((server.with_console(hale_console::routes), has_tls))
+}
+
+/// Returns the cluster ID. A new node that has seeds first joins their cluster.
+async fn join_or_create(
+    config: &Config,
+    data: &DataDir,
+    key: &Keypair,
+    host: &HostName,
+    token: Option<JoinToken>,
+) -> Result<u64, NodeError> {
+    let settings = settings(config, data)?;
+    if data.cluster()?.is_none() && !settings.seeds.is_empty() {
+        let token = join_token(config, token)?;
+        let params = JoinParams {
+            data,
+            key,
+            host,
+            settings,
+            token: &token,
+            timeout: config.cluster.join_timeout.0,
+        };
+        join::join(params).await?;
+    }
+    Ok(data.cluster_or_create()?)
+}
+
+fn open_audit_log(data: &DataDir) -> Result<Arc<SegmentChain>, NodeError> {
+    let chain = SegmentChain::open(&data.join("chain"), Options::default());
+    let chain = Arc::new(chain.map_err(NodeError::Chain)?);
+    let torn = chain.segments().map_err(NodeError::Chain)?.torn().cloned();
+    if let Some(torn) = torn {
+        tracing::warn!(
+            bytes = torn.bytes,
+            "truncated an incomplete entry at the end of {} and saved a copy in {}; this \
+             is expected after a crash, otherwise the file was modified",
+            torn.path.display(),
+            torn.kept.display()
+        );
+    }
+    Ok(chain)
+}
+
+/// Founds a new ledger, or checks that this node is still a member of the existing one.
+async fn found_or_resume(
+    consensus: &Consensus,
+    settings: &Settings,
+    data_dir: &Path,
+) -> Result<(), NodeError> {
+    if !consensus.is_founded() {
+        // A node that joined must not create a second cluster with the same ID.
+        if !settings.seeds.is_empty() {
+            return Err(NodeError::LedgerMissing(data_dir.to_owned()));
+        }
+        consensus.found().await?;
+        tracing::info!(node = %consensus.node().short(), "created a single-node cluster");
+    } else if consensus.read_stale(|l| !l.is_enrolled(&consensus.node())) {
+        return Err(NodeError::Removed(data_dir.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the URL at which other machines most likely reach the API. A certificate names the host,

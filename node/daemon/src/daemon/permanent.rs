@@ -1,4 +1,4 @@
-//! Tells a service manager which start-up failures no restart can fix.
+//! Reports to a service manager which start-up failures no restart can fix.
 //!
 //! An unreadable file is not one of them: a mount or a secrets agent may provide it a moment later.
 

@@ -4,6 +4,7 @@ use super::NodeError;
 use super::discovery::{self, Discovery};
 use crate::cluster::address_book::{Settings, own_ip};
 use crate::cluster::join::JoinError;
+use crate::config::error::invalid;
 use crate::config::{Config, ConfigError};
 use crate::service::INHERITED_MODE;
 use crate::storage::data_dir::{self, DataDir};
@@ -207,10 +208,7 @@ pub(super) fn open_data_dir(
 
 pub(super) fn host_of(config: &Config) -> Result<hale_model::HostName, ConfigError> {
     let host = config.telemetry.host.clone();
-    host.ok_or_else(|| ConfigError::Field {
-        field: "node.host".into(),
-        why: "it is not set".into(),
-    })
+    host.ok_or_else(|| invalid("node.host", "it is not set"))
 }
 
 /// Returns the cluster settings. The configuration overrides those stored in the data directory.

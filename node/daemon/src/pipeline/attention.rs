@@ -1,4 +1,4 @@
-//! Tells the decision actor when a person was notified, and follows up on incidents and approval
+//! Informs the decision actor when a person was notified, and follows up on incidents and approval
 //! requests that end without a result.
 
 use super::notify::Alert;
@@ -78,7 +78,7 @@ impl Context {
         self.notifier.follow_up(alert).await;
     }
 
-    /// Tells the people who were asked for an approval that the request no longer exists.
+    /// Informs the people who were asked for an approval that the request no longer exists.
     pub(super) fn follow_up_withdrawal(&self, approval: &Approval) {
         let (decision, notifier) = (self.slots.decision.clone(), self.notifier.clone());
         let (id, approval) = (approval.incident.clone(), approval.clone());

@@ -5,9 +5,10 @@ use hale_audit::log::Segments;
 use hale_baseline::SeriesView;
 use hale_model::ledger::{EntryKind, EntryRef};
 use hale_model::record::Record;
+use hale_model::sync::lock;
 use hale_model::{Batch, IncidentId, Outcome, Reading, Sample, SeriesKey, Timestamp};
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 /// Returns the latest reading of a series.
@@ -67,11 +68,6 @@ struct LatestSamples {
 pub(crate) struct Cache {
     outcomes: Mutex<BTreeMap<IncidentId, CachedOutcome>>,
     latest: Mutex<LatestSamples>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each update is a single map operation, so the data is valid even after a panic.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Cache {

@@ -1,9 +1,10 @@
 //! The latest results of each service's checks, for the guards and the autonomy policy.
 
 use hale_executor::guards::Checks;
+use hale_model::sync::lock;
 use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 /// The results of all services that have checks.
 #[derive(Debug, Default)]
@@ -23,7 +24,7 @@ impl CheckResults {
     /// Records the results in a batch.
     pub(super) fn observe(&self, at: Timestamp, samples: &[Sample]) {
         self.observe_quiet(at, samples);
-        let mut all = self.lock();
+        let mut all = lock(&self.0);
         for (service, ..) in results(samples) {
             if let Some(checks) = all.get_mut(service).filter(|c| c.failing.is_empty()) {
                 checks.healthy_at = Some(at);
@@ -34,7 +35,7 @@ impl CheckResults {
     /// Records the results of a cycle without a batch. It queries no database, so a result counts
     /// only for its own check: a server can accept connections while it still recovers.
     pub(super) fn observe_quiet(&self, at: Timestamp, samples: &[Sample]) {
-        let mut all = self.lock();
+        let mut all = lock(&self.0);
         for (service, check, has_passed) in results(samples) {
             let checks = all.entry(service.clone()).or_default();
             if has_passed {
@@ -48,21 +49,17 @@ impl CheckResults {
 
     /// Discards the results of the selected services.
     pub(super) fn forget(&self, is_selected: impl Fn(&ServiceName) -> bool) {
-        self.lock().retain(|service, _| !is_selected(service));
+        lock(&self.0).retain(|service, _| !is_selected(service));
     }
 
     pub(super) fn get(&self, service: &ServiceName) -> Option<Checks> {
-        self.lock().get(service).map(|checks| {
+        lock(&self.0).get(service).map(|checks| {
             let passes = checks.failing.keys().map(|check| checks.passed.get(check));
             Checks {
                 failing_at: checks.failing.values().max().copied(),
                 passed_at: checks.healthy_at.max(passes.min().flatten().copied()),
             }
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ServiceName, ServiceChecks>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -20,10 +20,11 @@ use hale_model::ledger::{Approval, EntryRef, Note};
 use hale_model::notify::{Notice, NoticeKind};
 use hale_model::record::Record;
 use hale_model::review::Review;
+use hale_model::sync::lock;
 use hale_model::{HostName, Incident, IncidentId, PlaybookName, ServiceName, Severity};
 use hale_notify::Engine;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 /// The number of recent incidents that are remembered.
@@ -296,10 +297,10 @@ impl Notifier {
     }
 
     fn traces(&self) -> MutexGuard<'_, traces::Traces> {
-        (self.0.traces.lock()).unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.traces)
     }
 
     fn incidents(&self) -> MutexGuard<'_, BTreeMap<IncidentId, Known>> {
-        (self.0.incidents.lock()).unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.incidents)
     }
 }

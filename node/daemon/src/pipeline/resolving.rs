@@ -3,9 +3,10 @@
 
 use super::autonomy::shadow::Evidence;
 use hale_model::ledger::Sighting;
+use hale_model::sync::lock;
 use hale_model::{ExecutionReport, IncidentId, OutcomeStatus, Timestamp};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 /// An incident that resolves later than this after a run was not resolved by it.
@@ -16,13 +17,9 @@ const ATTRIBUTION_WINDOW: Duration = Duration::from_secs(600);
 pub(super) struct Resolving(Mutex<BTreeMap<IncidentId, (Evidence, Timestamp)>>);
 
 impl Resolving {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<IncidentId, (Evidence, Timestamp)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a run's report. Returns whether the run counts if its incident resolves.
     pub(super) fn finished(&self, report: &ExecutionReport) -> bool {
-        let (incident, mut all) = (&report.incident, self.all());
+        let (incident, mut all) = (&report.incident, lock(&self.0));
         all.retain(|_, (_, ended)| report.ended_at.since(*ended) < ATTRIBUTION_WINDOW);
         if !report.execution_log.is_empty() {
             all.remove(&incident.id);
@@ -44,12 +41,12 @@ impl Resolving {
 
     /// Discards the run of an incident whose check still fails at the next decision.
     pub(super) fn forget(&self, incident: &IncidentId) {
-        self.all().remove(incident);
+        lock(&self.0).remove(incident);
     }
 
     /// Returns the run that resolved the incident, once.
     pub(super) fn resolved(&self, incident: &IncidentId, at: Timestamp) -> Option<Evidence> {
-        let (evidence, ended) = self.all().remove(incident)?;
+        let (evidence, ended) = lock(&self.0).remove(incident)?;
         (at.since(ended) < ATTRIBUTION_WINDOW).then_some(evidence)
     }
 }

@@ -5,12 +5,13 @@ use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
 use hale_executor::guards;
 use hale_model::ledger::{Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
+use hale_model::sync::lock;
 use hale_model::{
     ExecutionId, ExecutionReport, OutcomeStatus, PlaybookName, ServiceName, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -24,10 +25,6 @@ pub(super) struct Safety {
     runs: tokio::sync::Mutex<Option<BTreeMap<ExecutionId, Timestamp>>>,
     /// The runs for which the host share breaker has notified.
     notified: Mutex<BTreeMap<ExecutionId, Timestamp>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Safety {

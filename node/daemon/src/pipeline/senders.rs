@@ -3,10 +3,11 @@
 use crate::config::Config;
 use hale_host::belonging;
 use hale_model::sender::{Contributions, Sender};
+use hale_model::sync::lock;
 use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 /// How long a value is taken to affect later readings, through the series' level and trend.
@@ -30,7 +31,7 @@ struct State {
 impl Senders {
     /// Records the senders of a collection cycle.
     pub(super) fn observe(&self, at: Timestamp, samples: &[Sample]) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.0);
         state.started_at = Some(state.started_at.map_or(at, |first| first.min(at)));
         if state.by_series.len() >= MAX_SERIES / 2 {
             state.expire(at);
@@ -66,7 +67,7 @@ impl Senders {
         if !SeriesKey::can_be_pushed(&series.metric) {
             return Sender::Trusted;
         }
-        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = lock(&self.0);
         if state.started_at.is_none_or(|first| at < first) {
             return Sender::Unknown;
         }

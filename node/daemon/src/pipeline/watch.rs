@@ -15,12 +15,13 @@ use crate::cluster;
 use crate::storage::data_dir::write_private;
 use crate::support::now;
 use hale_model::ledger::{Answer, Command, FleetFault, FleetIncident, FleetIncidents};
+use hale_model::sync::lock;
 use hale_model::{
     Digest, Event, EventKind, EventSource, Incident, IncidentId, IncidentState, Level, Outcome,
     OutcomeStatus, Severity,
 };
 use policy::{Effect, Policy};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -43,10 +44,6 @@ pub(crate) struct FleetWatch {
     notifier: Notifier,
     own: Mutex<FleetIncidents>,
     clock_offsets: Mutex<Vec<Option<i64>>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl FleetWatch {
@@ -80,7 +77,7 @@ impl FleetWatch {
         (this, tasks)
     }
 
-    /// Tells the cluster that this node stops on purpose. The tasks must have ended.
+    /// Announces that this node stops on purpose. The tasks must have ended.
     pub(crate) async fn announce_stop(&self) {
         let consensus = &self.deps.consensus;
         let node = consensus.node();

@@ -5,10 +5,11 @@ use crate::cluster::acting;
 use crate::support::now;
 use hale_model::access::{ACCESS_SCHEMA, AccessEvent, Caller};
 use hale_model::ledger::{Answer, Command, EntryKind};
+use hale_model::sync::lock;
 use hale_model::{Digest, redact};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
@@ -95,11 +96,7 @@ impl NodeState {
     pub(super) async fn log_access(self: Arc<Self>, caller: Caller, event: AccessEvent) -> bool {
         let permit = Arc::clone(&self.access_log.pending).try_acquire_owned();
         let admitted = {
-            let mut window = self
-                .access_log
-                .window
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut window = lock(&self.access_log.window);
             window.admit(&caller.actor.name, &event, permit.is_ok(), Instant::now())
         };
         let Some(omitted) = admitted else {

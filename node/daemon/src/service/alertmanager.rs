@@ -2,7 +2,9 @@
 
 use super::NodeState;
 use crate::support::now;
-use hale_api::{AlertmanagerAlert, AlertmanagerMessage, AlertsAccepted, Consistency, Problem};
+use hale_api::{
+    AlertmanagerAlert, AlertmanagerMessage, AlertsAccepted, Consistency, Problem, Reply,
+};
 use hale_consensus::Ledger;
 use hale_consensus::ledger::{RULES_WITH_SIGNALS, limits::MAX_SIGNALS};
 use hale_model::access::Caller;
@@ -15,9 +17,9 @@ impl NodeState {
     /// Returns once a quorum has the alerts. Temporary failures are 503, which Alertmanager retries.
     pub(super) async fn receive_alerts(
         &self,
-        caller: Caller,
+        caller: &Caller,
         message: AlertmanagerMessage,
-    ) -> Result<AlertsAccepted, Problem> {
+    ) -> Reply<AlertsAccepted> {
         let convert = |l: &Ledger| {
             let signals = message.alerts.iter().map(|alert| signal(l, alert));
             (l.rules(), signals.collect::<Vec<_>>())
@@ -47,7 +49,7 @@ impl NodeState {
                 at,
                 update,
             };
-            self.propose_as(&caller, Command::Signals { node, change })
+            self.propose_as(caller, Command::Signals { node, change })
                 .await?;
         }
         self.ledger(Consistency::Linearizable, |l| outcome(l, &signals))
@@ -60,7 +62,7 @@ fn signal(ledger: &Ledger, alert: &AlertmanagerAlert) -> Signal {
     alert.signal(member.map_or(&[], |(node, _)| ledger.services(node)))
 }
 
-fn outcome(ledger: &Ledger, signals: &[Signal]) -> Result<AlertsAccepted, Problem> {
+fn outcome(ledger: &Ledger, signals: &[Signal]) -> Reply<AlertsAccepted> {
     let (feed, mut accepted) = (
         ledger.feed(Upstream::Alertmanager),
         AlertsAccepted::default(),

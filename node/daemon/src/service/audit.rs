@@ -7,16 +7,24 @@ mod files;
 mod incidents;
 mod status;
 
-pub(super) use download::Pieces;
 pub(super) use incidents::recorded_row;
 pub(super) use status::families;
 
 use super::NodeState;
-use crate::cluster::remote::Request;
-use hale_api::{Code, Problem};
+use super::backend::NodeBackend;
+use crate::support::text::percent_encode;
+use async_trait::async_trait;
+use hale_api::backend::AuditBackend;
+use hale_api::{
+    CheckpointView, Code, Consistency, EntryPage, EntryQuery, EntryView, IncidentQuery,
+    IncidentView, Incidents, Pieces, Problem, Reply, ReportQuery, StatsQuery, TrustView,
+    Verification, filter_query,
+};
 use hale_audit::AuditError;
 use hale_audit::archive::History;
-use hale_audit::log::Segments;
+use hale_audit::log::{Filter, Segments};
+use hale_model::IncidentId;
+use hale_model::stats::Stats;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
@@ -35,9 +43,93 @@ pub(super) fn problem(error: AuditError) -> Problem {
     Problem::new(code, error.to_string(), next)
 }
 
+#[async_trait]
+impl AuditBackend for NodeBackend {
+    async fn recorded_incidents(&self, query: IncidentQuery) -> Reply<Incidents> {
+        let path = format!("/v1/audit/incidents?{}", query.to_query_string());
+        match self.forwards_audit() {
+            true => self.node.get_from_group(path).await,
+            false => self.node.recorded_incidents(query).await,
+        }
+    }
+
+    async fn recorded_incident(&self, id: IncidentId) -> Reply<IncidentView> {
+        let path = format!("/v1/audit/incidents/{id}");
+        match self.forwards_audit() {
+            true => self.node.get_from_group(path).await,
+            false => self.node.recorded_incident(id).await,
+        }
+    }
+
+    async fn entries(&self, query: EntryQuery) -> Reply<EntryPage> {
+        match self.forwards_audit() {
+            true => self.node.get_from_group(query.path()).await,
+            false => self.node.entries(query).await,
+        }
+    }
+
+    async fn entry(&self, index: u64, consistency: Consistency) -> Reply<EntryView> {
+        let query = if consistency == Consistency::Stale {
+            "?consistency=stale"
+        } else {
+            ""
+        };
+        let path = format!("/v1/audit/entries/{index}{query}");
+        match self.forwards_audit() {
+            true => self.node.get_from_group(path).await,
+            false => self.node.entry(index, consistency).await,
+        }
+    }
+
+    async fn export(&self, filter: Filter) -> Reply<Pieces> {
+        let path = format!("/v1/audit/export?{}", filter_query(&filter));
+        match self.forwards_audit() {
+            true => self.node.stream_from_group(path).await,
+            false => self.node.export(filter).await,
+        }
+    }
+
+    async fn verify(&self) -> Reply<Verification> {
+        match self.forwards_audit() {
+            true => self.node.get_from_group("/v1/audit/verify".into()).await,
+            false => self.node.verify().await,
+        }
+    }
+
+    async fn checkpoint(&self, consistency: Consistency) -> Reply<CheckpointView> {
+        Ok(self.node.latest(consistency).await?.0)
+    }
+
+    async fn trust(&self) -> Reply<TrustView> {
+        self.node.trust().await
+    }
+
+    async fn proof(&self, id: IncidentId) -> Reply<Pieces> {
+        let path = format!("/v1/incidents/{}/proof", percent_encode(id.as_str()));
+        match self.forwards_audit() {
+            true => self.node.stream_from_group(path).await,
+            false => self.node.proof(id).await,
+        }
+    }
+
+    async fn report(&self, query: ReportQuery) -> Reply<Pieces> {
+        match self.forwards_audit() {
+            true => self.node.stream_from_group(query.path()).await,
+            false => self.node.report(query).await,
+        }
+    }
+
+    async fn stats(&self, query: StatsQuery) -> Reply<Stats> {
+        match self.forwards_audit() {
+            true => self.node.get_from_group(query.path()).await,
+            false => self.node.stats(query).await,
+        }
+    }
+}
+
 impl NodeState {
     /// Returns the audit log's segments. Hold them for one request only.
-    pub(crate) fn segments(&self) -> Result<Arc<Segments>, Problem> {
+    pub(crate) fn segments(&self) -> Reply<Arc<Segments>> {
         self.chain.segments().map_err(|e| {
             Problem::unavailable(
                 format!("cannot read the audit log: {e}"),
@@ -55,7 +147,7 @@ impl NodeState {
     async fn read_log<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self, &Segments, &mut History<'_>) -> Result<T, AuditError> + Send + 'static,
-    ) -> Result<T, Problem> {
+    ) -> Reply<T> {
         let (node, log) = (Arc::clone(self), self.segments()?);
         let read = move || work(&node, &log, &mut History::new(&log, &node.audit.archives));
         let result = tokio::task::spawn_blocking(read).await;
@@ -65,11 +157,8 @@ impl NodeState {
     }
 
     /// Gets JSON of any size from the Raft group.
-    pub(crate) async fn get_from_group<T: DeserializeOwned>(
-        &self,
-        path: String,
-    ) -> Result<T, Problem> {
-        let (mut pieces, mut body) = (self.stream_from_group(Request::get(path)).await?, vec![]);
+    pub(crate) async fn get_from_group<T: DeserializeOwned>(&self, path: String) -> Reply<T> {
+        let (mut pieces, mut body) = (self.stream_from_group(path).await?, vec![]);
         while let Some(piece) = pieces.recv().await {
             body.append(&mut piece?);
         }

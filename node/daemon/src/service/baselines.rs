@@ -1,24 +1,18 @@
 //! Reads this host's baselines and excludes periods from them.
 
-use super::{NodeState, timed_out, views};
-use crate::pipeline::CALL_TIMEOUT;
+use super::{NodeState, views};
 use crate::pipeline::cache::reading_of;
 use crate::support::now;
-use hale_api::{BaselineQuery, ExcludeRequest, Excluded, Problem, SeriesView};
+use hale_api::{BaselineQuery, ExcludeRequest, Excluded, Problem, Reply, SeriesView};
+use hale_baseline::actor::Message;
 use hale_model::{Reading, SeriesKey};
 use std::time::Duration;
 
 impl NodeState {
-    pub(crate) async fn baselines(&self, query: BaselineQuery) -> Result<Vec<Reading>, Problem> {
+    pub(crate) async fn baselines(&self, query: BaselineQuery) -> Reply<Vec<Reading>> {
         let all = hale_baseline::SeriesFilter::default();
-        let views = self
-            .slots
-            .baseline
-            .call(CALL_TIMEOUT, |reply| {
-                hale_baseline::actor::Message::Baselines(all, reply)
-            })
-            .await
-            .ok_or_else(|| timed_out("baseline actor"))?;
+        let message = |reply| Message::Baselines(all, reply);
+        let views = self.call_baseline(message).await?;
         let mut readings: Vec<Reading> = views
             .iter()
             .filter(|v| query.wants(&v.series.to_string()))
@@ -29,22 +23,16 @@ impl NodeState {
         Ok(readings)
     }
 
-    pub(crate) async fn series(&self, series: SeriesKey) -> Result<SeriesView, Problem> {
+    pub(crate) async fn series(&self, series: SeriesKey) -> Reply<SeriesView> {
         let key = Box::new(series.clone());
-        let detail = self
-            .slots
-            .baseline
-            .call(CALL_TIMEOUT, |reply| {
-                hale_baseline::actor::Message::Detail(key, reply)
-            })
-            .await
-            .ok_or_else(|| timed_out("baseline actor"))?;
+        let message = |reply| Message::Detail(key, reply);
+        let detail = self.call_baseline(message).await?;
         detail
             .and_then(|d| views::series_of(self.host.clone(), &d))
             .ok_or_else(|| Problem::not_found("series", series, "hale metrics"))
     }
 
-    pub(crate) async fn exclude(&self, request: ExcludeRequest) -> Result<Excluded, Problem> {
+    pub(crate) async fn exclude(&self, request: ExcludeRequest) -> Reply<Excluded> {
         let (from, until) = (request.from, request.until);
         if from > now() || until > now().plus(Duration::from_secs(86_400)) {
             return Err(Problem::invalid(
@@ -58,24 +46,17 @@ impl NodeState {
         };
         let what = format!("{filter:?}");
         if request.forget {
-            let forget = |reply| hale_baseline::actor::Message::Forget(filter.clone(), reply);
-            let forgotten = self.slots.baseline.call(CALL_TIMEOUT, forget).await;
-            let series = forgotten.ok_or_else(|| timed_out("baseline actor"))?;
+            let forget = |reply| Message::Forget(filter.clone(), reply);
+            let series = self.call_baseline(forget).await?;
             tracing::info!(by = request.by, what, series, "reset baselines");
         }
-        let count = self
-            .slots
-            .baseline
-            .call(CALL_TIMEOUT, |reply| {
-                hale_baseline::actor::Message::Exclude {
-                    filter,
-                    from,
-                    until,
-                    reply: Some(reply),
-                }
-            })
-            .await
-            .ok_or_else(|| timed_out("baseline actor"))?;
+        let message = |reply| Message::Exclude {
+            filter,
+            from,
+            until,
+            reply: Some(reply),
+        };
+        let count = self.call_baseline(message).await?;
         tracing::info!(
             by = request.by, reason = request.reason, %from, %until, what, series = count,
             "excluded a period from baselines"

@@ -1,29 +1,54 @@
 //! Disruption budgets, and the runs that wait for a lease.
 
 use super::NodeState;
+use super::backend::NodeBackend;
 use crate::support::now;
-use hale_api::{BudgetLimitView, BudgetView, Consistency, Problem, SetBudgetRequest, WaitView};
+use async_trait::async_trait;
+use hale_api::backend::BudgetBackend;
+use hale_api::{
+    BudgetLimitView, BudgetView, ByRequest, Consistency, Problem, Reply, SetBudgetRequest, WaitView,
+};
 use hale_consensus::Ledger;
-use hale_model::access::Caller;
-use hale_model::ledger::{Budget, BudgetLimit, Command, EntryKind, Waiting, WaitsFor};
+use hale_model::ledger::{
+    Budget, BudgetLimit, Command, EntryKind, Lease, SharedLease, Waiting, WaitsFor,
+};
 use serde_json::json;
 
-impl NodeState {
-    pub(crate) async fn budgets(
-        &self,
-        consistency: Consistency,
-    ) -> Result<Vec<BudgetView>, Problem> {
-        self.ledger(consistency, |l| {
-            l.budgets().map(|b| budget_view(l, b)).collect()
-        })
-        .await
+#[async_trait]
+impl BudgetBackend for NodeBackend {
+    async fn leases(&self, consistency: Consistency) -> Reply<Vec<Lease>> {
+        self.node
+            .ledger(consistency, |l| l.leases().cloned().collect())
+            .await
     }
 
-    pub(crate) async fn set_budget(
-        &self,
-        caller: &Caller,
-        request: SetBudgetRequest,
-    ) -> Result<BudgetView, Problem> {
+    async fn looks(&self, consistency: Consistency) -> Reply<Vec<SharedLease>> {
+        self.node
+            .ledger(consistency, |l| l.looks().cloned().collect())
+            .await
+    }
+
+    async fn waiting(&self, consistency: Consistency) -> Reply<Vec<WaitView>> {
+        self.node
+            .ledger(consistency, |l| {
+                let numbered = l.waiting().zip(1u64..);
+                numbered
+                    .map(|(w, position)| wait_view(w, position))
+                    .collect()
+            })
+            .await
+    }
+
+    async fn budgets(&self, consistency: Consistency) -> Reply<Vec<BudgetView>> {
+        self.node
+            .ledger(consistency, |l| {
+                l.budgets().map(|b| budget_view(l, b)).collect()
+            })
+            .await
+    }
+
+    async fn set_budget(&self, request: SetBudgetRequest) -> Reply<BudgetView> {
+        let caller = &self.claiming(&request.by)?;
         let to_u32 = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
         let budget = Budget {
             name: request.name.clone(),
@@ -42,49 +67,40 @@ impl NodeState {
             "by": caller.name(),
             "at": now(),
         });
-        let entry = self.signed_as(caller, EntryKind::Budget, body)?;
+        let entry = self.node.signed_as(caller, EntryKind::Budget, body)?;
         let by = caller.name();
-        self.propose_as(caller, Command::SetBudget { budget, by, entry })
+        self.node
+            .propose_as(caller, Command::SetBudget { budget, by, entry })
             .await?;
-        self.budget(&request.name).await
+        self.node.budget(&request.name).await
     }
 
-    pub(crate) async fn remove_budget(
-        &self,
-        caller: &Caller,
-        name: String,
-    ) -> Result<BudgetView, Problem> {
-        let previous = self.budget(&name).await?;
+    async fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView> {
+        let caller = &self.claiming(&request.by)?;
+        let previous = self.node.budget(&name).await?;
         let body = json!({
             "schema": "hale.budget-dropped.v1",
             "name": name,
             "by": caller.name(),
             "at": now(),
         });
-        let entry = self.signed_as(caller, EntryKind::Budget, body)?;
+        let entry = self.node.signed_as(caller, EntryKind::Budget, body)?;
         let by = caller.name();
-        self.propose_as(caller, Command::DropBudget { name, by, entry })
+        self.node
+            .propose_as(caller, Command::DropBudget { name, by, entry })
             .await?;
         Ok(previous)
     }
+}
 
-    async fn budget(&self, name: &str) -> Result<BudgetView, Problem> {
+impl NodeState {
+    async fn budget(&self, name: &str) -> Reply<BudgetView> {
         let found = self
             .ledger(Consistency::Linearizable, |l| {
                 l.budget(name).map(|b| budget_view(l, b))
             })
             .await?;
         found.ok_or_else(|| Problem::not_found("budget", name, "hale budget ls"))
-    }
-
-    pub(crate) async fn waiting(&self, consistency: Consistency) -> Result<Vec<WaitView>, Problem> {
-        self.ledger(consistency, |l| {
-            let numbered = l.waiting().zip(1u64..);
-            numbered
-                .map(|(w, position)| wait_view(w, position))
-                .collect()
-        })
-        .await
     }
 }
 

@@ -1,19 +1,27 @@
 //! Cluster operations: members, voters and leadership.
 
 use super::NodeState;
+use super::backend::NodeBackend;
+use crate::cluster::backup;
 use crate::cluster::remote::Request;
 use crate::pipeline::CALL_TIMEOUT;
+use crate::support::now;
+use async_trait::async_trait;
+use hale_api::backend::ClusterBackend;
 use hale_api::{
-    Consistency, LeaderView, LedgerStatus, MemberName, MemberState, MemberView, Problem,
-    RemoveRequest, Seat, TransferRequest, VoterView, VotersView,
+    Consistency, LeaderView, LedgerStatus, MemberName, MemberState, MemberView, Pieces, Problem,
+    RemoveRequest, Reply, Seat, TransferRequest, VoterView, VotersView,
 };
 use hale_consensus::{Ledger, Metrics};
 use hale_membership::{Member, State};
-use hale_model::access::Caller;
 use hale_model::{HostName, NodeId};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc;
 
+/// Number of backup chunks buffered for a slow client.
+const BACKUP_QUEUE: usize = 4;
 /// The tag that gives the zone of a node without a cluster setting for it.
 const ZONE_TAG: &str = "zone";
 
@@ -25,12 +33,127 @@ pub(crate) fn standalone_error() -> Problem {
     )
 }
 
+#[async_trait]
+impl ClusterBackend for NodeBackend {
+    async fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>> {
+        self.node.members(consistency).await
+    }
+
+    async fn remove_member(&self, member: MemberName, request: RemoveRequest) -> Reply<MemberView> {
+        let caller = &self.claiming(&request.by)?;
+        let cluster = self.node.cluster.as_ref().ok_or_else(standalone_error)?;
+        let mut member = self.node.resolve_member(&member).await?;
+        if member.is_self {
+            return Err(Problem::refused(
+                "a node cannot remove itself",
+                "hale leave",
+            ));
+        }
+        cluster
+            .remove(member.node, &member.host, caller, request.reason)
+            .await?;
+        member.removed = true;
+        Ok(member)
+    }
+
+    async fn leave(&self, request: RemoveRequest) -> Reply<MemberView> {
+        let caller = &self.claiming(&request.by)?;
+        let cluster = self.node.cluster.as_ref().ok_or_else(standalone_error)?;
+        let members = self.node.members(Consistency::Stale).await?;
+        let own = members.into_iter().find(|m| m.is_self);
+        let mut own = own.ok_or_else(standalone_error)?;
+        cluster.leave(caller, request.reason).await?;
+        own.removed = true;
+        Ok(own)
+    }
+
+    async fn voters(&self) -> Reply<VotersView> {
+        self.node.consensus.check_idle_leader().await;
+        let own = self.node.voters();
+        // Only the leader knows each voter's replication progress.
+        let leader = own
+            .leader
+            .filter(|l| *l != self.node.key.node_id() && self.may_forward);
+        if let (Some(leader), Some(cluster)) = (leader, &self.node.cluster) {
+            let request = Request::get("/v1/voters");
+            let forwarded = cluster.forward(leader, &request);
+            if let Ok(Ok(response)) = tokio::time::timeout(CALL_TIMEOUT, forwarded).await
+                && let Ok(voters) = response.read()
+            {
+                return Ok(voters);
+            }
+        }
+        Ok(own)
+    }
+
+    async fn leader(&self) -> Reply<LeaderView> {
+        self.node.consensus.check_idle_leader().await;
+        Ok(self.node.leader())
+    }
+
+    async fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView> {
+        let caller = self.caller()?;
+        let to = match request.member()? {
+            Some(name) => Some(self.node.resolve_member(&name).await?.node),
+            None => None,
+        };
+        let group = self.node.consensus.group();
+        let me = self.node.key.node_id();
+        match (&self.node.cluster, group.leader) {
+            (Some(cluster), Some(leader)) if leader != me && self.may_forward => {
+                let request = TransferRequest {
+                    to: to.map(|n| n.to_string()),
+                    ..request
+                };
+                let request = Request::post("/v1/leader/transfer", &request)?.on_behalf_of(caller);
+                return cluster.forward(leader, &request).await?.read();
+            }
+            _ => {}
+        }
+        if to == Some(me) && group.leader == Some(me) {
+            return Ok(self.node.leader());
+        }
+        let next = self.node.consensus.transfer_leadership(to).await;
+        next.map_err(|e| Problem::refused(e.to_string(), "hale voters"))?;
+        // Respond as soon as the new leader is known.
+        let started = std::time::Instant::now();
+        while self.node.leader().leader.is_none_or(|l| l == me) && started.elapsed() < CALL_TIMEOUT
+        {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        Ok(self.node.leader())
+    }
+
+    async fn backup(&self) -> Reply<Pieces> {
+        let n = Arc::clone(&self.node);
+        if !n.consensus.is_raft_member() && self.may_forward {
+            return n.stream_from_group("/v1/backup".into()).await;
+        }
+        let copy = n.consensus.copy().await.map_err(Problem::from)?;
+        let segments = n.segments()?;
+        let (send, receive) = mpsc::channel(BACKUP_QUEUE);
+        tokio::task::spawn_blocking(move || {
+            let to_problem = |e: backup::WriteError| {
+                Problem::unavailable(
+                    e.to_string(),
+                    "retry, or check the audit log with `hale audit verify`",
+                )
+            };
+            // Stop if the client has disconnected.
+            let take = |chunk| send.blocking_send(Ok(chunk)).is_ok();
+            let signer = (&n.key, &n.host);
+            let written = backup::write(&copy, &segments, n.cluster_id, signer, now(), take);
+            if let Err(e) = written {
+                let _ = send.blocking_send(Err(to_problem(e)));
+            }
+        });
+        Ok(receive)
+    }
+}
+
 impl NodeState {
     /// Returns the ledger's members with their gossip state.
-    pub(crate) async fn members(
-        &self,
-        consistency: Consistency,
-    ) -> Result<Vec<MemberView>, Problem> {
+    pub(crate) async fn members(&self, consistency: Consistency) -> Reply<Vec<MemberView>> {
         let roster: Vec<(NodeId, HostName)> = self
             .ledger(consistency, |l| {
                 l.roster().map(|(n, h)| (*n, h.clone())).collect()
@@ -116,51 +239,14 @@ impl NodeState {
     }
 
     /// Resolves a member by name or ID.
-    async fn resolve_member(&self, name: &MemberName) -> Result<MemberView, Problem> {
+    async fn resolve_member(&self, name: &MemberName) -> Reply<MemberView> {
         let members = self.members(Consistency::Linearizable).await?;
         name.among(&members).cloned()
     }
 
-    pub(crate) async fn remove(
-        &self,
-        caller: &Caller,
-        name: MemberName,
-        request: RemoveRequest,
-    ) -> Result<MemberView, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
-        let mut member = self.resolve_member(&name).await?;
-        if member.is_self {
-            return Err(Problem::refused(
-                "a node cannot remove itself",
-                "hale leave",
-            ));
-        }
-        cluster
-            .remove(member.node, &member.host, caller, request.reason)
-            .await?;
-        member.removed = true;
-        Ok(member)
-    }
-
-    pub(crate) async fn leave(
-        &self,
-        caller: &Caller,
-        request: RemoveRequest,
-    ) -> Result<MemberView, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
-        let members = self.members(Consistency::Stale).await?;
-        let own = members.into_iter().find(|m| m.is_self);
-        let mut own = own.ok_or_else(standalone_error)?;
-        cluster.leave(caller, request.reason).await?;
-        own.removed = true;
-        Ok(own)
-    }
-
     pub(crate) fn voters(&self) -> VotersView {
         let metrics = self.consensus.metrics();
-        let hosts: BTreeMap<NodeId, HostName> = self
-            .consensus
-            .read_stale(|l| l.roster().map(|(n, h)| (*n, h.clone())).collect());
+        let hosts: BTreeMap<NodeId, HostName> = self.roster().into_iter().collect();
         let gossip = self.gossip();
         let me = self.key.node_id();
         let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
@@ -236,43 +322,6 @@ impl NodeState {
             term: metrics.term,
             is_self,
         }
-    }
-
-    /// Transfers leadership, forwarding the request to the leader if needed.
-    pub(crate) async fn transfer(
-        &self,
-        caller: &Caller,
-        request: TransferRequest,
-        may_forward: bool,
-    ) -> Result<LeaderView, Problem> {
-        let to = match request.member()? {
-            Some(name) => Some(self.resolve_member(&name).await?.node),
-            None => None,
-        };
-        let group = self.consensus.group();
-        let me = self.key.node_id();
-        match (&self.cluster, group.leader) {
-            (Some(cluster), Some(leader)) if leader != me && may_forward => {
-                let request = TransferRequest {
-                    to: to.map(|n| n.to_string()),
-                    ..request
-                };
-                let request = Request::post("/v1/leader/transfer", &request)?.on_behalf_of(caller);
-                return cluster.forward(leader, &request).await?.read();
-            }
-            _ => {}
-        }
-        if to == Some(me) && group.leader == Some(me) {
-            return Ok(self.leader());
-        }
-        let next = self.consensus.transfer_leadership(to).await;
-        next.map_err(|e| Problem::refused(e.to_string(), "hale voters"))?;
-        // Respond as soon as the new leader is known.
-        let started = std::time::Instant::now();
-        while self.leader().leader.is_none_or(|l| l == me) && started.elapsed() < CALL_TIMEOUT {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        Ok(self.leader())
     }
 
     /// Returns this node's view of the ledger.

@@ -1,9 +1,9 @@
 //! Reads a host's facts.
 
-use super::NodeState;
 use super::cluster::standalone_error;
+use super::{NodeState, timed_out};
 use crate::cluster::remote::Request;
-use hale_api::{Code, FactsView, Problem};
+use hale_api::{Code, FactsView, Problem, Reply};
 use hale_executor::actor::Message;
 use hale_model::{NodeId, ServiceName};
 use std::time::Duration;
@@ -11,10 +11,7 @@ use std::time::Duration;
 /// Longer than the executor takes to give up on a fact.
 const TIMEOUT: Duration = Duration::from_secs(18);
 
-pub(crate) async fn read(
-    n: &NodeState,
-    service: Option<ServiceName>,
-) -> Result<FactsView, Problem> {
+pub(crate) async fn read(n: &NodeState, service: Option<ServiceName>) -> Reply<FactsView> {
     let message = |reply| Message::Inspect(service.clone(), reply);
     match n.slots.executor.call(TIMEOUT, message).await {
         Some(Ok(found)) => Ok(FactsView {
@@ -33,10 +30,7 @@ pub(crate) async fn read(
             let why = format!("host {} has no service `{name}`", n.host);
             Err(Problem::new(Code::NotFound, why, next))
         }
-        None => Err(Problem::unavailable(
-            "the executor did not respond in time",
-            "retry, or check `hale status`",
-        )),
+        None => Err(timed_out("executor")),
     }
 }
 
@@ -44,7 +38,7 @@ pub(crate) async fn read_remote(
     n: &NodeState,
     node: NodeId,
     service: Option<ServiceName>,
-) -> Result<FactsView, Problem> {
+) -> Reply<FactsView> {
     let cluster = n.cluster.as_ref().ok_or_else(standalone_error)?;
     let query = service.map(|name| format!("?service={name}"));
     let request = Request::get(format!("/v1/facts{}", query.unwrap_or_default()));

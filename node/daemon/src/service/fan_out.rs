@@ -2,7 +2,7 @@
 
 use super::NodeState;
 use crate::cluster::remote::Request;
-use hale_api::{Code, Problem};
+use hale_api::{Code, Reply};
 use hale_model::{HostName, NodeId};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -70,7 +70,7 @@ impl NodeState {
 pub(super) async fn gather<T, F>(requests: Vec<(HostName, F)>) -> Responses<T>
 where
     T: Send + 'static,
-    F: Future<Output = Result<T, Problem>> + Send + 'static,
+    F: Future<Output = Reply<T>> + Send + 'static,
 {
     let slots = Arc::new(Semaphore::new(MAX_NEW_REQUESTS));
     let mut running = JoinSet::new();

@@ -6,7 +6,7 @@ use crate::cluster::remote::Request;
 use crate::support::now;
 use hale_api::{
     ClusterSummary, Code, Consistency, IncidentFilter, IncidentQuery, IncidentView, Incidents,
-    Problem, Status, UnhealthyHost, Why,
+    Problem, Reply, Status, UnhealthyHost, Why,
 };
 use hale_consensus::Ledger;
 use hale_model::{HostName, IncidentId};
@@ -27,7 +27,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_OPEN_AGE: Duration = Duration::from_secs(86_400);
 
 impl NodeState {
-    pub(crate) async fn cluster_summary(&self) -> Result<ClusterSummary, Problem> {
+    pub(crate) async fn cluster_summary(&self) -> Reply<ClusterSummary> {
         let (own, (mut statuses, silent), confirmed) = tokio::join!(
             self.status(Consistency::Stale),
             self.fan_out::<Status>(Request::get("/v1/status?consistency=stale")),
@@ -69,10 +69,7 @@ impl NodeState {
         Ok(summary)
     }
 
-    pub(crate) async fn all_incidents(
-        self: &Arc<Self>,
-        query: IncidentQuery,
-    ) -> Result<Incidents, Problem> {
+    pub(crate) async fn all_incidents(self: &Arc<Self>, query: IncidentQuery) -> Reply<Incidents> {
         // Older nodes reject these filters. Rows are newest first, so filtering here loses none.
         let portable = IncidentQuery {
             host: None,
@@ -111,7 +108,7 @@ impl NodeState {
         self: &Arc<Self>,
         host: &HostName,
         query: &IncidentQuery,
-    ) -> Result<Vec<HostName>, Problem> {
+    ) -> Reply<Vec<HostName>> {
         let any = IncidentQuery {
             state: IncidentFilter::All,
             service: None,
@@ -151,7 +148,7 @@ impl NodeState {
     }
 
     /// Lists recorded incidents from this node's audit log, or else from the Raft group's.
-    async fn history(self: &Arc<Self>, query: IncidentQuery) -> Result<Incidents, Problem> {
+    async fn history(self: &Arc<Self>, query: IncidentQuery) -> Reply<Incidents> {
         if self.has_audit_log() {
             return self.recorded_incidents(query).await;
         }
@@ -165,7 +162,7 @@ impl NodeState {
         id: IncidentId,
         consistency: Consistency,
         unknown: Problem,
-    ) -> Result<IncidentView, Problem> {
+    ) -> Reply<IncidentView> {
         let path = match consistency {
             Consistency::Stale => format!("/v1/incidents/{id}?consistency=stale"),
             Consistency::Linearizable => format!("/v1/incidents/{id}"),
@@ -182,7 +179,7 @@ impl NodeState {
         self: &Arc<Self>,
         id: IncidentId,
         unknown: Problem,
-    ) -> Result<Why, Problem> {
+    ) -> Reply<Why> {
         let request = Request::get(format!("/v1/incidents/{id}/why"));
         let (host, record) = self.locate(&id).await;
         let view = match self.find_on_host(host.as_ref(), request, unknown).await {
@@ -216,7 +213,7 @@ impl NodeState {
         (record.as_ref().map(|r| r.incident.host.clone()), record)
     }
 
-    async fn record_of(self: &Arc<Self>, id: IncidentId) -> Result<IncidentView, Problem> {
+    async fn record_of(self: &Arc<Self>, id: IncidentId) -> Reply<IncidentView> {
         if self.has_audit_log() {
             return self.recorded_incident(id).await;
         }
@@ -230,7 +227,7 @@ impl NodeState {
         id: IncidentId,
         found: Option<IncidentView>,
         error: Problem,
-    ) -> Result<IncidentView, Problem> {
+    ) -> Reply<IncidentView> {
         if let Some(record) = found {
             return Ok(record);
         }

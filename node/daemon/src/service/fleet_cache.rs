@@ -9,13 +9,14 @@ use crate::cluster::remote::Request;
 use crate::support::now;
 use hale_api::{
     Consistency, Fleet, FleetHost, HostHealth, IncidentFilter, IncidentMatches, IncidentQuery,
-    IncidentRow, IncidentSearch, Incidents, Problem, Status,
+    IncidentRow, IncidentSearch, Incidents, Reply, Status,
 };
+use hale_model::sync::lock;
 use hale_model::{Digest, HostName, IncidentId, IncidentState, NodeId, SourceState};
 use serde::de::DeserializeOwned;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -55,7 +56,7 @@ pub(crate) struct FleetCache(Mutex<Option<Polled>>);
 
 impl FleetCache {
     fn lock(&self) -> MutexGuard<'_, Option<Polled>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     fn with<T>(&self, use_it: impl FnOnce(&mut Polled) -> T) -> Option<T> {
@@ -224,7 +225,7 @@ impl NodeState {
     }
 
     /// Stores a host's report as soon as it arrives, so that a hung host delays no other.
-    async fn poll_host(self: Arc<Self>, node: NodeId, host: HostName) -> Result<(), Problem> {
+    async fn poll_host(self: Arc<Self>, node: NodeId, host: HostName) -> Reply<()> {
         let status: Status = match host == self.host {
             true => self.status(Consistency::Stale).await?,
             false => self.get(node, "/v1/status?consistency=stale").await?,
@@ -250,7 +251,7 @@ impl NodeState {
         node: NodeId,
         host: &HostName,
         status: &Status,
-    ) -> Result<Vec<IncidentRow>, Problem> {
+    ) -> Reply<Vec<IncidentRow>> {
         let list = async |state, limit| {
             let query = IncidentQuery {
                 state,
@@ -278,7 +279,7 @@ impl NodeState {
         Ok(rows)
     }
 
-    async fn get<T: DeserializeOwned>(&self, node: NodeId, path: &str) -> Result<T, Problem> {
+    async fn get<T: DeserializeOwned>(&self, node: NodeId, path: &str) -> Reply<T> {
         let cluster = self.cluster.as_ref();
         let cluster = cluster.ok_or_else(super::cluster::standalone_error)?;
         cluster.forward(node, &Request::get(path)).await?.read()

@@ -4,21 +4,21 @@
 use super::cluster::standalone_error;
 use super::{NodeState, timed_out};
 use crate::cluster::remote::{Request, Response};
-use hale_api::{ExecutionView, Gathered, HostView, Problem};
+use crate::support::text::percent_encode;
+use hale_api::{ExecutionView, Gathered, HostView, Pieces, Problem, Reply};
 use hale_consensus::Ledger;
 use hale_model::{HostName, NodeId, Reading};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::future::Future;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 /// Timeout for a request to one host.
 const HOST_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl NodeState {
     /// Returns the node of another host, or `None` for this host.
-    pub(crate) fn node_of(&self, host: &HostName) -> Result<Option<NodeId>, Problem> {
+    pub(crate) fn node_of(&self, host: &HostName) -> Reply<Option<NodeId>> {
         if *host == self.host {
             return Ok(None);
         }
@@ -33,7 +33,7 @@ impl NodeState {
         &self,
         node: NodeId,
         request: Request,
-    ) -> Result<T, Problem> {
+    ) -> Reply<T> {
         let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
         cluster
             .call_node(node, &request, HOST_TIMEOUT)
@@ -42,12 +42,9 @@ impl NodeState {
     }
 
     /// Tries each other member of the Raft group until one responds.
-    pub(crate) async fn try_group_members<T, F>(
-        &self,
-        send: impl Fn(NodeId) -> F,
-    ) -> Result<T, Problem>
+    pub(crate) async fn try_group_members<T, F>(&self, send: impl Fn(NodeId) -> F) -> Reply<T>
     where
-        F: Future<Output = Result<T, Problem>>,
+        F: Future<Output = Reply<T>>,
     {
         let group = self.consensus.group();
         let mut last = Problem::unavailable("no known node stores the audit log", "hale voters");
@@ -64,12 +61,10 @@ impl NodeState {
         Err(last)
     }
 
-    /// Forwards a request to the Raft group and streams the response.
-    pub(crate) async fn stream_from_group(
-        &self,
-        request: Request,
-    ) -> Result<mpsc::Receiver<Result<Vec<u8>, Problem>>, Problem> {
+    /// Gets a path from the Raft group and streams the response.
+    pub(crate) async fn stream_from_group(&self, path: String) -> Reply<Pieces> {
         let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+        let request = Request::get(path);
         let send = |node| cluster.forward_streaming(node, &request);
         let mut chunks = self.try_group_members(send).await?;
         if chunks.status == 200 {
@@ -93,7 +88,7 @@ impl NodeState {
         host: Option<&HostName>,
         request: Request,
         unknown: Problem,
-    ) -> Result<T, Problem> {
+    ) -> Reply<T> {
         let is_selected = |other: &HostName| host.is_none_or(|host| host == other);
         let (mut responses, silent) = self.query_hosts::<T>(request, is_selected).await;
         match responses.pop() {
@@ -110,7 +105,7 @@ impl NodeState {
         }
     }
 
-    pub(crate) async fn all_executions(&self) -> Result<Gathered<ExecutionView>, Problem> {
+    pub(crate) async fn all_executions(&self) -> Reply<Gathered<ExecutionView>> {
         #[derive(Deserialize)]
         struct Body {
             executions: Vec<ExecutionView>,
@@ -130,7 +125,7 @@ impl NodeState {
         node: NodeId,
         host: &HostName,
         query: &hale_api::BaselineQuery,
-    ) -> Result<Vec<Reading>, Problem> {
+    ) -> Reply<Vec<Reading>> {
         #[derive(Deserialize)]
         struct Body {
             baselines: Vec<Reading>,
@@ -145,7 +140,7 @@ impl NodeState {
     }
 
     /// Returns all member hosts. Data about other hosts comes from gossip.
-    pub(crate) async fn all_hosts(&self, own: HostView) -> Result<Vec<HostView>, Problem> {
+    pub(crate) async fn all_hosts(&self, own: HostView) -> Reply<Vec<HostView>> {
         let members = self.members(hale_api::Consistency::Stale).await?;
         let mut hosts: Vec<HostView> = members
             .into_iter()
@@ -164,18 +159,4 @@ impl NodeState {
         hosts.sort_by(|a, b| a.host.cmp(&b.host));
         Ok(hosts)
     }
-}
-
-/// Percent-encodes all but the unreserved characters (RFC 3986 section 2.1).
-pub(crate) fn percent_encode(text: &str) -> String {
-    let mut out = String::new();
-    for b in text.bytes() {
-        match b {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                out.push(b as char);
-            }
-            b => out.push_str(&format!("%{b:02X}")),
-        }
-    }
-    out
 }

@@ -1,11 +1,13 @@
 //! Freezes and resumes remediation across the cluster.
 
 use super::NodeState;
+use super::backend::NodeBackend;
 use crate::support::now;
-use hale_api::{Consistency, FreezeRequest, FreezeState, Problem};
+use async_trait::async_trait;
+use hale_api::backend::FreezeBackend;
+use hale_api::{Consistency, FreezeRequest, FreezeState, Reply};
 use hale_audit::log::Segments;
 use hale_consensus::Ledger;
-use hale_model::access::Caller;
 use hale_model::ledger::{Command, EntryKind};
 use hale_model::{Timestamp, redact};
 use serde_json::{Value, json};
@@ -16,13 +18,18 @@ const MAX_FREEZE_SCAN_PAGES: u32 = 16;
 /// The number of entries in one page of that search.
 const MAX_SCAN_ENTRIES: u64 = 2048;
 
-impl NodeState {
-    pub(crate) async fn freeze(
-        &self,
-        caller: &Caller,
-        frozen: bool,
-        mut request: FreezeRequest,
-    ) -> Result<FreezeState, Problem> {
+#[async_trait]
+impl FreezeBackend for NodeBackend {
+    async fn freeze_state(&self, consistency: Consistency) -> Reply<FreezeState> {
+        let state = self
+            .node
+            .ledger(consistency, NodeState::freeze_state)
+            .await?;
+        Ok(self.node.with_freeze_time(state).await)
+    }
+
+    async fn freeze(&self, frozen: bool, mut request: FreezeRequest) -> Reply<FreezeState> {
+        let caller = &self.claiming(&request.by)?;
         redact::in_place(&mut request.reason);
         let body = json!({
             "schema": "hale.freeze.v1",
@@ -31,24 +38,24 @@ impl NodeState {
             "reason": request.reason,
             "at": now(),
         });
-        let entry = self.signed_as(caller, EntryKind::Freeze, body)?;
+        let entry = self.node.signed_as(caller, EntryKind::Freeze, body)?;
         let (by, reason) = (caller.name(), request.reason);
-        self.propose_as(
-            caller,
-            Command::Freeze {
-                frozen,
-                by,
-                reason,
-                entry,
-            },
-        )
-        .await?;
-        let state = self
-            .ledger(Consistency::Linearizable, Self::freeze_state)
+        self.node
+            .propose_as(
+                caller,
+                Command::Freeze {
+                    frozen,
+                    by,
+                    reason,
+                    entry,
+                },
+            )
             .await?;
-        Ok(self.with_freeze_time(state).await)
+        self.freeze_state(Consistency::Linearizable).await
     }
+}
 
+impl NodeState {
     pub(crate) fn freeze_state(ledger: &Ledger) -> FreezeState {
         match ledger.frozen() {
             None => FreezeState::default(),

@@ -4,6 +4,7 @@ use super::NodeState;
 use super::backend::NodeBackend;
 use crate::cluster::acting;
 use crate::support::now;
+use async_trait::async_trait;
 use hale_api::identity::{
     BrowserLogin, DeviceLogin, DevicePoll, ExchangeRequest, Identities, NewUser, Policies,
 };
@@ -13,7 +14,6 @@ use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_model::access::{
     AccessChange, AccessEvent, Caller, LocalTokenScope, Role, Selector, User, UserToken,
 };
-use hale_model::port::Later;
 use hale_model::{Digest, HostName, ServiceName};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const MAX_LEDGER_AGE: Duration = Duration::from_millis(500);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl NodeState {
-    async fn find_user(&self, verifier: Digest, may_ask: bool) -> Result<Option<User>, Problem> {
+    async fn find_user(&self, verifier: Digest, may_ask: bool) -> Reply<Option<User>> {
         let lookup = |ledger: &Ledger| ledger.user(&verifier).cloned();
         let is_current = self
             .consensus
@@ -49,11 +49,7 @@ impl NodeState {
         }
     }
 
-    pub(super) async fn change_access(
-        &self,
-        caller: &Caller,
-        change: AccessChange,
-    ) -> Result<(), Problem> {
+    pub(super) async fn change_access(&self, caller: &Caller, change: AccessChange) -> Reply<()> {
         if self
             .ledger(Consistency::Linearizable, Ledger::rules)
             .await?
@@ -68,6 +64,7 @@ impl NodeState {
     }
 }
 
+#[async_trait]
 impl Identities for NodeBackend {
     fn acting(self: Arc<Self>, caller: Caller) -> Arc<dyn Backend> {
         Arc::new(Self {
@@ -81,20 +78,14 @@ impl Identities for NodeBackend {
     }
 
     fn local_caller(&self) -> Caller {
-        let NodeState {
-            consensus,
-            key,
-            host,
-            ..
-        } = &*self.node;
-        let member = consensus.read_stale(|l| l.local_caller(&key.node_id()));
+        let n = &self.node;
+        let member = n.consensus.read_stale(|l| l.local_caller(&n.key.node_id()));
         // A node that was removed can write nothing, and knows only its own past.
-        member.unwrap_or_else(|| Caller::local(host, LocalTokenScope::Cluster))
+        member.unwrap_or_else(|| Caller::local(&n.host, LocalTokenScope::Cluster))
     }
 
-    fn find_user(&self, token: &UserToken, may_ask: bool) -> Reply<Option<User>> {
-        let (n, verifier) = (Arc::clone(&self.node), token.verifier());
-        Box::pin(async move { n.find_user(verifier, may_ask).await })
+    async fn find_user(&self, token: &UserToken, may_ask: bool) -> Reply<Option<User>> {
+        self.node.find_user(token.verifier(), may_ask).await
     }
 
     fn covers(
@@ -110,71 +101,56 @@ impl Identities for NodeBackend {
                 .read_stale(|l| l.covers(scope, host, service))
     }
 
-    fn log_access(&self, event: AccessEvent) -> Later<()> {
-        let (n, caller) = (Arc::clone(&self.node), self.caller.clone());
-        Box::pin(async move {
-            if let Some(caller) = caller {
-                n.log_access(caller, event).await;
-            }
-        })
+    async fn log_access(&self, event: AccessEvent) {
+        if let Some(caller) = self.caller.clone() {
+            Arc::clone(&self.node).log_access(caller, event).await;
+        }
     }
 
-    fn users(&self, consistency: Consistency) -> Reply<Vec<User>> {
-        let n = Arc::clone(&self.node);
-        Box::pin(async move {
-            let mut users: Vec<User> = n
-                .ledger(consistency, |l| l.users().cloned().collect())
-                .await?;
-            users.retain(|user| user.subject.is_none() || !user.is_expired(now()));
-            users.sort_by(|a, b| (&a.name, a.issued_at).cmp(&(&b.name, b.issued_at)));
-            Ok(users)
-        })
+    async fn users(&self, consistency: Consistency) -> Reply<Vec<User>> {
+        let mut users: Vec<User> = self
+            .node
+            .ledger(consistency, |l| l.users().cloned().collect())
+            .await?;
+        users.retain(|user| user.subject.is_none() || !user.is_expired(now()));
+        users.sort_by(|a, b| (&a.name, a.issued_at).cmp(&(&b.name, b.issued_at)));
+        Ok(users)
     }
 
-    fn policies(&self, consistency: Consistency) -> Reply<Policies> {
-        let n = Arc::clone(&self.node);
+    async fn policies(&self, consistency: Consistency) -> Reply<Policies> {
         let view = |l: &Ledger| Policies {
             policies: l.policies().cloned().collect(),
             local_token_scope: l.local_token_scope(),
         };
-        Box::pin(async move { n.ledger(consistency, view).await })
+        self.node.ledger(consistency, view).await
     }
 
-    fn change_access(&self, change: AccessChange, by: String) -> Reply<()> {
-        self.on_behalf(
-            |n, caller| async move { n.change_access(&caller.claiming(&by), change).await },
-        )
+    async fn change_access(&self, change: AccessChange, by: String) -> Reply<()> {
+        self.node.change_access(&self.claiming(&by)?, change).await
     }
 
     fn has_oidc(&self) -> bool {
         self.node.config.current().oidc.is_some()
     }
 
-    fn login_url(&self, attempt: BrowserLogin) -> Reply<String> {
-        let n = Arc::clone(&self.node);
-        Box::pin(async move { n.provider().await?.login_url(&attempt) })
+    async fn login_url(&self, attempt: BrowserLogin) -> Reply<String> {
+        self.node.provider().await?.login_url(&attempt)
     }
 
-    fn finish_login(&self, attempt: BrowserLogin, code: String) -> Reply<NewUser> {
-        let n = Arc::clone(&self.node);
-        Box::pin(async move {
-            let tokens = n.provider().await?.redeem(&attempt, &code).await?;
-            n.start_session(tokens, true).await
-        })
+    async fn finish_login(&self, attempt: BrowserLogin, code: String) -> Reply<NewUser> {
+        let tokens = self.node.provider().await?.redeem(&attempt, &code).await?;
+        self.node.start_session(tokens, true).await
     }
 
-    fn start_device_login(&self) -> Reply<DeviceLogin> {
-        let n = Arc::clone(&self.node);
-        Box::pin(async move { n.provider().await?.start_device_login().await })
+    async fn start_device_login(&self) -> Reply<DeviceLogin> {
+        self.node.provider().await?.start_device_login().await
     }
 
-    fn poll_device_login(&self, device_code: String) -> Reply<DevicePoll> {
-        let n = Arc::clone(&self.node);
-        Box::pin(async move { n.poll_device_login(&device_code).await })
+    async fn poll_device_login(&self, device_code: String) -> Reply<DevicePoll> {
+        self.node.poll_device_login(&device_code).await
     }
 
-    fn exchange_token(&self, request: ExchangeRequest) -> Reply<NewUser> {
-        let (n, may_forward) = (Arc::clone(&self.node), self.may_forward);
-        Box::pin(async move { n.start_session(request, may_forward).await })
+    async fn exchange_token(&self, request: ExchangeRequest) -> Reply<NewUser> {
+        self.node.start_session(request, self.may_forward).await
     }
 }

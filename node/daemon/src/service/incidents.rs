@@ -1,18 +1,96 @@
 //! This host's incidents, their executions and their approvals.
 
+use super::backend::NodeBackend;
 use super::{NodeState, timed_out, views};
+use crate::cluster::acting;
 use crate::pipeline::CALL_TIMEOUT;
 use crate::pipeline::cache::CachedOutcome;
+use async_trait::async_trait;
+use hale_api::backend::IncidentBackend;
 use hale_api::{
-    Consistency, ExecutionView, IncidentQuery, IncidentRow, IncidentView, Problem, Why,
+    AnswerRequest, ApprovalView, Code, Consistency, ExecutionView, Gathered, IncidentMatches,
+    IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Reply, Why,
 };
-use hale_model::{Decision, Incident, IncidentId, Outcome, OutcomeStatus};
+use hale_consensus::Ledger;
+use hale_model::ledger::ApprovalState;
+use hale_model::{ApprovalId, Decision, Incident, IncidentId, Outcome, OutcomeStatus};
+
+#[async_trait]
+impl IncidentBackend for NodeBackend {
+    async fn incidents(&self, query: IncidentQuery) -> Reply<Incidents> {
+        let fans_out = self.may_forward && query.consistency == Consistency::Linearizable;
+        match fans_out {
+            true => self.node.all_incidents(query).await,
+            false => Ok(Incidents {
+                incidents: self.node.incidents(query).await?,
+                ..Incidents::default()
+            }),
+        }
+    }
+
+    async fn search_incidents(&self, search: IncidentSearch) -> Reply<IncidentMatches> {
+        self.check_direct()?;
+        Ok(self.node.cached_incidents(&search).await)
+    }
+
+    async fn incident(&self, id: IncidentId, consistency: Consistency) -> Reply<IncidentView> {
+        match self.node.incident(id.clone(), consistency).await {
+            Err(e) if e.code == Code::NotFound && self.may_forward => {
+                self.node.remote_incident(id, consistency, e).await
+            }
+            result => result,
+        }
+    }
+
+    async fn why(&self, id: IncidentId, _consistency: Consistency) -> Reply<Why> {
+        match self.node.why(id.clone()).await {
+            Err(e) if e.code == Code::NotFound && self.may_forward => {
+                self.node.remote_why(id, e).await
+            }
+            result => result,
+        }
+    }
+
+    async fn approvals(&self, consistency: Consistency) -> Reply<Vec<ApprovalView>> {
+        let waiting = |l: &Ledger| {
+            l.approvals()
+                .filter(|a| a.state == ApprovalState::Waiting)
+                .map(|a| acting::approval_view(l, a))
+                .collect()
+        };
+        self.node.ledger(consistency, waiting).await
+    }
+
+    async fn answer(
+        &self,
+        id: ApprovalId,
+        approve: bool,
+        request: AnswerRequest,
+    ) -> Reply<ApprovalView> {
+        let (caller, plan) = (self.claiming(&request.by)?, request.plan_digest);
+        acting::answer(
+            &self.node.consensus,
+            &self.node.key,
+            &caller,
+            id,
+            approve,
+            plan,
+            &request.reason,
+        )
+        .await
+    }
+
+    async fn executions(&self, consistency: Consistency) -> Reply<Gathered<ExecutionView>> {
+        let fans_out = self.may_forward && consistency == Consistency::Linearizable;
+        match fans_out {
+            true => self.node.all_executions().await,
+            false => Ok(self.node.executions().await?.into()),
+        }
+    }
+}
 
 impl NodeState {
-    pub(crate) async fn incidents(
-        &self,
-        query: IncidentQuery,
-    ) -> Result<Vec<IncidentRow>, Problem> {
+    pub(crate) async fn incidents(&self, query: IncidentQuery) -> Reply<Vec<IncidentRow>> {
         let mut rows = Vec::new();
         for incident in self.local_incidents().await? {
             if query.wants(&incident) && rows.len() < query.limit {
@@ -31,14 +109,14 @@ impl NodeState {
         &self,
         id: IncidentId,
         consistency: Consistency,
-    ) -> Result<IncidentView, Problem> {
+    ) -> Reply<IncidentView> {
         let (incident, decisions) = self.incident_with_decisions(&id).await?;
         let approval = self
             .ledger(consistency, |l| {
                 l.approvals()
                     .filter(|a| a.incident == id)
                     .last()
-                    .map(|a| crate::cluster::acting::approval_view(l, a))
+                    .map(|a| acting::approval_view(l, a))
             })
             .await?;
         let execution = self
@@ -58,7 +136,7 @@ impl NodeState {
         })
     }
 
-    pub(crate) async fn why(&self, id: IncidentId) -> Result<Why, Problem> {
+    pub(crate) async fn why(&self, id: IncidentId) -> Reply<Why> {
         let (incident, decisions) = self.incident_with_decisions(&id).await?;
         let cached: Option<CachedOutcome> = self.cache.outcome(&id);
         Ok(Why {
@@ -70,13 +148,13 @@ impl NodeState {
         })
     }
 
-    pub(crate) async fn executions(&self) -> Result<Vec<ExecutionView>, Problem> {
+    pub(crate) async fn executions(&self) -> Reply<Vec<ExecutionView>> {
         views::executions(self)
             .await
             .ok_or_else(|| timed_out("executor"))
     }
 
-    pub(crate) async fn local_incidents(&self) -> Result<Vec<Incident>, Problem> {
+    pub(crate) async fn local_incidents(&self) -> Reply<Vec<Incident>> {
         let list = self
             .slots
             .decision
@@ -91,7 +169,7 @@ impl NodeState {
     pub(crate) async fn incident_with_decisions(
         &self,
         id: &IncidentId,
-    ) -> Result<(Incident, Vec<Decision>), Problem> {
+    ) -> Reply<(Incident, Vec<Decision>)> {
         if let Some((incident, _)) = self.fleet_watch.incident(id) {
             return Ok((incident, vec![]));
         }

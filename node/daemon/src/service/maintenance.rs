@@ -1,8 +1,11 @@
 //! Lists, starts and ends maintenance windows.
 
 use super::NodeState;
+use super::backend::NodeBackend;
 use crate::support::now;
-use hale_api::{Consistency, Problem, StartWindowRequest, StartedWindow};
+use async_trait::async_trait;
+use hale_api::backend::MaintenanceBackend;
+use hale_api::{ByRequest, Consistency, Problem, Reply, StartWindowRequest, StartedWindow};
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
 use hale_model::access::Caller;
@@ -11,25 +14,17 @@ use hale_model::redact;
 use serde_json::json;
 use std::time::Duration;
 
-impl NodeState {
-    /// Returns the active windows of the cluster, oldest first.
-    pub(crate) async fn windows(&self, consistency: Consistency) -> Result<Vec<Window>, Problem> {
-        self.ledger(consistency, active_windows).await
+#[async_trait]
+impl MaintenanceBackend for NodeBackend {
+    async fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>> {
+        self.node.ledger(consistency, active_windows).await
     }
 
-    /// Returns the active windows that apply to this host or to a service on it.
-    pub(super) fn own_windows(&self, ledger: &Ledger) -> Vec<Window> {
-        let mut windows = active_windows(ledger);
-        windows.retain(|window| window.concerns(&self.host));
-        windows
-    }
-
-    pub(crate) async fn start_window(
-        &self,
-        caller: &Caller,
-        request: StartWindowRequest,
-    ) -> Result<StartedWindow, Problem> {
-        let checked = self.ledger(Consistency::Linearizable, |l| check(l, &request));
+    async fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
+        let caller = &self.claiming(&request.by)?;
+        let checked = self
+            .node
+            .ledger(Consistency::Linearizable, |l| check(l, &request));
         let warnings = checked.await??;
         let random = getrandom::u32()
             .map_err(|e| Problem::internal(format!("cannot generate a window ID: {e}")))?;
@@ -45,11 +40,12 @@ impl NodeState {
             until: started_at.plus(Duration::from_secs(request.duration_seconds)),
             ended: None,
         };
-        self.write_window(caller, &window).await?;
+        self.node.write_window(caller, &window).await?;
         Ok(StartedWindow { window, warnings })
     }
 
-    pub(crate) async fn end_window(&self, caller: &Caller, id: String) -> Result<Window, Problem> {
+    async fn end_window(&self, id: String, request: ByRequest) -> Reply<Window> {
+        let caller = &self.claiming(&request.by)?;
         let active = self.windows(Consistency::Linearizable).await?;
         let mut window = active.into_iter().find(|w| w.id == id).ok_or_else(|| {
             Problem::not_found("active maintenance window", &id, "hale maintenance ls")
@@ -58,11 +54,20 @@ impl NodeState {
             by: caller.name(),
             at: now(),
         });
-        self.write_window(caller, &window).await?;
+        self.node.write_window(caller, &window).await?;
         Ok(window)
     }
+}
 
-    async fn write_window(&self, caller: &Caller, window: &Window) -> Result<Answer, Problem> {
+impl NodeState {
+    /// Returns the active windows that apply to this host or to a service on it.
+    pub(super) fn own_windows(&self, ledger: &Ledger) -> Vec<Window> {
+        let mut windows = active_windows(ledger);
+        windows.retain(|window| window.concerns(&self.host));
+        windows
+    }
+
+    async fn write_window(&self, caller: &Caller, window: &Window) -> Reply<Answer> {
         let entry = self.signed_as(caller, EntryKind::Maintenance, json!(window))?;
         self.propose_as(caller, Command::Maintenance { entry })
             .await
@@ -76,7 +81,7 @@ fn active_windows(ledger: &Ledger) -> Vec<Window> {
 }
 
 /// Checks a new window against the cluster's state and returns the warnings.
-fn check(ledger: &Ledger, request: &StartWindowRequest) -> Result<Vec<String>, Problem> {
+fn check(ledger: &Ledger, request: &StartWindowRequest) -> Reply<Vec<String>> {
     if ledger.rules() < RULES_WITH_SAFETY {
         return Err(Problem::refused(
             "cannot start a maintenance window: every member of the Raft group, and every other \

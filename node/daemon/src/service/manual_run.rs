@@ -1,8 +1,8 @@
 //! Manual runs and dry runs of a playbook.
 
-use super::NodeState;
 use super::run_permission::{self, Restrictions};
-use hale_api::{PlannedStep, Problem, RunRequest, RunView};
+use super::{NodeState, timed_out};
+use hale_api::{PlannedStep, Problem, Reply, RunRequest, RunView};
 use hale_executor::actor::{Draft, DryRun, Manual, ManualAnswer, Message, Start};
 use hale_executor::journal::Phase;
 use hale_model::access::{AccessEvent, Caller};
@@ -26,7 +26,7 @@ pub(crate) async fn run(
     caller: &Caller,
     name: PlaybookName,
     request: RunRequest,
-) -> Result<RunView, Problem> {
+) -> Reply<RunView> {
     let library = n.library.snapshot();
     let unknown = || Problem::not_found("playbook", &name, "hale playbook ls");
     let playbook = library.get(&name).and_then(|loaded| loaded.playbook.get());
@@ -60,7 +60,7 @@ async fn dry_run(
     caller: &Caller,
     draft: &Draft,
     request: &RunRequest,
-) -> Result<RunView, Problem> {
+) -> Reply<RunView> {
     let is_logged = !request.params.is_empty() && log_dry_run(n, caller, draft, request).await?;
     let Some(code) = draft.reach.code.first() else {
         return describe(n, draft, Start::DryRun).await;
@@ -86,7 +86,7 @@ async fn log_dry_run(
     caller: &Caller,
     draft: &Draft,
     request: &RunRequest,
-) -> Result<bool, Problem> {
+) -> Reply<bool> {
     // During a rolling upgrade, older nodes could not read the entry.
     if n.consensus
         .read_stale(|l| l.rules() < hale_consensus::ledger::RULES_WITH_DRY_RUNS)
@@ -113,7 +113,7 @@ async fn log_dry_run(
     Ok(Arc::clone(n).log_access(caller.clone(), event).await)
 }
 
-async fn describe(n: &NodeState, draft: &Draft, start: Start) -> Result<RunView, Problem> {
+async fn describe(n: &NodeState, draft: &Draft, start: Start) -> Reply<RunView> {
     let message = |reply| Message::RunManual(Box::new(draft.clone()), start, reply);
     match call_executor(n, message).await? {
         ManualAnswer::DryRun(described) => Ok(view(*described, &draft.plan().playbook)),
@@ -122,7 +122,7 @@ async fn describe(n: &NodeState, draft: &Draft, start: Start) -> Result<RunView,
 }
 
 /// Starts a run, or requests its approval where a policy applies.
-async fn start(n: &NodeState, draft: Box<Draft>) -> Result<RunView, Problem> {
+async fn start(n: &NodeState, draft: Box<Draft>) -> Reply<RunView> {
     let restrictions = Restrictions::read(n, &draft).await?;
     if let Some((by, reason)) = restrictions.freeze {
         let why = format!("cannot run the playbook: remediation was frozen by {by}: {reason}");
@@ -181,7 +181,7 @@ async fn start(n: &NodeState, draft: Box<Draft>) -> Result<RunView, Problem> {
 }
 
 /// Waits until the ledger has a request that the executor submits.
-async fn wait_for_request(n: &NodeState, id: &ApprovalId) -> Result<(), Problem> {
+async fn wait_for_request(n: &NodeState, id: &ApprovalId) -> Reply<()> {
     let mut events = n.consensus.subscribe();
     let arrived = async {
         while n.consensus.read_stale(|l| l.approval(id).is_none()) {
@@ -203,17 +203,14 @@ async fn wait_for_request(n: &NodeState, id: &ApprovalId) -> Result<(), Problem>
 async fn call_executor<T: Send + 'static>(
     n: &NodeState,
     message: impl FnOnce(RpcReplyPort<Result<T, String>>) -> Message,
-) -> Result<T, Problem> {
+) -> Reply<T> {
     match n.slots.executor.call(DRY_RUN_TIMEOUT, message).await {
         Some(Ok(response)) => Ok(response),
         Some(Err(why)) => Err(Problem::refused(
             why,
             "`hale playbook show NAME` lists its parameters and the programs that it needs",
         )),
-        None => Err(Problem::unavailable(
-            "the executor did not respond in time",
-            "retry, or check `hale status`",
-        )),
+        None => Err(timed_out("executor")),
     }
 }
 

@@ -223,15 +223,11 @@ async fn decisions(n: &NodeState, out: &mut Vec<Family>) {
                     ("service", service),
                     ("outcome", outcome),
                 ];
-                runs.points.extend(
-                    Family::new(Kind::Counter, "", "")
-                        .point(labels, count as f64)
-                        .points,
-                );
+                runs = runs.point(labels, count as f64);
             }
         }
+        out.push(runs);
     });
-    out.push(runs);
 }
 
 fn ledger(n: &NodeState, out: &mut Vec<Family>) {

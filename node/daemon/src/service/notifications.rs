@@ -3,6 +3,7 @@
 use super::NodeState;
 use super::backend::NodeBackend;
 use crate::support::now;
+use async_trait::async_trait;
 use hale_api::metrics::{Family, Kind};
 use hale_api::{
     AckRequest, AlertView, AlertmanagerMessage, AlertsAccepted, ByRequest, Consistency,
@@ -14,9 +15,9 @@ use hale_model::ledger::{Command, EntryKind};
 use hale_model::notify::{NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence};
 use hale_model::redact;
 use serde_json::json;
-use std::sync::Arc;
 use std::time::Duration;
 
+#[async_trait]
 impl Notifications for NodeBackend {
     fn notifiers(&self) -> Vec<NotifierView> {
         let receivers = self.node.notifier.status().receivers.into_iter();
@@ -30,45 +31,10 @@ impl Notifications for NodeBackend {
         receivers.map(view).collect()
     }
 
-    fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>> {
-        self.on_behalf(|n, caller| async move { n.test_notifiers(caller, request).await })
-    }
-
-    fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>> {
-        let node = Arc::clone(&self.node);
-        Box::pin(async move { node.alerts(consistency).await })
-    }
-
-    fn acknowledge(&self, id: String, request: AckRequest) -> Reply<AlertView> {
-        self.on_behalf(|n, caller| async move { n.acknowledge(caller, id, request).await })
-    }
-
-    fn receive_alerts(&self, message: AlertmanagerMessage) -> Reply<AlertsAccepted> {
-        self.on_behalf(|n, caller| async move { n.receive_alerts(caller, message).await })
-    }
-
-    fn silences(&self, consistency: Consistency) -> Reply<Vec<Silence>> {
-        let node = Arc::clone(&self.node);
-        Box::pin(async move { node.silences(consistency).await })
-    }
-
-    fn add_silence(&self, request: SilenceRequest) -> Reply<Silence> {
-        self.on_behalf(|n, caller| async move { n.add_silence(caller, request).await })
-    }
-
-    fn end_silence(&self, id: String, request: ByRequest) -> Reply<Silence> {
-        self.on_behalf(|n, caller| async move { n.end_silence(caller, id, request).await })
-    }
-}
-
-impl NodeState {
-    async fn test_notifiers(
-        &self,
-        caller: Caller,
-        request: NotifyTestRequest,
-    ) -> Result<Vec<NotifierTest>, Problem> {
+    async fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>> {
+        let caller = self.caller()?;
         let only = request.notifier.as_deref();
-        let results = self.notifier.test(only, &caller.name()).await;
+        let results = self.node.notifier.test(only, &caller.name()).await;
         let view = |(name, error): (String, Option<String>)| NotifierTest {
             name,
             ok: error.is_none(),
@@ -84,22 +50,18 @@ impl NodeState {
         }
     }
 
-    async fn alerts(&self, consistency: Consistency) -> Result<Vec<AlertView>, Problem> {
+    async fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>> {
         let open = |ledger: &Ledger| {
             let open = ledger.outbox().alerts().filter(|alert| alert.is_open());
             open.map(AlertView::from).collect::<Vec<_>>()
         };
-        let mut alerts = self.ledger(consistency, open).await?;
+        let mut alerts = self.node.ledger(consistency, open).await?;
         alerts.sort_by_key(|alert| alert.opened_at);
         Ok(alerts)
     }
 
-    async fn acknowledge(
-        &self,
-        caller: Caller,
-        id: String,
-        request: AckRequest,
-    ) -> Result<AlertView, Problem> {
+    async fn acknowledge(&self, id: String, request: AckRequest) -> Reply<AlertView> {
+        let caller = self.claiming(&request.by)?;
         let is_meant = |a: &AlertView| a.id == id || a.incidents.iter().any(|i| i.as_str() == id);
         let missing = || Problem::not_found("open alert", &id, "hale ack");
         let open = self.alerts(Consistency::Linearizable).await?;
@@ -108,31 +70,35 @@ impl NodeState {
             true => NotificationAction::Resolve,
             false => NotificationAction::Acknowledge,
         };
-        let caller = caller.claiming(&request.by);
         let entry = NotificationEntry {
             reason: redact::text(&request.reason).into_owned(),
             ..entry(&caller, action, &alert.id, alert.title)
         };
-        self.write_notification(&caller, &entry).await?;
+        self.node.write_notification(&caller, &entry).await?;
         let changed = |ledger: &Ledger| ledger.outbox().alert(&alert.id).map(AlertView::from);
-        let changed = self.ledger(Consistency::Linearizable, changed).await?;
+        let changed = self.node.ledger(Consistency::Linearizable, changed).await?;
         changed.ok_or_else(missing)
     }
 
-    async fn silences(&self, consistency: Consistency) -> Result<Vec<Silence>, Problem> {
-        let mut silences = self.ledger(consistency, |l| l.silences(now())).await?;
+    async fn receive_alerts(&self, message: AlertmanagerMessage) -> Reply<AlertsAccepted> {
+        self.node.receive_alerts(self.caller()?, message).await
+    }
+
+    async fn silences(&self, consistency: Consistency) -> Reply<Vec<Silence>> {
+        let mut silences = self.node.ledger(consistency, |l| l.silences(now())).await?;
         silences.sort_by_key(|silence| silence.started_at);
         Ok(silences)
     }
 
-    async fn add_silence(
-        &self,
-        caller: Caller,
-        request: SilenceRequest,
-    ) -> Result<Silence, Problem> {
+    async fn add_silence(&self, request: SilenceRequest) -> Reply<Silence> {
+        let caller = self.claiming(&request.by)?;
         if let Some(host) = &request.host {
             let is_member = |ledger: &Ledger| ledger.roster().any(|(_, h)| h == host);
-            if !self.ledger(Consistency::Linearizable, is_member).await? {
+            if !self
+                .node
+                .ledger(Consistency::Linearizable, is_member)
+                .await?
+            {
                 return Err(Problem::invalid(
                     format!("cannot create a silence: host {host} is not in this cluster"),
                     "`hale members` lists the hosts",
@@ -141,7 +107,7 @@ impl NodeState {
         }
         let random = getrandom::u32()
             .map_err(|e| Problem::internal(format!("cannot generate a silence ID: {e}")))?;
-        let (caller, started_at) = (caller.claiming(&request.by), now());
+        let started_at = now();
         let silence = Silence {
             id: format!("sil_{random:08x}"),
             host: request.host,
@@ -158,34 +124,27 @@ impl NodeState {
             silence: Some(silence.clone()),
             ..entry(&caller, action, &silence.id, silence.scope())
         };
-        self.write_notification(&caller, &entry).await?;
+        self.node.write_notification(&caller, &entry).await?;
         Ok(silence)
     }
 
-    async fn end_silence(
-        &self,
-        caller: Caller,
-        id: String,
-        request: ByRequest,
-    ) -> Result<Silence, Problem> {
+    async fn end_silence(&self, id: String, request: ByRequest) -> Reply<Silence> {
+        let caller = self.claiming(&request.by)?;
         let active = self.silences(Consistency::Linearizable).await?;
         let silence = active.into_iter().find(|silence| silence.id == id);
         let silence =
             silence.ok_or_else(|| Problem::not_found("active silence", &id, "hale silence ls"))?;
-        let caller = caller.claiming(&request.by);
         let entry = NotificationEntry {
             silence: Some(silence.clone()),
             ..entry(&caller, NotificationAction::Unsilence, &id, silence.scope())
         };
-        self.write_notification(&caller, &entry).await?;
+        self.node.write_notification(&caller, &entry).await?;
         Ok(silence)
     }
+}
 
-    async fn write_notification(
-        &self,
-        caller: &Caller,
-        body: &NotificationEntry,
-    ) -> Result<(), Problem> {
+impl NodeState {
+    async fn write_notification(&self, caller: &Caller, body: &NotificationEntry) -> Reply<()> {
         let entry = self.signed_as(caller, EntryKind::Notification, json!(body))?;
         let command = Command::Notification { entry };
         self.propose_as(caller, command).await.map(drop)

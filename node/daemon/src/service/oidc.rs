@@ -10,20 +10,16 @@ use super::NodeState;
 use crate::cluster::remote::Request;
 use crate::support::now;
 use hale_api::identity::{DevicePoll, ExchangeRequest, NewUser};
-use hale_api::{Code, Consistency, Problem};
+use hale_api::{Consistency, Problem, Reply};
 use hale_model::access::{AccessChange, Caller, User, UserToken};
 use provider::{Poll, Provider};
 
 fn login_failed(why: impl std::fmt::Display) -> Problem {
-    Problem::new(
-        Code::Unauthorized,
-        format!("the login failed: {why}"),
-        "log in again",
-    )
+    Problem::unauthorized(format!("the login failed: {why}"), "log in again")
 }
 
 impl NodeState {
-    pub(super) async fn provider(&self) -> Result<Provider<'_>, Problem> {
+    pub(super) async fn provider(&self) -> Reply<Provider<'_>> {
         let config = self.config.current().oidc.clone().ok_or_else(|| {
             Problem::refused(
                 format!("OIDC is not configured on {}", self.host),
@@ -33,7 +29,7 @@ impl NodeState {
         Provider::discover(config, &self.oidc).await
     }
 
-    pub(super) async fn poll_device_login(&self, device_code: &str) -> Result<DevicePoll, Problem> {
+    pub(super) async fn poll_device_login(&self, device_code: &str) -> Reply<DevicePoll> {
         let poll = self.provider().await?.poll(device_code).await?;
         let slow_down = matches!(poll, Poll::SlowDown);
         let session = match poll {
@@ -47,7 +43,7 @@ impl NodeState {
         &self,
         tokens: ExchangeRequest,
         may_forward: bool,
-    ) -> Result<NewUser, Problem> {
+    ) -> Reply<NewUser> {
         // The read waits for a leader during an election.
         self.ledger(Consistency::Linearizable, |_| ()).await?;
         match self

@@ -1,11 +1,10 @@
 //! Seeds the baselines of new series from peers with the same role. The baseline actor checks them
 //! against this host's own samples before it uses them.
 
-use super::{NodeState, timed_out};
+use super::NodeState;
 use crate::cluster::remote::Request;
-use crate::pipeline::CALL_TIMEOUT;
 use hale_api::{
-    Consistency, MAX_STATES, MemberState, MemberView, Problem, StateView, States, StatesRequest,
+    Consistency, MAX_STATES, MemberState, MemberView, Reply, StateView, States, StatesRequest,
 };
 use hale_baseline::actor::Message;
 use hale_baseline::host::{Known, MAX_PEERS};
@@ -30,16 +29,12 @@ pub(crate) async fn learn(node: Weak<NodeState>) {
     }
 }
 
-async fn fetch_from_peers(node: &Arc<NodeState>) -> Result<(), Problem> {
+async fn fetch_from_peers(node: &Arc<NodeState>) -> Reply<()> {
     let peers = peers(node).await?;
     if peers.is_empty() {
         return Ok(());
     }
-    let new = node
-        .slots
-        .baseline
-        .call(CALL_TIMEOUT, Message::Newcomers)
-        .await;
+    let new = node.call_baseline(Message::Newcomers).await;
     let new = new.unwrap_or_default();
     let mut known: BTreeMap<SeriesKey, Vec<(HostName, Vec<u8>)>> = BTreeMap::new();
     let mut responded = new.is_empty();
@@ -74,12 +69,7 @@ async fn fetch_from_peers(node: &Arc<NodeState>) -> Result<(), Problem> {
     }
     let known: Vec<Known> = known.into_iter().collect();
     let message = |reply| Message::Known(known, reply);
-    let candidates = node
-        .slots
-        .baseline
-        .call(CALL_TIMEOUT, message)
-        .await
-        .unwrap_or_default();
+    let candidates = node.call_baseline(message).await.unwrap_or_default();
     let names: Vec<&str> = peers.iter().map(|(h, _)| h.as_str()).collect();
     tracing::info!(
         series = candidates,
@@ -91,7 +81,7 @@ async fn fetch_from_peers(node: &Arc<NodeState>) -> Result<(), Problem> {
 
 /// Returns live peers with this host's role. Starts after this host in name order and wraps around,
 /// to spread the load.
-async fn peers(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
+async fn peers(node: &NodeState) -> Reply<Vec<(HostName, NodeId)>> {
     if node.cluster.is_none() {
         return Ok(vec![]);
     }
@@ -114,12 +104,11 @@ async fn peers(node: &NodeState) -> Result<Vec<(HostName, NodeId)>, Problem> {
 }
 
 /// Returns this host's baselines for a peer.
-pub(crate) async fn states(node: &NodeState, request: StatesRequest) -> Result<States, Problem> {
+pub(crate) async fn states(node: &NodeState, request: StatesRequest) -> Reply<States> {
     let series = request.series.iter().filter_map(|s| SeriesKey::parse(s));
     let series: Vec<SeriesKey> = series.take(MAX_STATES).collect();
     let message = |reply| Message::States(series, reply);
-    let known = node.slots.baseline.call(CALL_TIMEOUT, message).await;
-    let known = known.ok_or_else(|| timed_out("baseline actor"))?;
+    let known = node.call_baseline(message).await?;
     let view = |(series, bytes): (SeriesKey, Vec<u8>)| StateView {
         series: series.to_string(),
         state: to_hex(&bytes),

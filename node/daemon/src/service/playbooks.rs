@@ -1,45 +1,47 @@
 //! The API's view of playbooks, with their proof, autonomy levels and history.
 
-use super::NodeState;
+use super::backend::NodeBackend;
+use super::{NodeState, manual_run};
+use crate::cluster::remote::Request;
 use crate::library::LoadedPlaybook;
 use crate::pipeline::autonomy::levels::Levels;
-use hale_api::{Consistency, PlaybookRow, PlaybookView, Problem, RequirementView, ServiceLevel};
+use async_trait::async_trait;
+use hale_api::backend::PlaybookBackend;
+use hale_api::{
+    Consistency, FindingView, PlaybookRow, PlaybookView, Problem, Reply, RequirementView,
+    RunRequest, RunView, ServiceLevel,
+};
 use hale_executor::actions::requirements::Checker;
 use hale_model::ledger::History;
 use hale_model::{NodeMode, PlaybookName, Route};
 use hale_playbooks::effects::Effect;
 use hale_playbooks::{Env, Playbook, Step};
 
-impl NodeState {
-    pub(crate) async fn playbooks(
-        &self,
-        consistency: Consistency,
-    ) -> Result<Vec<PlaybookRow>, Problem> {
+#[async_trait]
+impl PlaybookBackend for NodeBackend {
+    async fn playbooks(&self, consistency: Consistency) -> Reply<Vec<PlaybookRow>> {
         // Parsing takes about a second, for which neither the ledger nor the runtime may wait.
-        let all = self.library.snapshot().playbooks();
+        let all = self.node.library.snapshot().playbooks();
         let parse = move || all.iter().for_each(|playbook| drop(playbook.get()));
         let _ = tokio::task::spawn_blocking(parse).await;
-        self.levels(consistency, |levels| {
-            levels
-                .library
-                .all()
-                .filter_map(|loaded| Some(row(levels, loaded, &*loaded.playbook.get()?)))
-                .collect()
-        })
-        .await
+        self.node
+            .levels(consistency, |levels| {
+                levels
+                    .library
+                    .all()
+                    .filter_map(|loaded| Some(row(levels, loaded, &*loaded.playbook.get()?)))
+                    .collect()
+            })
+            .await
     }
 
-    pub(crate) async fn playbook(
-        &self,
-        name: &PlaybookName,
-        consistency: Consistency,
-    ) -> Result<PlaybookView, Problem> {
-        let found = self.levels(consistency, |levels| {
-            let loaded = levels.library.get(name)?;
+    async fn playbook(&self, name: PlaybookName, consistency: Consistency) -> Reply<PlaybookView> {
+        let found = self.node.levels(consistency, |levels| {
+            let loaded = levels.library.get(&name)?;
             let playbook = loaded.playbook.get()?;
             Some((row(levels, loaded, &playbook), playbook, loaded.text()))
         });
-        let unknown = || Problem::not_found("playbook", name, "hale playbook ls");
+        let unknown = || Problem::not_found("playbook", &name, "hale playbook ls");
         let (row, playbook, text) = found.await?.ok_or_else(unknown)?;
         Ok(PlaybookView {
             row,
@@ -51,11 +53,28 @@ impl NodeState {
         })
     }
 
+    async fn run(&self, name: PlaybookName, request: RunRequest) -> Reply<RunView> {
+        if let Some(host) = &request.host
+            && let Some(node) = self.remote(host)?
+        {
+            let path = format!("/v1/playbooks/{name}/run");
+            let request = Request::post(path, &request)?.on_behalf_of(self.caller()?);
+            return self.node.call_node(node, request).await;
+        }
+        manual_run::run(&self.node, &self.claiming(&request.by)?, name, request).await
+    }
+
+    async fn lint(&self, text: String) -> Reply<Vec<FindingView>> {
+        Ok(crate::library::lint("playbook.yaml", &text))
+    }
+}
+
+impl NodeState {
     async fn levels<T>(
         &self,
         consistency: Consistency,
         view: impl FnOnce(Levels<'_>) -> T,
-    ) -> Result<T, Problem> {
+    ) -> Reply<T> {
         let (config, library) = (&*self.config.current(), &*self.library.snapshot());
         self.ledger(consistency, |ledger| {
             view(Levels {

@@ -1,8 +1,13 @@
 //! Publishes playbooks through the ledger, and lists and restores their versions.
 
 use super::NodeState;
+use super::backend::NodeBackend;
 use crate::support::now;
-use hale_api::{Consistency, PlaybookVersions, Problem, PublishRequest, Published, RevertRequest};
+use async_trait::async_trait;
+use hale_api::backend::PublishBackend;
+use hale_api::{
+    Consistency, PlaybookVersions, Problem, PublishRequest, Published, Reply, RevertRequest,
+};
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_model::access::Caller;
@@ -19,21 +24,16 @@ struct Draft {
     reason: String,
 }
 
-impl NodeState {
-    pub(crate) async fn playbook_versions(
-        &self,
-        consistency: Consistency,
-    ) -> Result<PlaybookVersions, Problem> {
+#[async_trait]
+impl PublishBackend for NodeBackend {
+    async fn playbook_versions(&self, consistency: Consistency) -> Reply<PlaybookVersions> {
         let newest_first = |l: &Ledger| l.publications().rev().cloned().collect();
-        let versions = self.ledger(consistency, newest_first).await?;
+        let versions = self.node.ledger(consistency, newest_first).await?;
         Ok(PlaybookVersions { versions })
     }
 
-    pub(crate) async fn publish(
-        &self,
-        caller: Caller,
-        request: PublishRequest,
-    ) -> Result<Published, Problem> {
+    async fn publish(&self, request: PublishRequest) -> Reply<Published> {
+        let caller = self.caller()?;
         let PublishRequest {
             files,
             dry_run,
@@ -43,21 +43,22 @@ impl NodeState {
         let linted = tokio::task::spawn_blocking(move || lint(files, reason)).await;
         let draft = linted.map_err(|_| Problem::internal("linting the playbooks failed"))??;
         let compare = |l: &Ledger| compare(l, &draft.playbooks);
-        let changes = self.ledger(Consistency::Linearizable, compare).await??;
+        let changes = self
+            .node
+            .ledger(Consistency::Linearizable, compare)
+            .await??;
         match dry_run {
             true => Ok(changes),
             false => {
-                self.write_version(&caller.claiming(&by), draft, changes)
+                self.node
+                    .write_version(&caller.claiming(&by), draft, changes)
                     .await
             }
         }
     }
 
-    pub(crate) async fn revert(
-        &self,
-        caller: Caller,
-        request: RevertRequest,
-    ) -> Result<Published, Problem> {
+    async fn revert(&self, request: RevertRequest) -> Reply<Published> {
+        let caller = self.caller()?;
         let version = request.version;
         let find = |l: &Ledger| {
             let playbooks = match l.publications().find(|p| p.version == version) {
@@ -73,24 +74,27 @@ impl NodeState {
             };
             Ok((compare(l, &playbooks)?, playbooks))
         };
-        let (changes, playbooks) = self.ledger(Consistency::Linearizable, find).await??;
+        let (changes, playbooks) = self.node.ledger(Consistency::Linearizable, find).await??;
         let draft = Draft {
             playbooks,
             texts: Vec::new(),
             reverts_to: Some(version),
             reason: request.reason,
         };
-        self.write_version(&caller.claiming(&request.by), draft, changes)
+        self.node
+            .write_version(&caller.claiming(&request.by), draft, changes)
             .await
     }
+}
 
+impl NodeState {
     /// Writes the version after the one that `changes` refers to, unless nothing differs.
     async fn write_version(
         &self,
         caller: &Caller,
         draft: Draft,
         changes: Published,
-    ) -> Result<Published, Problem> {
+    ) -> Reply<Published> {
         if !changes.has_changes() {
             return Ok(changes);
         }
@@ -115,7 +119,7 @@ impl NodeState {
     }
 }
 
-fn compare(ledger: &Ledger, playbooks: &[PublishedPlaybook]) -> Result<Published, Problem> {
+fn compare(ledger: &Ledger, playbooks: &[PublishedPlaybook]) -> Reply<Published> {
     if ledger.rules() < RULES_WITH_USERS {
         return Err(Problem::refused(
             "cannot publish playbooks until every node is upgraded to this release",
@@ -125,7 +129,7 @@ fn compare(ledger: &Ledger, playbooks: &[PublishedPlaybook]) -> Result<Published
     Ok(Published::compare(ledger.publication(), playbooks))
 }
 
-fn lint(files: BTreeMap<String, String>, reason: String) -> Result<Draft, Problem> {
+fn lint(files: BTreeMap<String, String>, reason: String) -> Reply<Draft> {
     let parsed = hale_playbooks::load_all(&files).map_err(|findings| {
         let errors: Vec<_> = findings.iter().filter(|f| f.is_error()).collect();
         let first = errors.first().map(ToString::to_string).unwrap_or_default();

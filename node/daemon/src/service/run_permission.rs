@@ -2,22 +2,18 @@
 
 use super::NodeState;
 use crate::support::now;
-use hale_api::{Code, Problem};
+use hale_api::{Code, Problem, Reply};
 use hale_executor::actor::Draft;
 use hale_model::ServiceName;
 use hale_model::access::{Caller, Role, scope_refusal};
 
 /// Checks that the caller's scope includes the named service, or at least a part of this host.
-pub(super) fn check_host(
-    n: &NodeState,
-    caller: &Caller,
-    named: Option<&ServiceName>,
-) -> Result<(), Problem> {
+pub(super) fn check_host(n: &NodeState, caller: &Caller, named: Option<&ServiceName>) -> Reply<()> {
     check_scope(n, caller, named.or(caller.scope.services.first()))
 }
 
 /// Checks the caller's role and scope against what the run would touch.
-pub(super) fn check_reach(n: &NodeState, caller: &Caller, draft: &Draft) -> Result<(), Problem> {
+pub(super) fn check_reach(n: &NodeState, caller: &Caller, draft: &Draft) -> Reply<()> {
     let (plan, host) = (draft.plan(), &n.host);
     let is_admin = caller.actor.role == Role::Admin && check_scope(n, caller, None).is_ok();
     if let Some(name) = draft.reach.code.first().filter(|_| !is_admin) {
@@ -39,11 +35,7 @@ pub(super) fn check_reach(n: &NodeState, caller: &Caller, draft: &Draft) -> Resu
     }
 }
 
-fn check_scope(
-    n: &NodeState,
-    caller: &Caller,
-    service: Option<&ServiceName>,
-) -> Result<(), Problem> {
+fn check_scope(n: &NodeState, caller: &Caller, service: Option<&ServiceName>) -> Reply<()> {
     let (scope, host) = (&caller.scope, Some(&n.host));
     if n.consensus.read_stale(|l| l.covers(scope, host, service)) {
         return Ok(());
@@ -63,7 +55,7 @@ pub(super) struct Restrictions {
 }
 
 impl Restrictions {
-    pub(super) async fn read(n: &NodeState, draft: &Draft) -> Result<Self, Problem> {
+    pub(super) async fn read(n: &NodeState, draft: &Draft) -> Reply<Self> {
         let plan = draft.plan();
         let (service, is_host_wide) = (plan.service.as_ref(), plan.scope.service().is_none());
         let read = n.consensus.read(|l| Self {

@@ -1,9 +1,9 @@
 //! The node's status and readiness.
 
 use super::NodeState;
-use crate::pipeline::CALL_TIMEOUT;
 use crate::support::now;
-use hale_api::{AccessWarning, Consistency, HostView, Problem, Readiness, Status};
+use hale_api::{AccessWarning, Consistency, HostView, Readiness, Reply, Status};
+use hale_baseline::actor::Message;
 use hale_consensus::Ledger;
 use hale_model::access::LocalTokenScope;
 use hale_model::ledger::ApprovalState;
@@ -69,7 +69,7 @@ impl NodeState {
         }
     }
 
-    pub(crate) async fn status(&self, consistency: Consistency) -> Result<Status, Problem> {
+    pub(crate) async fn status(&self, consistency: Consistency) -> Reply<Status> {
         let (freeze, maintenance, approvals) = self
             .ledger(consistency, |l| {
                 let waiting = l
@@ -83,11 +83,7 @@ impl NodeState {
         let incidents = self.local_incidents().await.ok();
         let incidents_digest = incidents.as_ref().map(|all| self.digest_of(all));
         let incidents = incidents.unwrap_or_default();
-        let counts = self
-            .slots
-            .baseline
-            .call(CALL_TIMEOUT, hale_baseline::actor::Message::Counts)
-            .await;
+        let counts = self.call_baseline(Message::Counts).await;
         let readiness = self.readiness();
         let latest = self.cache.collection();
         let (config, reload) = (self.config.current(), self.config.status());

@@ -1,32 +1,34 @@
 //! Lists, creates and revokes join tokens.
 
-use super::NodeState;
+use super::backend::NodeBackend;
 use super::cluster::standalone_error;
 use crate::storage::data_dir::fill_random;
 use crate::support::now;
-use hale_api::{Consistency, CreateTokenRequest, NewToken, Problem, TokenState, TokenView};
+use async_trait::async_trait;
+use hale_api::backend::TokenBackend;
+use hale_api::{
+    ByRequest, Consistency, CreateTokenRequest, NewToken, Problem, Reply, TokenState, TokenView,
+};
 use hale_membership::join::JoinToken;
-use hale_model::access::Caller;
 use hale_model::ledger::{Command, EntryKind, Token};
 use hale_model::{Timestamp, TokenId};
 use serde_json::json;
 use std::time::Duration;
 
-impl NodeState {
-    pub(crate) async fn tokens(&self, consistency: Consistency) -> Result<Vec<TokenView>, Problem> {
+#[async_trait]
+impl TokenBackend for NodeBackend {
+    async fn tokens(&self, consistency: Consistency) -> Reply<Vec<TokenView>> {
         let mut tokens: Vec<TokenView> = self
+            .node
             .ledger(consistency, |l| l.tokens().map(token_view).collect())
             .await?;
         tokens.sort_by_key(|t| std::cmp::Reverse(t.expires_at));
         Ok(tokens)
     }
 
-    pub(crate) async fn create_token(
-        &self,
-        caller: &Caller,
-        request: CreateTokenRequest,
-    ) -> Result<NewToken, Problem> {
-        let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
+    async fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken> {
+        let caller = &self.claiming(&request.by)?;
+        let cluster = self.node.cluster.as_ref().ok_or_else(standalone_error)?;
         let (mut entropy, mut secret) = ([0u8; 5], [0u8; 32]);
         fill_random(&mut entropy).map_err(|e| Problem::internal(e.to_string()))?;
         fill_random(&mut secret).map_err(|e| Problem::internal(e.to_string()))?;
@@ -43,21 +45,23 @@ impl NodeState {
             "expires_at": expires_at,
             "at": now(),
         });
-        let entry = self.signed_as(caller, EntryKind::Token, body)?;
-        self.propose_as(
-            caller,
-            Command::CreateToken {
-                id: id.clone(),
-                verifier: token.verifier(),
-                uses,
-                ttl_ms: request.ttl_seconds.saturating_mul(1000),
-                by: caller.name(),
-                expires_at_ms: expires_at.as_millis(),
-                entry,
-            },
-        )
-        .await?;
+        let entry = self.node.signed_as(caller, EntryKind::Token, body)?;
+        self.node
+            .propose_as(
+                caller,
+                Command::CreateToken {
+                    id: id.clone(),
+                    verifier: token.verifier(),
+                    uses,
+                    ttl_ms: request.ttl_seconds.saturating_mul(1000),
+                    by: caller.name(),
+                    expires_at_ms: expires_at.as_millis(),
+                    entry,
+                },
+            )
+            .await?;
         let created = self
+            .node
             .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
             .await?;
         let view = created.ok_or_else(|| no_token(&id))?;
@@ -73,13 +77,11 @@ impl NodeState {
         })
     }
 
-    pub(crate) async fn revoke_token(
-        &self,
-        caller: &Caller,
-        id: String,
-    ) -> Result<TokenView, Problem> {
+    async fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
+        let caller = &self.claiming(&request.by)?;
         let id = TokenId::new(id.clone()).map_err(|_| no_token(&id))?;
         let previous = self
+            .node
             .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
             .await?;
         let previous = previous.ok_or_else(|| no_token(&id))?;
@@ -89,9 +91,10 @@ impl NodeState {
             "by": caller.name(),
             "at": now(),
         });
-        let entry = self.signed_as(caller, EntryKind::Token, body)?;
+        let entry = self.node.signed_as(caller, EntryKind::Token, body)?;
         let by = caller.name();
-        self.propose_as(caller, Command::RevokeToken { id, by, entry })
+        self.node
+            .propose_as(caller, Command::RevokeToken { id, by, entry })
             .await?;
         Ok(previous)
     }

@@ -8,10 +8,11 @@
 mod database;
 
 use database::Database;
+use hale_model::sync;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 /// A partition of the local store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,16 +137,13 @@ impl HostStore {
     }
 
     fn with<T>(&self, f: impl FnOnce(&Database) -> T) -> Option<T> {
-        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        let database = sync::read(&self.database);
         database.as_ref().map(f)
     }
 
     /// Reclaims leaked disk space, unless another thread just has. A failure closes the store.
     fn compact(&self) {
-        let mut database = self
-            .database
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut database = sync::write(&self.database);
         match database
             .take_if(|d| d.needs_compaction())
             .map(Database::compact)
@@ -159,10 +157,7 @@ impl HostStore {
 
     /// Closes the store if it is open, then reopens it from disk.
     fn reopen(&self) -> Result<(), StoreError> {
-        let mut database = self
-            .database
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut database = sync::write(&self.database);
         // On drop, sled may assert that its pending writes succeeded.
         let old = std::panic::AssertUnwindSafe(database.take());
         let _ = std::panic::catch_unwind(|| drop(old));

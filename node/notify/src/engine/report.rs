@@ -1,4 +1,4 @@
-//! Tells the ledger what this node can send and has sent. On the leader it also sweeps the outbox.
+//! Reports to the ledger what this node can send and has sent. The leader also sweeps the outbox.
 
 use super::{Cluster, Engine, POLL_INTERVAL, lock, wait};
 use hale_model::notify::OutboxChange;

@@ -4,276 +4,167 @@ use crate::alertmanager;
 use crate::handlers as h;
 use crate::notifications;
 use crate::request::*;
-use crate::response::envelopes::*;
+use crate::response::Readiness;
+use crate::response::envelopes::Health;
 use crate::response::untyped::*;
-use crate::response::*;
 use crate::routes::parts::*;
-use crate::routes::{Content, Pace, Reach, Route};
+use crate::routes::{Access, Content, Pace, Reach, Route};
 use hale_model::access::Role;
-use hale_model::ledger::Window;
-use hale_model::notify::Silence;
 
-pub(super) const ROUTES: &[Route] = &[
-    get(
-        "/v1/freeze",
-        "freeze_state",
-        "Returns whether remediation is paused",
-        READ,
-        json::<FreezeState>(),
-        |c| Box::pin(h::freeze_state(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/freeze",
-        "freeze",
-        "Pauses remediation across the cluster: no new execution starts",
-        json::<FreezeRequest>(),
-        json::<FreezeState>(),
-        |c| Box::pin(h::freeze(c)),
-    ).needs(Role::Operator, Reach::Cluster),
-    delete(
-        "/v1/freeze",
-        "thaw",
-        "Resumes remediation",
-        json::<FreezeRequest>(),
-        json::<FreezeState>(),
-        |c| Box::pin(h::thaw(c)),
-    ).needs(Role::Operator, Reach::Cluster),
-    get(
-        "/v1/maintenance",
-        "maintenance_windows",
-        "Lists the active maintenance windows",
-        READ,
-        json::<Windows>(),
-        |c| Box::pin(h::windows(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/maintenance",
-        "start_maintenance",
-        "Starts a maintenance window: remediation is paused for a host or service",
-        json::<StartWindowRequest>(),
-        json::<StartedWindow>(),
-        |c| Box::pin(h::start_window(c)),
-    ).needs(Role::Operator, Reach::Any),
-    delete(
-        "/v1/maintenance/{id}",
-        "end_maintenance",
-        "Ends a maintenance window before it expires",
-        json::<ByRequest>(),
-        json::<Window>(),
-        |c| Box::pin(h::end_window(c)),
-    ).needs(Role::Operator, Reach::Any),
-    get(
-        "/v1/notifiers",
-        "notifiers",
-        "Lists the notifiers with their queues and errors",
-        NONE,
-        json::<Notifiers>(),
-        |c| Box::pin(notifications::notifiers(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/notifiers/test",
-        "test_notifiers",
-        "Sends a test alert from this node, and resolves it",
-        json::<NotifyTestRequest>(),
-        json::<NotifierTests>(),
-        |c| Box::pin(notifications::test(c)),
-    ).needs(Role::Operator, Reach::Node),
-    get(
-        "/v1/alerts",
-        "alerts",
-        "Lists the open alerts",
-        READ,
-        json::<Alerts>(),
-        |c| Box::pin(notifications::alerts(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/alerts/{id}/ack",
-        "acknowledge",
-        "Acknowledges or resolves an alert, given its ID or an incident's",
-        json::<AckRequest>(),
-        json::<AlertView>(),
-        |c| Box::pin(notifications::acknowledge(c)),
-    ).needs(Role::Operator, Reach::Any),
-    post(
-        "/v1/alerts/alertmanager",
-        "receive_alerts",
-        "Opens and resolves incidents from an Alertmanager webhook message",
-        json::<alertmanager::AlertmanagerMessage>(),
-        json::<alertmanager::AlertsAccepted>(),
-        |c| Box::pin(alertmanager::receive(c)),
-    ).needs(Role::Operator, Reach::Cluster),
-    get(
-        "/v1/silences",
-        "silences",
-        "Lists the active silences",
-        READ,
-        json::<Silences>(),
-        |c| Box::pin(notifications::silences(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/silences",
-        "add_silence",
-        "Withholds matching notifications for a limited time",
-        json::<SilenceRequest>(),
-        json::<Silence>(),
-        |c| Box::pin(notifications::add_silence(c)),
-    ).needs(Role::Operator, Reach::Any),
-    delete(
-        "/v1/silences/{id}",
-        "end_silence",
-        "Ends a silence before it expires",
-        json::<ByRequest>(),
-        json::<Silence>(),
-        |c| Box::pin(notifications::end_silence(c)),
-    ).needs(Role::Operator, Reach::Any),
-    get(
-        "/v1/members",
-        "members",
-        "Lists cluster members with their gossip state",
-        READ,
-        json::<Members>(),
-        |c| Box::pin(h::members(c)),
-    ).needs(Role::Viewer, Reach::Cluster),
-    post(
-        "/v1/members/{node}/remove",
-        "remove_member",
-        "Removes a member, given its host name or at least 8 digits of its node ID",
-        json::<RemoveRequest>(),
-        json::<MemberView>(),
-        |c| Box::pin(h::remove_member(c)),
-    ).needs(Role::Admin, Reach::Any),
-    post(
-        "/v1/leave",
-        "leave",
-        "Removes this node from the cluster",
-        json::<RemoveRequest>(),
-        json::<MemberView>(),
-        |c| Box::pin(h::leave(c)),
-    ).needs(Role::Admin, Reach::Node),
-    get(
-        "/v1/voters",
-        "voters",
-        "Returns the Raft voters and learners, their lag and the next planned role change",
-        NONE,
-        json::<VotersView>(),
-        |c| Box::pin(h::voters(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/leader",
-        "leader",
-        "Returns the Raft leader known to this node",
-        NONE,
-        json::<LeaderView>(),
-        |c| Box::pin(h::leader(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/leader/transfer",
-        "transfer_leadership",
-        "Transfers Raft leadership to another voter",
-        json::<TransferRequest>(),
-        json::<LeaderView>(),
-        |c| Box::pin(h::transfer(c)),
-    ),
-    get(
-        "/v1/tokens",
-        "tokens",
-        "Lists join tokens without their secrets",
-        READ,
-        json::<Tokens>(),
-        |c| Box::pin(h::tokens(c)),
-    ),
-    post(
-        "/v1/tokens",
-        "create_token",
-        "Creates a join token; only this response contains the secret",
-        json::<CreateTokenRequest>(),
-        json::<NewToken>(),
-        |c| Box::pin(h::create_token(c)),
-    ),
-    delete(
-        "/v1/tokens/{id}",
-        "revoke_token",
-        "Revokes a join token",
-        json::<ByRequest>(),
-        json::<TokenView>(),
-        |c| Box::pin(h::revoke_token(c)),
-    ),
-    get(
-        "/v1/budgets",
-        "budgets",
-        "Lists execution budgets with their usage",
-        READ,
-        json::<Budgets>(),
-        |c| Box::pin(h::budgets(c)),
-    ).needs(Role::Viewer, Reach::Cluster),
-    post(
-        "/v1/budgets",
-        "set_budget",
-        "Creates a budget or replaces the one with the same name",
-        json::<SetBudgetRequest>(),
-        json::<BudgetView>(),
-        |c| Box::pin(h::set_budget(c)),
-    ),
-    delete(
-        "/v1/budgets/{name}",
-        "remove_budget",
-        "Removes a budget",
-        json::<ByRequest>(),
-        json::<BudgetView>(),
-        |c| Box::pin(h::remove_budget(c)),
-    ),
-    paced(
-        Pace::Stream,
-        get(
-            "/v1/backup",
-            "backup",
-            "Downloads the replicated state and the audit log as one file",
-            NONE,
-            Content::of::<Bytes>("application/octet-stream"),
-            |c| Box::pin(h::backup(c)),
-        ),
-    ),
-    paced(
-        Pace::Stream,
-        get(
-            "/v1/events",
-            "events",
-            "Streams timeline events as JSON lines, or as server-sent events if Accept requests them",
-            EVENTS,
-            Content::of::<Lines>("application/x-ndjson"),
-            |c| Box::pin(h::events(c)),
-        ),
-    ).needs(Role::Viewer, Reach::Node),
-    get(
-        "/metrics",
-        "metrics",
-        "Returns Prometheus metrics",
-        NONE,
-        Content::of::<Text>("text/plain"),
-        |c| Box::pin(h::metrics(c)),
-    ).needs(Role::Metrics, Reach::Node),
-    open(get(
-        "/healthz",
-        "healthz",
-        "Checks liveness",
-        NONE,
-        json::<Health>(),
-        |c| Box::pin(h::healthz(c)),
-    )),
-    open(get(
-        "/readyz",
-        "readyz",
-        "Checks readiness; responds with 503 and the reasons if the node is not ready",
-        NONE,
-        json::<Readiness>(),
-        |c| Box::pin(h::readyz(c)),
-    )),
-    open(get(
-        "/openapi.json",
-        "openapi",
-        "Returns this OpenAPI 3.1 document",
-        NONE,
-        json::<Object>(),
-        |c| Box::pin(h::openapi(c)),
-    )),
-];
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/v1/freeze", "freeze_state")
+            .about("Returns whether remediation is paused")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(async |c| c.backend().freeze_state(c.consistency()).await),
+        post("/v1/freeze", "freeze")
+            .about("Pauses remediation across the cluster: no new execution starts")
+            .needs(Role::Operator, Reach::Cluster)
+            .body(json::<FreezeRequest>())
+            .json(async |c| c.backend().freeze(true, c.body()?).await),
+        delete("/v1/freeze", "thaw")
+            .about("Resumes remediation")
+            .needs(Role::Operator, Reach::Cluster)
+            .body(json::<FreezeRequest>())
+            .json(async |c| c.backend().freeze(false, c.body()?).await),
+        get("/v1/maintenance", "maintenance_windows")
+            .about("Lists the active maintenance windows")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::windows),
+        post("/v1/maintenance", "start_maintenance")
+            .about("Starts a maintenance window: remediation is paused for a host or service")
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<StartWindowRequest>())
+            .json(async |c| c.backend().start_window(c.body()?).await),
+        delete("/v1/maintenance/{id}", "end_maintenance")
+            .about("Ends a maintenance window before it expires")
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<ByRequest>())
+            .json(h::end_window),
+        get("/v1/notifiers", "notifiers")
+            .about("Lists the notifiers with their queues and errors")
+            .needs(Role::Viewer, Reach::Any)
+            .json(notifications::notifiers),
+        post("/v1/notifiers/test", "test_notifiers")
+            .about("Sends a test alert from this node, and resolves it")
+            .needs(Role::Operator, Reach::Node)
+            .body(json::<NotifyTestRequest>())
+            .json(notifications::test),
+        get("/v1/alerts", "alerts")
+            .about("Lists the open alerts")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(notifications::alerts),
+        post("/v1/alerts/{id}/ack", "acknowledge")
+            .about("Acknowledges or resolves an alert, given its ID or an incident's")
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<AckRequest>())
+            .json(notifications::acknowledge),
+        post("/v1/alerts/alertmanager", "receive_alerts")
+            .about("Opens and resolves incidents from an Alertmanager webhook message")
+            .needs(Role::Operator, Reach::Cluster)
+            .body(json::<alertmanager::AlertmanagerMessage>())
+            .json(async |c| c.backend().receive_alerts(c.body()?).await),
+        get("/v1/silences", "silences")
+            .about("Lists the active silences")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(notifications::silences),
+        post("/v1/silences", "add_silence")
+            .about("Withholds matching notifications for a limited time")
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<SilenceRequest>())
+            .json(async |c| c.backend().add_silence(c.body()?).await),
+        delete("/v1/silences/{id}", "end_silence")
+            .about("Ends a silence before it expires")
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<ByRequest>())
+            .json(notifications::end_silence),
+        get("/v1/members", "members")
+            .about("Lists cluster members with their gossip state")
+            .needs(Role::Viewer, Reach::Cluster)
+            .query(READ)
+            .json(h::members),
+        post("/v1/members/{node}/remove", "remove_member")
+            .about("Removes a member, given its host name or at least 8 digits of its node ID")
+            .needs(Role::Admin, Reach::Any)
+            .body(json::<RemoveRequest>())
+            .json(h::remove_member),
+        post("/v1/leave", "leave")
+            .about("Removes this node from the cluster")
+            .needs(Role::Admin, Reach::Node)
+            .body(json::<RemoveRequest>())
+            .json(async |c| c.backend().leave(c.body()?).await),
+        get("/v1/voters", "voters")
+            .about(
+                "Returns the Raft voters and learners, their lag and the next planned role change",
+            )
+            .needs(Role::Viewer, Reach::Any)
+            .json(async |c| c.backend().voters().await),
+        get("/v1/leader", "leader")
+            .about("Returns the Raft leader known to this node")
+            .needs(Role::Viewer, Reach::Any)
+            .json(async |c| c.backend().leader().await),
+        post("/v1/leader/transfer", "transfer_leadership")
+            .about("Transfers Raft leadership to another voter")
+            .body(json::<TransferRequest>())
+            .json(async |c| c.backend().transfer_leadership(c.body()?).await),
+        get("/v1/tokens", "tokens")
+            .about("Lists join tokens without their secrets")
+            .query(READ)
+            .json(h::tokens),
+        post("/v1/tokens", "create_token")
+            .about("Creates a join token; only this response contains the secret")
+            .body(json::<CreateTokenRequest>())
+            .json(async |c| c.backend().create_token(c.body()?).await),
+        delete("/v1/tokens/{id}", "revoke_token")
+            .about("Revokes a join token")
+            .body(json::<ByRequest>())
+            .json(h::revoke_token),
+        get("/v1/budgets", "budgets")
+            .about("Lists execution budgets with their usage")
+            .needs(Role::Viewer, Reach::Cluster)
+            .query(READ)
+            .json(h::budgets),
+        post("/v1/budgets", "set_budget")
+            .about("Creates a budget or replaces the one with the same name")
+            .body(json::<SetBudgetRequest>())
+            .json(async |c| c.backend().set_budget(c.body()?).await),
+        delete("/v1/budgets/{name}", "remove_budget")
+            .about("Removes a budget")
+            .body(json::<ByRequest>())
+            .json(h::remove_budget),
+        get("/v1/backup", "backup")
+            .about("Downloads the replicated state and the audit log as one file")
+            .pace(Pace::Stream)
+            .respond(Content::of::<Bytes>("application/octet-stream"), h::backup),
+        get("/v1/events", "events")
+            .about(
+                "Streams timeline events as JSON lines, or as server-sent events if Accept \
+                 requests them",
+            )
+            .needs(Role::Viewer, Reach::Node)
+            .pace(Pace::Stream)
+            .query(EVENTS)
+            .respond(Content::of::<Lines>("application/x-ndjson"), h::events),
+        get("/metrics", "metrics")
+            .about("Returns Prometheus metrics")
+            .needs(Role::Metrics, Reach::Node)
+            .respond(Content::of::<Text>("text/plain"), h::metrics),
+        get("/healthz", "healthz")
+            .about("Checks liveness")
+            .access(Access::Open)
+            .json(async |_| Ok(Health { status: "ok" })),
+        get("/readyz", "readyz")
+            .about("Checks readiness; responds with 503 and the reasons if the node is not ready")
+            .access(Access::Open)
+            .respond(json::<Readiness>(), h::readyz),
+        get("/openapi.json", "openapi")
+            .about("Returns this OpenAPI 3.1 document")
+            .access(Access::Open)
+            .json(async |_| Ok(crate::openapi::document()))
+            .with_schema::<Object>(),
+    ]
+}

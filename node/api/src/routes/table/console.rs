@@ -3,17 +3,12 @@
 use crate::handlers as h;
 use crate::request::ByRequest;
 use crate::response::untyped::Text;
-use crate::response::{FactsView, Fleet, IncidentMatches, LoginLink, Status};
 use crate::routes::parts::*;
-use crate::routes::{Content, Parameter, Reach, Route, ValueKind};
+use crate::routes::{Access, Content, Parameter, Reach, Route, ValueKind};
 use hale_model::access::Role;
 
 const SEARCH: &[Parameter] = &[
-    parameter(
-        "state",
-        ValueKind::OneOf(&["open", "resolved", "all"]),
-        "Filters by state. Default: `open`.",
-    ),
+    STATE,
     parameter(
         "severity",
         ValueKind::OneOf(&["info", "warning", "critical"]),
@@ -58,53 +53,41 @@ const SEARCH: &[Parameter] = &[
     ),
 ];
 
-pub(super) const ROUTES: &[Route] = &[
-    get(
-        "/v1/fleet",
-        "fleet",
-        "Returns the health of every host and the open incidents, from this node's cache",
-        NONE,
-        json::<Fleet>(),
-        |c| Box::pin(h::fleet(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/fleet/incidents",
-        "search_incidents",
-        "Searches the open and the last 50 incidents of every host in this node's cache, newest first",
-        SEARCH,
-        json::<IncidentMatches>(),
-        |c| Box::pin(h::search_incidents(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/hosts/{host}/status",
-        "host_status",
-        "Returns the status of a host's node, as that node knows it",
-        NONE,
-        json::<Status>(),
-        |c| Box::pin(h::host_status(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/hosts/{host}/facts",
-        "host_facts",
-        "Reads the facts that playbooks would see on a host",
-        FACTS,
-        json::<FactsView>(),
-        |c| Box::pin(h::host_facts(c)),
-    ).needs(Role::Viewer, Reach::Host),
-    post(
-        "/v1/console/links",
-        "create_login_link",
-        "Creates a link that logs a browser in to this node's console as the caller, once",
-        json::<ByRequest>(),
-        json::<LoginLink>(),
-        |c| Box::pin(h::create_login_link(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    open(get(
-        "/",
-        "page",
-        "Leads to the web console; a request that accepts `text/html` is redirected",
-        NONE,
-        Content::of::<Text>("text/html"),
-        |c| Box::pin(h::page(c)),
-    )),
-];
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/v1/fleet", "fleet")
+            .about(
+                "Returns the health of every host and the open incidents, from this node's cache",
+            )
+            .needs(Role::Viewer, Reach::Any)
+            .json(h::fleet),
+        get("/v1/fleet/incidents", "search_incidents")
+            .about(
+                "Searches the open and the last 50 incidents of every host in this node's cache, \
+                 newest first",
+            )
+            .needs(Role::Viewer, Reach::Any)
+            .query(SEARCH)
+            .json(h::search_incidents),
+        get("/v1/hosts/{host}/status", "host_status")
+            .about("Returns the status of a host's node, as that node knows it")
+            .needs(Role::Viewer, Reach::Any)
+            .json(h::host_status),
+        get("/v1/hosts/{host}/facts", "host_facts")
+            .about("Reads the facts that playbooks would see on a host")
+            .needs(Role::Viewer, Reach::Host)
+            .query(FACTS)
+            .json(h::host_facts),
+        post("/v1/console/links", "create_login_link")
+            .about(
+                "Creates a link that logs a browser in to this node's console as the caller, once",
+            )
+            .needs(Role::Viewer, Reach::Any)
+            .body(json::<ByRequest>())
+            .json(h::create_login_link),
+        get("/", "page")
+            .about("Leads to the web console; a request that accepts `text/html` is redirected")
+            .access(Access::Open)
+            .respond(Content::of::<Text>("text/html"), h::page),
+    ]
+}

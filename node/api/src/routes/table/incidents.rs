@@ -2,237 +2,157 @@
 
 use crate::handlers as h;
 use crate::request::*;
-use crate::response::envelopes::*;
 use crate::response::untyped::*;
-use crate::response::*;
 use crate::routes::parts::*;
 use crate::routes::{Content, Reach, Route};
 use hale_model::access::Role;
-use hale_model::ledger::Note;
 
-pub(super) const ROUTES: &[Route] = &[
-    get(
-        "/v1/status",
-        "status",
-        "Returns a summary of the node's state",
-        READ,
-        json::<Status>(),
-        |c| Box::pin(h::status(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/cluster",
-        "cluster_summary",
-        "Summarizes the status of every host and names those that did not respond; needs no quorum",
-        NONE,
-        json::<ClusterSummary>(),
-        |c| Box::pin(h::cluster_summary(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/hosts",
-        "hosts",
-        "Lists the hosts in the cluster",
-        READ,
-        json::<Hosts>(),
-        |c| Box::pin(h::hosts(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/facts",
-        "facts",
-        "Reads the facts that playbooks would see on this node's host",
-        FACTS,
-        json::<FactsView>(),
-        |c| Box::pin(h::facts(c)),
-    ).needs(Role::Viewer, Reach::Node),
-    get(
-        "/v1/hosts/{host}/telemetry",
-        "telemetry",
-        "Returns a host's latest telemetry snapshot",
-        READ,
-        json::<Telemetry>(),
-        |c| Box::pin(h::telemetry(c)),
-    ).needs(Role::Viewer, Reach::Host),
-    get(
-        "/v1/hosts/{host}/baselines",
-        "baselines",
-        "Lists a host's latest readings with their baselines",
-        BASELINES,
-        json::<Baselines>(),
-        |c| Box::pin(h::baselines(c)),
-    ).needs(Role::Viewer, Reach::Host),
-    get(
-        "/v1/hosts/{host}/series/{series}",
-        "series",
-        "Returns a series with its recent values, normal range, anomalies and score",
-        NONE,
-        json::<SeriesView>(),
-        |c| Box::pin(h::series(c)),
-    ).needs(Role::Viewer, Reach::Host),
-    post(
-        "/v1/hosts/{host}/baselines/states",
-        "states",
-        "Exports baseline states to initialize a host with the same role",
-        json::<StatesRequest>(),
-        json::<States>(),
-        |c| Box::pin(h::states(c)),
-    ).needs(Role::Viewer, Reach::Host),
-    post(
-        "/v1/hosts/{host}/baselines/exclude",
-        "exclude",
-        "Excludes a period from baseline learning: its samples that are not learned yet are discarded",
-        json::<ExcludeRequest>(),
-        json::<Excluded>(),
-        |c| Box::pin(h::exclude(c)),
-    ).needs(Role::Operator, Reach::Host),
-    get(
-        "/v1/incidents",
-        "incidents",
-        "Lists incidents, newest first",
-        INCIDENTS,
-        json::<Incidents>(),
-        |c| Box::pin(h::incidents(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/incidents/{id}",
-        "incident",
-        "Returns an incident with its evidence, decision and audit record",
-        READ,
-        json::<IncidentView>(),
-        |c| Box::pin(h::incident(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/incidents/{id}/why",
-        "why",
-        "Explains an incident's handling: candidates, confidence, gates and timeline",
-        READ,
-        json::<Why>(),
-        |c| Box::pin(h::why(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/audit/incidents",
-        "recorded_incidents",
-        "Lists incidents as the audit log records them, newest first",
-        INCIDENTS,
-        json::<Incidents>(),
-        |c| Box::pin(h::recorded_incidents(c)),
-    ).needs(Role::Viewer, Reach::Cluster),
-    get(
-        "/v1/audit/incidents/{id}",
-        "recorded_incident",
-        "Returns an incident as the audit log records it",
-        NONE,
-        json::<IncidentView>(),
-        |c| Box::pin(h::recorded_incident(c)),
-    ).needs(Role::Viewer, Reach::Cluster),
-    get(
-        "/v1/notes",
-        "notes",
-        "Lists problem records (root-cause notes) for recurring incidents",
-        READ,
-        json::<Notes>(),
-        |c| Box::pin(h::notes(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/notes/{id}/close",
-        "close_note",
-        "Closes a problem record, which resets the recurrence count and resumes unattended remediation",
-        json::<CloseNoteRequest>(),
-        json::<Note>(),
-        |c| Box::pin(h::close_note(c)),
-    ).needs(Role::Operator, Reach::Any),
-    get(
-        "/v1/approvals",
-        "approvals",
-        "Lists pending approval requests",
-        READ,
-        json::<Approvals>(),
-        |c| Box::pin(h::approvals(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/approvals/{id}/approve",
-        "approve",
-        "Approves a plan",
-        json::<AnswerRequest>(),
-        json::<ApprovalView>(),
-        |c| Box::pin(h::approve(c)),
-    ).needs(Role::Approver, Reach::Any),
-    post(
-        "/v1/approvals/{id}/deny",
-        "deny",
-        "Denies a plan",
-        json::<AnswerRequest>(),
-        json::<ApprovalView>(),
-        |c| Box::pin(h::deny(c)),
-    ).needs(Role::Approver, Reach::Any),
-    get(
-        "/v1/playbooks",
-        "playbooks",
-        "Lists playbooks by name",
-        READ,
-        json::<Playbooks>(),
-        |c| Box::pin(h::playbooks(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/playbooks/{name}",
-        "playbook",
-        "Returns a playbook with its definition",
-        READ,
-        json::<PlaybookView>(),
-        |c| Box::pin(h::playbook(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/playbooks/{name}/run",
-        "run_playbook",
-        "Runs a playbook manually, or returns its plan for a dry run",
-        json::<RunRequest>(),
-        json::<RunView>(),
-        |c| Box::pin(h::run(c)),
-    ).needs(Role::Operator, Reach::Any),
-    post(
-        "/v1/playbooks/lint",
-        "lint_playbook",
-        "Checks a playbook's YAML for errors",
-        Content::of::<PlaybookText>("application/yaml"),
-        json::<Findings>(),
-        |c| Box::pin(h::lint(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    get(
-        "/v1/playbook-versions",
-        "playbook_versions",
-        "Lists the retained versions of the published playbooks",
-        READ,
-        json::<PlaybookVersions>(),
-        |c| Box::pin(h::playbook_versions(c)),
-    ).needs(Role::Viewer, Reach::Any),
-    post(
-        "/v1/playbook-versions",
-        "publish_playbooks",
-        "Lints playbooks and publishes them to every host as the next version",
-        json::<PublishRequest>(),
-        json::<Published>(),
-        |c| Box::pin(h::publish(c)),
-    ),
-    post(
-        "/v1/playbook-versions/revert",
-        "revert_playbooks",
-        "Publishes the playbooks of an earlier version as the next version",
-        json::<RevertRequest>(),
-        json::<Published>(),
-        |c| Box::pin(h::revert(c)),
-    ),
-    get(
-        "/v1/leases",
-        "leases",
-        "Lists exclusive leases, shared leases and queued executions",
-        READ,
-        json::<Leases>(),
-        |c| Box::pin(h::leases(c)),
-    ).needs(Role::Viewer, Reach::Cluster),
-    get(
-        "/v1/executions",
-        "executions",
-        "Lists running executions",
-        READ,
-        json::<Executions>(),
-        |c| Box::pin(h::executions(c)),
-    ).needs(Role::Viewer, Reach::Any),
-];
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        get("/v1/status", "status")
+            .about("Returns a summary of the node's state")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(async |c| c.backend().status(c.consistency()).await),
+        get("/v1/cluster", "cluster_summary")
+            .about(
+                "Summarizes the status of every host and names those that did not respond; needs \
+                 no quorum",
+            )
+            .needs(Role::Viewer, Reach::Any)
+            .json(h::cluster_summary),
+        get("/v1/hosts", "hosts")
+            .about("Lists the hosts in the cluster")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::hosts),
+        get("/v1/facts", "facts")
+            .about("Reads the facts that playbooks would see on this node's host")
+            .needs(Role::Viewer, Reach::Node)
+            .query(FACTS)
+            .json(h::facts),
+        get("/v1/hosts/{host}/telemetry", "telemetry")
+            .about("Returns a host's latest telemetry snapshot")
+            .needs(Role::Viewer, Reach::Host)
+            .query(READ)
+            .json(async |c| c.backend().telemetry(c.part("host")?).await)
+            .with_schema::<Telemetry>(),
+        get("/v1/hosts/{host}/baselines", "baselines")
+            .about("Lists a host's latest readings with their baselines")
+            .needs(Role::Viewer, Reach::Host)
+            .query(BASELINES)
+            .json(h::baselines),
+        get("/v1/hosts/{host}/series/{series}", "series")
+            .about("Returns a series with its recent values, normal range, anomalies and score")
+            .needs(Role::Viewer, Reach::Host)
+            .json(h::series),
+        post("/v1/hosts/{host}/baselines/states", "states")
+            .about("Exports baseline states to initialize a host with the same role")
+            .needs(Role::Viewer, Reach::Host)
+            .body(json::<StatesRequest>())
+            .json(h::states),
+        post("/v1/hosts/{host}/baselines/exclude", "exclude")
+            .about(
+                "Excludes a period from baseline learning: its samples that are not learned yet \
+                 are discarded",
+            )
+            .needs(Role::Operator, Reach::Host)
+            .body(json::<ExcludeRequest>())
+            .json(h::exclude),
+        get("/v1/incidents", "incidents")
+            .about("Lists incidents, newest first")
+            .needs(Role::Viewer, Reach::Any)
+            .query(INCIDENTS)
+            .json(h::incidents),
+        get("/v1/incidents/{id}", "incident")
+            .about("Returns an incident with its evidence, decision and audit record")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::incident),
+        get("/v1/incidents/{id}/why", "why")
+            .about("Explains an incident's handling: candidates, confidence, gates and timeline")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::why),
+        get("/v1/audit/incidents", "recorded_incidents")
+            .about("Lists incidents as the audit log records them, newest first")
+            .needs(Role::Viewer, Reach::Cluster)
+            .query(INCIDENTS)
+            .json(h::recorded_incidents),
+        get("/v1/audit/incidents/{id}", "recorded_incident")
+            .about("Returns an incident as the audit log records it")
+            .needs(Role::Viewer, Reach::Cluster)
+            .json(async |c| c.backend().recorded_incident(c.part("id")?).await),
+        get("/v1/notes", "notes")
+            .about("Lists problem records (root-cause notes) for recurring incidents")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::notes),
+        post("/v1/notes/{id}/close", "close_note")
+            .about(
+                "Closes a problem record, which resets the recurrence count and resumes \
+                 unattended remediation",
+            )
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<CloseNoteRequest>())
+            .json(async |c| c.backend().close_note(c.part("id")?, c.body()?).await),
+        get("/v1/approvals", "approvals")
+            .about("Lists pending approval requests")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::approvals),
+        post("/v1/approvals/{id}/approve", "approve")
+            .about("Approves a plan")
+            .needs(Role::Approver, Reach::Any)
+            .body(json::<AnswerRequest>())
+            .json(|c| h::answer(c, true)),
+        post("/v1/approvals/{id}/deny", "deny")
+            .about("Denies a plan")
+            .needs(Role::Approver, Reach::Any)
+            .body(json::<AnswerRequest>())
+            .json(|c| h::answer(c, false)),
+        get("/v1/playbooks", "playbooks")
+            .about("Lists playbooks by name")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::playbooks),
+        get("/v1/playbooks/{name}", "playbook")
+            .about("Returns a playbook with its definition")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(async |c| c.backend().playbook(c.part("name")?, c.consistency()).await),
+        post("/v1/playbooks/{name}/run", "run_playbook")
+            .about("Runs a playbook manually, or returns its plan for a dry run")
+            .needs(Role::Operator, Reach::Any)
+            .body(json::<RunRequest>())
+            .json(h::run),
+        post("/v1/playbooks/lint", "lint_playbook")
+            .about("Checks a playbook's YAML for errors")
+            .needs(Role::Viewer, Reach::Any)
+            .body(Content::of::<PlaybookText>("application/yaml"))
+            .json(h::lint),
+        get("/v1/playbook-versions", "playbook_versions")
+            .about("Lists the retained versions of the published playbooks")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(async |c| c.backend().playbook_versions(c.consistency()).await),
+        post("/v1/playbook-versions", "publish_playbooks")
+            .about("Lints playbooks and publishes them to every host as the next version")
+            .body(json::<PublishRequest>())
+            .json(async |c| c.backend().publish(c.body()?).await),
+        post("/v1/playbook-versions/revert", "revert_playbooks")
+            .about("Publishes the playbooks of an earlier version as the next version")
+            .body(json::<RevertRequest>())
+            .json(async |c| c.backend().revert(c.body()?).await),
+        get("/v1/leases", "leases")
+            .about("Lists exclusive leases, shared leases and queued executions")
+            .needs(Role::Viewer, Reach::Cluster)
+            .query(READ)
+            .json(h::leases),
+        get("/v1/executions", "executions")
+            .about("Lists running executions")
+            .needs(Role::Viewer, Reach::Any)
+            .query(READ)
+            .json(h::executions),
+    ]
+}

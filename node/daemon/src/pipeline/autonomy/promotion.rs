@@ -18,9 +18,10 @@ use hale_decision::confidence;
 use hale_model::ledger::{
     Answer, Command, EntryKind, LedgerError, Level, MAX_EDITIONS, Sighting, Signed,
 };
+use hale_model::sync::lock;
 use hale_model::{Decision, Digest, ExecutionReport, Incident, PlaybookName, Route, canonical};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
 /// Updates that have not been reported yet, by playbook. At start-up this is every playbook.
@@ -51,10 +52,6 @@ impl PendingUpdates {
     pub(in crate::pipeline) fn wake(&self) {
         self.changed.notify_one();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Context {

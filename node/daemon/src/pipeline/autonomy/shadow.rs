@@ -4,11 +4,12 @@
 
 use hale_model::execution::Mode;
 use hale_model::ledger::Sighting;
+use hale_model::sync::lock;
 use hale_model::{
     ExecutionReport, Incident, IncidentId, OutcomeStatus, PlaybookName, ServiceName, Timestamp,
 };
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 /// Maximum number of tracked incidents. The oldest is evicted first.
@@ -49,10 +50,6 @@ impl Chosen {
 pub(in crate::pipeline) struct ShadowTracker(Mutex<BTreeMap<IncidentId, Chosen>>);
 
 impl ShadowTracker {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<IncidentId, Chosen>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Tracks an incident whose chosen playbook may not run unattended.
     pub(in crate::pipeline) fn chosen(
         &self,
@@ -60,7 +57,7 @@ impl ShadowTracker {
         playbook: PlaybookName,
         is_shadow: bool,
     ) {
-        let mut all = self.all();
+        let mut all = lock(&self.0);
         let oldest = all.iter().min_by_key(|(_, c)| c.opened_at);
         if all.len() >= MAX_TRACKED
             && !all.contains_key(&incident.id)
@@ -81,7 +78,7 @@ impl ShadowTracker {
 
     /// Stops tracking an incident whose playbook may run unattended, or that has none.
     pub(in crate::pipeline) fn forget(&self, incident: &IncidentId) {
-        self.all().remove(incident);
+        lock(&self.0).remove(incident);
     }
 
     /// Records that a run has started for the incident or its service.
@@ -90,14 +87,14 @@ impl ShadowTracker {
         incident: &IncidentId,
         service: Option<&ServiceName>,
     ) {
-        for (id, chosen) in &mut *self.all() {
+        for (id, chosen) in &mut *lock(&self.0) {
             chosen.run_started |= id == incident || chosen.service.as_ref() == service;
         }
     }
 
     /// Returns the evidence from an incident that has resolved.
     pub(in crate::pipeline) fn resolved(&self, incident: &IncidentId) -> Vec<Evidence> {
-        let mut all = self.all();
+        let mut all = lock(&self.0);
         match all.get(incident) {
             Some(c) if !c.run_started => {}
             _ => return vec![],
@@ -115,7 +112,7 @@ impl ShadowTracker {
         let Some(plan) = report.plan.as_ref().filter(|_| has_run) else {
             return vec![];
         };
-        let mut all = self.all();
+        let mut all = lock(&self.0);
         let own = all.remove(&report.incident.id);
         match report.outcome.status {
             // An incident that waited for approval is counted when it resolves.
@@ -294,7 +291,7 @@ mod tests {
         for n in 0..(MAX_TRACKED as i64 + 50) {
             tracker.chosen(&incident(n), name("restart"), false);
         }
-        assert_eq!(tracker.all().len(), MAX_TRACKED);
+        assert_eq!(lock(&tracker.0).len(), MAX_TRACKED);
         assert!(tracker.resolved(&incident(0).id).is_empty());
         assert!(
             !tracker

@@ -3,9 +3,10 @@
 use hale_consensus::Ledger;
 use hale_consensus::ledger::signals::Feed;
 use hale_model::signal::{Signal, SignalState, Upstream};
+use hale_model::sync::lock;
 use hale_model::{Batch, Event, EventKind, EventSource, NodeId, Sample, SeriesKey, Timestamp};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 /// An event that was stored longer ago is history, for instance to a node that has just started.
@@ -27,7 +28,7 @@ struct Delivered {
 
 impl Inbox {
     pub(in crate::pipeline) fn deliver(&self, ledger: &Ledger, node: &NodeId, batch: &mut Batch) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         for (upstream, feed) in ledger.feeds() {
             let delivered = all.entry(upstream).or_default();
             delivered.events(upstream, feed, batch);

@@ -1,7 +1,7 @@
 //! Decides when a fault of the cluster opens or resolves an incident, and which node reports it.
 //!
 //! [`Policy::on`] takes the time and a [`View`] and returns [`Effect`]s. An incident is stored before
-//! its notification is queued and marked as reported afterwards, so whoever continues after a crash
+//! its notification is queued and marked as reported afterwards, so a node that resumes after a crash
 //! or an election finishes the report.
 
 use hale_model::ledger::{FleetFault, FleetIncident, MAX_OPEN_FLEET_INCIDENTS};
@@ -35,7 +35,7 @@ pub(super) struct View {
     pub(super) has_quorum: bool,
     /// This node leads, and the ledger's rules let it store incidents.
     pub(super) may_store_shared: bool,
-    /// Raft has stopped on this node, so it cannot tell whether there is a quorum.
+    /// Raft has stopped on this node, so it does not know whether there is a quorum.
     pub(super) is_ledger_stopped: bool,
     /// A maintenance window covers this host.
     pub(super) is_in_maintenance: bool,

@@ -1,7 +1,7 @@
 //! The latest checkpoint, and the trust file that pins it.
 
 use super::NodeState;
-use hale_api::{CheckpointView, Consistency, Problem, TrustView};
+use hale_api::{CheckpointView, Consistency, Problem, Reply, TrustView};
 use hale_audit::note::Note;
 use hale_audit::trust::TrustFile;
 use hale_audit::voters::VoterSet;
@@ -46,10 +46,10 @@ impl NodeState {
         }
     }
 
-    async fn latest(
+    pub(super) async fn latest(
         &self,
         consistency: Consistency,
-    ) -> Result<(CheckpointView, Note, VoterSet), Problem> {
+    ) -> Reply<(CheckpointView, Note, VoterSet)> {
         let fresh = match consistency {
             Consistency::Linearizable => self.consensus.fresh_checkpoint().await,
             Consistency::Stale => None,
@@ -83,14 +83,7 @@ impl NodeState {
         }
     }
 
-    pub(crate) async fn checkpoint(
-        &self,
-        consistency: Consistency,
-    ) -> Result<CheckpointView, Problem> {
-        Ok(self.latest(consistency).await?.0)
-    }
-
-    pub(crate) async fn trust(&self) -> Result<TrustView, Problem> {
+    pub(crate) async fn trust(&self) -> Reply<TrustView> {
         let (checkpoint, note, set) = self.latest(Consistency::Linearizable).await?;
         let keys = self.witnesses.keys().cloned();
         let (witnesses, missing): (Vec<_>, Vec<_>) =

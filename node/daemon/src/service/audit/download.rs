@@ -1,7 +1,7 @@
 //! Streams a file that a blocking thread writes.
 
 use super::{NodeState, problem};
-use hale_api::Problem;
+use hale_api::{Pieces, Problem, Reply};
 use hale_audit::AuditError;
 use hale_audit::archive::History;
 use hale_audit::export::Line;
@@ -15,9 +15,6 @@ const PIECE_BYTES: usize = 256 << 10;
 const QUEUE_PIECES: usize = 4;
 /// The response starts after this long even without a piece, before the route's timeout.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// The pieces of a response body. An error aborts the response.
-pub(crate) type Pieces = mpsc::Receiver<Result<Vec<u8>, Problem>>;
 
 /// The writing end of a download.
 pub(super) struct Download {
@@ -77,7 +74,7 @@ impl NodeState {
         write: impl FnOnce(&Self, &Segments, &mut History<'_>, &mut Download) -> Result<(), AuditError>
         + Send
         + 'static,
-    ) -> Result<Pieces, Problem> {
+    ) -> Reply<Pieces> {
         let (node, log) = (Arc::clone(self), self.segments()?);
         let ((pieces, receiver), (start, started)) =
             (mpsc::channel(QUEUE_PIECES), oneshot::channel());

@@ -1,7 +1,7 @@
 //! Pages of the audit log, and statistics over it.
 
 use super::NodeState;
-use hale_api::{Consistency, EntryPage, EntryQuery, EntryView, Problem, StatsQuery};
+use hale_api::{Consistency, EntryPage, EntryQuery, EntryView, Problem, Reply, StatsQuery};
 use hale_audit::AuditError;
 use hale_audit::log::{Filter, Segments};
 use hale_audit::stats;
@@ -45,7 +45,7 @@ fn page(
 }
 
 impl NodeState {
-    pub(crate) async fn entries(self: &Arc<Self>, query: EntryQuery) -> Result<EntryPage, Problem> {
+    pub(crate) async fn entries(self: &Arc<Self>, query: EntryQuery) -> Reply<EntryPage> {
         self.ledger(query.consistency, |_| ()).await?;
         self.read_log(move |node, log, history| {
             let total = log.len();
@@ -66,7 +66,7 @@ impl NodeState {
         self: &Arc<Self>,
         index: u64,
         consistency: Consistency,
-    ) -> Result<EntryView, Problem> {
+    ) -> Reply<EntryView> {
         let query = EntryQuery {
             from: Some(index),
             before: None,
@@ -105,7 +105,7 @@ impl NodeState {
         view
     }
 
-    pub(crate) async fn stats(self: &Arc<Self>, query: StatsQuery) -> Result<Stats, Problem> {
+    pub(crate) async fn stats(self: &Arc<Self>, query: StatsQuery) -> Reply<Stats> {
         self.read_log(move |_, log, history| {
             let (service, playbook) = (
                 query.service.map(String::from),

@@ -1,9 +1,9 @@
 //! The files for auditors: exports, extracts, proofs and compliance reports.
 
+use super::NodeState;
 use super::download::Download;
-use super::{NodeState, Pieces};
 use crate::support::now;
-use hale_api::{ChainProblem, Problem, ReportQuery, Verification, filter_query};
+use hale_api::{ChainProblem, Pieces, Reply, ReportQuery, Verification, filter_query};
 use hale_audit::AuditError;
 use hale_audit::archive::History;
 use hale_audit::checkpoint::Checkpoint;
@@ -23,7 +23,7 @@ use std::time::Duration;
 const VERIFY_BATCH_BYTES: usize = 1 << 20;
 
 impl NodeState {
-    pub(crate) async fn export(self: &Arc<Self>, filter: Filter) -> Result<Pieces, Problem> {
+    pub(crate) async fn export(self: &Arc<Self>, filter: Filter) -> Reply<Pieces> {
         let (note, size) = self.covered_log().await;
         self.download(move |node, log, history, out| {
             if !filter.is_empty() {
@@ -53,7 +53,7 @@ impl NodeState {
         .await
     }
 
-    pub(crate) async fn proof(self: &Arc<Self>, incident: IncidentId) -> Result<Pieces, Problem> {
+    pub(crate) async fn proof(self: &Arc<Self>, incident: IncidentId) -> Reply<Pieces> {
         let (note, size) = self.covered_log().await;
         let note = note.ok_or_else(|| self.no_checkpoint())?;
         let filter = Filter {
@@ -93,7 +93,7 @@ impl NodeState {
         .await
     }
 
-    pub(crate) async fn report(self: &Arc<Self>, query: ReportQuery) -> Result<Pieces, Problem> {
+    pub(crate) async fn report(self: &Arc<Self>, query: ReportQuery) -> Reply<Pieces> {
         let (note, size) = self.covered_log().await;
         self.download(move |node, log, history, out| {
             let context = reports::Context {
@@ -151,7 +151,7 @@ impl NodeState {
     }
 
     /// Verifies the entries that this node stores.
-    pub(crate) async fn verify(self: &Arc<Self>) -> Result<Verification, Problem> {
+    pub(crate) async fn verify(self: &Arc<Self>) -> Reply<Verification> {
         self.consensus.read(|_| ()).await?;
         let report = self
             .read_log(|_, log, _| verify(log, None, log.len()))

@@ -1,7 +1,9 @@
 //! Reconstructs incidents from the audit log, for hosts that cannot report their own.
 
 use super::NodeState;
-use hale_api::{IncidentQuery, IncidentRow, IncidentView, Incidents, Problem, RecordedDetails};
+use hale_api::{
+    IncidentQuery, IncidentRow, IncidentView, Incidents, Problem, RecordedDetails, Reply,
+};
 use hale_audit::AuditError;
 use hale_audit::archive::History;
 use hale_audit::log::{Filter, Segments};
@@ -24,7 +26,7 @@ impl NodeState {
     pub(crate) async fn recorded_incidents(
         self: &Arc<Self>,
         query: IncidentQuery,
-    ) -> Result<Incidents, Problem> {
+    ) -> Reply<Incidents> {
         self.read_log(move |_, log, history| {
             let filter = Filter {
                 from: query.since,
@@ -45,10 +47,7 @@ impl NodeState {
         .await
     }
 
-    pub(crate) async fn recorded_incident(
-        self: &Arc<Self>,
-        id: IncidentId,
-    ) -> Result<IncidentView, Problem> {
+    pub(crate) async fn recorded_incident(self: &Arc<Self>, id: IncidentId) -> Reply<IncidentView> {
         let unknown = Problem::not_found("incident", &id, "hale incidents --state all");
         let filter = Filter {
             incident: Some(id),

@@ -2,7 +2,7 @@
 
 use super::login_failed;
 use crate::config::access::OidcConfig;
-use hale_api::{Code, Problem};
+use hale_api::{Code, Problem, Reply};
 use hale_model::access::{Role, Selector};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::Jwk;
@@ -28,7 +28,7 @@ pub(super) fn verify(
     keys: &[Jwk],
     token: &str,
     nonce: Option<&str>,
-) -> Result<Option<Value>, Problem> {
+) -> Reply<Option<Value>> {
     let header = jsonwebtoken::decode_header(token)
         .map_err(|_| login_failed("the ID token is malformed or unsigned"))?;
     // With a shared secret, anyone who knows the client secret could issue tokens.
@@ -89,7 +89,7 @@ pub(super) fn claim<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
 }
 
 /// Returns the person with the highest role that one of their groups has.
-pub(super) fn person(config: &OidcConfig, claims: &Value) -> Result<Person, Problem> {
+pub(super) fn person(config: &OidcConfig, claims: &Value) -> Reply<Person> {
     // A comma would make one approver look like two in a list of names.
     let is_usable = |text: &&str| {
         (1..=MAX_NAME_BYTES).contains(&text.len())

@@ -2,9 +2,10 @@
 
 use super::{claims, login_failed};
 use crate::config::access::{OidcConfig, private_url};
+use crate::support::text::percent_encode;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use hale_api::Problem;
 use hale_api::identity::{BrowserLogin, DeviceLogin, ExchangeRequest};
+use hale_api::{Problem, Reply};
 use hale_http::{Proxy, Roots};
 use hale_model::Digest;
 use hale_model::error::root_cause;
@@ -68,13 +69,13 @@ fn unavailable(why: impl std::fmt::Display) -> Problem {
     )
 }
 
-fn endpoint(url: &str) -> Result<Url, Problem> {
+fn endpoint(url: &str) -> Reply<Url> {
     private_url(url)
         .ok_or_else(|| unavailable(format!("its endpoint {url:.200} is not an https URL")))
 }
 
 /// Returns a JSON response. An OAuth error is one too, whatever its status.
-async fn send(request: RequestBuilder) -> Result<Value, Problem> {
+async fn send(request: RequestBuilder) -> Reply<Value> {
     let failed = |error: reqwest::Error| unavailable(root_cause(&error));
     let mut response = request
         .header(header::ACCEPT, "application/json")
@@ -102,7 +103,7 @@ async fn send(request: RequestBuilder) -> Result<Value, Problem> {
 }
 
 /// Fails if a response is an OAuth error (RFC 6749 section 5.2).
-fn accepted(response: Value) -> Result<Value, Problem> {
+fn accepted(response: Value) -> Reply<Value> {
     let Some(error) = response["error"].as_str() else {
         return Ok(response);
     };
@@ -115,10 +116,9 @@ fn accepted(response: Value) -> Result<Value, Problem> {
 }
 
 fn form_encoded(pairs: &[(&str, &str)]) -> String {
-    let encode = crate::service::forward::percent_encode;
     let pairs: Vec<String> = pairs
         .iter()
-        .map(|(name, value)| format!("{name}={}", encode(value)))
+        .map(|(name, value)| format!("{name}={}", percent_encode(value)))
         .collect();
     pairs.join("&")
 }
@@ -129,7 +129,7 @@ impl Discovery {
         http: &reqwest::Client,
         issuer: &str,
         max_age: Duration,
-    ) -> Result<Arc<Discovered>, Problem> {
+    ) -> Reply<Arc<Discovered>> {
         let mut cached = self.0.lock().await;
         if let Some(known) = cached
             .as_ref()
@@ -163,10 +163,7 @@ impl Discovery {
 }
 
 impl<'a> Provider<'a> {
-    pub(super) async fn discover(
-        config: OidcConfig,
-        cache: &'a Discovery,
-    ) -> Result<Self, Problem> {
+    pub(super) async fn discover(config: OidcConfig, cache: &'a Discovery) -> Reply<Self> {
         let trusted = config.trusted().map_err(unavailable)?;
         let http = hale_http::builder(Proxy::FromEnvironment, Roots::SystemAnd(trusted))
             .timeout(REQUEST_TIMEOUT)
@@ -204,7 +201,7 @@ impl<'a> Provider<'a> {
     }
 
     /// Posts a form as the client (RFC 6749 section 2.3.1).
-    async fn post(&self, url: &str, form: &[(&str, &str)]) -> Result<Value, Problem> {
+    async fn post(&self, url: &str, form: &[(&str, &str)]) -> Reply<Value> {
         let (id, secret) = (
             &self.config.client_id,
             self.config.client_secret().map_err(unavailable)?,
@@ -219,8 +216,7 @@ impl<'a> Provider<'a> {
         let mut request = self.http.post(endpoint(url)?);
         match &secret {
             Some(secret) if has_basic => {
-                let encode = crate::service::forward::percent_encode;
-                request = request.basic_auth(encode(id), Some(encode(secret)));
+                request = request.basic_auth(percent_encode(id), Some(percent_encode(secret)));
             }
             Some(secret) => form.push(("client_secret", secret)),
             None => {}
@@ -229,7 +225,7 @@ impl<'a> Provider<'a> {
         send(request.body(form_encoded(&form))).await
     }
 
-    pub(crate) fn login_url(&self, attempt: &BrowserLogin) -> Result<String, Problem> {
+    pub(crate) fn login_url(&self, attempt: &BrowserLogin) -> Reply<String> {
         let challenge = Digest::of(attempt.code_verifier.as_bytes());
         let mut url = endpoint(&self.discovered.metadata.authorization_endpoint)?;
         url.query_pairs_mut().extend_pairs([
@@ -252,7 +248,7 @@ impl<'a> Provider<'a> {
         &self,
         attempt: &BrowserLogin,
         code: &str,
-    ) -> Result<ExchangeRequest, Problem> {
+    ) -> Reply<ExchangeRequest> {
         let form = [
             ("grant_type", "authorization_code"),
             ("code", code),
@@ -265,7 +261,7 @@ impl<'a> Provider<'a> {
         tokens(response, Some(attempt.nonce.clone()))
     }
 
-    pub(crate) async fn start_device_login(&self) -> Result<DeviceLogin, Problem> {
+    pub(crate) async fn start_device_login(&self) -> Reply<DeviceLogin> {
         let url = self
             .discovered
             .metadata
@@ -282,7 +278,7 @@ impl<'a> Provider<'a> {
             .map_err(|e| unavailable(format!("its response is invalid: {e}")))
     }
 
-    pub(super) async fn poll(&self, device_code: &str) -> Result<Poll, Problem> {
+    pub(super) async fn poll(&self, device_code: &str) -> Reply<Poll> {
         let form = [
             ("grant_type", "urn:ietf:params:oauth:grant-type:device_code"),
             ("device_code", device_code),
@@ -298,7 +294,7 @@ impl<'a> Provider<'a> {
     }
 
     /// Returns the claims of a valid ID token, completed from `userinfo` if it has no groups.
-    pub(super) async fn claims(&self, tokens: &ExchangeRequest) -> Result<Value, Problem> {
+    pub(super) async fn claims(&self, tokens: &ExchangeRequest) -> Reply<Value> {
         let verify = |keys: &[Jwk]| {
             claims::verify(
                 &self.config,
@@ -342,7 +338,7 @@ impl<'a> Provider<'a> {
     }
 }
 
-fn tokens(response: Value, nonce: Option<String>) -> Result<ExchangeRequest, Problem> {
+fn tokens(response: Value, nonce: Option<String>) -> Reply<ExchangeRequest> {
     let response = accepted(response)?;
     let text = |name: &str| response[name].as_str().map(str::to_owned);
     Ok(ExchangeRequest {

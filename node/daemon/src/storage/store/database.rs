@@ -6,10 +6,11 @@
 use super::{Changes, FORMAT, Part, Row, StoreError};
 use hale_consensus::SledDir;
 use hale_model::Digest;
+use hale_model::sync::lock;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 const MARKER_FILE: &str = "FORMAT";
 const WITNESS_FILE: &str = "written";
@@ -122,9 +123,7 @@ impl Database {
 
     fn count(&self, part: Part) -> MutexGuard<'_, Counters> {
         // The value is replaced in one assignment, so it is valid even after a panic.
-        self.counts[part as usize]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.counts[part as usize])
     }
 
     /// Checks a partition's rows against its counters, and the counters against the witness file.
