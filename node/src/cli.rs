@@ -53,6 +53,9 @@ use args::{Cli, ClientCommand, Globals};
 use client::Client;
 pub(crate) use error::CliError;
 
+/// The result of a command.
+type Exit = Result<ExitCode, CliError>;
+
 use out::Out;
 use std::error::Error;
 use std::process::ExitCode;
@@ -76,66 +79,45 @@ pub(crate) fn failed(error: &dyn Error, globals: &Globals) -> ExitCode {
     ExitCode::FAILURE
 }
 
-async fn dispatch(
-    command: ClientCommand,
-    globals: &Globals,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit {
     // Offline commands must work when no node can be found.
-    let command = match command {
-        ClientCommand::Playbook(command) if command.is_offline() => {
-            return playbook::offline(command, out);
-        }
-        ClientCommand::Audit(command) => return audit::run(command, globals, out).await,
-        ClientCommand::Backtest(args) => return backtest::run(args, out).await,
-        ClientCommand::Restore(args) => return restore::run(args, globals, out),
-        ClientCommand::Recover(args) => return recover::run(args, globals, out),
-        ClientCommand::Config(command) => return config::run(command, globals, out),
-        ClientCommand::Discover(_) => return discover::run(out).await,
-        ClientCommand::Doctor(args) => return doctor::run(args, globals, out).await,
-        ClientCommand::Completions(args) => return manual::completions(&args, out),
-        ClientCommand::Man(args) => return manual::man(&args, out),
-        ClientCommand::Login(_) => return login::login(globals, out).await,
-        ClientCommand::Logout(_) => return login::logout(out).await,
-        command => command,
-    };
-    let client = Client::new(globals)?;
+    let client = || Client::new(globals);
     match command {
-        ClientCommand::Exclude(args) => baseline::exclude(args, &client, out).await,
-        ClientCommand::Status(args) => status::run(args, &client, out).await,
-        ClientCommand::Incidents(args) => incidents::run(args, &client, out).await,
-        ClientCommand::Ui(args) => ui::run(args, &client, out).await,
-        ClientCommand::Why(args) => why::run(args, &client, out).await,
-        ClientCommand::WhyNot(args) => why_not::run(args, &client, out).await,
-        ClientCommand::Facts(args) => facts::run(args, &client, out).await,
-        ClientCommand::Approve(args) => approvals::approve(args, &client, out).await,
-        ClientCommand::Deny(args) => approvals::deny(args, &client, out).await,
-        ClientCommand::Playbook(command) => playbook::run(command, &client, out).await,
-        ClientCommand::Leases(args) => leases::run(args, &client, out).await,
+        ClientCommand::Exclude(args) => baseline::exclude(args, &client()?, out).await,
+        ClientCommand::Status(args) => status::run(args, &client()?, out).await,
+        ClientCommand::Incidents(args) => incidents::run(args, &client()?, out).await,
+        ClientCommand::Ui(args) => ui::run(args, &client()?, out).await,
+        ClientCommand::Why(args) => why::run(args, &client()?, out).await,
+        ClientCommand::WhyNot(args) => why_not::run(args, &client()?, out).await,
+        ClientCommand::Facts(args) => facts::run(args, &client()?, out).await,
+        ClientCommand::Approve(args) => approvals::approve(args, &client()?, out).await,
+        ClientCommand::Deny(args) => approvals::deny(args, &client()?, out).await,
+        ClientCommand::Playbook(command) => playbook::run(command, globals, out).await,
+        ClientCommand::Leases(args) => leases::run(args, &client()?, out).await,
         ClientCommand::Audit(command) => audit::run(command, globals, out).await,
-        ClientCommand::Stats(args) => stats::run(args, &client, out).await,
-        ClientCommand::Freeze(args) => freeze::freeze(args, &client, out).await,
-        ClientCommand::Thaw(args) => freeze::thaw(args, &client, out).await,
-        ClientCommand::Maintenance(command) => maintenance::run(command, &client, out).await,
-        ClientCommand::Notify(command) => notify::run(command, &client, out).await,
-        ClientCommand::Ack(args) => notify::ack(args, &client, out).await,
-        ClientCommand::Silence(command) => silence::run(command, &client, out).await,
-        ClientCommand::Metrics(args) => metrics::run(args, &client, out).await,
-        ClientCommand::Members(args) => members::run(args, &client, out).await,
-        ClientCommand::Voters(args) => voters::run(args, &client, out).await,
-        ClientCommand::Leader(args) => voters::leader(args, &client, out).await,
-        ClientCommand::TransferLeadership(args) => voters::transfer(args, &client, out).await,
-        ClientCommand::Token(command) => token::run(command, &client, out).await,
-        ClientCommand::User(command) => user::run(command, &client, out).await,
-        ClientCommand::Policy(command) => policy::run(command, &client, out).await,
+        ClientCommand::Stats(args) => stats::run(args, &client()?, out).await,
+        ClientCommand::Freeze(args) => freeze::freeze(args, &client()?, out).await,
+        ClientCommand::Thaw(args) => freeze::thaw(args, &client()?, out).await,
+        ClientCommand::Maintenance(command) => maintenance::run(command, &client()?, out).await,
+        ClientCommand::Notify(command) => notify::run(command, &client()?, out).await,
+        ClientCommand::Ack(args) => notify::ack(args, &client()?, out).await,
+        ClientCommand::Silence(command) => silence::run(command, &client()?, out).await,
+        ClientCommand::Metrics(args) => metrics::run(args, &client()?, out).await,
+        ClientCommand::Members(args) => members::run(args, &client()?, out).await,
+        ClientCommand::Voters(args) => voters::run(args, &client()?, out).await,
+        ClientCommand::Leader(args) => voters::leader(args, &client()?, out).await,
+        ClientCommand::TransferLeadership(args) => voters::transfer(args, &client()?, out).await,
+        ClientCommand::Token(command) => token::run(command, &client()?, out).await,
+        ClientCommand::User(command) => user::run(command, &client()?, out).await,
+        ClientCommand::Policy(command) => policy::run(command, &client()?, out).await,
         ClientCommand::Login(_) => login::login(globals, out).await,
         ClientCommand::Logout(_) => login::logout(out).await,
-        ClientCommand::Whoami(_) => login::whoami(&client, out).await,
-        ClientCommand::Leave(args) => members::leave(args, &client, out).await,
-        ClientCommand::Remove(args) => members::remove(args, &client, out).await,
-        ClientCommand::Note(command) => note::run(command, &client, out).await,
-        ClientCommand::Budget(command) => budget::run(command, &client, out).await,
-        ClientCommand::Backup(args) => backup::run(args, &client, out).await,
+        ClientCommand::Whoami(_) => login::whoami(&client()?, out).await,
+        ClientCommand::Leave(args) => members::leave(args, &client()?, out).await,
+        ClientCommand::Remove(args) => members::remove(args, &client()?, out).await,
+        ClientCommand::Note(command) => note::run(command, &client()?, out).await,
+        ClientCommand::Budget(command) => budget::run(command, &client()?, out).await,
+        ClientCommand::Backup(args) => backup::run(args, &client()?, out).await,
         ClientCommand::Backtest(args) => backtest::run(args, out).await,
         ClientCommand::Restore(args) => restore::run(args, globals, out),
         ClientCommand::Recover(args) => recover::run(args, globals, out),

@@ -70,6 +70,14 @@ pub(crate) enum DemoError {
     Interrupted,
 }
 
+/// Returns a function that names the operation of an I/O error.
+fn cannot(what: &str) -> impl Fn(std::io::Error) -> DemoError + Copy {
+    move |source| DemoError::Io {
+        what: what.to_owned(),
+        source,
+    }
+}
+
 /// Runs the demo. Succeeds only if every fault was fixed, the cluster survived the loss of its
 /// leader, and the audit log verifies and is identical on every node.
 ///
@@ -178,7 +186,7 @@ async fn run_fault(
     }
     let broken = Instant::now();
     let began_at = hale_node::support::now();
-    fault.break_it(world).await?;
+    fault.inject(world).await?;
     let mut follower = story::Follower {
         world,
         screen,
@@ -193,7 +201,7 @@ async fn run_fault(
     let healed = fine && timeline.ended_well();
     screen.proof(healed, &proof);
     if let Some(loss) = timeline.loss {
-        let survival = loss::come_back(world, loss, &timeline.story, screen, broken).await?;
+        let survival = loss::rejoin(world, loss, &timeline.story, screen, broken).await?;
         screen.survived(&survival);
         outcome.survival = Some(survival);
     }

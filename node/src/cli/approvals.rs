@@ -3,7 +3,7 @@
 
 use super::client::part;
 use super::out::{Out, Style, ago, until};
-use super::{CliError, Client, operator};
+use super::{CliError, Client, Exit, operator};
 use clap::Args;
 use hale_api::{AnswerRequest, ApprovalView};
 use hale_model::Digest;
@@ -57,18 +57,14 @@ struct ResponseArgs {
     plan: Option<Digest>,
 }
 
-pub(super) async fn approve(
-    args: ApproveArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn approve(args: ApproveArgs, client: &Client, out: &Out) -> Exit {
     match args.id {
         Some(id) => answer(&id, "approve", args.response, client, out).await,
         None => list(client, out).await,
     }
 }
 
-pub(super) async fn deny(args: DenyArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn deny(args: DenyArgs, client: &Client, out: &Out) -> Exit {
     answer(&args.id, "deny", args.response, client, out).await
 }
 
@@ -76,7 +72,7 @@ async fn waiting(client: &Client) -> Result<Vec<ApprovalView>, CliError> {
     client.list("/v1/approvals", "approvals").await
 }
 
-async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn list(client: &Client, out: &Out) -> Exit {
     let waiting = waiting(client).await?;
     out.value(&waiting)?;
     if waiting.is_empty() {
@@ -141,13 +137,7 @@ fn progress(a: &ApprovalView) -> String {
     }
 }
 
-async fn answer(
-    id: &str,
-    word: &str,
-    response: ResponseArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+async fn answer(id: &str, word: &str, response: ResponseArgs, client: &Client, out: &Out) -> Exit {
     let by = operator(response.by);
     // Bind the response to the plan shown here, in case it changes before the request arrives.
     let shown = waiting(client)
@@ -164,7 +154,7 @@ async fn answer(
         reason: response.reason,
     };
     let path = format!("/v1/approvals/{}/{word}", part(id));
-    let answered: ApprovalView = client.send(reqwest::Method::POST, &path, &request).await?;
+    let answered: ApprovalView = client.post(&path, &request).await?;
     out.value(&answered)?;
     if answered.state == ApprovalState::Waiting {
         let text = format!(
@@ -179,14 +169,8 @@ async fn answer(
     } else {
         (Style::Warn, "Denied")
     };
-    out.line(format!(
-        "{} by {}",
-        out.paint(style, done),
-        out.paint(
-            Style::Plain,
-            answered.answered_by.as_deref().unwrap_or_default()
-        )
-    ))?;
+    let by = answered.answered_by.as_deref().unwrap_or_default();
+    out.done(style, done, &format!("by {by}"))?;
     out.line(out.paint(
         Style::Dim,
         &format!(

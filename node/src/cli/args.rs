@@ -8,6 +8,7 @@ use super::{
 };
 use super::{notify, silence};
 use clap::{Args, Parser, Subcommand};
+use hale_node::storage::data_dir::default_data_dir;
 use hale_node::support::text::MAX_WIDTH;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -89,6 +90,13 @@ pub(crate) struct Globals {
         help_heading = "Node"
     )]
     pub(crate) data_dir: Option<PathBuf>,
+}
+
+impl Globals {
+    /// Returns the given data directory, or else the default one.
+    pub(crate) fn data_dir(&self) -> PathBuf {
+        self.data_dir.clone().unwrap_or_else(default_data_dir)
+    }
 }
 
 /// The top-level commands.

@@ -11,9 +11,8 @@ pub(super) use archive::progress as archive_progress;
 
 use super::args::Globals;
 use super::out::Out;
-use super::{CliError, Client};
+use super::{Client, Exit};
 use clap::Subcommand;
-use std::process::ExitCode;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
@@ -37,11 +36,7 @@ pub(crate) enum AuditCommand {
 }
 
 /// Runs a command. Those that need no node work where none can be found.
-pub(super) async fn run(
-    command: AuditCommand,
-    globals: &Globals,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: AuditCommand, globals: &Globals, out: &Out) -> Exit {
     let client = || Client::new(globals);
     match command {
         AuditCommand::Verify(args) => verify::run(args, globals, out).await,

@@ -1,7 +1,7 @@
 //! `hale backtest`: shows what Hale would have detected and decided in recorded metrics.
 
-use super::CliError;
 use super::out::{Out, Style, Table, many, maybe, number, plain, span};
+use super::{CliError, Exit};
 use crate::offline::backtest::{self, Asked, Report, Settings, Source};
 use clap::{ArgGroup, Args};
 use hale_baseline::BaselineConfig;
@@ -90,9 +90,11 @@ impl BacktestArgs {
             }
             (None, None) => return Ok(None),
         };
-        let token = token.map_err(|why| CliError::Usage {
-            what: format!("cannot read the bearer token: {why}"),
-            next: "check --bearer-token-file or --bearer-token-env".into(),
+        let token = token.map_err(|why| {
+            CliError::usage(
+                format!("cannot read the bearer token: {why}"),
+                "check --bearer-token-file or --bearer-token-env",
+            )
         })?;
         Ok(Some(Secret::new(token.trim())))
     }
@@ -119,7 +121,7 @@ impl BacktestArgs {
     }
 }
 
-pub(super) async fn run(args: BacktestArgs, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: BacktestArgs, out: &Out) -> Exit {
     let settings = Settings {
         baseline: BaselineConfig {
             timezone: args.timezone.clone(),

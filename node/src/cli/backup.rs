@@ -1,8 +1,9 @@
 //! `hale backup`: writes the replicated state and the audit log to one file.
 
 use super::client::Stream;
+use super::error::cannot_write;
 use super::out::{Out, Style, ago, count, many, size};
-use super::{CliError, Client};
+use super::{CliError, Client, Exit};
 use clap::Args;
 use hale_node::cluster::backup::Backup;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -37,11 +38,7 @@ pub(crate) struct BackupArgs {
     force: bool,
 }
 
-pub(super) async fn run(
-    args: BackupArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: BackupArgs, client: &Client, out: &Out) -> Exit {
     let file = args.file;
     check_overwrite(&file, args.force)?;
     let mut stream = client.stream("/v1/backup").await?;
@@ -125,10 +122,10 @@ fn check_overwrite(file: &Path, force: bool) -> Result<(), CliError> {
     if force || file.symlink_metadata().is_err() {
         return Ok(());
     }
-    Err(CliError::Usage {
-        what: format!("cannot write the backup: {} already exists", file.display()),
-        next: "choose another name, or overwrite it with --force".into(),
-    })
+    Err(CliError::usage(
+        format!("cannot write the backup: {} already exists", file.display()),
+        "choose another name, or overwrite it with --force",
+    ))
 }
 
 /// Returns a spinner that counts bytes, because the total is not known in advance.
@@ -147,19 +144,11 @@ async fn fill(part: &Part, stream: &mut Stream, bar: &ProgressBar) -> Result<u64
     while let Some(piece) = stream.next().await? {
         (&part.file)
             .write_all(&piece)
-            .map_err(|e| failed(&part.path, e))?;
+            .map_err(cannot_write(&part.path))?;
         bytes += piece.len() as u64;
         bar.set_position(bytes);
     }
     Ok(bytes)
-}
-
-fn failed(path: &Path, source: io::Error) -> CliError {
-    CliError::File {
-        action: "write",
-        path: path.to_owned(),
-        source,
-    }
 }
 
 /// A file that has a temporary name until it is complete, and is removed if it never is.
@@ -176,13 +165,13 @@ impl Part {
         path.push(".part");
         let path = PathBuf::from(path);
         match std::fs::remove_file(&path) {
-            Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(failed(&path, e)),
+            Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(cannot_write(&path)(e)),
             _ => {}
         }
         let mut options = OpenOptions::new();
         let opened = options.write(true).create_new(true).mode(MODE).open(&path);
         Ok(Self {
-            file: opened.map_err(|e| failed(&path, e))?,
+            file: opened.map_err(cannot_write(&path))?,
             path,
             whole: false,
         })
@@ -190,8 +179,7 @@ impl Part {
 
     /// Reads the backup back and verifies it.
     fn verified(&self) -> Result<Backup, CliError> {
-        let unread = |e| failed(&self.path, e);
-        let file = File::open(&self.path).map_err(unread)?;
+        let file = File::open(&self.path).map_err(cannot_write(&self.path))?;
         let read =
             hale_node::cluster::backup::read(io::BufReader::with_capacity(1 << 20, file), |_| {
                 Ok(())
@@ -206,12 +194,12 @@ impl Part {
 
     /// Syncs the file and gives it its final name.
     fn finish(mut self, file: &Path) -> Result<(), CliError> {
-        self.file.sync_all().map_err(|e| failed(&self.path, e))?;
-        std::fs::rename(&self.path, file).map_err(|e| failed(file, e))?;
+        self.file.sync_all().map_err(cannot_write(&self.path))?;
+        std::fs::rename(&self.path, file).map_err(cannot_write(file))?;
         self.whole = true;
         let dir = file.parent().filter(|d| !d.as_os_str().is_empty());
         let dir = File::open(dir.unwrap_or(Path::new(".")));
-        dir.and_then(|d| d.sync_all()).map_err(|e| failed(file, e))
+        dir.and_then(|d| d.sync_all()).map_err(cannot_write(file))
     }
 }
 
@@ -248,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_is_not_overwritten_unasked() {
+    fn an_existing_file_is_overwritten_only_with_force() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("b");
         assert!(check_overwrite(&file, false).is_ok());

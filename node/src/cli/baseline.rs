@@ -2,13 +2,12 @@
 
 use super::client::part;
 use super::out::{Out, many};
-use super::{CliError, Client, operator};
+use super::{Client, Exit, operator};
 use crate::offline::replay::Options;
 use clap::{Args, Subcommand};
 use hale_api::{ExcludeRequest, Excluded};
 use hale_baseline::{Profile, Sensitivity};
 use hale_model::Timestamp;
-use reqwest::Method;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -46,7 +45,7 @@ pub(crate) struct ReplayArgs {
     #[arg(value_name = "OUT")]
     pub(crate) output: PathBuf,
     #[command(flatten)]
-    judged: JudgedArgs,
+    pub(super) detection: DetectionArgs,
 }
 
 #[derive(Debug, Args)]
@@ -68,12 +67,12 @@ pub(crate) struct PlotArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=3660))]
     pub(crate) last_days: Option<u16>,
     #[command(flatten)]
-    judged: JudgedArgs,
+    pub(super) detection: DetectionArgs,
 }
 
 /// The options that control detection.
 #[derive(Debug, Args)]
-struct JudgedArgs {
+pub(super) struct DetectionArgs {
     /// Alert threshold in standard deviations: low is 5, medium is 3, high is 2
     #[arg(long, value_enum, default_value_t = SensitivityArg::Medium)]
     sensitivity: SensitivityArg,
@@ -95,8 +94,8 @@ enum ProfileArg {
     Novelty,
 }
 
-impl JudgedArgs {
-    fn options(&self) -> Options {
+impl DetectionArgs {
+    pub(super) fn options(&self) -> Options {
         Options {
             sensitivity: match self.sensitivity {
                 SensitivityArg::Low => Sensitivity::Low,
@@ -108,18 +107,6 @@ impl JudgedArgs {
                 ProfileArg::Novelty => Profile::Novelty,
             },
         }
-    }
-}
-
-impl ReplayArgs {
-    pub(crate) fn options(&self) -> Options {
-        self.judged.options()
-    }
-}
-
-impl PlotArgs {
-    pub(crate) fn options(&self) -> Options {
-        self.judged.options()
     }
 }
 
@@ -161,11 +148,7 @@ pub(crate) struct ExcludeArgs {
     by: Option<String>,
 }
 
-pub(super) async fn exclude(
-    args: ExcludeArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn exclude(args: ExcludeArgs, client: &Client, out: &Out) -> Exit {
     let host = client.host(args.host).await?;
     let request = ExcludeRequest {
         series: args.series,
@@ -177,7 +160,7 @@ pub(super) async fn exclude(
         reason: args.reason,
     };
     let path = format!("/v1/hosts/{}/baselines/exclude", part(&host));
-    let excluded: Excluded = client.send(Method::POST, &path, &request).await?;
+    let excluded: Excluded = client.post(&path, &request).await?;
     out.value(&excluded)?;
     let (from, until) = (request.from, request.until);
     out.line(match excluded.series {

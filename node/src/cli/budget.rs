@@ -2,11 +2,10 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, count, maybe, plain};
-use super::{CliError, Client, operator};
+use super::{Client, Exit, operator};
 use clap::{Args, Subcommand};
-use hale_api::{BudgetView, ByRequest, MAX_BUDGET, SetBudgetRequest};
+use hale_api::{BudgetView, MAX_BUDGET, SetBudgetRequest};
 use hale_model::ServiceName;
-use reqwest::Method;
 use std::process::ExitCode;
 
 #[derive(Debug, Subcommand)]
@@ -76,11 +75,7 @@ pub(crate) struct RmArgs {
     by: Option<String>,
 }
 
-pub(super) async fn run(
-    command: BudgetCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: BudgetCommand, client: &Client, out: &Out) -> Exit {
     match command {
         BudgetCommand::Ls => list(client, out).await,
         BudgetCommand::Set(args) => set(args, client, out).await,
@@ -88,7 +83,7 @@ pub(super) async fn run(
     }
 }
 
-async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn list(client: &Client, out: &Out) -> Exit {
     let budgets: Vec<BudgetView> = client.list("/v1/budgets", "budgets").await?;
     out.value(&budgets)?;
     if budgets.is_empty() {
@@ -102,10 +97,7 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
 pub(super) fn table(budgets: &[BudgetView]) -> Table {
     let mut table = Table::new(["BUDGET", "SERVICE", "LIMIT", ">USED", ">ALLOWED"]);
     for b in budgets {
-        let used = match b.used >= b.allowed {
-            true => Style::Warn,
-            false => Style::Plain,
-        };
+        let used = Style::Warn.when(b.used >= b.allowed);
         table.row([
             plain(&b.name),
             maybe(b.service.as_ref()),
@@ -117,7 +109,7 @@ pub(super) fn table(budgets: &[BudgetView]) -> Table {
     table
 }
 
-async fn set(args: SetArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn set(args: SetArgs, client: &Client, out: &Out) -> Exit {
     let request = SetBudgetRequest {
         name: args.name,
         service: args.service,
@@ -126,7 +118,7 @@ async fn set(args: SetArgs, client: &Client, out: &Out) -> Result<ExitCode, CliE
         per_hour: args.limit.per_hour,
         by: operator(args.by),
     };
-    let budget: BudgetView = client.send(Method::POST, "/v1/budgets", &request).await?;
+    let budget: BudgetView = client.post("/v1/budgets", &request).await?;
     out.value(&budget)?;
     let of = match &budget.service {
         Some(service) => format!(" for {service}"),
@@ -142,17 +134,10 @@ async fn set(args: SetArgs, client: &Client, out: &Out) -> Result<ExitCode, CliE
     Ok(ExitCode::SUCCESS)
 }
 
-async fn remove(args: RmArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    let request = ByRequest {
-        by: operator(args.by),
-    };
+async fn remove(args: RmArgs, client: &Client, out: &Out) -> Exit {
     let path = format!("/v1/budgets/{}", part(&args.name));
-    let budget: BudgetView = client.send(Method::DELETE, &path, &request).await?;
+    let budget: BudgetView = client.delete(&path, args.by).await?;
     out.value(&budget)?;
-    out.line(format!(
-        "{} budget {}",
-        out.paint(Style::Warn, "Deleted"),
-        out.paint(Style::Plain, &budget.name)
-    ))?;
+    out.done(Style::Warn, "Deleted", &format!("budget {}", budget.name))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -17,7 +17,7 @@ struct Column {
     most: f64,
     low: f64,
     high: f64,
-    strange: bool,
+    is_anomalous: bool,
 }
 
 /// Draws the points, then lists the anomalies and explains the latest reading.
@@ -49,7 +49,7 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
         let mut line = format!("{label:>10} │");
         for column in &columns {
             let mark = match column {
-                Some(c) if within(c.least, c.most) && c.strange => out.paint(Style::Bad, "×"),
+                Some(c) if within(c.least, c.most) && c.is_anomalous => out.paint(Style::Bad, "×"),
                 Some(c) if within(c.least, c.most) => "•".to_owned(),
                 Some(c) if within(c.low, c.high) => out.paint(Style::Dim, "░"),
                 _ => " ".to_owned(),
@@ -102,20 +102,20 @@ fn columns(
     for p in points {
         let part = (p.at.as_millis() - first.as_millis()).max(0) as f64 / length;
         let at = ((part * width as f64) as usize).min(width - 1);
-        let strange = p.sigma.abs() >= 3.0;
+        let is_anomalous = p.sigma.abs() >= 3.0;
         let own = Column {
             least: p.value,
             most: p.value,
             low: p.low,
             high: p.high,
-            strange,
+            is_anomalous,
         };
         let column = columns[at].get_or_insert(own);
         column.least = column.least.min(p.value);
         column.most = column.most.max(p.value);
         column.low = column.low.min(p.low);
         column.high = column.high.max(p.high);
-        column.strange |= strange;
+        column.is_anomalous |= is_anomalous;
     }
     columns
 }
@@ -148,8 +148,8 @@ mod tests {
                 .flatten()
                 .fold(-1.0, |a, c| f64::max(a, c.most));
             assert_eq!(most, (n - 1) as f64);
-            let strange = columns.iter().flatten().filter(|c| c.strange).count();
-            assert_eq!(strange, usize::from(n > 3));
+            let is_anomalous = columns.iter().flatten().filter(|c| c.is_anomalous).count();
+            assert_eq!(is_anomalous, usize::from(n > 3));
         }
     }
 }

@@ -1,8 +1,9 @@
 //! The client for a node's HTTP API: finds the address and token, and converts error responses.
 
+use super::error::cannot_read;
 use super::saved_login::SavedLogin;
 use super::{CliError, Globals};
-use hale_api::{ErrorBody, ErrorView, Status};
+use hale_api::{ByRequest, ErrorBody, ErrorView, Status};
 use hale_http::{Proxy, Roots};
 use hale_model::access::UserToken;
 use hale_model::error::root_cause;
@@ -15,6 +16,8 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
+
+pub(super) use hale_node::support::text::percent_encode as part;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Slightly longer than the node's own request timeout.
@@ -43,12 +46,16 @@ impl Client {
         if let Some(token) = &globals.token {
             found.token.clone_from(token);
         } else if found.token.is_empty() && is_this_host(&found.addr) {
-            found.token = announced(&data_dir(globals))?.token;
+            found.token = announced(&globals.data_dir())?.token;
         } else if found.token.is_empty() {
-            return Err(CliError::Usage {
-                what: format!("cannot authenticate to {}: a remote node needs an API token", found.addr),
-                next: "set HALE_TOKEN to a token from `hale user add`, or run `hale login` with this address".into(),
-            });
+            return Err(CliError::usage(
+                format!(
+                    "cannot authenticate to {}: a remote node needs an API token",
+                    found.addr
+                ),
+                "set HALE_TOKEN to a token from `hale user add`, or run `hale login` with this \
+                 address",
+            ));
         }
         Self::of(&found)
     }
@@ -80,7 +87,7 @@ impl Client {
         let (addr, token) = match addr {
             Some(addr) => (addr, String::new()),
             None => {
-                announced(&data_dir(globals)).map(|known| (base_url(&known.addr), known.token))?
+                announced(&globals.data_dir()).map(|known| (base_url(&known.addr), known.token))?
             }
         };
         Ok(SavedLogin {
@@ -95,12 +102,7 @@ impl Client {
         let roots = if base.starts_with("http://") {
             Roots::None
         } else if let Some(path) = &login.ca_file {
-            let trusted = read_certificates(path).map_err(|source| CliError::File {
-                action: "read",
-                path: path.clone(),
-                source,
-            })?;
-            Roots::Only(trusted)
+            Roots::Only(read_certificates(path).map_err(cannot_read(path))?)
         } else {
             Roots::System
         };
@@ -126,14 +128,16 @@ impl Client {
         self.parse(path, self.request(Method::GET, path)).await
     }
 
+    /// Returns the node's status from its own copy of the ledger, which needs no quorum.
+    pub(super) async fn local_status(&self) -> Result<Status, CliError> {
+        self.get("/v1/status?consistency=stale").await
+    }
+
     /// Returns the given host, or else the node's own.
     pub(super) async fn host(&self, named: Option<String>) -> Result<String, CliError> {
         match named {
             Some(host) => Ok(host),
-            None => {
-                let status: Status = self.get("/v1/status?consistency=stale").await?;
-                Ok(status.host.to_string())
-            }
+            None => Ok(self.local_status().await?.host.to_string()),
         }
     }
 
@@ -146,6 +150,25 @@ impl Client {
         let mut body: Value = self.get(path).await?;
         let items = body.get_mut(field).map(Value::take).unwrap_or_default();
         serde_json::from_value(items).map_err(|e| malformed(path, &e))
+    }
+
+    /// Sends a POST request.
+    pub(super) async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, CliError> {
+        self.send(Method::POST, path, body).await
+    }
+
+    /// Removes a resource. `by` is the value of `--by`.
+    pub(super) async fn delete<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        by: Option<String>,
+    ) -> Result<T, CliError> {
+        let by = super::operator(by);
+        self.send(Method::DELETE, path, &ByRequest { by }).await
     }
 
     /// Sends a request with a JSON body.
@@ -200,11 +223,6 @@ impl Client {
     }
 }
 
-fn data_dir(globals: &Globals) -> std::path::PathBuf {
-    let given = globals.data_dir.clone();
-    given.unwrap_or_else(hale_node::storage::data_dir::default_data_dir)
-}
-
 fn announced(dir: &Path) -> Result<Announced, CliError> {
     let path = dir.join("api.json");
     let text = match std::fs::read(&path) {
@@ -213,18 +231,10 @@ fn announced(dir: &Path) -> Result<Announced, CliError> {
             return Err(CliError::NoNode(dir.to_owned()));
         }
         Err(source) => {
-            return Err(CliError::File {
-                action: "read",
-                path,
-                source,
-            });
+            return Err(CliError::file("read", path, source));
         }
     };
-    serde_json::from_slice(&text).map_err(|e| CliError::File {
-        action: "read",
-        path,
-        source: io::Error::other(e),
-    })
+    serde_json::from_slice(&text).map_err(|e| CliError::file("read", path, io::Error::other(e)))
 }
 
 /// Returns whether an address is on loopback. The local token is never sent to another host.
@@ -243,19 +253,6 @@ fn base_url(addr: &str) -> String {
     } else {
         format!("http://{addr}")
     }
-}
-
-/// Percent-encodes a path segment or query value (RFC 3986 section 2.3).
-pub(super) fn part(text: &str) -> String {
-    let mut out = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out += &format!("%{byte:02X}");
-        }
-    }
-    out
 }
 
 async fn accepted(response: Response) -> Result<Response, CliError> {

@@ -50,11 +50,7 @@ pub(super) fn print(c: &ClusterSummary, own: &Status, out: &Out) -> Result<(), C
                 .push(other.host.clone());
         }
     }
-    let shown = if out.verbose {
-        usize::MAX
-    } else {
-        MAX_PROBLEMS
-    };
+    let shown = out.limit(MAX_PROBLEMS);
     for (problem, hosts) in by_problem.iter().take(shown) {
         let text = format!("{}: {problem}", names(hosts, out));
         out.fact("problem", &out.paint(Style::Warn, &text))?;
@@ -68,7 +64,7 @@ pub(super) fn print(c: &ClusterSummary, own: &Status, out: &Out) -> Result<(), C
 
 /// Lists hosts, and counts those beyond the limit.
 pub(super) fn names(hosts: &[HostName], out: &Out) -> String {
-    let shown = if out.verbose { usize::MAX } else { MAX_NAMES };
+    let shown = out.limit(MAX_NAMES);
     let names: Vec<&str> = hosts.iter().take(shown).map(HostName::as_str).collect();
     match hosts.len() - names.len() {
         0 => names.join(", "),

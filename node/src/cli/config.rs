@@ -1,8 +1,8 @@
 //! `hale config check`: validates a configuration file without a running node.
 
-use super::CliError;
 use super::args::Globals;
 use super::out::{Out, Style};
+use super::{CliError, Exit};
 use clap::{Args, Subcommand};
 use hale_node::config::{Config, PlaybooksConfig};
 use hale_node::daemon::{self, ConfigSource, NodeError, Overrides};
@@ -46,11 +46,7 @@ pub(crate) struct CheckArgs {
 /// The file that the shipped systemd unit uses.
 pub(super) const DEFAULT_FILE: &str = "/etc/hale/hale.toml";
 
-pub(super) fn run(
-    ConfigCommand::Check(args): ConfigCommand,
-    globals: &Globals,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) fn run(ConfigCommand::Check(args): ConfigCommand, globals: &Globals, out: &Out) -> Exit {
     let file = args.file.or(args.config);
     let file = file.unwrap_or_else(|| DEFAULT_FILE.into());
     let mut source = ConfigSource::new(Overrides {

@@ -1,7 +1,7 @@
 //! `hale discover`: prints the configuration that watches what runs on this host.
 
-use super::CliError;
 use super::out::Out;
+use super::{CliError, Exit};
 use clap::Args;
 use hale_model::SourceState;
 use hale_node::config::Config;
@@ -23,7 +23,7 @@ syslog file. It needs no node and ignores the node's configuration. It reads eac
 without a password. Comments at the top name what it skipped, could not see or could not read.")]
 pub(crate) struct DiscoverArgs {}
 
-pub(super) async fn run(out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(out: &Out) -> Exit {
     let offline = |error| CliError::offline(NodeError::from(error), "");
     let empty = Config::default()
         .settled(&machine_name())

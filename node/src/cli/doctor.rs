@@ -11,16 +11,14 @@ mod system;
 
 use super::args::Globals;
 use super::out::{Out, Style, many};
-use super::{CliError, ok_unless};
+use super::{CliError, Exit, ok_unless};
 use clap::Args;
 use hale_node::config::Config;
 use hale_node::daemon::{ConfigSource, Overrides};
-use hale_node::storage::data_dir::default_data_dir;
 use hale_node::support::text::one_line;
 use serde::Serialize;
 use serde_json::json;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -87,11 +85,7 @@ struct Row {
     finding: Finding,
 }
 
-pub(super) async fn run(
-    args: DoctorArgs,
-    globals: &Globals,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: DoctorArgs, globals: &Globals, out: &Out) -> Exit {
     let rows = Box::pin(examine(args, globals)).await;
     let count = |status| rows.iter().filter(|r| r.finding.status == status).count() as u64;
     let (failed, warnings) = (count(Verdict::Failed), count(Verdict::Warning));
@@ -118,8 +112,7 @@ async fn examine(args: DoctorArgs, globals: &Globals) -> Vec<Row> {
         .or_else(|| default.exists().then(|| default.into()));
     let (config, loaded) = load(file, globals);
     let data_dir = config.as_ref().and_then(|c| c.node.data_dir.clone());
-    let data_dir = data_dir.or_else(|| globals.data_dir.clone());
-    let data_dir = data_dir.unwrap_or_else(default_data_dir);
+    let data_dir = data_dir.unwrap_or_else(|| globals.data_dir());
     let node = node::Node::find(&data_dir, globals).await;
     let checks = [
         ("system", system::check().await),

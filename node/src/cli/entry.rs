@@ -59,14 +59,17 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
             demo::run(options).await.map_err(Into::into)
         }
         Command::Client(command) => return cli::run(command, globals).await,
-        Command::Baseline(BaselineCommand::Replay(args)) => {
-            replay::baseline_command(&args.input, &args.output, args.options(), globals.json)
-                .map_err(Into::into)
-        }
+        Command::Baseline(BaselineCommand::Replay(args)) => replay::baseline_command(
+            &args.input,
+            &args.output,
+            args.detection.options(),
+            globals.json,
+        )
+        .map_err(Into::into),
         Command::Baseline(BaselineCommand::Plot(args)) => replay::plot_command(
             &args.file,
             &args.output,
-            args.options(),
+            args.detection.options(),
             args.last_days,
             globals.json,
         )

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fmt;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The failure of a client command.
 #[derive(Debug, thiserror::Error)]
@@ -91,6 +91,24 @@ impl CliError {
         })
     }
 
+    /// Reports a failure that has no underlying error.
+    pub(super) fn failure(what: impl Into<String>, next: &str) -> Self {
+        Self::offline(io::Error::other(what.into()), next)
+    }
+
+    pub(super) fn usage(what: impl Into<String>, next: impl Into<String>) -> Self {
+        let (what, next) = (what.into(), next.into());
+        Self::Usage { what, next }
+    }
+
+    pub(super) fn file(action: &'static str, path: impl Into<PathBuf>, source: io::Error) -> Self {
+        Self::File {
+            action,
+            path: path.into(),
+            source,
+        }
+    }
+
     pub(super) fn code(&self) -> u8 {
         match self {
             Self::Closed => 0,
@@ -119,4 +137,12 @@ impl CliError {
             Self::Closed => String::new(),
         }
     }
+}
+
+pub(super) fn cannot_read(path: &Path) -> impl Fn(io::Error) -> CliError {
+    move |source| CliError::file("read", path, source)
+}
+
+pub(super) fn cannot_write(path: &Path) -> impl Fn(io::Error) -> CliError {
+    move |source| CliError::file("write", path, source)
 }

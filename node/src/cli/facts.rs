@@ -3,7 +3,7 @@
 use super::client::part;
 use super::out::{Out, Style};
 use super::why::Page;
-use super::{CliError, Client};
+use super::{Client, Exit};
 use clap::Args;
 use hale_api::FactsView;
 use hale_api::explain::fact_lines;
@@ -25,7 +25,7 @@ pub(crate) struct FactsArgs {
     service: Option<String>,
 }
 
-pub(super) async fn run(args: FactsArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: FactsArgs, client: &Client, out: &Out) -> Exit {
     let query = args.service.map(|name| format!("?service={}", part(&name)));
     let path = format!("/v1/facts{}", query.unwrap_or_default());
     let view: FactsView = client.get(&path).await?;

@@ -1,7 +1,7 @@
 //! `hale freeze` and `hale thaw`: pause and resume remediation in the whole cluster.
 
 use super::out::{Out, Style};
-use super::{CliError, Client, operator};
+use super::{Client, Exit, operator};
 use clap::Args;
 use hale_api::{FreezeRequest, FreezeState};
 use reqwest::Method;
@@ -38,16 +38,12 @@ pub(crate) struct ThawArgs {
     by: Option<String>,
 }
 
-pub(super) async fn freeze(
-    args: FreezeArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn freeze(args: FreezeArgs, client: &Client, out: &Out) -> Exit {
     let request = FreezeRequest {
         by: operator(args.by),
         reason: args.reason,
     };
-    let state: FreezeState = client.send(Method::POST, "/v1/freeze", &request).await?;
+    let state: FreezeState = client.post("/v1/freeze", &request).await?;
     out.value(&state)?;
     out.line(format!(
         "Remediation is {}: no playbook starts until `hale thaw`",
@@ -56,7 +52,7 @@ pub(super) async fn freeze(
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn thaw(args: ThawArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn thaw(args: ThawArgs, client: &Client, out: &Out) -> Exit {
     let request = FreezeRequest {
         by: operator(args.by),
         reason: args.reason,

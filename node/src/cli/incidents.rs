@@ -2,13 +2,12 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, age, ago, maybe, plain};
-use super::{CliError, Client, cluster_summary, ok_unless, period, why};
+use super::{CliError, Client, Exit, cluster_summary, ok_unless, period, why};
 use clap::{Args, ValueEnum};
 use hale_api::{Code, IncidentRow, IncidentView, Incidents};
 use hale_model::ledger::ApprovalState;
 use hale_model::{HostName, IncidentState, OutcomeStatus, Route, Severity, Timestamp};
 use hale_node::config::DecisionConfig;
-use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -61,11 +60,7 @@ enum StateFilter {
     All,
 }
 
-pub(super) async fn run(
-    args: IncidentsArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: IncidentsArgs, client: &Client, out: &Out) -> Exit {
     if let Some(id) = &args.id {
         return show(id, client, out).await;
     }
@@ -188,7 +183,7 @@ pub(super) async fn fetch(id: &str, client: &Client) -> Result<IncidentView, Cli
     }
 }
 
-async fn show(id: &str, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn show(id: &str, client: &Client, out: &Out) -> Exit {
     let view = fetch(id, client).await?;
     out.value(&view)?;
     if !out.json {

@@ -7,7 +7,6 @@ use hale_api::identity::{AddUserRequest, LocalTokenRequest, NewUser, Policies};
 use hale_model::access::{LocalTokenScope, Role, Selector};
 use hale_node::config::Config;
 use hale_node::daemon::{self, InitResult, NodeError};
-use reqwest::Method;
 use std::path::{Path, PathBuf};
 
 /// An error of `hale init`.
@@ -68,14 +67,14 @@ async fn through_running_node(
         ttl_seconds: None,
         by: operator(None),
     };
-    let added = client.send(Method::POST, "/v1/users", &request).await;
+    let added = client.post("/v1/users", &request).await;
     let admin: NewUser = added.map_err(InitError::AddAdmin)?;
     let created = daemon::init(config, None).await?;
     let request = LocalTokenRequest {
         scope: LocalTokenScope::OwnHost,
         by: operator(None),
     };
-    let confining = client.send(Method::POST, "/v1/local-token-scope", &request);
+    let confining = client.post("/v1/local-token-scope", &request);
     let _: Policies = confining.await.map_err(InitError::Confine)?;
     Ok(InitResult {
         admin: Some(admin),

@@ -1,7 +1,7 @@
 //! `hale leases`: lists leases, queued runs and running executions.
 
 use super::out::{Out, Style, Table, ago, plain};
-use super::{CliError, Client};
+use super::{Client, Exit};
 use clap::Args;
 use hale_api::{ExecutionView, LeaseView, SharedLeaseView, WaitView};
 use serde::Deserialize;
@@ -27,7 +27,7 @@ struct Leases {
     shared: Vec<SharedLeaseView>,
 }
 
-pub(super) async fn run(_: LeasesArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(_: LeasesArgs, client: &Client, out: &Out) -> Exit {
     let Leases {
         leases,
         waiting,

@@ -1,13 +1,12 @@
 //! `hale login`, `hale logout` and `hale whoami`.
 
-use super::out::{Out, Style};
+use super::out::Out;
 use super::saved_login::SavedLogin;
 use super::user::print_identity;
-use super::{CliError, Client, Globals};
+use super::{CliError, Client, Exit, Globals};
 use clap::Args;
 use hale_api::identity::{DeviceLogin, DevicePoll, DevicePollRequest, Empty, Identity, NewUser};
 use hale_node::support::text;
-use reqwest::Method;
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -32,11 +31,9 @@ pub(crate) struct LogoutArgs {}
 #[command(after_help = "Examples:\n  hale whoami\n  hale whoami --json | jq -r .role")]
 pub(crate) struct WhoamiArgs {}
 
-pub(super) async fn login(globals: &Globals, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn login(globals: &Globals, out: &Out) -> Exit {
     let (client, mut saved) = Client::anonymous(globals)?;
-    let device: DeviceLogin = client
-        .send(Method::POST, "/v1/login/device", &Empty {})
-        .await?;
+    let device: DeviceLogin = client.post("/v1/login/device", &Empty {}).await?;
     let link = device
         .verification_uri_complete
         .as_ref()
@@ -62,26 +59,24 @@ async fn wait_for_session(client: &Client, device: DeviceLogin) -> Result<NewUse
     };
     while started.elapsed().as_secs() < device.expires_in {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
-        let poll: DevicePoll = client
-            .send(Method::POST, "/v1/login/device/poll", &request)
-            .await?;
+        let poll: DevicePoll = client.post("/v1/login/device/poll", &request).await?;
         match poll.session {
             Some(session) => return Ok(session),
             None if poll.slow_down => seconds += POLL_SECONDS,
             None => {}
         }
     }
-    let expired = std::io::Error::other("the code expired before it was confirmed");
-    Err(CliError::offline(expired, "run `hale login` again"))
+    let expired = "the code expired before it was confirmed";
+    Err(CliError::failure(expired, "run `hale login` again"))
 }
 
-pub(super) async fn logout(out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn logout(out: &Out) -> Exit {
     let saved = SavedLogin::load()?;
     let was_logged_in = saved.is_some();
     if let Some(saved) = saved {
         SavedLogin::delete()?;
         match Client::of(&saved)?
-            .send::<Identity>(Method::POST, "/v1/logout", &Empty {})
+            .post::<Identity>("/v1/logout", &Empty {})
             .await
         {
             Ok(_) | Err(CliError::Api { status: 401, .. }) => {}
@@ -91,18 +86,14 @@ pub(super) async fn logout(out: &Out) -> Result<ExitCode, CliError> {
         }
     }
     out.value(&serde_json::json!({ "logged_out": was_logged_in }))?;
-    out.line(out.paint(
-        Style::Plain,
-        if was_logged_in {
-            "Logged out"
-        } else {
-            "Not logged in"
-        },
-    ))?;
+    out.line(match was_logged_in {
+        true => "Logged out",
+        false => "Not logged in",
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn whoami(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn whoami(client: &Client, out: &Out) -> Exit {
     let identity: Identity = client.get("/v1/whoami").await?;
     out.value(&identity)?;
     print_identity("You are", &identity, out)?;

@@ -2,13 +2,12 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, plain, until};
-use super::{CliError, Client, operator};
+use super::{CliError, Client, Exit, operator};
 use clap::{Args, Subcommand};
-use hale_api::{ByRequest, StartWindowRequest, StartedWindow};
+use hale_api::{StartWindowRequest, StartedWindow};
 use hale_model::ConfigDuration;
 use hale_model::ledger::{MAX_WINDOW, Window};
 use hale_model::{HostName, ServiceName};
-use reqwest::Method;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -97,11 +96,7 @@ fn reason(text: &str) -> Result<String, &'static str> {
     }
 }
 
-pub(super) async fn run(
-    command: MaintenanceCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: MaintenanceCommand, client: &Client, out: &Out) -> Exit {
     match command {
         MaintenanceCommand::Start(args) => start(args, client, out).await?,
         MaintenanceCommand::End(args) => end(args, client, out).await?,
@@ -118,16 +113,12 @@ async fn start(args: StartArgs, client: &Client, out: &Out) -> Result<(), CliErr
         by: operator(args.by),
         reason: args.reason,
     };
-    let started: StartedWindow = client.send(Method::POST, PATH, &request).await?;
+    let started: StartedWindow = client.post(PATH, &request).await?;
     out.value(&started)?;
     let window = &started.window;
-    out.line(format!(
-        "{} {}: remediation is paused for {} until {}",
-        out.paint(Style::Warn, "Started"),
-        out.paint(Style::Plain, &window.id),
-        window.scope(),
-        window.until
-    ))?;
+    let (id, scope, end) = (&window.id, window.scope(), window.until);
+    let object = format!("{id}: remediation is paused for {scope} until {end}");
+    out.done(Style::Warn, "Started", &object)?;
     for warning in &started.warnings {
         out.line(out.paint(Style::Warn, &format!("warning: {warning}")))?;
     }
@@ -142,18 +133,11 @@ async fn end(args: EndArgs, client: &Client, out: &Out) -> Result<(), CliError> 
             select(&active, &args, out)?
         }
     };
-    let request = ByRequest {
-        by: operator(args.by),
-    };
     let path = format!("{PATH}/{}", part(&id));
-    let window: Window = client.send(Method::DELETE, &path, &request).await?;
+    let window: Window = client.delete(&path, args.by).await?;
     out.value(&window)?;
-    out.line(format!(
-        "{} {}, which covered {}",
-        out.paint(Style::Good, "Ended"),
-        out.paint(Style::Plain, &window.id),
-        window.scope()
-    ))
+    let object = format!("{}, which covered {}", window.id, window.scope());
+    out.done(Style::Good, "Ended", &object)
 }
 
 /// Returns the ID of the one window that the arguments select. Lists the candidates if there are
@@ -173,10 +157,10 @@ fn select(active: &[Window], args: &EndArgs, out: &Out) -> Result<String, CliErr
             (what, "hale maintenance end ID")
         }
     };
-    Err(CliError::Usage {
-        what: format!("cannot end a maintenance window: {what}"),
-        next: next.into(),
-    })
+    Err(CliError::usage(
+        format!("cannot end a maintenance window: {what}"),
+        next,
+    ))
 }
 
 /// Returns the windows that have the given host and service. Those with exactly that scope take

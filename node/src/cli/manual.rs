@@ -2,7 +2,8 @@
 //! argument definitions.
 
 use super::out::{Out, many};
-use super::{Cli, CliError};
+use super::{Cli, Exit};
+use crate::cli::error::cannot_write;
 use clap::{Args, Command, CommandFactory};
 use clap_complete::Shell;
 use clap_mangen::Man;
@@ -33,7 +34,7 @@ pub(crate) struct ManArgs {
     dir: Option<PathBuf>,
 }
 
-pub(super) fn completions(args: &CompletionsArgs, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) fn completions(args: &CompletionsArgs, out: &Out) -> Exit {
     // The generators offer hidden commands too, so they get a copy without them.
     let all = Cli::command();
     let mut visible = Command::new("hale")
@@ -47,33 +48,25 @@ pub(super) fn completions(args: &CompletionsArgs, out: &Out) -> Result<ExitCode,
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn man(args: &ManArgs, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) fn man(args: &ManArgs, out: &Out) -> Exit {
     let mut root = Cli::command().disable_help_subcommand(true);
     root.build();
     let Some(dir) = &args.dir else {
-        let page = page(&root).map_err(write_error(Path::new("standard output")))?;
+        let page = page(&root).map_err(cannot_write(Path::new("standard output")))?;
         return out.bytes(page.as_bytes()).map(|()| ExitCode::SUCCESS);
     };
-    std::fs::create_dir_all(dir).map_err(write_error(dir))?;
+    std::fs::create_dir_all(dir).map_err(cannot_write(dir))?;
     let mut files = Vec::new();
     for command in std::iter::once(&root).chain(descendants(&root)) {
         let file = dir.join(Man::new(command.clone()).get_filename());
         let written = page(command).and_then(|page| std::fs::write(&file, page));
-        written.map_err(write_error(&file))?;
+        written.map_err(cannot_write(&file))?;
         files.push(file);
     }
     out.value(&serde_json::json!({ "files": files }))?;
     let pages = many(files.len() as u64, "manual page", "manual pages");
     out.line(format!("Wrote {pages} to {}", dir.display()))?;
     Ok(ExitCode::SUCCESS)
-}
-
-fn write_error(path: &Path) -> impl Fn(io::Error) -> CliError + '_ {
-    move |source| CliError::File {
-        action: "write",
-        path: path.to_owned(),
-        source,
-    }
 }
 
 fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {

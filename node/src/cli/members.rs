@@ -2,11 +2,10 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, count, maybe, plain};
-use super::{CliError, Client, ok_unless, operator};
+use super::{CliError, Client, Exit, ok_unless, operator};
 use clap::Args;
 use hale_api::{Code, MemberName, MemberState, MemberView, Problem, RemoveRequest, Seat};
 use hale_node::support::text::clean;
-use reqwest::Method;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -73,11 +72,7 @@ pub(crate) struct LeaveArgs {
     by: Option<String>,
 }
 
-pub(super) async fn run(
-    args: MembersArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: MembersArgs, client: &Client, out: &Out) -> Exit {
     let (mut members, confirmed) = members(client).await?;
     members.retain(|m| args.all || !m.removed);
     out.value(&members)?;
@@ -134,11 +129,7 @@ pub(super) fn table(members: &[MemberView]) -> Table {
     table
 }
 
-pub(super) async fn remove(
-    args: RemoveArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn remove(args: RemoveArgs, client: &Client, out: &Out) -> Exit {
     let (members, _) = members(client).await?;
     let found = args.member.among(&members).map_err(api_error)?;
     let shown = format!("{} ({})", found.host, found.node.short());
@@ -152,33 +143,22 @@ pub(super) async fn remove(
     };
     // Use the full node ID, so that exactly the node that was shown is removed.
     let path = format!("/v1/members/{}/remove", part(&found.node.to_string()));
-    let removed: MemberView = client.send(Method::POST, &path, &request).await?;
+    let removed: MemberView = client.post(&path, &request).await?;
     out.value(&removed)?;
-    out.line(format!(
-        "{} {} from the cluster and revoked its key",
-        out.paint(Style::Warn, "Removed"),
-        out.paint(Style::Plain, &shown)
-    ))?;
+    let object = format!("{shown} from the cluster and revoked its key");
+    out.done(Style::Warn, "Removed", &object)?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn leave(
-    args: LeaveArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn leave(args: LeaveArgs, client: &Client, out: &Out) -> Exit {
     let request = RemoveRequest {
         by: operator(args.by),
         reason: args.reason,
     };
-    let left: MemberView = client.send(Method::POST, "/v1/leave", &request).await?;
+    let left: MemberView = client.post("/v1/leave", &request).await?;
     out.value(&left)?;
     let shown = format!("{} ({})", left.host, left.node.short());
-    out.line(format!(
-        "{} the cluster: {}",
-        out.paint(Style::Warn, "Left"),
-        out.paint(Style::Plain, &shown)
-    ))?;
+    out.done(Style::Warn, "Left", &format!("the cluster: {shown}"))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -186,26 +166,18 @@ pub(super) async fn leave(
 fn api_error(problem: Problem) -> CliError {
     CliError::Api {
         status: problem.code.status().as_u16(),
-        error: hale_api::ErrorView {
-            code: problem.code.as_str().into(),
-            message: problem.message,
-            next: problem.next,
-        },
+        error: problem.into(),
     }
 }
 
 /// Asks for confirmation on the terminal.
 fn confirm(question: &str) -> Result<bool, CliError> {
-    let failed = |source| CliError::File {
-        action: "read",
-        path: "standard input".into(),
-        source,
-    };
+    let failed = |source| CliError::file("read", "standard input", source);
     if !io::stdin().is_terminal() {
-        return Err(CliError::Usage {
-            what: "cannot ask for confirmation: standard input is not a terminal".into(),
-            next: "add --yes to proceed without a prompt".into(),
-        });
+        return Err(CliError::usage(
+            "cannot ask for confirmation: standard input is not a terminal",
+            "add --yes to proceed without a prompt",
+        ));
     }
     let mut to = io::stderr().lock();
     to.write_all(format!("{} [y/N] ", clean(question)).as_bytes())

@@ -2,7 +2,7 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, maybe, number, plain, span};
-use super::{CliError, Client};
+use super::{CliError, Client, Exit};
 use clap::Args;
 use hale_api::HostView;
 use hale_model::{Reading, Severity};
@@ -52,11 +52,7 @@ enum Sort {
     Sigma,
 }
 
-pub(super) async fn run(
-    args: MetricsArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: MetricsArgs, client: &Client, out: &Out) -> Exit {
     if args.hosts {
         return hosts(client, out).await;
     }
@@ -85,13 +81,13 @@ pub(super) async fn run(
     };
     if args.history {
         let [only] = readings.as_slice() else {
-            return Err(CliError::Usage {
-                what: format!(
+            return Err(CliError::usage(
+                format!(
                     "--history needs exactly 1 series, but {} match",
                     readings.len()
                 ),
-                next: format!("list them with `hale metrics {host}` and give one full name"),
-            });
+                format!("list them with `hale metrics {host}` and give one full name"),
+            ));
         };
         if out.json {
             let whole: Value = client.get(&whole_of(only)).await?;
@@ -144,7 +140,7 @@ pub(super) async fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-async fn hosts(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn hosts(client: &Client, out: &Out) -> Exit {
     let hosts: Vec<HostView> = client.list("/v1/hosts", "hosts").await?;
     out.value(&hosts)?;
     let mut table =

@@ -1,12 +1,11 @@
 //! `hale note`: lists and closes problem records, which track recurring incidents.
 
 use super::out::{Out, Style, Table, ago, maybe, plain};
-use super::{CliError, Client, operator};
+use super::{CliError, Client, Exit, operator};
 use clap::{Args, Subcommand};
 use hale_api::CloseNoteRequest;
 use hale_model::IncidentId;
 use hale_model::ledger::Note;
-use reqwest::Method;
 use std::process::ExitCode;
 
 #[derive(Debug, Subcommand)]
@@ -45,11 +44,7 @@ pub(crate) struct CloseArgs {
     by: Option<String>,
 }
 
-pub(super) async fn run(
-    command: NoteCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: NoteCommand, client: &Client, out: &Out) -> Exit {
     match command {
         NoteCommand::Ls => list(client, out).await?,
         NoteCommand::Close(args) => close(args, client, out).await?,
@@ -98,10 +93,9 @@ async fn close(args: CloseArgs, client: &Client, out: &Out) -> Result<(), CliErr
         cause: args.cause,
     };
     let path = format!("/v1/notes/{}/close", args.id);
-    let note: Note = client.send(Method::POST, &path, &request).await?;
+    let note: Note = client.post(&path, &request).await?;
     out.value(&note)?;
-    let said = note.closed.map(|c| format!("by {}: {}", c.by, c.cause));
-    let said = out.paint(Style::Plain, &said.unwrap_or_default());
-    out.line(format!("{} {said}", out.paint(Style::Good, "Closed")))?;
+    let closing = note.closed.map(|c| format!("by {}: {}", c.by, c.cause));
+    out.done(Style::Good, "Closed", &closing.unwrap_or_default())?;
     out.line(format!("The recurrence count on {} is reset.", note.host))
 }

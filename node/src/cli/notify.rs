@@ -2,10 +2,9 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, age, many, maybe, plain};
-use super::{CliError, Client, ok_unless, operator};
+use super::{CliError, Client, Exit, ok_unless, operator};
 use clap::{Args, Subcommand};
 use hale_api::{AckRequest, AlertView, NotifierTest, NotifierView, NotifyTestRequest};
-use reqwest::Method;
 use serde::Deserialize;
 use std::process::ExitCode;
 
@@ -61,24 +60,20 @@ pub(crate) struct AckArgs {
     by: Option<String>,
 }
 
-pub(super) async fn run(
-    command: NotifyCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: NotifyCommand, client: &Client, out: &Out) -> Exit {
     match command {
         NotifyCommand::Test { notifier } => test(notifier, client, out).await,
         NotifyCommand::Ls => list(client, out).await.map(|()| ExitCode::SUCCESS),
     }
 }
 
-async fn test(notifier: Option<String>, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn test(notifier: Option<String>, client: &Client, out: &Out) -> Exit {
     #[derive(Deserialize)]
     struct Response {
         results: Vec<NotifierTest>,
     }
     let (path, request) = ("/v1/notifiers/test", NotifyTestRequest { notifier });
-    let Response { results } = client.send(Method::POST, path, &request).await?;
+    let Response { results } = client.post(path, &request).await?;
     out.value(&results)?;
     let mut table = Table::new(["NOTIFIER", "RESULT"]).with_flexible_end();
     for result in &results {
@@ -107,7 +102,7 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
     table.print(out)
 }
 
-pub(super) async fn ack(args: AckArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn ack(args: AckArgs, client: &Client, out: &Out) -> Exit {
     let Some(id) = args.id else {
         return alerts(client, out).await.map(|()| ExitCode::SUCCESS);
     };
@@ -117,15 +112,14 @@ pub(super) async fn ack(args: AckArgs, client: &Client, out: &Out) -> Result<Exi
         reason: args.reason.unwrap_or_default(),
     };
     let path = format!("/v1/alerts/{}/ack", part(&id));
-    let alert: AlertView = client.send(Method::POST, &path, &request).await?;
+    let alert: AlertView = client.post(&path, &request).await?;
     out.value(&alert)?;
     let (verb, by) = match &alert.acknowledged {
         Some(ack) if !alert.hosts.is_empty() => ("Acknowledged", format!(" by {}", ack.by)),
         _ => ("Resolved", String::new()),
     };
     let rest = format!("{}{by}: {}", alert.id, alert.title);
-    let (verb, rest) = (out.paint(Style::Good, verb), out.paint(Style::Plain, &rest));
-    out.line(format!("{verb} {rest}"))?;
+    out.done(Style::Good, verb, &rest)?;
     Ok(ExitCode::SUCCESS)
 }
 

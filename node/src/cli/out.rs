@@ -30,6 +30,11 @@ pub(super) enum Style {
 }
 
 impl Style {
+    /// Returns this style if the condition holds, and otherwise the plain one.
+    pub(super) fn when(self, condition: bool) -> Self {
+        if condition { self } else { Self::Plain }
+    }
+
     /// SGR parameters (ECMA-48 section 8.3.117).
     fn sgr(self) -> &'static str {
         match self {
@@ -94,8 +99,13 @@ impl Out {
         if self.json {
             Ok(())
         } else {
-            raw(line.as_ref().trim_end(), true)
+            print_line(line.as_ref().trim_end())
         }
+    }
+
+    /// Prints the result of a change: a styled verb, and its object.
+    pub(super) fn done(&self, style: Style, verb: &str, object: &str) -> Result<(), CliError> {
+        self.line(format!("{} {}", self.paint(style, verb), clean(object)))
     }
 
     /// Prints wrapped text after a prefix, indenting the following lines to match.
@@ -126,6 +136,11 @@ impl Out {
         }
     }
 
+    /// Returns how many items of a list to show: `max`, or all with `--verbose`.
+    pub(super) fn limit(&self, max: usize) -> usize {
+        if self.verbose { usize::MAX } else { max }
+    }
+
     /// Writes bytes unchanged.
     pub(super) fn bytes(&self, bytes: &[u8]) -> Result<(), CliError> {
         let mut out = io::stdout().lock();
@@ -139,10 +154,7 @@ impl Out {
         if !self.json {
             return Ok(());
         }
-        raw(
-            &serde_json::to_string_pretty(value).unwrap_or_default(),
-            true,
-        )
+        print_line(&serde_json::to_string_pretty(value).unwrap_or_default())
     }
 
     /// Prints an item of a stream as one line of JSON, if the output is JSON.
@@ -150,7 +162,7 @@ impl Out {
         if !self.json {
             return Ok(());
         }
-        raw(&serde_json::to_string(value).unwrap_or_default(), true)
+        print_line(&serde_json::to_string(value).unwrap_or_default())
     }
 
     /// Prints a label and its value.
@@ -192,11 +204,9 @@ impl Out {
     }
 }
 
-fn raw(text: &str, end: bool) -> Result<(), CliError> {
+fn print_line(text: &str) -> Result<(), CliError> {
     let mut out = io::stdout().lock();
-    let written = out
-        .write_all(text.as_bytes())
-        .and_then(|()| if end { out.write_all(b"\n") } else { Ok(()) });
+    let written = writeln!(out, "{text}");
     written.and_then(|()| out.flush()).map_err(closed)
 }
 
@@ -204,11 +214,7 @@ fn raw(text: &str, end: bool) -> Result<(), CliError> {
 fn closed(source: io::Error) -> CliError {
     match source.kind() {
         io::ErrorKind::BrokenPipe => CliError::Closed,
-        _ => CliError::File {
-            action: "write",
-            path: "standard output".into(),
-            source,
-        },
+        _ => CliError::file("write", "standard output", source),
     }
 }
 

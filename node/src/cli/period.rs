@@ -43,10 +43,10 @@ impl PeriodArgs {
     /// Returns the range as a filter.
     pub(super) fn filter(&self) -> Result<Filter, CliError> {
         match self.from.zip(self.until) {
-            Some((from, until)) if from >= until => Err(CliError::Usage {
-                what: format!("the time range from {from} until {until} is empty"),
-                next: "choose a --from before --until".into(),
-            }),
+            Some((from, until)) if from >= until => Err(CliError::usage(
+                format!("the time range from {from} until {until} is empty"),
+                "choose a --from before --until",
+            )),
             _ => Ok(Filter {
                 from: self.from,
                 until: self.until,

@@ -42,7 +42,7 @@ pub(super) fn print(
     out.wrapped("", &out.paint(style, &result))?;
     if let Some(checks) = pre_checks(steps) {
         let any_failed = steps.iter().any(has_failed);
-        let style = if any_failed { Style::Bad } else { Style::Plain };
+        let style = Style::Bad.when(any_failed);
         out.fact("pre-checks", &out.paint(style, &checks))?;
     }
     let shown = plan
@@ -95,11 +95,7 @@ fn table(steps: &[PlannedStep], out: &Out) -> Table {
             does,
             ..
         } = step;
-        let style = if has_failed(step) {
-            Style::Bad
-        } else {
-            Style::Plain
-        };
+        let style = Style::Bad.when(has_failed(step));
         let has_detail = out.verbose || step.status.is_some();
         let action = match () {
             () if has_failed(step) => format!("{kind}, failed"),

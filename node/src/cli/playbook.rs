@@ -3,9 +3,10 @@
 mod new;
 mod test;
 
+use super::args::Globals;
 use super::client::part;
 use super::out::{Out, Style, Table, plain};
-use super::{CliError, Client, ok_unless, operator, plan, publish};
+use super::{CliError, Client, Exit, ok_unless, operator, plan, publish};
 use clap::{Args, Subcommand};
 use hale_api::{PlaybookRow, PlaybookView, RunRequest, RunView};
 use hale_model::Route;
@@ -13,7 +14,6 @@ use hale_model::ledger::History;
 use hale_model::{HostName, IncidentId, ServiceName};
 use hale_node::support::text;
 use hale_playbooks::{Finding, testing};
-use reqwest::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -142,48 +142,27 @@ fn parameter(text: &str) -> Result<(String, Value), String> {
     Ok((name.to_owned(), value))
 }
 
-impl PlaybookCommand {
-    /// Returns whether the command works without a node.
-    pub(super) fn is_offline(&self) -> bool {
-        matches!(
-            self,
-            Self::New(_) | Self::Test(_) | Self::Lint(_) | Self::Schema
-        )
-    }
-}
-
-/// Runs a command that needs no node.
-pub(super) fn offline(command: PlaybookCommand, out: &Out) -> Result<ExitCode, CliError> {
+/// Runs a command. Those that need no node work where none can be found.
+pub(super) async fn run(command: PlaybookCommand, globals: &Globals, out: &Out) -> Exit {
+    let client = || Client::new(globals);
     match command {
         PlaybookCommand::New(args) => new::run(args, out),
         PlaybookCommand::Test(args) => test::run(&args, out),
         PlaybookCommand::Lint(args) => lint(&args, out),
-        _ => {
-            let schema = hale_playbooks::schema();
-            Out::new(true, false)
-                .value(&schema)
-                .map(|()| ExitCode::SUCCESS)
+        PlaybookCommand::Schema => {
+            Out::new(true, false).value(&hale_playbooks::schema())?;
+            Ok(ExitCode::SUCCESS)
         }
+        PlaybookCommand::Ls => list(&client()?, out).await,
+        PlaybookCommand::Show { name, expanded } => show(&name, expanded, &client()?, out).await,
+        PlaybookCommand::Run(args) => start(args, &client()?, out).await,
+        PlaybookCommand::Publish(args) => publish::publish(args, &client()?, out).await,
+        PlaybookCommand::Versions(args) => publish::versions(args, &client()?, out).await,
+        PlaybookCommand::Revert(args) => publish::revert(args, &client()?, out).await,
     }
 }
 
-pub(super) async fn run(
-    command: PlaybookCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
-    match command {
-        PlaybookCommand::Ls => list(client, out).await,
-        PlaybookCommand::Show { name, expanded } => show(&name, expanded, client, out).await,
-        PlaybookCommand::Run(args) => start(args, client, out).await,
-        PlaybookCommand::Publish(args) => publish::publish(args, client, out).await,
-        PlaybookCommand::Versions(args) => publish::versions(args, client, out).await,
-        PlaybookCommand::Revert(args) => publish::revert(args, client, out).await,
-        offline_command => offline(offline_command, out),
-    }
-}
-
-async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn list(client: &Client, out: &Out) -> Exit {
     let playbooks: Vec<PlaybookRow> = client.list("/v1/playbooks", "playbooks").await?;
     out.value(&playbooks)?;
     let mut table = Table::new([
@@ -204,11 +183,7 @@ async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
         };
         let failed = (
             p.history.failed.to_string(),
-            if p.history.failed > 0 {
-                Style::Warn
-            } else {
-                Style::Plain
-            },
+            Style::Warn.when(p.history.failed > 0),
         );
         table.row([
             plain(&p.name),
@@ -254,12 +229,7 @@ fn history(h: &History) -> String {
     )
 }
 
-async fn show(
-    name: &str,
-    expanded: bool,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+async fn show(name: &str, expanded: bool, client: &Client, out: &Out) -> Exit {
     let view: PlaybookView = client.get(&format!("/v1/playbooks/{}", part(name))).await?;
     out.value(&view)?;
     let row = &view.row;
@@ -355,7 +325,7 @@ fn comment(about: &str, out: &Out) -> Result<(), CliError> {
     lines.iter().try_for_each(print)
 }
 
-fn lint(args: &LintArgs, out: &Out) -> Result<ExitCode, CliError> {
+fn lint(args: &LintArgs, out: &Out) -> Exit {
     let (mut findings, mut playbooks) = (Vec::new(), 0);
     for path in &args.files {
         let (name, text) = read(path)?;
@@ -408,11 +378,7 @@ fn print_findings(findings: &[Finding], out: &Out) -> Result<(), CliError> {
 }
 
 fn read(path: &Path) -> Result<(String, String), CliError> {
-    let failed = |source| CliError::File {
-        action: "read",
-        path: path.to_owned(),
-        source,
-    };
+    let failed = |source| CliError::file("read", path, source);
     let input: Box<dyn Read> = match path.to_str() {
         Some("-") => Box::new(io::stdin()),
         _ => Box::new(std::fs::File::open(path).map_err(failed)?),
@@ -431,15 +397,12 @@ fn read(path: &Path) -> Result<(String, String), CliError> {
     Ok((path.display().to_string(), text))
 }
 
-async fn start(args: RunArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn start(args: RunArgs, client: &Client, out: &Out) -> Exit {
     let mut params = BTreeMap::new();
     for (name, value) in args.params {
         if params.insert(name.clone(), value).is_some() {
             let what = format!("cannot run the playbook: parameter `{name}` is set twice");
-            return Err(CliError::Usage {
-                what,
-                next: "pass each --param once".into(),
-            });
+            return Err(CliError::usage(what, "pass each --param once"));
         }
     }
     let request = RunRequest {
@@ -451,7 +414,7 @@ async fn start(args: RunArgs, client: &Client, out: &Out) -> Result<ExitCode, Cl
         by: operator(args.by),
     };
     let path = format!("/v1/playbooks/{}/run", part(&args.name));
-    let run: RunView = client.send(Method::POST, &path, &request).await?;
+    let run: RunView = client.post(&path, &request).await?;
     out.value(&run)?;
     run.warnings.iter().for_each(|warning| out.warn(warning));
     plan::print(&run, |name| request.params.contains_key(name), out)?;

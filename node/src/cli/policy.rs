@@ -3,12 +3,11 @@
 use super::client::part;
 use super::out::{Out, Style, Table, many, plain};
 use super::scope::{ClaimedName, ScopeArgs};
-use super::{CliError, Client};
+use super::{CliError, Client, Exit};
 use clap::{Args, Subcommand};
+use hale_api::AccessWarning;
 use hale_api::identity::{LocalTokenRequest, Policies, SetPolicyRequest};
-use hale_api::{AccessWarning, ByRequest, Status};
 use hale_model::access::{LocalTokenScope, MAX_APPROVERS, Policy};
-use reqwest::Method;
 use std::process::ExitCode;
 
 #[derive(Debug, Subcommand)]
@@ -71,11 +70,7 @@ pub(crate) struct LocalTokenArgs {
     by: ClaimedName,
 }
 
-pub(super) async fn run(
-    command: PolicyCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: PolicyCommand, client: &Client, out: &Out) -> Exit {
     match command {
         PolicyCommand::Ls => list(&client.get("/v1/policies").await?, out)?,
         PolicyCommand::Set(args) => {
@@ -86,7 +81,7 @@ pub(super) async fn run(
                 exclude_requester: args.exclude_requester,
                 by: args.by.get(),
             };
-            let policy: Policy = client.send(Method::POST, "/v1/policies", &request).await?;
+            let policy: Policy = client.post("/v1/policies", &request).await?;
             out.value(&policy)?;
             let text = format!(
                 "Set policy {}: {} for {}",
@@ -98,10 +93,8 @@ pub(super) async fn run(
             warn_of_local_tokens(client, out).await;
         }
         PolicyCommand::Rm(args) => {
-            let (path, by) = (format!("/v1/policies/{}", part(&args.name)), args.by.get());
-            let policy: Policy = client
-                .send(Method::DELETE, &path, &ByRequest { by })
-                .await?;
+            let path = format!("/v1/policies/{}", part(&args.name));
+            let policy: Policy = client.delete(&path, args.by.by).await?;
             out.value(&policy)?;
             out.line(format!(
                 "Removed policy {}",
@@ -117,9 +110,7 @@ pub(super) async fn run(
                 scope,
                 by: args.by.get(),
             };
-            let policies: Policies = client
-                .send(Method::POST, "/v1/local-token-scope", &request)
-                .await?;
+            let policies: Policies = client.post("/v1/local-token-scope", &request).await?;
             out.value(&policies)?;
             out.line(local_tokens(policies.local_token_scope))?;
         }
@@ -129,7 +120,7 @@ pub(super) async fn run(
 
 /// Warns if a local token can remove the policy. The policy is set, so a failed read is ignored.
 async fn warn_of_local_tokens(client: &Client, out: &Out) {
-    let status: Result<Status, _> = client.get("/v1/status?consistency=stale").await;
+    let status = client.local_status().await;
     if let Some(AccessWarning { message, fix }) = status.ok().and_then(|s| s.access_warning) {
         out.warn(&format!("{message} and can remove this policy; {fix}"));
     }

@@ -1,14 +1,12 @@
 //! `hale playbook publish`, `versions` and `revert`.
 
 use super::out::{Out, Style, Table, ago, plain};
-use super::{CliError, Client, operator};
+use super::{CliError, Client, Exit, operator};
 use clap::Args;
 use hale_api::{PlaybookVersions, PublishRequest, Published, RevertRequest};
 use hale_model::PlaybookName;
 use hale_node::library::{self, PublishedFiles};
-use reqwest::Method;
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -79,50 +77,39 @@ pub(super) fn read(
     directory: &Path,
     out: &Out,
 ) -> Result<(BTreeMap<String, String>, PublishedFiles), CliError> {
-    let failed = |why: String, next: &str| CliError::offline(io::Error::other(why), next);
     let files = library::read_directory(directory);
-    let files = files.map_err(|why| failed(why, "check the path and its permissions"))?;
-    PublishRequest::check_limits(&files).map_err(|p| failed(p.message, &p.next))?;
+    let files =
+        files.map_err(|why| CliError::failure(why, "check the path and its permissions"))?;
+    PublishRequest::check_limits(&files).map_err(|p| CliError::failure(p.message, &p.next))?;
     let linted = PublishedFiles::lint(&files).map_err(|findings| {
         findings.iter().for_each(|f| out.warn(&f.to_string()));
         let why = format!("the playbooks in {} have errors", directory.display());
-        failed(why, "correct them; nothing was published")
+        CliError::failure(why, "correct them; nothing was published")
     })?;
     Ok((files, linted))
 }
 
-pub(super) async fn publish(
-    args: PublishArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn publish(args: PublishArgs, client: &Client, out: &Out) -> Exit {
     let request = PublishRequest {
         files: read(&args.directory, out)?.0,
         dry_run: args.dry_run,
         by: operator(args.author.by),
         reason: args.author.reason.unwrap_or_default(),
     };
-    print(
-        &client.send(Method::POST, VERSIONS_PATH, &request).await?,
-        out,
-    )
+    print(&client.post(VERSIONS_PATH, &request).await?, out)
 }
 
-pub(super) async fn revert(
-    args: RevertArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn revert(args: RevertArgs, client: &Client, out: &Out) -> Exit {
     let request = RevertRequest {
         version: args.version,
         by: operator(args.author.by),
         reason: args.author.reason.unwrap_or_default(),
     };
     let path = format!("{VERSIONS_PATH}/revert");
-    print(&client.send(Method::POST, &path, &request).await?, out)
+    print(&client.post(&path, &request).await?, out)
 }
 
-fn print(result: &Published, out: &Out) -> Result<ExitCode, CliError> {
+fn print(result: &Published, out: &Out) -> Exit {
     out.value(result)?;
     let version = result.version;
     out.line(match (result.created, result.has_changes()) {
@@ -146,11 +133,7 @@ pub(super) fn join(names: &[PlaybookName]) -> String {
     names.join(", ")
 }
 
-pub(super) async fn versions(
-    args: VersionsArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn versions(args: VersionsArgs, client: &Client, out: &Out) -> Exit {
     let query = if args.stale { "?consistency=stale" } else { "" };
     let PlaybookVersions { versions } = client.get(&format!("{VERSIONS_PATH}{query}")).await?;
     out.value(&versions)?;

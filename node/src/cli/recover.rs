@@ -1,14 +1,14 @@
 //! `hale recover`: recovers from a lost quorum, using the files of a stopped node.
 
 use super::out::{Out, Style, Table, ago, count, many, plain};
-use super::{CliError, Globals};
+use super::{CliError, Exit, Globals};
 use clap::Args;
 use hale_audit::log::Options;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Survey};
 use hale_consensus::{SegmentChain, StoreError};
 use hale_model::{HostName, Keypair, NodeId, Timestamp};
 use hale_node::cluster::address_book::AddressBook;
-use hale_node::storage::data_dir::{self, DataDir};
+use hale_node::storage::data_dir::DataDir;
 use serde_json::{Value, json};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -55,11 +55,8 @@ struct StoppedNode {
     changed: Option<Timestamp>,
 }
 
-pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Result<ExitCode, CliError> {
-    let dir = globals
-        .data_dir
-        .clone()
-        .unwrap_or_else(data_dir::default_data_dir);
+pub(super) fn run(args: RecoverArgs, globals: &Globals, out: &Out) -> Exit {
+    let dir = globals.data_dir();
     let held = StoppedNode::open(&dir)?;
     let me = held.key.node_id();
     let ledger = held.data.join("ledger");
@@ -111,12 +108,8 @@ impl StoppedNode {
         let cluster = cluster.ok_or_else(|| CliError::NoNode(dir.to_owned()))?;
         let path = data.join("chain");
         let changed = last_change(&path);
-        let chain =
-            SegmentChain::open(&path, Options::default()).map_err(|source| CliError::File {
-                action: "read",
-                path,
-                source,
-            })?;
+        let chain = SegmentChain::open(&path, Options::default())
+            .map_err(|source| CliError::file("read", path, source))?;
         Ok(Self {
             data,
             key,
@@ -270,10 +263,8 @@ pub(super) fn confirmed(cluster: &str, to: &str, yes: bool, line: &str) -> Resul
     if yes {
         return Ok(());
     }
-    let usage = |what: String| CliError::Usage {
-        what,
-        next: format!("to proceed without a prompt, run `{line}`"),
-    };
+    let usage =
+        |what: String| CliError::usage(what, format!("to proceed without a prompt, run `{line}`"));
     if !io::stdin().is_terminal() {
         return Err(usage(format!(
             "cannot ask for confirmation to {to}: standard input is not a terminal"
@@ -293,12 +284,7 @@ pub(super) fn confirmed(cluster: &str, to: &str, yes: bool, line: &str) -> Resul
     ))
 }
 
-fn done_with(
-    done: &Recovered,
-    survey: &Survey,
-    dir: &Path,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+fn done_with(done: &Recovered, survey: &Survey, dir: &Path, out: &Out) -> Exit {
     out.value(done)?;
     let lost = done.told.lost.iter().map(|node| {
         let host = host_of(survey, node).map_or("-".into(), |h| h.to_string());

@@ -2,7 +2,7 @@
 
 use super::out::{Out, Style, many};
 use super::recover::confirmed;
-use super::{CliError, Globals, backup};
+use super::{CliError, Exit, Globals, backup};
 use clap::Args;
 use hale_consensus::recovery::Recovered;
 use hale_model::HostName;
@@ -10,7 +10,6 @@ use hale_node::cluster;
 use hale_node::cluster::address_book::Settings;
 use hale_node::cluster::backup::restore::{self, NewNode, RestoreError};
 use hale_node::daemon;
-use hale_node::storage::data_dir;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -56,11 +55,8 @@ pub(crate) struct RestoreArgs {
     yes: bool,
 }
 
-pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<ExitCode, CliError> {
-    let dir = globals
-        .data_dir
-        .clone()
-        .unwrap_or_else(data_dir::default_data_dir);
+pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Exit {
+    let dir = globals.data_dir();
     restore::is_free(&dir).map_err(failed)?;
     let found = restore::open(&args.file).map_err(failed)?;
     let node = match (&args.key_file, &args.host) {
@@ -68,15 +64,14 @@ pub(super) fn run(args: RestoreArgs, globals: &Globals, out: &Out) -> Result<Exi
         (None, Some(host)) => NewNode::on(host.clone()),
         (None, None) => NewNode::on(this_host()?),
     };
+    let bind = args
+        .bind
+        .unwrap_or_else(|| cluster::address_book::default_bind(&[]));
     let settings = Settings {
-        bind: Some(
-            args.bind
-                .unwrap_or_else(|| cluster::address_book::default_bind(&[])),
-        ),
+        bind: Some(bind),
         advertise: args.advertise,
         ..Settings::default()
     };
-    let bind = settings.bind.unwrap_or(cluster::DEFAULT_BIND);
     let advertise = daemon::advertised(&settings, bind);
     let advertise = advertise.map_err(|e| CliError::offline(e, "choose another --bind address"))?;
     let host = node.host.clone();
@@ -112,15 +107,17 @@ fn failed(error: RestoreError) -> CliError {
 }
 
 fn this_host() -> Result<HostName, CliError> {
-    HostName::new(daemon::machine_name()).map_err(|e| CliError::Usage {
-        what: format!("cannot use the machine's name as the host name: {e}"),
-        next: "set a name with --host".into(),
+    HostName::new(daemon::machine_name()).map_err(|e| {
+        CliError::usage(
+            format!("cannot use the machine's name as the host name: {e}"),
+            "set a name with --host",
+        )
     })
 }
 
-fn done_with(done: &Recovered, dir: &Path, out: &Out) -> Result<ExitCode, CliError> {
+fn done_with(done: &Recovered, dir: &Path, out: &Out) -> Exit {
     out.value(done)?;
-    let (told, dir) = (&done.told, dir.display());
+    let (summary, dir) = (&done.told, dir.display());
     out.line(format!(
         "\n{} cluster {} as node {} on host {}
   removed  {} of the previous cluster
@@ -129,11 +126,11 @@ fn done_with(done: &Recovered, dir: &Path, out: &Out) -> Result<ExitCode, CliErr
 Start the node:   hale node --data-dir {dir} --host {}
 Add other hosts:  hale token create, then hale join on each, with an empty data directory",
         out.paint(Style::Good, "Restored"),
-        told.cluster,
-        told.node.short(),
-        told.host,
-        many(told.lost.len() as u64, "node", "nodes"),
-        told.host,
+        summary.cluster,
+        summary.node.short(),
+        summary.host,
+        many(summary.lost.len() as u64, "node", "nodes"),
+        summary.host,
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -27,11 +27,7 @@ fn path() -> Option<PathBuf> {
 
 fn failed(action: &'static str, source: io::Error) -> CliError {
     let path = path().unwrap_or_else(|| "$HOME/.config/hale/login.json".into());
-    CliError::File {
-        action,
-        path,
-        source,
-    }
+    CliError::file(action, path, source)
 }
 
 impl SavedLogin {

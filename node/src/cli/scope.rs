@@ -46,10 +46,10 @@ impl TryFrom<ScopeArgs> for Selector {
         };
         match selector.tags.len() == given {
             true => Ok(selector),
-            false => Err(super::CliError::Usage {
-                what: "--tag names a tag twice, and a host must have all given tags".into(),
-                next: "give each tag once".into(),
-            }),
+            false => Err(super::CliError::usage(
+                "--tag names a tag twice, and a host must have all given tags",
+                "give each tag once",
+            )),
         }
     }
 }
@@ -58,7 +58,7 @@ impl TryFrom<ScopeArgs> for Selector {
 pub(super) struct ClaimedName {
     /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
-    by: Option<String>,
+    pub(super) by: Option<String>,
 }
 
 impl ClaimedName {

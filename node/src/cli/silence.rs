@@ -2,12 +2,11 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, plain, until};
-use super::{CliError, Client, operator};
+use super::{CliError, Client, Exit, operator};
 use clap::{Args, Subcommand};
-use hale_api::{ByRequest, SilenceRequest};
+use hale_api::SilenceRequest;
 use hale_model::notify::{MAX_SILENCE, Silence};
 use hale_model::{ConfigDuration, HostName, ServiceName};
-use reqwest::Method;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -86,11 +85,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-pub(super) async fn run(
-    command: SilenceCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: SilenceCommand, client: &Client, out: &Out) -> Exit {
     match command {
         SilenceCommand::Add(args) => add(args, client, out).await?,
         SilenceCommand::Ls => list(client, out).await?,
@@ -108,7 +103,7 @@ async fn add(args: AddArgs, client: &Client, out: &Out) -> Result<(), CliError> 
         by: operator(args.by),
         reason: args.reason,
     };
-    let silence: Silence = client.send(Method::POST, PATH, &request).await?;
+    let silence: Silence = client.post(PATH, &request).await?;
     out.value(&silence)?;
     let rest = format!(
         "{} until {} ({})",
@@ -116,17 +111,14 @@ async fn add(args: AddArgs, client: &Client, out: &Out) -> Result<(), CliError> 
         silence.until,
         silence.id
     );
-    let verb = out.paint(Style::Warn, "Silenced");
-    out.line(format!("{verb} {}", out.paint(Style::Plain, &rest)))
+    out.done(Style::Warn, "Silenced", &rest)
 }
 
 async fn remove(id: &str, by: Option<String>, client: &Client, out: &Out) -> Result<(), CliError> {
-    let (path, by) = (format!("{PATH}/{}", part(id)), operator(by));
-    let silence: Silence = (client.send(Method::DELETE, &path, &ByRequest { by })).await?;
+    let silence: Silence = client.delete(&format!("{PATH}/{}", part(id)), by).await?;
     out.value(&silence)?;
     let rest = format!("{}, which covered {}", silence.id, silence.scope());
-    let verb = out.paint(Style::Good, "Ended");
-    out.line(format!("{verb} {}", out.paint(Style::Plain, &rest)))
+    out.done(Style::Good, "Ended", &rest)
 }
 
 async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
@@ -163,11 +155,7 @@ pub(super) async fn active(client: &Client) -> Result<Vec<Silence>, CliError> {
 
 /// Prints the silences as lines of `hale status`.
 pub(super) fn summarize(silences: &[Silence], out: &Out) -> Result<(), CliError> {
-    let shown = if out.verbose {
-        usize::MAX
-    } else {
-        MAX_SUMMARIZED
-    };
+    let shown = out.limit(MAX_SUMMARIZED);
     for silence in silences.iter().take(shown) {
         let Silence { id, by, reason, .. } = silence;
         let (scope, end) = (silence.scope(), until(silence.until));

@@ -2,7 +2,7 @@
 
 use super::out::{Out, Table, count, maybe, plain, span};
 use super::period::PeriodArgs;
-use super::{CliError, Client};
+use super::{CliError, Client, Exit};
 use clap::{Args, ValueEnum};
 use hale_api::StatsQuery;
 use hale_audit::log::Filter;
@@ -60,21 +60,17 @@ impl Grouping {
     }
 }
 
-pub(super) async fn run(
-    mut args: StatsArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(mut args: StatsArgs, client: &Client, out: &Out) -> Exit {
     if args.by.is_empty() {
         args.by = vec![Grouping::Week, Grouping::Service, Grouping::Playbook];
     }
     let mut periods = args.by.iter().filter_map(|by| by.period());
     let period = periods.next().unwrap_or_default();
     if periods.any(|other| other != period) {
-        return Err(CliError::Usage {
-            what: "--by has more than one of day, week and month".into(),
-            next: "choose one".into(),
-        });
+        return Err(CliError::usage(
+            "--by has more than one of day, week and month",
+            "choose one",
+        ));
     }
     let query = StatsQuery {
         filter: Filter {

@@ -1,13 +1,12 @@
 //! `hale status`: summarizes the state of the node and of its cluster.
 
 use super::out::{Out, Style, ago, count, many, span};
-use super::{CliError, Client, cluster_summary, maintenance, ok_unless, silence};
+use super::{CliError, Client, Exit, cluster_summary, maintenance, ok_unless, silence};
 use clap::Args;
 use hale_api::{ClusterSummary, Code, LedgerStatus, Seat, Status};
 use hale_model::notify::Silence;
 use hale_model::{NodeId, NodeMode, SourceState, SourceStatus};
 use serde::Serialize;
-use std::process::ExitCode;
 use std::time::Duration;
 
 #[derive(Debug, Args)]
@@ -41,11 +40,7 @@ struct Report<'a> {
     silences: &'a [Silence],
 }
 
-pub(super) async fn run(
-    args: StatusArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: StatusArgs, client: &Client, out: &Out) -> Exit {
     let mut cluster = match args.stale {
         true => None,
         false => cluster_summary::fetch(client).await?,
@@ -116,7 +111,7 @@ async fn fetch(client: &Client, is_local: bool) -> Result<(Status, bool), CliErr
             response => return Ok((response?, true)),
         }
     }
-    Ok((client.get("/v1/status?consistency=stale").await?, false))
+    Ok((client.local_status().await?, false))
 }
 
 fn facts(s: &Status, out: &Out) -> Result<(), CliError> {

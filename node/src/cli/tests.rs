@@ -155,7 +155,7 @@ fn every_command_and_argument_is_described_within_100_columns() {
 
 #[test]
 fn each_way_to_fail_has_its_exit_code_and_a_next_step() {
-    let said = |status| CliError::Api {
+    let result = |status| CliError::Api {
         status,
         error: hale_api::ErrorView {
             code: "c".into(),
@@ -170,12 +170,12 @@ fn each_way_to_fail_has_its_exit_code_and_a_next_step() {
     for (error, code) in [
         (CliError::NoNode("/x".into()), 3),
         (usage, 2),
-        (said(401), 4),
-        (said(409), 4),
-        (said(422), 4),
-        (said(404), 1),
-        (said(500), 1),
-        (said(503), 1),
+        (result(401), 4),
+        (result(409), 4),
+        (result(422), 4),
+        (result(404), 1),
+        (result(500), 1),
+        (result(503), 1),
     ] {
         assert_eq!(error.code(), code, "{error:?}");
         assert!(!error.next().is_empty());
@@ -311,13 +311,13 @@ mod tables {
             members_known: 4,
             zone: Some("a".into()),
         };
-        let said = |l: &LedgerStatus, n| status::members(l, node(n), &Out::plain());
+        let result = |l: &LedgerStatus, n| status::members(l, node(n), &Out::plain());
         for (n, seat) in [(1, "leader"), (2, "voter"), (3, "learner"), (4, "none")] {
             let wanted = format!("3 of 4 alive, Raft role {seat}, zone a  hale members");
-            assert_eq!(said(&ledger, n), wanted);
+            assert_eq!(result(&ledger, n), wanted);
         }
         (ledger.members_alive, ledger.members_known, ledger.zone) = (1, 1, None);
-        assert_eq!(said(&ledger, 1), "1 of 1 alive, Raft role leader");
+        assert_eq!(result(&ledger, 1), "1 of 1 alive, Raft role leader");
     }
 
     #[test]

@@ -2,11 +2,10 @@
 
 use super::client::part;
 use super::out::{Out, Style, Table, ago, many, plain, until};
-use super::{CliError, Client, operator};
+use super::{Client, Exit, operator};
 use clap::{Args, Subcommand};
-use hale_api::{ByRequest, CreateTokenRequest, MAX_TOKEN_USES, NewToken, TokenState, TokenView};
+use hale_api::{CreateTokenRequest, MAX_TOKEN_USES, NewToken, TokenState, TokenView};
 use hale_model::ConfigDuration;
-use reqwest::Method;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -73,11 +72,7 @@ fn ttl(text: &str) -> Result<ConfigDuration, String> {
     }
 }
 
-pub(super) async fn run(
-    command: TokenCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: TokenCommand, client: &Client, out: &Out) -> Exit {
     match command {
         TokenCommand::Create(args) => create(args, client, out).await,
         TokenCommand::Ls => list(client, out).await,
@@ -85,13 +80,13 @@ pub(super) async fn run(
     }
 }
 
-async fn create(args: CreateArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn create(args: CreateArgs, client: &Client, out: &Out) -> Exit {
     let request = CreateTokenRequest {
         ttl_seconds: args.ttl.0.as_secs(),
         uses: args.uses,
         by: operator(args.by),
     };
-    let new: NewToken = client.send(Method::POST, "/v1/tokens", &request).await?;
+    let new: NewToken = client.post("/v1/tokens", &request).await?;
     out.value(&new)?;
     let good = Duration::from_secs(request.ttl_seconds);
     out.line(format!(
@@ -108,7 +103,7 @@ async fn create(args: CreateArgs, client: &Client, out: &Out) -> Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-async fn list(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+async fn list(client: &Client, out: &Out) -> Exit {
     let tokens: Vec<TokenView> = client.list("/v1/tokens", "tokens").await?;
     out.value(&tokens)?;
     if tokens.is_empty() {
@@ -139,17 +134,10 @@ fn table(tokens: &[TokenView]) -> Table {
     table
 }
 
-async fn revoke(args: RevokeArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    let request = ByRequest {
-        by: operator(args.by),
-    };
+async fn revoke(args: RevokeArgs, client: &Client, out: &Out) -> Exit {
     let path = format!("/v1/tokens/{}", part(&args.id));
-    let token: TokenView = client.send(Method::DELETE, &path, &request).await?;
+    let token: TokenView = client.delete(&path, args.by).await?;
     out.value(&token)?;
-    out.line(format!(
-        "{} token {}",
-        out.paint(Style::Warn, "Revoked"),
-        out.paint(Style::Plain, &token.id)
-    ))?;
+    out.done(Style::Warn, "Revoked", &format!("token {}", token.id))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,11 +1,10 @@
 //! `hale ui`: prints a link that logs a browser in to the web console.
 
 use super::out::{Out, until};
-use super::{CliError, Client, operator};
+use super::{Client, Exit, operator};
 use clap::Args;
 use hale_api::{ByRequest, LoginLink};
 use hale_node::support::text::one_line;
-use reqwest::Method;
 use serde_json::json;
 use std::io::Write;
 use std::process::ExitCode;
@@ -25,11 +24,9 @@ pub(crate) struct UiArgs {
     by: Option<String>,
 }
 
-pub(super) async fn run(args: UiArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: UiArgs, client: &Client, out: &Out) -> Exit {
     let by = operator(args.by);
-    let link: LoginLink = client
-        .send(Method::POST, "/v1/console/links", &ByRequest { by })
-        .await?;
+    let link: LoginLink = client.post("/v1/console/links", &ByRequest { by }).await?;
     let url = one_line(&format!("{}{}", client.base(), link.path));
     out.value(&json!({ "url": url, "expires_at": link.expires_at }))?;
     out.line(&url)?;

@@ -3,16 +3,14 @@
 use super::client::part;
 use super::out::{Out, Style, Table, ago, plain, until};
 use super::scope::{ClaimedName, ScopeArgs};
-use super::{CliError, Client};
+use super::{CliError, Client, Exit};
 use clap::{Args, Subcommand};
-use hale_api::ByRequest;
 use hale_api::identity::{
     AddUserRequest, Identity, NewUser, RotateRequest, SetRoleRequest, UserView,
 };
 use hale_model::ConfigDuration;
 use hale_model::access::{Role, Selector};
 use hale_node::support::now;
-use reqwest::Method;
 use std::process::ExitCode;
 
 const ROLE_HELP: &str =
@@ -107,11 +105,7 @@ pub(crate) struct RemoveArgs {
     by: ClaimedName,
 }
 
-pub(super) async fn run(
-    command: UserCommand,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: UserCommand, client: &Client, out: &Out) -> Exit {
     let seconds = |ttl: Option<ConfigDuration>| ttl.map(|ttl| ttl.0.as_secs());
     let path = |name: &str, action: &str| format!("/v1/users/{}{action}", part(name));
     match command {
@@ -123,11 +117,7 @@ pub(super) async fn run(
                 ttl_seconds: seconds(args.ttl),
                 by: args.by.get(),
             };
-            print_token(
-                "Added",
-                &client.send(Method::POST, "/v1/users", &request).await?,
-                out,
-            )?;
+            print_token("Added", &client.post("/v1/users", &request).await?, out)?;
         }
         UserCommand::Ls => list(&client.list("/v1/users", "users").await?, out)?,
         UserCommand::Set(args) => {
@@ -138,9 +128,7 @@ pub(super) async fn run(
                 scope,
                 by: args.by.get(),
             };
-            let user: UserView = client
-                .send(Method::POST, &path(&args.name, "/role"), &request)
-                .await?;
+            let user: UserView = client.post(&path(&args.name, "/role"), &request).await?;
             out.value(&user)?;
             print_identity("Changed", &user.identity, out)?;
         }
@@ -149,16 +137,11 @@ pub(super) async fn run(
                 ttl_seconds: seconds(args.ttl),
                 by: args.by.get(),
             };
-            let user = client
-                .send(Method::POST, &path(&args.name, "/rotate"), &request)
-                .await?;
+            let user = client.post(&path(&args.name, "/rotate"), &request).await?;
             print_token("Replaced the token of", &user, out)?;
         }
         UserCommand::Rm(args) => {
-            let request = ByRequest { by: args.by.get() };
-            let user: UserView = client
-                .send(Method::DELETE, &path(&args.name, ""), &request)
-                .await?;
+            let user: UserView = client.delete(&path(&args.name, ""), args.by.by).await?;
             out.value(&user)?;
             out.line(format!(
                 "Removed {}",

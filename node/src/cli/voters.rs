@@ -1,10 +1,9 @@
 //! `hale voters`, `hale leader` and `hale transfer-leadership`: inspect and change the Raft group.
 
 use super::out::{Out, Style, Table, count, maybe, plain, span};
-use super::{CliError, Client, ok_unless, operator};
+use super::{Client, Exit, ok_unless, operator};
 use clap::Args;
 use hale_api::{LeaderView, Seat, TransferRequest, VoterView, VotersView};
-use reqwest::Method;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -54,7 +53,7 @@ pub(crate) struct TransferArgs {
     by: Option<String>,
 }
 
-pub(super) async fn run(_: VotersArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(_: VotersArgs, client: &Client, out: &Out) -> Exit {
     let v: VotersView = client.get("/v1/voters").await?;
     out.value(&v)?;
     let leads = match v.voters.iter().find(|p| Some(p.node) == v.leader) {
@@ -72,11 +71,7 @@ pub(super) async fn run(_: VotersArgs, client: &Client, out: &Out) -> Result<Exi
         out.line(out.paint(Style::Warn, &text))?;
     }
     if let Some(plan) = &v.plan {
-        out.line(format!(
-            "{} {}",
-            out.paint(Style::Dim, "Planned change:"),
-            out.paint(Style::Plain, plan)
-        ))?;
+        out.done(Style::Dim, "Planned change:", plan)?;
     }
     Ok(ok_unless(v.leader.is_none()))
 }
@@ -105,17 +100,11 @@ pub(super) fn table(voters: &[VoterView]) -> Table {
     ]);
     for v in voters {
         let silent = v.silent_ms.map(Duration::from_millis);
-        let lag = match v.lag {
-            Some(0) | None => Style::Plain,
-            Some(_) => Style::Warn,
-        };
+        let lag = Style::Warn.when(v.lag.is_some_and(|lag| lag > 0));
         table.row([
             maybe(v.host.as_ref()),
             plain(v.node.short()),
-            match v.seat {
-                Seat::Leader => (v.seat.to_string(), Style::Good),
-                _ => plain(v.seat),
-            },
+            (v.seat.to_string(), Style::Good.when(v.seat == Seat::Leader)),
             maybe(v.zone.as_ref()),
             maybe(v.matched.map(count)),
             v.lag
@@ -138,30 +127,22 @@ fn name(v: &VoterView) -> String {
     }
 }
 
-pub(super) async fn leader(
-    _: LeaderArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn leader(_: LeaderArgs, client: &Client, out: &Out) -> Exit {
     let leader: LeaderView = client.get("/v1/leader").await?;
     show(&leader, out)
 }
 
-pub(super) async fn transfer(
-    args: TransferArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn transfer(args: TransferArgs, client: &Client, out: &Out) -> Exit {
     let request = TransferRequest {
         to: args.to,
         by: operator(args.by),
     };
     let path = "/v1/leader/transfer";
-    let leader: LeaderView = client.send(Method::POST, path, &request).await?;
+    let leader: LeaderView = client.post(path, &request).await?;
     show(&leader, out)
 }
 
-fn show(l: &LeaderView, out: &Out) -> Result<ExitCode, CliError> {
+fn show(l: &LeaderView, out: &Out) -> Exit {
     out.value(l)?;
     let Some(node) = l.leader else {
         out.line(format!(

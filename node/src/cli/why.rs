@@ -7,7 +7,7 @@ mod tests;
 
 use super::client::part;
 use super::out::Out;
-use super::{CliError, Client};
+use super::{CliError, Client, Exit};
 use clap::Args;
 use hale_api::explain::evidence;
 use hale_api::{ApprovalView, Why};
@@ -46,7 +46,7 @@ impl Context {
     }
 }
 
-pub(super) async fn run(args: WhyArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: WhyArgs, client: &Client, out: &Out) -> Exit {
     let why = fetch(&args.id, client).await?;
     out.value(&why)?;
     print(&why, client, out).await?;

@@ -4,7 +4,7 @@
 use super::client::part;
 use super::out::{Out, Style, Table, number, plain};
 use super::why::Page;
-use super::{CliError, Client};
+use super::{CliError, Client, Exit};
 use clap::Args;
 use hale_api::explain::{Seen, changes, flips, seen_at, was_open};
 use hale_api::{IncidentRow, IncidentView, SeriesView, Why};
@@ -62,11 +62,7 @@ struct Explanation {
     smallest_change: Vec<String>,
 }
 
-pub(super) async fn run(
-    args: WhyNotArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: WhyNotArgs, client: &Client, out: &Out) -> Exit {
     let at = args.at.unwrap_or_else(hale_telemetry::sensors::now);
     let incident = incident_at(&args, at, client).await?;
     let series = match &incident {

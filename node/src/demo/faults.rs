@@ -1,8 +1,8 @@
 //! The faults that the demo injects, and the independent checks that they are fixed.
 
-use crate::demo::DemoError;
 use crate::demo::service;
 use crate::demo::world::World;
+use crate::demo::{DemoError, cannot};
 use hale_model::Stage;
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ impl Fault {
     }
 
     /// Injects the fault.
-    pub(super) async fn break_it(self, world: &mut World) -> Result<(), DemoError> {
+    pub(super) async fn inject(self, world: &mut World) -> Result<(), DemoError> {
         match self {
             Self::HungService => service::hang(&world.dir),
             Self::RunawayLog => {
@@ -94,16 +94,9 @@ impl Fault {
                         line.repeat(RUNAWAY_BYTES / line.len()).as_bytes(),
                     )
                 });
-                match written.await {
-                    Ok(Ok(())) => Ok(()),
-                    Ok(Err(source)) => Err(DemoError::Io {
-                        what: "write the demo's log".into(),
-                        source,
-                    }),
-                    Err(_) => Err(DemoError::Failed(
-                        "the demo's log writer exited early".into(),
-                    )),
-                }
+                let exited = |_| DemoError::Failed("the demo's log writer exited early".into());
+                let written = written.await.map_err(exited)?;
+                written.map_err(cannot("write the demo's log"))
             }
             Self::ExhaustedPool => match &mut world.postgres {
                 Some(cluster) => cluster.exhaust().await.map(drop),

@@ -4,7 +4,7 @@
 
 use crate::demo::client::{self, NodeClient};
 use crate::demo::ports::FreePorts;
-use crate::demo::{DemoError, service};
+use crate::demo::{DemoError, cannot, service};
 use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -52,16 +52,9 @@ struct Ports {
     peers: SocketAddr,
 }
 
-fn io(what: &str) -> impl Fn(std::io::Error) -> DemoError + '_ {
-    move |source| DemoError::Io {
-        what: what.to_owned(),
-        source,
-    }
-}
-
 fn addresses(ports: &mut FreePorts, count: usize) -> Result<Vec<Ports>, DemoError> {
     let mut at = || {
-        let port = ports.take().map_err(io("find free ports"))?;
+        let port = ports.take().map_err(cannot("find free ports"))?;
         Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
     };
     (0..count)
@@ -78,7 +71,7 @@ impl Member {
     fn command(&self, program: &Path, args: &[String]) -> Result<Command, DemoError> {
         let mut options = std::fs::File::options();
         let log = options.create(true).append(true).open(&self.log);
-        let log = log.map_err(io("write a node's log"))?;
+        let log = log.map_err(cannot("write a node's log"))?;
         let mut command = Command::new(program);
         for name in VARIABLES {
             command.env_remove(name);
@@ -121,7 +114,7 @@ impl Member {
 
     fn read_token(&mut self) -> Result<(), DemoError> {
         let path = self.data_dir.join("api.json");
-        let text = std::fs::read_to_string(&path).map_err(io("read the node's token"))?;
+        let text = std::fs::read_to_string(&path).map_err(cannot("read the node's token"))?;
         let known: Value = serde_json::from_str(&text)
             .map_err(|e| DemoError::Failed(format!("{} is not JSON: {e}", path.display())))?;
         self.api
@@ -186,7 +179,7 @@ impl Fleet {
             });
         }
         Ok(Self {
-            program: std::env::current_exe().map_err(io("find this program"))?,
+            program: std::env::current_exe().map_err(cannot("find this program"))?,
             ports,
             members,
         })
@@ -243,7 +236,7 @@ learn_first = "5s"
             let mut command: tokio::process::Command =
                 self.members[0].command(&self.program, &init)?.into();
             let founded = command.kill_on_drop(true).status().await;
-            let founded = founded.map_err(io("run `hale init`"))?;
+            let founded = founded.map_err(cannot("run `hale init`"))?;
             if !founded.success() {
                 let text = format!("`hale init` exited with {founded}");
                 return Err(DemoError::Failed(text));
@@ -284,7 +277,7 @@ learn_first = "5s"
     fn start(&mut self, number: usize) -> Result<(), DemoError> {
         let member = &mut self.members[number];
         let mut command = member.command(&self.program, &member.args)?;
-        member.process = Some(command.spawn().map_err(io("start a node"))?);
+        member.process = Some(command.spawn().map_err(cannot("start a node"))?);
         Ok(())
     }
 
@@ -294,13 +287,13 @@ learn_first = "5s"
     }
 
     /// Restarts a killed node and waits until it is ready.
-    pub(super) async fn start_again(&mut self, number: usize) -> Result<(), DemoError> {
+    pub(super) async fn restart(&mut self, number: usize) -> Result<(), DemoError> {
         self.start(number)?;
         self.members[number].ready().await
     }
 
     /// Returns all host names except one.
-    pub(super) fn hosts_but(&self, number: usize) -> Vec<&str> {
+    pub(super) fn hosts_except(&self, number: usize) -> Vec<&str> {
         let others = self
             .members
             .iter()

@@ -63,7 +63,7 @@ pub(super) async fn form(
     world.fleet.join().await?;
     let text = format!(
         "{}: `{}`",
-        listed(&world.fleet.hosts_but(0)),
+        listed(&world.fleet.hosts_except(0)),
         world.fleet.join_line(),
     );
     screen.step(began.elapsed(), "joined", Style::Plain, &text);

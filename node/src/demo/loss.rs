@@ -24,13 +24,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A leader that was killed, while the playbook goes on.
 pub(super) struct Loss {
     victim: usize,
-    watch: Option<JoinHandle<Option<Led>>>,
-    led: Option<Led>,
+    watch: Option<JoinHandle<Option<Election>>>,
+    led: Option<Election>,
 }
 
 /// The new leader and the time without one.
 #[derive(Debug, Clone)]
-pub(super) struct Led {
+pub(super) struct Election {
     host: String,
     after: Duration,
 }
@@ -82,7 +82,7 @@ pub(super) async fn move_leadership_away(
 
 impl Loss {
     /// Kills the leader, unless there is none or it hosts the services.
-    pub(super) async fn strike(world: &mut World) -> Result<Option<Self>, DemoError> {
+    pub(super) async fn kill_leader(world: &mut World) -> Result<Option<Self>, DemoError> {
         let view = leader(&world.holder().api).await?;
         let host = view["host"].as_str().unwrap_or_default();
         let victim = world.fleet.number_of(host);
@@ -102,7 +102,7 @@ impl Loss {
     }
 
     /// Waits for the new leader. Resolves only once.
-    pub(super) async fn led(&mut self) -> Option<Led> {
+    pub(super) async fn led(&mut self) -> Option<Election> {
         let Some(watch) = &mut self.watch else {
             return std::future::pending().await;
         };
@@ -113,13 +113,13 @@ impl Loss {
     }
 }
 
-async fn watch(others: Vec<(String, NodeClient)>, killed: Instant) -> Option<Led> {
+async fn watch(others: Vec<(String, NodeClient)>, killed: Instant) -> Option<Election> {
     while killed.elapsed() < ELECTION_TIMEOUT {
         for (host, api) in &others {
             let after = killed.elapsed();
             if leader(api).await.is_ok_and(|view| leads_itself(&view)) {
                 let host = host.clone();
-                return Some(Led { host, after });
+                return Some(Election { host, after });
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -137,9 +137,9 @@ pub(super) fn report_kill(world: &World, loss: &Loss, screen: &mut Screen, broke
 }
 
 /// Reports the result of the election.
-pub(super) fn report_election(led: Option<&Led>, screen: &mut Screen, broken: Instant) {
+pub(super) fn report_election(led: Option<&Election>, screen: &mut Screen, broken: Instant) {
     match led {
-        Some(Led { host, after }) => {
+        Some(Election { host, after }) => {
             let text = format!(
                 "{host} is the new leader, {} ms after the kill",
                 after.as_millis()
@@ -154,7 +154,7 @@ pub(super) fn report_election(led: Option<&Led>, screen: &mut Screen, broken: In
 }
 
 /// Checks that the survivors have the record, then restarts the killed node.
-pub(super) async fn come_back(
+pub(super) async fn rejoin(
     world: &mut World,
     mut loss: Loss,
     story: &[(TimelineEvent, f64)],
@@ -166,7 +166,7 @@ pub(super) async fn come_back(
         report_election(led.as_ref(), screen, broken);
     }
     let kept = replicated_record(world, loss.victim, story).await;
-    let others = world.fleet.hosts_but(loss.victim);
+    let others = world.fleet.hosts_except(loss.victim);
     let others = listed(&others);
     match &kept {
         Ok((index, fence)) => {
@@ -180,7 +180,7 @@ pub(super) async fn come_back(
     let text = format!("{host}, with its usual command line");
     screen.step(broken.elapsed(), "restarted", Style::Plain, &text);
     let started = Instant::now();
-    world.fleet.start_again(loss.victim).await?;
+    world.fleet.restart(loss.victim).await?;
     let caught_up = caught_up(world, loss.victim, started).await?;
     match caught_up {
         Some((entries, took)) => {

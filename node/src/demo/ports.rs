@@ -5,39 +5,39 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 /// The start of the ephemeral range if the kernel does not report it.
-const USUAL_CLIENTS_FROM: u16 = 32_768;
+const DEFAULT_EPHEMERAL_START: u16 = 32_768;
 /// Below this, services have their well-known ports.
-const FROM: u16 = 10_000;
-/// So many in a row belong to one demo.
-const STRETCH: u16 = 64;
+const MIN_PORT: u16 = 10_000;
+/// The number of consecutive ports of one demo.
+const BLOCK_SIZE: u16 = 64;
 
-/// Gives free ports, each once.
+/// Allocates each free port once.
 pub(super) struct FreePorts {
     next: u16,
     end: u16,
 }
 
 impl FreePorts {
-    /// From somewhere below the clients' ports, another place each time.
+    /// Starts at a random block below the ephemeral range.
     pub(super) fn new() -> Self {
         let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
-        let end = range.ok().and_then(|t| clients_from(&t));
-        let end = end.unwrap_or(USUAL_CLIENTS_FROM);
-        let stretches = end.saturating_sub(FROM) / STRETCH;
+        let end = range.ok().and_then(|t| ephemeral_start(&t));
+        let end = end.unwrap_or(DEFAULT_EPHEMERAL_START);
+        let blocks = end.saturating_sub(MIN_PORT) / BLOCK_SIZE;
         let mut seed = [0; 2];
-        // Without randomness all demos begin at one place, and pass over what is taken.
+        // Without randomness, all demos start at the same block and skip the ports in use.
         let _ = getrandom::fill(&mut seed);
-        let at = u16::from_le_bytes(seed) % stretches.max(1);
+        let at = u16::from_le_bytes(seed) % blocks.max(1);
         Self {
-            next: FROM + at * STRETCH,
+            next: MIN_PORT + at * BLOCK_SIZE,
             end,
         }
     }
 
-    /// A port that is free for TCP and UDP.
+    /// Returns a port that is free for TCP and UDP.
     ///
     /// # Errors
-    /// If none is.
+    /// Fails if no port is free.
     pub(super) fn take(&mut self) -> io::Result<u16> {
         while self.next < self.end {
             let port = self.next;
@@ -47,15 +47,15 @@ impl FreePorts {
                 return Ok(port);
             }
         }
-        // Where clients are given all ports, one of theirs.
+        // The ephemeral range may cover all ports.
         TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
             .local_addr()
             .map(|a| a.port())
     }
 }
 
-/// The first port of those that clients are given: `32768 60999`.
-fn clients_from(range: &str) -> Option<u16> {
+/// Parses the start of the ephemeral range: `32768 60999`.
+fn ephemeral_start(range: &str) -> Option<u16> {
     range.split_whitespace().next()?.parse().ok()
 }
 
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_is_passed_over() {
+    fn ports_in_use_are_skipped() {
         let mut ports = FreePorts::new();
         let first = ports.take().unwrap();
         let held = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).unwrap();
@@ -91,8 +91,8 @@ mod tests {
     }
 
     #[test]
-    fn the_range_is_read_as_the_system_tells_it() {
-        assert_eq!(clients_from("32768\t60999\n"), Some(32_768));
-        assert_eq!(clients_from(""), None);
+    fn the_ephemeral_range_is_parsed() {
+        assert_eq!(ephemeral_start("32768\t60999\n"), Some(32_768));
+        assert_eq!(ephemeral_start(""), None);
     }
 }

@@ -1,13 +1,12 @@
-//! A PostgreSQL of the demo's own, where its programs are installed: a cluster in the scratch
-//! directory, on a port of its own, with few connections to exhaust.
+//! The demo's PostgreSQL cluster, with its own directory and port and a low connection limit.
 
-use crate::demo::DemoError;
+use crate::demo::{DemoError, cannot};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio_postgres::{Client, NoTls};
 
-/// How many connections the cluster takes.
+/// The connection limit.
 pub(super) const MAX_CONNECTIONS: u32 = 40;
 
 /// A running cluster; dropping it stops it.
@@ -20,7 +19,7 @@ pub(super) struct Cluster {
     leaked: Vec<Client>,
 }
 
-/// The newest installed version's programs.
+/// Returns the program directory of the newest installed version.
 fn programs() -> Option<PathBuf> {
     let mut versions: Vec<(u32, PathBuf)> = std::fs::read_dir("/usr/lib/postgresql")
         .ok()?
@@ -48,10 +47,7 @@ impl Cluster {
             return Ok(None);
         }
         let data = dir.join("pgdata");
-        std::fs::create_dir_all(&data).map_err(|source| DemoError::Io {
-            what: "create PostgreSQL's directory".into(),
-            source,
-        })?;
+        std::fs::create_dir_all(&data).map_err(cannot("create PostgreSQL's directory"))?;
         let cluster = Self {
             programs,
             data,
@@ -88,7 +84,7 @@ impl Cluster {
                 "start",
             ],
         )?;
-        cluster.make_role().await?;
+        cluster.create_role().await?;
         Ok(Some(cluster))
     }
 
@@ -97,7 +93,7 @@ impl Cluster {
         self.data.join("server.log")
     }
 
-    /// How to reach it.
+    /// Returns the superuser's connection URL.
     pub(super) fn url(&self) -> String {
         format!("postgres://postgres@127.0.0.1:{}/postgres", self.port)
     }
@@ -139,15 +135,12 @@ impl Cluster {
             Ok(s) => Err(DemoError::Failed(format!(
                 "PostgreSQL's {program} exited with {s}"
             ))),
-            Err(source) => Err(DemoError::Io {
-                what: format!("run PostgreSQL's {program}"),
-                source,
-            }),
+            Err(source) => Err(cannot(&format!("run PostgreSQL's {program}"))(source)),
         }
     }
 
-    /// The application's own role, with no more rights than an application has.
-    async fn make_role(&self) -> Result<(), DemoError> {
+    /// Creates an unprivileged role for the application.
+    async fn create_role(&self) -> Result<(), DemoError> {
         let refused = |e: tokio_postgres::Error| {
             DemoError::Failed(format!(
                 "cannot create a role in the demo's PostgreSQL: {e}"
@@ -156,25 +149,21 @@ impl Cluster {
         let (client, connection) = tokio_postgres::connect(&self.url(), NoTls)
             .await
             .map_err(refused)?;
-        tokio::spawn(async move {
-            connection.await.ok();
-        });
+        tokio::spawn(connection);
         client
             .batch_execute("CREATE ROLE shop LOGIN")
             .await
             .map_err(refused)
     }
 
-    /// A client that does what an application does: one query.
+    /// Connects as the application and runs one query.
     pub(super) async fn connect(&self, application: &str) -> Result<Client, tokio_postgres::Error> {
         let url = format!(
             "postgres://shop@127.0.0.1:{}/postgres?application_name={application}&connect_timeout=3",
             self.port
         );
         let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;
-        tokio::spawn(async move {
-            connection.await.ok();
-        });
+        tokio::spawn(connection);
         client.simple_query("SELECT 1").await?;
         Ok(client)
     }
@@ -214,8 +203,8 @@ fn knows_user(name: &str) -> bool {
 }
 
 /// Waits until something listens on the port.
-pub(super) async fn wait_until_up(port: u16, at_most: Duration) -> bool {
-    let deadline = tokio::time::Instant::now() + at_most;
+pub(super) async fn wait_until_up(port: u16, timeout: Duration) -> bool {
+    let deadline = tokio::time::Instant::now() + timeout;
     while tokio::time::Instant::now() < deadline {
         if tokio::net::TcpStream::connect(("127.0.0.1", port))
             .await

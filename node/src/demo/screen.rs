@@ -107,10 +107,7 @@ impl Screen {
     }
 
     pub(super) fn title(&mut self, nodes: usize) {
-        let nodes = match nodes {
-            1 => "1 node".to_owned(),
-            n => format!("{n} nodes"),
-        };
+        let nodes = hale_model::human::many(nodes as u64, "node", "nodes");
         let title = format!("Hale demo: real faults, remediated by {nodes} on this machine");
         self.message("", BOLD, &title);
         self.note("Takes under a minute and leaves nothing behind");

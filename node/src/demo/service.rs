@@ -1,6 +1,6 @@
 //! A small real service for the demo to break and fix: one process, one port, one health check.
 
-use crate::demo::DemoError;
+use crate::demo::{DemoError, cannot};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -19,14 +19,8 @@ pub(super) fn pid_file(dir: &Path) -> PathBuf {
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
     let listener = TcpListener::bind(("127.0.0.1", port))
         .await
-        .map_err(|source| DemoError::Io {
-            what: format!("listen on 127.0.0.1:{port}"),
-            source,
-        })?;
-    let mut hang = signal(SignalKind::user_defined1()).map_err(|source| DemoError::Io {
-        what: "handle SIGUSR1".into(),
-        source,
-    })?;
+        .map_err(cannot(&format!("listen on 127.0.0.1:{port}")))?;
+    let mut hang = signal(SignalKind::user_defined1()).map_err(cannot("handle SIGUSR1"))?;
     write(&pid_file(dir), &std::process::id().to_string())?;
     loop {
         let accepted = tokio::select! {
@@ -40,7 +34,7 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
             continue;
         };
         tokio::spawn(async move {
-            // A client that says nothing is not waited for.
+            // The timeout drops a client that sends nothing.
             tokio::time::timeout(Duration::from_secs(2), answer(stream))
                 .await
                 .ok();
@@ -64,8 +58,8 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
     stream.write_all(response.as_bytes()).await
 }
 
-/// Ends the running service, whatever state it is in, starts a new one and waits until it is
-/// healthy. The body of `hale demo-service restart`: what an init script would do.
+/// Kills the service, starts it again and waits until it is healthy, as an init script would.
+/// Implements `hale demo-service restart`.
 pub(crate) async fn restart(dir: &Path, port: u16) -> Result<(), DemoError> {
     stop(dir);
     // A killed process holds its port until it has exited.
@@ -81,10 +75,7 @@ pub(crate) async fn restart(dir: &Path, port: u16) -> Result<(), DemoError> {
 
 /// Starts the service in the background, in a process group of its own.
 pub(super) fn start(dir: &Path, port: u16) -> Result<(), DemoError> {
-    let io = |source| DemoError::Io {
-        what: "start the demo's service".into(),
-        source,
-    };
+    let io = cannot("start the demo's service");
     let program = std::env::current_exe().map_err(io)?;
     let mut command = std::process::Command::new(program);
     command
@@ -97,7 +88,7 @@ pub(super) fn start(dir: &Path, port: u16) -> Result<(), DemoError> {
     command.spawn().map(drop).map_err(io)
 }
 
-/// The process that the pid file names, if it is one of ours: a pid may have been reused.
+/// Returns the process in the PID file, unless another program has reused the ID.
 pub(super) fn pid(dir: &Path) -> Option<rustix::process::Pid> {
     let raw: i32 = fs::read_to_string(pid_file(dir))
         .ok()?
@@ -117,8 +108,7 @@ pub(super) fn stop(dir: &Path) {
     fs::remove_file(pid_file(dir)).ok();
 }
 
-/// Ends the service and whatever would start it again: a playbook that broke off may have left a
-/// restart behind, which knows no better than to finish.
+/// Kills the service, and any restart command that an interrupted playbook left running.
 pub(super) fn sweep(dir: &Path) {
     let ours = dir.to_string_lossy();
     let is_ours = |pid: &rustix::process::Pid| {
@@ -127,12 +117,8 @@ pub(super) fn sweep(dir: &Path) {
         let mut args = args.split('\0').skip(1);
         args.next() == Some("demo-service") && args.any(|a| a == ours)
     };
-    let all = || {
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids = entries.filter_map(|e| e.file_name().to_str()?.parse().ok());
-        pids.filter_map(rustix::process::Pid::from_raw)
-    };
-    // The second look finds what the first had just started.
+    let all = || hale_host::proc::pids().filter_map(rustix::process::Pid::from_raw);
+    // The second pass finds a process that started during the first.
     for _ in 0..2 {
         for pid in all().filter(is_ours) {
             rustix::process::kill_process(pid, rustix::process::Signal::KILL).ok();
@@ -144,15 +130,13 @@ pub(super) fn sweep(dir: &Path) {
 pub(super) fn hang(dir: &Path) -> Result<(), DemoError> {
     let pid =
         pid(dir).ok_or_else(|| DemoError::Failed("the demo's service is not running".into()))?;
-    rustix::process::kill_process(pid, rustix::process::Signal::USR1).map_err(|e| DemoError::Io {
-        what: "signal the demo's service".into(),
-        source: e.into(),
-    })
+    rustix::process::kill_process(pid, rustix::process::Signal::USR1)
+        .map_err(|e| cannot("signal the demo's service")(e.into()))
 }
 
 /// Waits until the service answers.
-pub(super) async fn wait_until_healthy(port: u16, at_most: Duration) -> Result<(), DemoError> {
-    let deadline = tokio::time::Instant::now() + at_most;
+pub(super) async fn wait_until_healthy(port: u16, timeout: Duration) -> Result<(), DemoError> {
+    let deadline = tokio::time::Instant::now() + timeout;
     while tokio::time::Instant::now() < deadline {
         let asked = tokio::time::timeout(Duration::from_millis(500), is_healthy(port)).await;
         if asked.is_ok_and(|answer| answer) {
@@ -179,8 +163,5 @@ async fn is_healthy(port: u16) -> bool {
 }
 
 pub(super) fn write(path: &Path, text: &str) -> Result<(), DemoError> {
-    fs::write(path, text).map_err(|source| DemoError::Io {
-        what: format!("write {}", path.display()),
-        source,
-    })
+    fs::write(path, text).map_err(cannot(&format!("write {}", path.display())))
 }

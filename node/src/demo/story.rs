@@ -86,7 +86,7 @@ impl Follower<'_> {
             if self.lose_leader_at == Some(stage) {
                 self.lose_leader_at = None;
                 deadline += FAILOVER_DELAY;
-                timeline.loss = Loss::strike(self.world).await?;
+                timeline.loss = Loss::kill_leader(self.world).await?;
                 match &timeline.loss {
                     Some(loss) => loss::report_kill(self.world, loss, self.screen, self.broken),
                     None => self
@@ -113,7 +113,7 @@ impl Follower<'_> {
     }
 }
 
-async fn next_leader(loss: &mut Option<Loss>) -> Option<loss::Led> {
+async fn next_leader(loss: &mut Option<Loss>) -> Option<loss::Election> {
     match loss {
         Some(loss) => loss.led().await,
         None => std::future::pending().await,

@@ -5,7 +5,7 @@ use crate::demo::fleet::{Fleet, Member};
 use crate::demo::ports::FreePorts;
 use crate::demo::postgres::{self, Cluster};
 use crate::demo::screen::Screen;
-use crate::demo::{DemoError, service};
+use crate::demo::{DemoError, cannot, service};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,20 +25,13 @@ pub(super) struct World {
     pub(super) affected: usize,
 }
 
-fn io(what: &str) -> impl Fn(std::io::Error) -> DemoError + '_ {
-    move |source| DemoError::Io {
-        what: what.to_owned(),
-        source,
-    }
-}
-
 impl World {
     /// Starts the services and configures the nodes, but does not start them.
     pub(super) async fn build(screen: &mut Screen, nodes: usize) -> Result<Self, DemoError> {
         let dir = std::env::temp_dir().join(format!("hale-demo-{}", std::process::id()));
         let mut ports = FreePorts::new();
         let mut world = Self {
-            shop_port: ports.take().map_err(io("find a free port"))?,
+            shop_port: ports.take().map_err(cannot("find a free port"))?,
             fleet: Fleet::plan(&dir, nodes, &mut ports)?,
             // Not the first node, because that is the initial leader.
             affected: usize::from(nodes > 1),
@@ -48,7 +41,7 @@ impl World {
             writer: None,
         };
         std::fs::create_dir_all(world.dir.join("reports"))
-            .map_err(io("create a scratch directory"))?;
+            .map_err(cannot("create a scratch directory"))?;
         service::start(&world.dir, world.shop_port)?;
         service::wait_until_healthy(world.shop_port, Duration::from_secs(5)).await?;
         world.write_a_log()?;
@@ -56,9 +49,9 @@ impl World {
         // The `postgres` user must be able to reach its directory.
         let open = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(&world.dir, open)
-            .map_err(io("set the permissions of the scratch directory"))?;
+            .map_err(cannot("set the permissions of the scratch directory"))?;
         // The other faults can still be shown if PostgreSQL does not start.
-        let port = ports.take().map_err(io("find a free port"))?;
+        let port = ports.take().map_err(cannot("find a free port"))?;
         world.postgres = match Cluster::start(&world.dir, port).await {
             Ok(cluster) => cluster,
             Err(e) => {
@@ -91,7 +84,7 @@ impl World {
     /// Appends 10 short lines per second.
     fn write_a_log(&mut self) -> Result<(), DemoError> {
         let path = self.log_file();
-        std::fs::write(&path, "INFO reports: started\n").map_err(io("write the demo's log"))?;
+        std::fs::write(&path, "INFO reports: started\n").map_err(cannot("write the demo's log"))?;
         self.writer = Some(tokio::spawn(async move {
             let mut tick = tokio::time::interval(Duration::from_millis(100));
             for n in 0u64.. {
@@ -130,7 +123,7 @@ impl World {
 
     /// Returns the configuration that an operator would write for these services.
     fn services(&self) -> Result<String, DemoError> {
-        let program = std::env::current_exe().map_err(io("find this program"))?;
+        let program = std::env::current_exe().map_err(cannot("find this program"))?;
         let quoted = |p: &Path| format!("{:?}", p.to_string_lossy());
         let dir = quoted(&self.dir);
         let mut text = format!(

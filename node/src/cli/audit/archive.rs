@@ -2,9 +2,9 @@
 
 use crate::cli::args::Globals;
 use crate::cli::out::{Out, Style, count, many, span};
-use crate::cli::{CliError, Client, ok_unless};
+use crate::cli::{CliError, Client, Exit, ok_unless};
 use clap::{Args, Subcommand};
-use hale_api::{ArchiveView, Status};
+use hale_api::ArchiveView;
 use hale_audit::archive::{Archive, Verdict};
 use hale_node::config::Config;
 use hale_node::config::audit::{Age, AuditConfig, DirectoryConfig, S3Config};
@@ -12,7 +12,6 @@ use hale_node::support::now;
 use hale_node::support::text::clean;
 use serde_json::json;
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
@@ -73,7 +72,7 @@ fn add(config: &mut AuditConfig, destination: &str) {
 
 async fn of_node(globals: &Globals) -> Result<AuditConfig, CliError> {
     let client = Client::new(globals).map_err(|_| no_archive())?;
-    let status: Status = client.get("/v1/status?consistency=stale").await?;
+    let status = client.local_status().await?;
     let mut config = AuditConfig::default();
     for view in status.audit.archives {
         add(&mut config, &view.destination);
@@ -91,10 +90,11 @@ async fn of_node(globals: &Globals) -> Result<AuditConfig, CliError> {
 }
 
 fn no_archive() -> CliError {
-    CliError::Usage {
-        what: "no archive is named or configured".into(),
-        next: "name one as s3://BUCKET[/PREFIX] or a directory, or pass --config with an [audit.s3] section".into(),
-    }
+    CliError::usage(
+        "no archive is named or configured",
+        "name one as s3://BUCKET[/PREFIX] or a directory, or pass --config with an [audit.s3] \
+         section",
+    )
 }
 
 impl LocationArgs {
@@ -118,10 +118,7 @@ impl LocationArgs {
             s3.endpoint = self.endpoint.clone().or(s3.endpoint.take());
             s3.region = self.region.clone().or(s3.region.take());
         }
-        let usage = |what: String| CliError::Usage {
-            what,
-            next: "correct the archive's settings".into(),
-        };
+        let usage = |what: String| CliError::usage(what, "correct the archive's settings");
         config.check().map_err(|e| usage(e.to_string()))?;
         let archives = hale_node::audit::archives(&config).map_err(|e| usage(e.to_string()))?;
         Some(archives)
@@ -130,11 +127,7 @@ impl LocationArgs {
     }
 }
 
-pub(super) async fn run(
-    command: ArchiveCommand,
-    globals: &Globals,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(command: ArchiveCommand, globals: &Globals, out: &Out) -> Exit {
     match command {
         ArchiveCommand::Check(args) => check(
             &args
@@ -147,7 +140,7 @@ pub(super) async fn run(
     }
 }
 
-fn check(archives: &[Archive], out: &Out) -> Result<ExitCode, CliError> {
+fn check(archives: &[Archive], out: &Out) -> Exit {
     let (mut results, mut has_failed) = (vec![], false);
     for archive in archives {
         let findings = tokio::task::block_in_place(|| archive.check(now()));
@@ -195,11 +188,8 @@ pub(in crate::cli) fn progress(view: &ArchiveView) -> String {
     format!("{}, {state}", clean(&view.destination))
 }
 
-async fn status(client: &Client, out: &Out) -> Result<ExitCode, CliError> {
-    let audit = client
-        .get::<Status>("/v1/status?consistency=stale")
-        .await?
-        .audit;
+async fn status(client: &Client, out: &Out) -> Exit {
+    let audit = client.local_status().await?.audit;
     out.value(&audit)?;
     if audit.archives.is_empty() {
         out.line("No archive is configured on this node; add [audit.s3] or [audit.directory].")?;

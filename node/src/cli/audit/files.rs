@@ -1,9 +1,10 @@
 //! The commands that write a file for an auditor, to standard output by default.
 
 use crate::cli::client::{Stream, part};
+use crate::cli::error::cannot_write;
 use crate::cli::out::{Out, Style, ago, many, size};
 use crate::cli::period::PeriodArgs;
-use crate::cli::{CliError, Client};
+use crate::cli::{CliError, Client, Exit};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use hale_api::{CheckpointView, ReportQuery, TrustView, filter_query};
@@ -13,7 +14,7 @@ use hale_model::ledger::EntryKind;
 use hale_model::{HostName, IncidentId};
 use serde_json::json;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -124,14 +125,6 @@ struct PartialFile<'a> {
     bytes: u64,
 }
 
-fn cannot_write(path: &Path) -> impl Fn(io::Error) -> CliError {
-    |source| CliError::File {
-        action: "write",
-        path: path.to_owned(),
-        source,
-    }
-}
-
 impl<'a> PartialFile<'a> {
     fn create(path: &'a Path) -> Result<Self, CliError> {
         let partial = path.with_added_extension("partial");
@@ -207,7 +200,7 @@ impl Output {
     }
 }
 
-fn suggest_verify(path: Option<&Path>, out: &Out) -> Result<ExitCode, CliError> {
+fn suggest_verify(path: Option<&Path>, out: &Out) -> Exit {
     if let Some(path) = path {
         let hint = format!(
             "Verify it with `hale audit verify {} --trust FILE`; no node is needed.",
@@ -229,11 +222,7 @@ async fn download(client: &Client, path: &str, out: &Out) -> Result<Stream, CliE
     stream
 }
 
-pub(super) async fn export(
-    args: ExportArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn export(args: ExportArgs, client: &Client, out: &Out) -> Exit {
     let query = filter_query(&Filter {
         host: args.host,
         kinds: Vec::from_iter(args.kind),
@@ -245,30 +234,22 @@ pub(super) async fn export(
     suggest_verify(args.output.save(stream, "Exported", out).await?, out)
 }
 
-pub(super) async fn prove(
-    args: &ProveArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn prove(args: &ProveArgs, client: &Client, out: &Out) -> Exit {
     let path = format!("/v1/incidents/{}/proof", part(args.incident.as_str()));
     let stream = download(client, &path, out).await?;
     suggest_verify(args.output.save(stream, "Wrote", out).await?, out)
 }
 
-pub(super) async fn report(
-    args: ReportArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn report(args: ReportArgs, client: &Client, out: &Out) -> Exit {
     let Filter { from, until, .. } = args.period.filter()?;
     if out.json
         && args.output.path().is_none()
         && matches!(args.format, Some(Format::Html | Format::Csv))
     {
-        return Err(CliError::Usage {
-            what: "--json cannot print HTML or CSV".into(),
-            next: "name a file for the report, or omit --json".into(),
-        });
+        return Err(CliError::usage(
+            "--json cannot print HTML or CSV",
+            "name a file for the report, or omit --json",
+        ));
     }
     let query = ReportQuery {
         framework: args.framework,
@@ -302,11 +283,7 @@ fn warn_if_stale(checkpoint: &CheckpointView, out: &Out) {
     }
 }
 
-pub(super) async fn checkpoint(
-    args: &CheckpointArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn checkpoint(args: &CheckpointArgs, client: &Client, out: &Out) -> Exit {
     let query = if args.stale { "?consistency=stale" } else { "" };
     let checkpoint: CheckpointView = client.get(&format!("/v1/audit/checkpoint{query}")).await?;
     args.output
@@ -318,11 +295,7 @@ pub(super) async fn checkpoint(
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn trust(
-    args: &TrustArgs,
-    client: &Client,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn trust(args: &TrustArgs, client: &Client, out: &Out) -> Exit {
     let trust: TrustView = client.get("/v1/audit/trust").await?;
     let voters: Vec<_> = trust
         .checkpoint

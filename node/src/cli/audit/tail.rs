@@ -2,13 +2,12 @@
 
 use crate::cli::client::{Lines, part};
 use crate::cli::out::{Out, Style, ago};
-use crate::cli::{CliError, Client};
+use crate::cli::{Client, Exit};
 use clap::Args;
 use hale_api::EntryView;
 use hale_api::explain::entry_summary;
 use hale_model::{StepStatus, TimelineEvent};
 use hale_node::support::text::clean;
-use serde::Deserialize;
 use std::process::ExitCode;
 
 #[derive(Debug, Args)]
@@ -29,12 +28,7 @@ pub(crate) struct TailArgs {
     incident: Option<String>,
 }
 
-#[derive(Deserialize)]
-struct Page {
-    entries: Vec<EntryView>,
-}
-
-pub(super) async fn run(args: &TailArgs, client: &Client, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: &TailArgs, client: &Client, out: &Out) -> Exit {
     // Subscribe first, so that no event is lost between the listing and the stream.
     let follow = if args.follow {
         Some(client.stream("/v1/events?follow=true").await?)
@@ -46,10 +40,9 @@ pub(super) async fn run(args: &TailArgs, client: &Client, out: &Out) -> Result<E
         .as_deref()
         .map(|i| format!("&incident={}", part(i)))
         .unwrap_or_default();
-    let page: Page = client
-        .get(&format!("/v1/audit/entries?limit={}{incident}", args.lines))
-        .await?;
-    for entry in &page.entries {
+    let path = format!("/v1/audit/entries?limit={}{incident}", args.lines);
+    let entries: Vec<EntryView> = client.list(&path, "entries").await?;
+    for entry in &entries {
         out.item(entry)?;
         let hash = out.paint(Style::Dim, &entry.hash.short());
         let prefix = format!("{:>6}  {hash}  {:<11}  ", entry.index, entry.kind.as_str());

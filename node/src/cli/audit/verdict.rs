@@ -1,7 +1,7 @@
 //! Prints the result of a verification: each check, who vouches for the log, and what is not proved.
 
 use crate::cli::out::{Out, Style, ago, count, many};
-use crate::cli::{CliError, ok_unless};
+use crate::cli::{Exit, ok_unless};
 use hale_api::{ChainProblem, Verification};
 use hale_audit::archive::Inspection;
 use hale_audit::recovery::Cause;
@@ -10,7 +10,6 @@ use hale_model::HostName;
 use hale_node::support::text::clean;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::process::ExitCode;
 
 /// Returns the number of entries that link to their predecessor.
 fn linked(report: &Report) -> u64 {
@@ -61,7 +60,7 @@ pub(super) fn print(
     source: &str,
     inspection: Option<&Inspection>,
     out: &Out,
-) -> Result<ExitCode, CliError> {
+) -> Exit {
     out.value(&to_json(report, inspection))?;
     let is_log_intact = report.failed.iter().all(|check| *check == Check::Archive);
     let verdict = match (report.is_sound(), is_log_intact) {

@@ -4,10 +4,10 @@
 use super::archive::LocationArgs;
 use super::verdict;
 use crate::cli::args::Globals;
+use crate::cli::error::cannot_read;
 use crate::cli::out::Out;
-use crate::cli::{CliError, Client};
+use crate::cli::{CliError, Client, Exit};
 use clap::Args;
-use hale_api::Status;
 use hale_audit::export::{Line, MAX_LINE_BYTES};
 use hale_audit::merkle::Tree;
 use hale_audit::note::Note;
@@ -19,7 +19,6 @@ use indicatif::{ProgressBar, ProgressStyle};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 /// The most that is read of a trust file, and of the end of a `--since` file.
 const MAX_PIN_BYTES: u64 = MAX_LINE_BYTES as u64;
@@ -74,14 +73,6 @@ pub(crate) struct VerifyArgs {
     location: LocationArgs,
 }
 
-fn cannot_read(path: &Path) -> impl Fn(io::Error) -> CliError {
-    |source| CliError::File {
-        action: "read",
-        path: path.to_owned(),
-        source,
-    }
-}
-
 /// Reads a file, or the end of a large one, with LF line ends.
 fn read_text(path: &Path) -> Result<String, CliError> {
     let read = || {
@@ -100,10 +91,7 @@ fn read_text(path: &Path) -> Result<String, CliError> {
 }
 
 fn invalid(path: &Path, what: &str, next: &str) -> CliError {
-    CliError::offline(
-        io::Error::other(format!("{} is not {what}", path.display())),
-        next,
-    )
+    CliError::failure(format!("{} is not {what}", path.display()), next)
 }
 
 /// Returns a member of the JSON that `--json` prints, or else the text itself.
@@ -179,11 +167,7 @@ fn bar(length: Option<u64>, unit: &str, out: &Out) -> ProgressBar {
         .with_finish(indicatif::ProgressFinish::AndClear)
 }
 
-pub(super) async fn run(
-    args: VerifyArgs,
-    globals: &Globals,
-    out: &Out,
-) -> Result<ExitCode, CliError> {
+pub(super) async fn run(args: VerifyArgs, globals: &Globals, out: &Out) -> Exit {
     let trust = args.trust()?;
     if let Some(named) = &args.archive {
         let archives = args.location.archives(named.as_deref(), globals).await?;
@@ -238,7 +222,7 @@ async fn verify_node(
     trust: Trust,
     out: &Out,
 ) -> Result<(Report, String), CliError> {
-    let status: Status = client.get("/v1/status?consistency=stale").await?;
+    let status = client.local_status().await?;
     let (bar, mut verifier) = (
         bar(Some(status.ledger.entries), "entries", out),
         FileVerifier::new(trust),

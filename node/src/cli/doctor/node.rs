@@ -73,7 +73,7 @@ async fn query(local: &Globals) -> Result<Api, CliError> {
     let client = Client::new(local)?;
     Ok(Api {
         url: client.base().to_owned(),
-        status: client.get("/v1/status?consistency=stale").await?,
+        status: client.local_status().await?,
         members: match client
             .list("/v1/members?consistency=stale", "members")
             .await

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn root_is_told_which_capabilities_it_lacks() {
+    fn the_capabilities_that_root_lacks_are_listed() {
         let of = |mask| judge("it", &format!("Uid:\t7\t0\t0\t0\nCapEff:\t{mask}\n")).unwrap();
         assert_eq!(of("000001ffffffffff").status, Verdict::Ok);
         // The default set of a Docker container.

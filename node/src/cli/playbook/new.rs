@@ -1,7 +1,7 @@
 //! `hale playbook new`: writes a playbook and its tests to start from.
 
-use crate::cli::CliError;
 use crate::cli::out::{Out, Style};
+use crate::cli::{CliError, Exit};
 use clap::Args;
 use hale_playbooks::testing::scaffold;
 use serde_json::json;
@@ -28,11 +28,13 @@ pub(crate) struct NewArgs {
     dir: Option<PathBuf>,
 }
 
-pub(super) fn run(args: NewArgs, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) fn run(args: NewArgs, out: &Out) -> Exit {
     let NewArgs { name, service, dir } = args;
-    let texts = scaffold(&name, service.as_deref()).map_err(|why| CliError::Usage {
-        what: format!("cannot create the playbook: {why}"),
-        next: "use lowercase words joined by `_`, such as `shop_cache_clear`".into(),
+    let texts = scaffold(&name, service.as_deref()).map_err(|why| {
+        CliError::usage(
+            format!("cannot create the playbook: {why}"),
+            "use lowercase words joined by `_`, such as `shop_cache_clear`",
+        )
     })?;
     let dir = dir.unwrap_or_default();
     let playbook = dir.join(format!("{name}.yaml"));
@@ -64,15 +66,8 @@ fn create(path: &Path, text: &str) -> Result<(), CliError> {
     written.map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => {
             let why = format!("cannot create the playbook: {} exists", path.display());
-            CliError::offline(
-                io::Error::other(why),
-                "choose another name, or remove the file",
-            )
+            CliError::failure(why, "choose another name, or remove the file")
         }
-        _ => CliError::File {
-            action: "write",
-            path: path.to_owned(),
-            source,
-        },
+        _ => CliError::file("write", path, source),
     })
 }

@@ -2,16 +2,14 @@
 
 use super::{parameter, print_findings, read};
 use crate::cli::out::{Out, Style, many};
-use crate::cli::{CliError, ok_unless};
+use crate::cli::{CliError, Exit, ok_unless};
 use clap::Args;
 use hale_model::error::with_causes;
 use hale_playbooks::testing::{self, Case, Line, Outcome, Report, Status};
 use hale_playbooks::{Finding, Playbook};
 use serde::Serialize;
 use serde_json::{Value, json};
-use std::io;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -55,7 +53,7 @@ struct Tested {
     report: Report,
 }
 
-pub(super) fn run(args: &TestArgs, out: &Out) -> Result<ExitCode, CliError> {
+pub(super) fn run(args: &TestArgs, out: &Out) -> Exit {
     let recorded = args.facts.as_deref().map(recorded_case).transpose()?;
     let (mut seen, mut tested, mut findings) = (vec![], vec![], vec![]);
     for argument in &args.playbooks {
@@ -104,15 +102,11 @@ fn test(playbook: &Playbook, mut case: Case, params: &[(String, Value)]) -> Test
     }
 }
 
-fn failure(what: String, next: &str) -> CliError {
-    CliError::offline(io::Error::other(what), next)
-}
-
 fn recorded_case(path: &Path) -> Result<Case, CliError> {
     let (name, text) = read(path)?;
     Case::from_recording(&name, &text).map_err(|why| {
         let next = "record them with `hale facts --service NAME --json > FILE`";
-        failure(format!("cannot read facts from {name}: {why}"), next)
+        CliError::failure(format!("cannot read facts from {name}: {why}"), next)
     })
 }
 
@@ -138,7 +132,7 @@ impl Subject {
             Some(path) => read(path)?,
             None => (name.to_owned(), hale_playbooks::built_in(name).ok_or_else(|| {
                 let what = format!("cannot test `{name}`: {stem}.yaml does not exist, and no built-in playbook has that name");
-                failure(what, "pass the playbook's file; `hale playbook ls` lists the names")
+                CliError::failure(what, "pass the playbook's file; `hale playbook ls` lists the names")
             })?),
         };
         Ok(Self { file, text, tests })
@@ -151,7 +145,7 @@ impl Subject {
                 self.file,
                 self.tests.display()
             );
-            return Err(failure(
+            return Err(CliError::failure(
                 what,
                 "write that file, or pass recorded facts with --facts",
             ));
@@ -193,11 +187,7 @@ fn print(tested: &Tested, is_recording: bool, out: &Out) -> Result<(), CliError>
         ),
     };
     let is_detailed = is_recording || out.verbose || !tested.passed;
-    let style = if is_detailed {
-        Style::Bold
-    } else {
-        Style::Plain
-    };
+    let style = Style::Bold.when(is_detailed);
     out.wrapped(&label, &out.paint(style, &title))?;
     report.warnings.iter().for_each(|warning| out.warn(warning));
     for difference in tested.differences.iter().filter(|_| !is_recording) {

@@ -62,6 +62,18 @@ impl<'a> Page<'a> {
         }
     }
 
+    /// Adds a list, and counts the items beyond `max` unless `--verbose` shows them.
+    fn list(&mut self, items: &[String], max: usize) {
+        let limit = self.out.limit(max);
+        for item in items.iter().take(limit) {
+            self.item("  - ", Style::Plain, item);
+        }
+        if items.len() > limit {
+            let more = items.len() - limit;
+            self.item("  ", Style::Dim, &format!("and {more} more"));
+        }
+    }
+
     /// Adds a gate with its value and requirement. With `--verbose`, adds what would change it.
     pub(in crate::cli) fn gate(&mut self, gate: &Gate, meaning: Option<&str>) {
         let mark = match gate.passed {
@@ -126,18 +138,7 @@ fn evidence(page: &mut Page<'_>, why: &Why, context: &Context) {
     if page.out.verbose {
         page.item("  - ", Style::Plain, &row.title);
     }
-    let limit = if page.out.verbose {
-        usize::MAX
-    } else {
-        MAX_EVIDENCE
-    };
-    for item in context.evidence.iter().take(limit) {
-        page.item("  - ", Style::Plain, item);
-    }
-    if context.evidence.len() > limit {
-        let more = context.evidence.len() - limit;
-        page.item("  ", Style::Dim, &format!("and {more} more"));
-    }
+    page.list(&context.evidence, MAX_EVIDENCE);
 }
 
 /// Lists the cause, then the facts that the probes read; without `--verbose`, only the best
@@ -154,17 +155,7 @@ fn facts(page: &mut Page<'_>, decision: &Decision) {
     if !lines.is_empty() {
         page.heading("Facts");
     }
-    let limit = if verbose { usize::MAX } else { MAX_FACTS };
-    for line in lines.iter().take(limit) {
-        page.item("  - ", Style::Plain, line);
-    }
-    if lines.len() > limit {
-        page.item(
-            "  ",
-            Style::Dim,
-            &format!("and {} more", lines.len() - limit),
-        );
-    }
+    page.list(&lines, MAX_FACTS);
 }
 
 fn candidates(page: &mut Page<'_>, decision: &Decision) {

@@ -37,7 +37,7 @@ pub(crate) struct Row {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Series {
     pub(crate) host: Option<String>,
-    /// What tells it from the file's other series, apart from the host.
+    /// The labels that distinguish it from the file's other series, apart from the host.
     pub(crate) labels: Vec<(String, String)>,
     pub(crate) rows: Vec<Row>,
 }
@@ -362,7 +362,7 @@ impl<'a> Reader<'a> {
             );
             return Err((record.line, why));
         }
-        // Text tells series apart only where times repeat. Otherwise it is a remark.
+        // Text distinguishes series only where times repeat. Otherwise it is a remark.
         let repeats = 10 * times.iter().collect::<BTreeSet<_>>().len() < 9 * times.len();
         let is_label = |c: &usize| {
             let is_name = !is_numeric(c) && !self.cells(*c).take(1).any(times::is_date);
