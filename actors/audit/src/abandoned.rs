@@ -1,10 +1,10 @@
-//! The record of a grant that its node can't close any more: what a lease alone tells of it.
+//! The record of a grant that its node can no longer close, built from the lease alone.
 
 use hale_model::ledger::{EntryKind, Lease, Signed};
 use hale_model::{Keypair, Timestamp, canonical};
 use serde_json::json;
 
-/// The version of the body's shape.
+/// The schema of the entry's body.
 pub const ABANDONED_SCHEMA: &str = "hale.abandoned.v1";
 
 /// Signs the closing record of another node's grant.
@@ -19,7 +19,7 @@ pub fn sign(lease: &Lease, reason: &str, at: Timestamp, key: &Keypair) -> Signed
         "at": at,
         "audit_metadata": { "fence": lease.fence },
     });
-    // Texts and one number: nothing in it can fail to be written.
+    // Serializing strings and an integer cannot fail.
     let body = canonical::to_bytes(&body).unwrap_or_default();
     Signed::new(EntryKind::Record, body, key)
 }

@@ -1,6 +1,6 @@
-//! The audit actor: takes what was done, signs the record of it, keeps it until the ledger has
-//! it, and hands it on. A record is in the outbox on disk before its sender is told that it was
-//! taken; a crash at any moment loses none and writes none twice.
+//! The audit actor signs the record of each execution, stores it until the ledger has committed it,
+//! and then publishes it. A record is acknowledged only once it is in the on-disk outbox, so a
+//! crash neither loses nor duplicates one.
 
 mod deliver;
 
@@ -18,66 +18,66 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// The most records that wait for the ledger.
+/// The maximum number of records that wait for the ledger.
 pub const MAX_WAITING: usize = 1024;
 
 /// The actor.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Audit;
 
-/// What is asked of the outbox on disk. Each change is on the platter when it is answered.
+/// A request to the on-disk outbox. A change is durable when the response arrives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outbox {
-    /// All that is in it.
+    /// Loads all entries.
     Load,
-    /// Keeps a value.
+    /// Stores a value.
     Put {
-        /// By this key.
+        /// The key.
         key: Vec<u8>,
         /// The value.
         value: Vec<u8>,
     },
-    /// Forgets one.
+    /// Removes a value.
     Remove {
         /// The key.
         key: Vec<u8>,
     },
 }
 
-/// What the outbox answers: for [`Outbox::Load`] keys with their values, else nothing.
+/// The outbox's response: keys and values for [`Outbox::Load`], and otherwise empty.
 pub type OutboxAnswer = Result<Vec<(Vec<u8>, Vec<u8>)>, String>;
 
-/// A record that is on the chain.
+/// A record that is in the audit log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Recorded {
     /// The record as it was signed.
     pub record: Record,
-    /// Where it stands; none if another attempt had closed the grant before.
+    /// The record's entry, or `None` if an earlier attempt had closed the grant.
     pub entry: Option<EntryRef>,
 }
 
-/// How the ledger is asked again.
+/// The retry policy for ledger requests.
 #[derive(Debug, Clone, Copy)]
 pub struct Retry {
-    /// The first pause; each is twice the one before, with jitter.
+    /// The initial delay. It doubles with each retry, with jitter.
     pub first: Duration,
-    /// The longest.
-    pub longest: Duration,
-    /// How long one answer is waited for.
-    pub answer_within: Duration,
+    /// The maximum delay.
+    pub max_delay: Duration,
+    /// The timeout of one attempt.
+    pub timeout: Duration,
 }
 
 impl Default for Retry {
     fn default() -> Self {
         Self {
             first: Duration::from_millis(100),
-            longest: Duration::from_secs(15),
-            answer_within: Duration::from_secs(10),
+            max_delay: Duration::from_secs(15),
+            timeout: Duration::from_secs(10),
         }
     }
 }
 
-/// What the actor is given.
+/// The actor's dependencies.
 #[derive(Clone)]
 pub struct Arguments {
     /// The node's key.
@@ -86,45 +86,45 @@ pub struct Arguments {
     pub ledger: Port<Command, Result<Answer, LedgerError>>,
     /// The outbox on disk.
     pub outbox: Port<Outbox, OutboxAnswer>,
-    /// Where recorded records go: notification, statistics. May be told one twice after a crash.
+    /// Receives committed records, for notifications and statistics. A crash may cause a duplicate.
     pub recorded: Port<Recorded, ()>,
-    /// How the ledger is asked again.
+    /// The retry policy for ledger requests.
     pub retry: Retry,
 }
 
-/// What the actor can be asked or told.
+/// A message to the actor.
 pub enum Message {
-    /// Records what was done. Answered once it is safe on this host's disk; asking again with the
-    /// same report does nothing.
+    /// Records an execution, and replies once the record is on disk. Repeating a report has no
+    /// effect.
     Record(Box<ExecutionReport>, RpcReplyPort<Result<(), AuditError>>),
-    /// Where it stands.
+    /// Requests the delivery status.
     Status(RpcReplyPort<Status>),
-    /// The actor's own: a delivery ended.
+    /// Internal: a delivery has finished.
     Ended(Ended),
 }
 
 impl ractor::Message for Message {}
 
-/// How a delivery ended; only the actor makes one.
+/// The result of a delivery. Only the actor can create one.
 pub struct Ended(Option<Delivery>);
 
-/// Where the actor stands.
+/// The delivery status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Status {
     /// Records that wait for the ledger.
     pub waiting: usize,
-    /// Records that the ledger took since the start.
+    /// Records that the ledger has committed since the actor started.
     pub recorded: u64,
-    /// Records that the ledger refused for good; they stay in the outbox.
+    /// Records that the ledger refused permanently. They stay in the outbox.
     pub refused: u64,
     /// The last refusal.
     pub last_refusal: Option<String>,
 }
 
-/// A command that waits, as the outbox keeps it.
+/// A pending command, as stored in the outbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Waiting {
-    /// In which order they came.
+    /// The sequence number, in order of arrival.
     pub(crate) number: u64,
     pub(crate) command: Command,
 }
@@ -137,7 +137,7 @@ impl Waiting {
         }
     }
 
-    /// The same record has the same key, so that it is kept once.
+    /// Returns the outbox key. Equal records have equal keys, which deduplicates them.
     pub(crate) fn key(&self) -> Vec<u8> {
         let signature = self.signature().map(|s| Digest::of(s.as_bytes()));
         signature.unwrap_or(Digest::ZERO).as_bytes().to_vec()
@@ -183,7 +183,7 @@ impl Actor for Audit {
             delivering: None,
             status: Status::default(),
         };
-        state.go_on(&myself);
+        state.deliver_next(&myself);
         Ok(state)
     }
 
@@ -195,10 +195,10 @@ impl Actor for Audit {
     ) -> Result<(), ActorProcessingErr> {
         match message {
             Message::Record(report, reply) => {
-                let taken = state.take(&report).await;
-                state.go_on(&myself);
-                // Whoever asked may have stopped waiting; the record is safe all the same.
-                let _ = reply.send(taken);
+                let accepted = state.take(&report).await;
+                state.deliver_next(&myself);
+                // The record is stored even if the caller has stopped waiting.
+                let _ = reply.send(accepted);
             }
             Message::Status(reply) => {
                 let _ = reply.send(Status {
@@ -206,9 +206,9 @@ impl Actor for Audit {
                     ..state.status.clone()
                 });
             }
-            Message::Ended(Ended(how)) => {
-                state.ended(how);
-                state.go_on(&myself);
+            Message::Ended(Ended(result)) => {
+                state.ended(result);
+                state.deliver_next(&myself);
             }
         }
         Ok(())
@@ -218,7 +218,7 @@ impl Actor for Audit {
 fn read_row(key: &[u8], value: &[u8]) -> Option<Waiting> {
     let read = wire::decode::<Waiting>(value);
     if let Err(error) = &read {
-        // It stays where it is: a newer binary may read it.
+        // The row is kept, because a newer binary may be able to read it.
         tracing::error!(%error, key = ?Digest::of(key), "cannot decode a record in the outbox; leaving it in place");
     }
     read.ok()
@@ -273,32 +273,32 @@ impl State {
         }
     }
 
-    /// Starts delivering the oldest, unless one is on its way. One at a time keeps their order.
-    fn go_on(&mut self, myself: &ActorRef<Message>) {
+    /// Starts delivering the oldest record, unless one is in flight. This preserves their order.
+    fn deliver_next(&mut self, myself: &ActorRef<Message>) {
         if self.delivering.is_some() {
             return;
         }
         if let Some(next) = self.queue.front() {
             let (arguments, next, actor) = (self.arguments.clone(), next.clone(), myself.clone());
             self.delivering = Some(tokio::spawn(async move {
-                // A port that panics must not leave the queue standing still.
+                // A panic in a port must not stall the queue.
                 let mut inner = AbortOnDrop(tokio::spawn(deliver(arguments, next)));
-                let how = (&mut inner.0).await.ok();
-                let _ = actor.cast(Message::Ended(Ended(how)));
+                let result = (&mut inner.0).await.ok();
+                let _ = actor.cast(Message::Ended(Ended(result)));
             }));
         }
     }
 
-    fn ended(&mut self, how: Option<Delivery>) {
+    fn ended(&mut self, result: Option<Delivery>) {
         self.delivering = None;
-        match how {
+        match result {
             Some(Delivery::Recorded) => self.status.recorded += 1,
             Some(Delivery::Refused(why)) => {
                 tracing::error!(%why, "the ledger rejected a record; it stays in the outbox and is retried after a restart");
                 self.status.refused += 1;
                 self.status.last_refusal = Some(why);
             }
-            // It is tried again, after all others.
+            // Retries the record after all others.
             None => {
                 tracing::error!("failed to deliver a record; will retry");
                 return self.queue.rotate_left(1.min(self.queue.len()));
@@ -316,10 +316,10 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// How a grant is closed when its run ended so.
+/// Returns the disposition with which a run's grant is closed.
 fn disposition(report: &ExecutionReport) -> Disposition {
     match report.outcome.status {
-        // Handed over before the first step: nothing was touched.
+        // An escalation before the first step has changed nothing.
         OutcomeStatus::Escalated if report.execution_log.is_empty() => Disposition::Released,
         OutcomeStatus::Success | OutcomeStatus::Failed | OutcomeStatus::Escalated => {
             Disposition::Done

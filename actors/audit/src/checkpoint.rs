@@ -6,19 +6,19 @@ use hale_model::crypto::CryptoError;
 use hale_model::{Digest, Keypair, NodeId, Signature};
 use serde::{Deserialize, Serialize};
 
-/// The size and root of the chain, signed.
+/// The signed size and root of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Checkpoint {
-    /// How many entries.
+    /// The number of entries.
     pub size: u64,
     /// The root of their Merkle tree.
     pub root: Digest,
-    /// The hash of the last one; zero if there is none.
+    /// The hash of the last entry, or zero for an empty log.
     pub tip: Digest,
-    /// Who says so.
+    /// The signing node.
     pub signer: NodeId,
-    /// Over the other three.
+    /// The signature over `size`, `root` and `tip`.
     pub signature: Signature,
 }
 
@@ -43,10 +43,10 @@ impl Checkpoint {
         }
     }
 
-    /// Whether the signature is the signer's.
+    /// Verifies the signature.
     ///
     /// # Errors
-    /// If it is not.
+    /// If it is invalid.
     pub fn verify(&self) -> Result<(), CryptoError> {
         self.signer.verify_as_openssl(
             &signing_bytes(self.size, &self.root, &self.tip),

@@ -1,37 +1,37 @@
-//! What an enrolment entry says: which key may sign from now on, and for which host. The verifier
-//! learns the roster from these.
+//! Enrolment entries, which authorize a key to sign for a host. The verifier builds its roster from
+//! them.
 
 use hale_model::ledger::{EntryKind, Signed};
 use hale_model::{HostName, Keypair, NodeId, Timestamp, canonical};
 use serde::{Deserialize, Serialize};
 
-/// The version of the body's shape.
+/// The schema of the entry's body.
 pub const ENROLMENT_SCHEMA: &str = "hale.enrolment.v1";
 
-/// What an enrolment says. The verifier needs `node`; the rest is for who reads the chain.
+/// The body of an enrolment entry.
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "schema", rename = "hale.enrolment.v1")]
 pub struct Enrolment<'a> {
-    /// Who may sign from now on.
+    /// The enrolled key.
     pub node: NodeId,
-    /// For which host.
+    /// The node's host.
     pub host: &'a HostName,
-    /// The cluster's number, 16 hexadecimal digits.
+    /// The cluster ID, as 16 hexadecimal digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// By which token it was let in; a founder comes without one.
+    /// The join token that admitted the node. A founder has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<&'a str>,
-    /// The release that it ran then.
+    /// The node's release at the time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<&'a str>,
-    /// When.
+    /// The time of the enrolment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,
 }
 
 impl<'a> Enrolment<'a> {
-    /// Of a key, for a host, and no more.
+    /// Creates an enrolment without the optional fields.
     pub fn of(node: NodeId, host: &'a HostName) -> Self {
         Self {
             node,
@@ -43,20 +43,20 @@ impl<'a> Enrolment<'a> {
         }
     }
 
-    /// Signed: by the node itself where it founds the cluster, by a member otherwise.
+    /// Signs the enrolment. A founder signs its own; any other is signed by a member.
     pub fn sign(&self, key: &Keypair) -> Signed {
-        // Only texts: nothing in it can fail to be written.
+        // Serializing strings cannot fail.
         let body = canonical::to_bytes(self).unwrap_or_default();
         Signed::new(EntryKind::Enrolment, body, key)
     }
 }
 
-/// Signs the enrolment of `node` for a host, with no more in it.
+/// Signs an enrolment of `node` without the optional fields.
 pub fn sign(node: NodeId, host: &HostName, key: &Keypair) -> Signed {
     Enrolment::of(node, host).sign(key)
 }
 
-/// The key that the body of an enrolment, or of a removal, names.
+/// Returns the key that the body of an enrolment or a removal names.
 pub fn node_of(body: &[u8]) -> Option<NodeId> {
     #[derive(Deserialize)]
     struct Body {
@@ -89,11 +89,11 @@ mod tests {
             at: Some(Timestamp::from_millis(1_000)),
             ..Enrolment::of(node, &host)
         };
-        for (signed, says) in [(sign(node, &host, &key), 3), (whole.sign(&key), 7)] {
+        for (signed, fields) in [(sign(node, &host, &key), 3), (whole.sign(&key), 7)] {
             let value: serde_json::Value = serde_json::from_slice(&signed.body).unwrap();
             assert_eq!(canonical::to_bytes(&value).unwrap(), signed.body);
             assert_eq!(value["schema"], ENROLMENT_SCHEMA);
-            assert_eq!(value.as_object().unwrap().len(), says);
+            assert_eq!(value.as_object().unwrap().len(), fields);
             assert_eq!(node_of(&signed.body), Some(node));
         }
         assert_eq!(node_of(b"{}"), None);

@@ -1,44 +1,44 @@
-//! What can go wrong with the chain on disk, its exports and its proofs.
+//! Errors of the audit log's storage, exports and proofs.
 
 use hale_model::chain::ChainError;
 use std::path::{Path, PathBuf};
 
-/// What can go wrong. What a verifier finds in somebody's file is no error of ours: that is a
-/// [`crate::verify::Fault`].
+/// A failed operation. A defect that the verifier finds in its input is a [`crate::verify::Fault`]
+/// instead.
 #[derive(Debug, thiserror::Error)]
 pub enum AuditError {
-    /// The disk or directory does not do what is asked.
+    /// A file system operation failed.
     #[error("error {doing} {}; check its owner, its mount and the free disk space", path.display())]
     Io {
-        /// What was being done: `reading`.
+        /// The operation, such as `reading`.
         doing: &'static str,
-        /// With what.
+        /// The file or directory.
         path: PathBuf,
-        /// Why it failed.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
     /// Another process has the archive open.
     #[error("the archive in {} is in use by another process; stop it first (`hale status`)", .0.display())]
     InUse(PathBuf),
-    /// What is there is not what was written.
+    /// Stored data is corrupt.
     #[error(
         "{} is damaged at byte {offset}: {what}. Nothing was changed. Stop the node, keep a \
          copy of this file, restore it from the segment archive or another member (`hale \
          restore`), then run `hale audit verify`", path.display()
     )]
     Damaged {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// Where in it.
+        /// The byte offset in the file.
         offset: u64,
-        /// What is wrong.
+        /// A description of the damage.
         what: String,
     },
-    /// An entry that does not follow the last one was to be written.
+    /// An appended entry does not link to the last one.
     #[error("the entry was not written")]
     DoesNotFollow(#[source] ChainError),
-    /// A write or a flush failed before, so what is on the platter is not known.
+    /// An earlier write or sync failed, so the state of the disk is unknown.
     #[error(
         "the archive in {} accepts no more entries after a failed write; restart the node once \
          `dmesg` and `df` show a healthy disk", .0.display()
@@ -50,18 +50,18 @@ pub enum AuditError {
          `[audit]`, or read it with `hale audit verify --archive`"
     )]
     Pruned(u64),
-    /// There are not that many entries.
+    /// The request extends past the end of the log.
     #[error("the audit log has {have} entries, but {asked} were requested")]
     TooShort {
-        /// How many were asked for.
+        /// The requested number of entries.
         asked: u64,
-        /// How many there are.
+        /// The number of entries in the log.
         have: u64,
     },
     /// An entry can't be exported as text.
     #[error("the body of entry {0} is not UTF-8; export the segment files instead")]
     NotText(u64),
-    /// Nothing in the chain is about this incident.
+    /// No entry refers to this incident.
     #[error("no audit log entry refers to {0}; `hale incidents` lists the recorded incidents")]
     UnknownIncident(String),
     /// An incident with more entries than a proof may have.
@@ -69,9 +69,9 @@ pub enum AuditError {
         "the incident has {found} entries, but a proof is limited to {limit}; use `hale audit export`"
     )]
     ProofTooLarge {
-        /// How many.
+        /// The number of entries.
         found: usize,
-        /// How many there may be.
+        /// The maximum number.
         limit: usize,
     },
     /// A summary of pruned entries is malformed or does not continue the log.
@@ -83,18 +83,18 @@ pub enum AuditError {
     /// The archive failed.
     #[error(transparent)]
     Archive(#[from] crate::archive::ArchiveError),
-    /// The actor has too much waiting.
+    /// The actor's queue is full.
     #[error(
         "{0} records are already waiting for the ledger; retry when it is available (`hale status`)"
     )]
     Busy(usize),
-    /// The outbox does not take the record.
+    /// The outbox failed to store the record.
     #[error("cannot store the record in the outbox: {0}")]
     Outbox(String),
 }
 
 impl AuditError {
-    /// For `map_err`: what was being done, and with what.
+    /// Returns a function for `map_err` that adds the operation and the path.
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io {

@@ -1,4 +1,4 @@
-//! What reads bytes from outside here, to be held against hostile ones: exports, proofs, segments.
+//! Fuzz targets for exports, proofs and segments.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -12,7 +12,7 @@ use hale_hostile::Parser;
 use hale_model::Digest;
 use std::sync::LazyLock;
 
-/// All of them.
+/// The crate's parsers of untrusted input.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "audit_export",
@@ -110,7 +110,7 @@ fn read_summary(bytes: &[u8]) {
     }
 }
 
-/// Two numbers and hashes: as a proof of inclusion, and as one that a tree grew.
+/// Checks 2 numbers and a list of hashes as an inclusion proof and as a consistency proof.
 fn merkle_path(bytes: &[u8]) {
     let number = |at: usize| {
         bytes
@@ -148,28 +148,28 @@ mod tests {
     use hale_hostile::{hold, hold_for};
 
     #[test]
-    fn an_export_may_be_anything_and_only_what_was_written_is_sound() {
+    fn only_an_unmodified_export_verifies() {
         hold_for(&PARSERS[0], 96);
     }
 
     #[test]
-    fn a_proof_may_be_anything_and_only_what_was_written_holds() {
+    fn only_an_unmodified_proof_verifies() {
         hold_for(&PARSERS[1], 96);
     }
 
     #[test]
-    fn trust_files_and_summaries_may_be_anything() {
+    fn arbitrary_trust_files_and_summaries_do_not_panic() {
         hold(&PARSERS[5]);
         hold(&PARSERS[6]);
     }
 
     #[test]
-    fn a_path_may_be_anything() {
+    fn arbitrary_merkle_paths_do_not_panic() {
         hold(&PARSERS[2]);
     }
 
     #[test]
-    fn a_segment_on_the_disk_may_be_anything() {
+    fn arbitrary_segments_do_not_panic() {
         hold_for(&segments::FILE, 48);
         hold(&segments::FOOTER);
     }

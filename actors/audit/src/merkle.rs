@@ -1,5 +1,5 @@
-//! The Merkle tree over the chain's entries, after RFC 6962 section 2.1 (and RFC 9162, which keeps
-//! it): its root from a stream, proofs that an entry is in it, proofs that it only ever grew.
+//! The Merkle tree over the audit log (RFC 6962 section 2.1, unchanged in RFC 9162): streaming root
+//! computation, inclusion proofs and consistency proofs.
 
 use crate::error::AuditError;
 use hale_model::Digest;
@@ -9,7 +9,7 @@ use std::ops::Range;
 /// A proof has at most one hash for each bit of the tree's size, and one more.
 pub const MAX_PATH: usize = 65;
 
-/// The hash of a leaf: SHA-256 of `0x00` and its bytes.
+/// Returns the hash of a leaf: the SHA-256 of `0x00` and its bytes.
 pub fn leaf(bytes: &[u8]) -> Digest {
     Digest::of_parts(&[&[0], bytes])
 }
@@ -18,8 +18,8 @@ fn node(left: &Digest, right: &Digest) -> Digest {
     Digest::of_parts(&[&[1], left.as_bytes(), right.as_bytes()])
 }
 
-/// The roots of the full subtrees that a tree consists of, largest first: all that is needed to
-/// go on growing it. 32 bytes for each bit set in its size.
+/// The roots of a tree's perfect subtrees, largest first, which suffice to append to it. There is
+/// one for each bit set in the tree's size.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Frontier {
     size: u64,
@@ -27,17 +27,17 @@ pub struct Frontier {
 }
 
 impl Frontier {
-    /// From its parts; `None` if there is not one peak for each bit set in `size`.
+    /// Creates a frontier. Returns `None` unless there is one peak for each bit set in `size`.
     pub fn from_parts(size: u64, peaks: Vec<Digest>) -> Option<Self> {
         (peaks.len() == size.count_ones() as usize).then_some(Self { size, peaks })
     }
 
-    /// How many leaves there are.
+    /// Returns the number of leaves.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// The roots of its full subtrees, largest first.
+    /// Returns the roots of the perfect subtrees, largest first.
     pub fn peaks(&self) -> &[Digest] {
         &self.peaks
     }
@@ -62,7 +62,7 @@ impl Frontier {
         }
     }
 
-    /// The tree's root; SHA-256 of nothing if it has no leaves.
+    /// Returns the root. That of an empty tree is the SHA-256 of the empty string.
     pub fn root(&self) -> Digest {
         let mut peaks = self.peaks.iter().rev();
         let Some(last) = peaks.next() else {
@@ -225,13 +225,12 @@ impl Subtrees for Leaves {
     }
 }
 
-/// The largest power of two below `n`, for `n` above 1.
+/// Returns the largest power of 2 below `n`, for `n` above 1.
 fn split(n: u64) -> u64 {
     1 << (63 - (n - 1).leading_zeros())
 }
 
-/// Whether `path` proves that `leaf` is number `index` of the tree with this size and root
-/// (RFC 9162 section 2.1.3.2).
+/// Verifies the inclusion proof of `leaf` at `index` (RFC 9162 section 2.1.3.2).
 pub fn includes(leaf: Digest, index: u64, size: u64, path: &[Digest], root: &Digest) -> bool {
     if index >= size {
         return false;
@@ -256,17 +255,17 @@ pub fn includes(leaf: Digest, index: u64, size: u64, path: &[Digest], root: &Dig
     last == 0 && hash == *root
 }
 
-/// A tree by its size and root.
+/// The size and root of a tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tree {
-    /// How many leaves.
+    /// The number of leaves.
     pub size: u64,
-    /// Their root.
+    /// The root hash.
     pub root: Digest,
 }
 
-/// Whether `path` proves that `old` is how `new` began (RFC 9162 section 2.1.4.2). Every tree
-/// begins with the empty one, which needs no proof.
+/// Verifies the consistency proof that `old` is a prefix of `new` (RFC 9162 section 2.1.4.2). The
+/// empty tree is a prefix of every tree and needs no proof.
 pub fn extends(old: Tree, new: Tree, path: &[Digest]) -> bool {
     if old.size == new.size {
         return path.is_empty() && old.root == new.root;
@@ -277,7 +276,7 @@ pub fn extends(old: Tree, new: Tree, path: &[Digest]) -> bool {
     if old.size > new.size {
         return false;
     }
-    // A full tree is its own first node.
+    // The proof omits the old root if the old tree is perfect.
     let (first, rest) = match path.split_first() {
         _ if old.size.is_power_of_two() => (old.root, path),
         Some((first, rest)) => (*first, rest),
@@ -363,7 +362,7 @@ mod tests {
             .collect()
     }
 
-    /// The definition of RFC 6962 section 2.1, word for word.
+    /// Computes the root by the recursive definition in RFC 6962 section 2.1.
     fn by_definition(leaves: &[Digest]) -> Digest {
         match leaves {
             [] => Digest::of(b""),
@@ -403,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn the_empty_tree_begins_every_tree_and_none_shrinks() {
+    fn every_tree_extends_the_empty_tree_and_none_shrinks() {
         assert!(extends(tree(0), tree(5), &[]));
         assert!(extends(tree(5), tree(5), &[]));
         assert!(!extends(tree(5), tree(4), &[]));
@@ -419,12 +418,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_streamed_root_is_the_one_by_definition(n in 0usize..300) {
+        fn a_streamed_root_matches_the_definition(n in 0usize..300) {
             prop_assert_eq!(tree(n).root, by_definition(&leaves(n)));
         }
 
         #[test]
-        fn an_inclusion_proof_holds_for_its_leaf_place_and_tree_alone(n in 1usize..300, pick in any::<prop::sample::Index>(), other in 0u64..300, bit in 0usize..256) {
+        fn an_inclusion_proof_is_valid_only_for_its_leaf_index_and_tree(n in 1usize..300, pick in any::<prop::sample::Index>(), other in 0u64..300, bit in 0usize..256) {
             let (i, t) = (pick.index(n), tree(n));
             let l = leaves(n)[i];
             let path = stored(n).inclusion(i as u64, n as u64).unwrap();
@@ -443,7 +442,7 @@ mod tests {
         }
 
         #[test]
-        fn a_consistency_proof_holds_for_its_two_trees_alone(new in 1usize..300, pick in any::<prop::sample::Index>()) {
+        fn a_consistency_proof_is_valid_only_for_its_two_trees(new in 1usize..300, pick in any::<prop::sample::Index>()) {
             let old = pick.index(new) + 1;
             let path = stored(new).consistency(old as u64, new as u64).unwrap();
             prop_assert!(extends(tree(old), tree(new), &path));

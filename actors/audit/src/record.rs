@@ -1,5 +1,5 @@
-//! An execution, told as a record: pure, and never failing. What can't be said in canonical JSON
-//! is made sayable, what is too long is cut with a note.
+//! Converts an execution report to a record. The conversion is pure and infallible: values that
+//! canonical JSON cannot represent are replaced, and long ones are truncated with a note.
 
 mod fit;
 
@@ -15,7 +15,7 @@ use hale_model::{
     Timestamp,
 };
 
-/// Tells what happened, in the shape that operators and auditors know.
+/// Builds the record of an execution.
 pub fn of(report: &ExecutionReport, node: NodeId, fence: Option<Fence>) -> Record {
     let incident = &report.incident;
     let plan = report.plan.as_ref();
@@ -43,12 +43,12 @@ pub fn of(report: &ExecutionReport, node: NodeId, fence: Option<Fence>) -> Recor
             compliance_tags: compliance_tags(report, fence),
         },
     };
-    fit::make_sayable(&mut record);
+    fit::make_representable(&mut record);
     record
 }
 
-/// The record as its node signs it: canonical bytes, within [`MAX_BODY_BYTES`]. A record that is
-/// too long loses the middle of its logs, and says so.
+/// Signs the record's canonical bytes. If they exceed [`MAX_BODY_BYTES`], the middle of its logs is
+/// replaced by a note.
 pub fn sign(record: &Record, key: &Keypair) -> Signed {
     let body = canonical::to_bytes(record)
         .ok()
@@ -110,7 +110,7 @@ fn event(e: &Event) -> String {
 fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
     let decision = report.decision.as_ref();
     let plan = report.plan.as_ref();
-    // A match that was not good enough to ask for was not selected.
+    // A match below the approval threshold does not count as selected.
     let matched = decision
         .filter(|d| d.route != Route::Escalate)
         .and_then(|d| d.chosen());
@@ -125,7 +125,7 @@ fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
         Mode::Approved { by } | Mode::Manual { by } => Some(by.clone()),
         Mode::Autonomous => None,
     };
-    let was_asked = matches!(
+    let approval_requested = matches!(
         report.outcome.status,
         OutcomeStatus::Denied | OutcomeStatus::Expired
     ) || decision.is_some_and(|d| d.route == Route::Ask);
@@ -139,13 +139,13 @@ fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
         confidence,
         decision_rationale: rationale,
         execution_mode: execution_mode(report, fence).into(),
-        approval_required: matches!(report.mode, Mode::Approved { .. }) || was_asked,
+        approval_required: matches!(report.mode, Mode::Approved { .. }) || approval_requested,
         approved_by: agreed,
         plan_digest: plan.and_then(|p| p.digest().ok()).map(|d| d.to_string()),
     }
 }
 
-/// Without a lease nothing was run.
+/// Returns how the run was authorized. Without a lease, nothing ran.
 fn execution_mode(report: &ExecutionReport, fence: Option<Fence>) -> &'static str {
     match (fence, &report.mode) {
         (None, _) => "none",
@@ -155,10 +155,11 @@ fn execution_mode(report: &ExecutionReport, fence: Option<Fence>) -> &'static st
     }
 }
 
-/// The controls that this record is evidence for. SOC 2 (trust services criteria) CC7.3: events
-/// are evaluated; CC7.4: incidents are responded to; CC7.5: what was lost is recovered; CC8.1:
-/// changes are authorised. HIPAA 164.312(b): audit controls; 164.308(a)(6): incident response.
-/// PCI DSS 10.2: audit logs; 12.10: incident response.
+/// Returns the controls that this record is evidence for.
+///
+/// - SOC 2: CC7.3 (event evaluation), CC7.4 (response), CC7.5 (recovery), CC8.1 (change approval)
+/// - HIPAA: 164.312(b) (audit controls), 164.308(a)(6) (incident response)
+/// - PCI DSS: 10.2 (audit logs), 12.10 (incident response)
 fn compliance_tags(report: &ExecutionReport, fence: Option<Fence>) -> Vec<String> {
     let mut tags = vec!["soc2_cc7.3"];
     let responded = fence.is_some() || report.outcome.status == OutcomeStatus::Escalated;
@@ -195,7 +196,7 @@ fn compliance_tags(report: &ExecutionReport, fence: Option<Fence>) -> Vec<String
     tags.into_iter().map(str::to_owned).collect()
 }
 
-/// JSON has no NaN and no infinities: the first becomes 0, the others the largest there are.
+/// Maps NaN to 0 and infinities to the nearest finite value, because JSON has neither.
 fn finite(x: f64) -> f64 {
     if x.is_nan() {
         0.0

@@ -1,62 +1,62 @@
-//! What a recovery entry says: that the ledger goes on from one node's copy, why, and which keys
-//! may not sign any more. The verifier takes those off the roster, and tells of each recovery: what
-//! was acknowledged elsewhere and is not in this copy is gone.
+//! Recovery entries, which record that the ledger continues from one node's copy, the cause, and
+//! the revoked keys. The verifier removes those from the roster. It reports every recovery, because
+//! acknowledged entries that were missing from that copy are lost.
 
 use hale_model::ledger::{EntryKind, Signed};
 use hale_model::{Digest, HostName, Keypair, NodeId, Timestamp, canonical};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The version of the body's shape.
+/// The schema of the entry's body.
 pub const RECOVERY_SCHEMA: &str = "hale.recovery.v1";
 
-/// Why there was one.
+/// The cause of a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
-    /// A majority of the voters was gone; one of the others went on alone.
+    /// A majority of the voters was lost, and a survivor continued alone.
     QuorumLost,
-    /// All nodes were gone; a new directory was made from a backup.
+    /// All nodes were lost, and a backup was restored.
     Restored,
 }
 
-/// What is told of a recovery. Everything in it is settled before it happens, so that telling it
-/// twice gives the same bytes.
+/// The body of a recovery entry. All fields are fixed in advance, so that a retry produces the same
+/// bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Whose copy the ledger goes on from.
+    /// The node whose copy the ledger continues from.
     pub node: NodeId,
     /// Its host.
     pub host: HostName,
     /// The cluster, as 16 hexadecimal digits.
     pub cluster: String,
-    /// Why.
+    /// The cause.
     pub cause: Cause,
-    /// Who is off the roster from here on.
+    /// The nodes that are removed from the roster.
     pub lost: BTreeSet<NodeId>,
-    /// The log's end in that copy: its term.
+    /// The term of the copy's last Raft entry.
     pub term: u64,
-    /// The log's end in that copy: its index.
+    /// The index of the copy's last Raft entry.
     pub index: u64,
-    /// Log entries at its end of which that node did not know that they were committed.
+    /// The number of trailing Raft entries that the node did not know to be committed.
     pub unconfirmed: u64,
-    /// The backup's digest, where there was one.
+    /// The digest of the restored backup, if any.
     pub backup: Option<Digest>,
-    /// When, by the clock of whoever did it.
+    /// The time, by the recovering host's clock.
     pub at: Timestamp,
 }
 
 impl Recovery {
-    /// Signs it for the chain.
+    /// Signs the entry.
     pub fn sign(&self, key: &Keypair) -> Signed {
         let mut body = serde_json::to_value(self).unwrap_or_default();
         body["schema"] = RECOVERY_SCHEMA.into();
-        // Texts and whole numbers: nothing in it can fail to be written.
+        // Serializing strings and integers cannot fail.
         let body = canonical::to_bytes(&body).unwrap_or_default();
         Signed::new(EntryKind::Recovery, body, key)
     }
 
-    /// What a body says; none if it is no recovery's.
+    /// Parses an entry's body. Returns `None` if it is not a recovery.
     pub fn of(body: &[u8]) -> Option<Self> {
         serde_json::from_slice(body).ok()
     }
@@ -67,9 +67,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recovery_is_canonical_and_read_back_as_it_was_told() {
+    fn a_recovery_is_canonical_and_round_trips() {
         let key = Keypair::from_seed(&[1; 32]);
-        let told = Recovery {
+        let recovery = Recovery {
             node: key.node_id(),
             host: HostName::new("db-1").unwrap(),
             cluster: format!("{:016x}", 7),
@@ -81,11 +81,11 @@ mod tests {
             backup: None,
             at: Timestamp::from_millis(1_000),
         };
-        let signed = told.sign(&key);
+        let signed = recovery.sign(&key);
         let value: serde_json::Value = serde_json::from_slice(&signed.body).unwrap();
         assert_eq!(canonical::to_bytes(&value).unwrap(), signed.body);
         assert_eq!(value["schema"], RECOVERY_SCHEMA);
-        assert_eq!(Recovery::of(&signed.body), Some(told));
+        assert_eq!(Recovery::of(&signed.body), Some(recovery));
         assert_eq!(Recovery::of(b"{}"), None);
     }
 }

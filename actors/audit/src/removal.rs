@@ -1,5 +1,5 @@
-//! What a removal entry says: which key may not sign any more, and why. The verifier takes it off
-//! the roster.
+//! Removal entries, which revoke a key and give the reason. The verifier removes it from the
+//! roster.
 
 /// A removal names its key as an enrolment does.
 pub use crate::enrolment::node_of;
@@ -7,7 +7,7 @@ use hale_model::ledger::{EntryKind, Signed};
 use hale_model::{HostName, Keypair, NodeId, Timestamp, canonical};
 use serde_json::{Value, json};
 
-/// The version of the body's shape.
+/// The schema of the entry's body.
 pub const REMOVAL_SCHEMA: &str = "hale.removal.v1";
 
 /// Returns the body of a removal entry.
@@ -22,7 +22,7 @@ pub fn body(node: NodeId, host: &HostName, by: &str, reason: &str, at: Timestamp
     })
 }
 
-/// Signs the removal of `node`: by itself where it leaves, by another member otherwise.
+/// Signs the removal of `node`. A leaving node signs its own; any other is signed by a member.
 pub fn sign(
     node: NodeId,
     host: &HostName,
@@ -32,7 +32,7 @@ pub fn sign(
     key: &Keypair,
 ) -> Signed {
     let body = body(node, host, by, reason, at);
-    // Only texts: nothing in it can fail to be written.
+    // Serializing strings cannot fail.
     let body = canonical::to_bytes(&body).unwrap_or_default();
     Signed::new(EntryKind::Removal, body, key)
 }

@@ -1,4 +1,4 @@
-//! Brings one record to the ledger, however often that has to be tried.
+//! Delivers one record to the ledger, with retries.
 
 use super::{Arguments, Outbox, Recorded, Retry, Waiting};
 use hale_model::ledger::{Answer, Command, EntryRef, LedgerError, Refusal};
@@ -6,58 +6,58 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How it ended.
+/// The result of a delivery.
 pub(super) enum Delivery {
-    /// The ledger has it, and everybody was told.
+    /// The record was committed and published.
     Recorded,
-    /// The ledger will never take it.
+    /// The ledger refused the record permanently.
     Refused(String),
 }
 
-/// What the ledger's answer means.
+/// The next step after a response from the ledger.
 enum Step {
     Done(Option<EntryRef>),
     Again(String),
-    /// The ledger knows no such grant: the record is written without closing one.
+    /// The grant is unknown, so the record is appended without closing one.
     Append,
     Never(String),
 }
 
-/// Asks until the ledger has answered for good. A close is written once because the ledger knows
-/// what is closed, an append because it knows the signature of what it wrote lately.
+/// Retries until the ledger gives a final response. Retries are safe: the ledger deduplicates a
+/// close by its grant, and an append by the signatures of recent entries.
 pub(super) async fn deliver(to: Arc<Arguments>, mut waiting: Waiting) -> Delivery {
     let key = waiting.key();
-    let mut pause = to.retry.first;
+    let mut delay = to.retry.first;
     let entry = loop {
-        let asked = (to.ledger)(waiting.command.clone());
-        let answer = tokio::time::timeout(to.retry.answer_within, asked).await;
-        match judge(&waiting.command, answer.unwrap_or(Err(LedgerError::Busy))) {
+        let request = (to.ledger)(waiting.command.clone());
+        let response = tokio::time::timeout(to.retry.timeout, request).await;
+        match next_step(&waiting.command, response.unwrap_or(Err(LedgerError::Busy))) {
             Step::Done(entry) => break entry,
             Step::Never(why) => return Delivery::Refused(why),
             Step::Append => waiting.command = appended(waiting.command),
             Step::Again(why) => {
-                tracing::warn!(%why, ?pause, "the ledger has not accepted a record yet; will retry");
-                tokio::time::sleep(jittered(pause)).await;
-                pause = longer(pause, &to.retry);
+                tracing::warn!(%why, ?delay, "the ledger has not accepted a record yet; will retry");
+                tokio::time::sleep(jittered(delay)).await;
+                delay = backoff(delay, &to.retry);
             }
         }
     };
-    tell(&to, &waiting, entry).await;
-    // Last: what is removed before it was told is never told.
+    publish(&to, &waiting, entry).await;
+    // Removal comes last, so that a crash cannot skip the publication.
     while let Err(why) = (to.outbox)(Outbox::Remove { key: key.clone() }).await {
         tracing::warn!(%why, "failed to remove a delivered record from the outbox");
-        tokio::time::sleep(jittered(to.retry.longest)).await;
+        tokio::time::sleep(jittered(to.retry.max_delay)).await;
     }
     Delivery::Recorded
 }
 
-fn judge(command: &Command, answer: Result<Answer, LedgerError>) -> Step {
+fn next_step(command: &Command, response: Result<Answer, LedgerError>) -> Step {
     let closes = matches!(command, Command::Close { .. });
-    match answer {
+    match response {
         Ok(Answer::Done { entry }) => Step::Done(entry),
         Ok(Answer::Refused(Refusal::AlreadyClosed(_))) => Step::Done(None),
         Ok(Answer::Refused(Refusal::StaleFence(_))) if closes => Step::Append,
-        // A node may be enrolled later, and what is full may empty.
+        // These refusals are temporary: the node may be enrolled, or capacity freed.
         Ok(Answer::Refused(r @ (Refusal::UnknownNode(_) | Refusal::Full { .. }))) => {
             Step::Again(r.to_string())
         }
@@ -74,7 +74,7 @@ fn appended(command: Command) -> Command {
     }
 }
 
-async fn tell(to: &Arguments, waiting: &Waiting, entry: Option<EntryRef>) {
+async fn publish(to: &Arguments, waiting: &Waiting, entry: Option<EntryRef>) {
     let (Command::Close { entry: signed, .. } | Command::Append { entry: signed }) =
         &waiting.command
     else {
@@ -83,8 +83,8 @@ async fn tell(to: &Arguments, waiting: &Waiting, entry: Option<EntryRef>) {
     let Ok(record) = serde_json::from_slice(&signed.body) else {
         return;
     };
-    let told = (to.recorded)(Recorded { record, entry });
-    if tokio::time::timeout(to.retry.answer_within, told)
+    let published = (to.recorded)(Recorded { record, entry });
+    if tokio::time::timeout(to.retry.timeout, published)
         .await
         .is_err()
     {
@@ -92,13 +92,13 @@ async fn tell(to: &Arguments, waiting: &Waiting, entry: Option<EntryRef>) {
     }
 }
 
-fn longer(pause: Duration, retry: &Retry) -> Duration {
-    (pause * 2).min(retry.longest)
+fn backoff(delay: Duration, retry: &Retry) -> Duration {
+    (delay * 2).min(retry.max_delay)
 }
 
-/// Between half of it and all of it, so that nodes do not ask a new leader all at once.
-fn jittered(pause: Duration) -> Duration {
+/// Returns 50 to 100 % of `delay`, so that nodes do not all retry at once after an election.
+fn jittered(delay: Duration) -> Duration {
     // A fresh `RandomState` is seeded from the system's randomness.
     let share = RandomState::new().build_hasher().finish() % 512;
-    pause / 2 + pause * share as u32 / 1024
+    delay / 2 + delay * share as u32 / 1024
 }

@@ -6,13 +6,13 @@ use hale_model::port::port;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-/// A ledger, an outbox and a listener in memory; the ledger answers from a script first.
+/// An in-memory ledger, outbox and subscriber. The ledger returns scripted responses first.
 #[derive(Default, Clone)]
 struct World {
     script: Arc<Mutex<VecDeque<Result<Answer, LedgerError>>>>,
-    asked: Arc<Mutex<Vec<Command>>>,
+    requests: Arc<Mutex<Vec<Command>>>,
     disk: Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>,
-    told: Arc<Mutex<Vec<Recorded>>>,
+    published: Arc<Mutex<Vec<Recorded>>>,
 }
 
 impl World {
@@ -21,7 +21,7 @@ impl World {
         Arguments {
             key: key(1),
             ledger: port(move |c| {
-                l.asked.lock().unwrap().push(c);
+                l.requests.lock().unwrap().push(c);
                 let answer = l.script.lock().unwrap().pop_front();
                 async move { answer.unwrap_or(Ok(Answer::Done { entry: None })) }
             }),
@@ -37,13 +37,13 @@ impl World {
                 async move { Ok(rows) }
             }),
             recorded: port(move |r| {
-                t.told.lock().unwrap().push(r);
+                t.published.lock().unwrap().push(r);
                 async {}
             }),
             retry: Retry {
                 first: Duration::from_millis(1),
-                longest: Duration::from_millis(4),
-                answer_within: Duration::from_secs(5),
+                max_delay: Duration::from_millis(4),
+                timeout: Duration::from_secs(5),
             },
         }
     }
@@ -52,8 +52,8 @@ impl World {
         Actor::spawn(None, Audit, self.arguments()).await.unwrap().0
     }
 
-    fn script(&self, answers: impl IntoIterator<Item = Result<Answer, LedgerError>>) {
-        self.script.lock().unwrap().extend(answers);
+    fn script(&self, responses: impl IntoIterator<Item = Result<Answer, LedgerError>>) {
+        self.script.lock().unwrap().extend(responses);
     }
 
     async fn until(&self, what: impl Fn(&Self) -> bool) {
@@ -65,7 +65,7 @@ impl World {
         }
         panic!(
             "it did not happen; asked {:?}",
-            self.asked.lock().unwrap().len()
+            self.requests.lock().unwrap().len()
         );
     }
 }
@@ -84,16 +84,18 @@ fn stopped_report(incident_seconds: u32) -> ExecutionReport {
 }
 
 #[tokio::test]
-async fn a_record_is_asked_for_until_the_ledger_answers_and_told_once() {
+async fn a_record_is_retried_until_committed_and_published_once() {
     let world = World::default();
     world.script([Err(LedgerError::NoLeader(500)), Err(LedgerError::Busy)]);
     let actor = world.start().await;
     send(&actor, report()).await;
-    world.until(|w| w.told.lock().unwrap().len() == 1).await;
+    world
+        .until(|w| w.published.lock().unwrap().len() == 1)
+        .await;
     world.until(|w| w.disk.lock().unwrap().is_empty()).await;
-    let asked = world.asked.lock().unwrap().clone();
-    assert_eq!(asked.len(), 3);
-    assert!(asked.iter().all(|c| matches!(
+    let requests = world.requests.lock().unwrap().clone();
+    assert_eq!(requests.len(), 3);
+    assert!(requests.iter().all(|c| matches!(
         c,
         Command::Close {
             fence: Fence(7),
@@ -104,30 +106,34 @@ async fn a_record_is_asked_for_until_the_ledger_answers_and_told_once() {
 }
 
 #[tokio::test]
-async fn a_grant_closed_before_counts_as_done() {
+async fn an_already_closed_grant_counts_as_delivered() {
     let world = World::default();
     world.script([Ok(Answer::Refused(Refusal::AlreadyClosed(Fence(7))))]);
     let actor = world.start().await;
     send(&actor, report()).await;
-    world.until(|w| w.told.lock().unwrap().len() == 1).await;
-    assert_eq!(world.asked.lock().unwrap().len(), 1);
+    world
+        .until(|w| w.published.lock().unwrap().len() == 1)
+        .await;
+    assert_eq!(world.requests.lock().unwrap().len(), 1);
 }
 
 #[tokio::test]
-async fn a_record_whose_grant_nobody_knows_is_appended() {
+async fn a_record_with_an_unknown_grant_is_appended() {
     let world = World::default();
     world.script([Ok(Answer::Refused(Refusal::StaleFence(Fence(7))))]);
     let actor = world.start().await;
     send(&actor, report()).await;
-    world.until(|w| w.told.lock().unwrap().len() == 1).await;
+    world
+        .until(|w| w.published.lock().unwrap().len() == 1)
+        .await;
     assert!(matches!(
-        world.asked.lock().unwrap()[1],
+        world.requests.lock().unwrap()[1],
         Command::Append { .. }
     ));
 }
 
 #[tokio::test]
-async fn what_waits_survives_a_stop_and_keeps_its_order() {
+async fn pending_records_survive_a_restart_in_order() {
     let world = World::default();
     world.script(std::iter::repeat_n(
         Err(LedgerError::NoLeader(500)),
@@ -141,36 +147,38 @@ async fn what_waits_survives_a_stop_and_keeps_its_order() {
     actor.stop_and_wait(None, None).await.unwrap();
     assert_eq!(world.disk.lock().unwrap().len(), 3);
     world.script.lock().unwrap().clear();
-    world.asked.lock().unwrap().clear();
+    world.requests.lock().unwrap().clear();
     let _actor = world.start().await;
     world
-        .until(|w| w.told.lock().unwrap().len() == 3 && w.disk.lock().unwrap().is_empty())
+        .until(|w| w.published.lock().unwrap().len() == 3 && w.disk.lock().unwrap().is_empty())
         .await;
-    let told: Vec<_> = world
-        .told
+    let published: Vec<_> = world
+        .published
         .lock()
         .unwrap()
         .iter()
         .map(|r| r.record.incident_id.to_string())
         .collect();
-    assert!(told.is_sorted(), "{told:?}");
+    assert!(published.is_sorted(), "{published:?}");
 }
 
 #[tokio::test]
-async fn a_record_refused_for_good_stays_on_disk_and_stops_nobody() {
+async fn a_permanently_refused_record_stays_on_disk_and_blocks_no_other() {
     let world = World::default();
     world.script([Ok(Answer::Refused(Refusal::BadSignature))]);
     let actor = world.start().await;
     send(&actor, report()).await;
     send(&actor, stopped_report(1)).await;
-    world.until(|w| w.told.lock().unwrap().len() == 1).await;
+    world
+        .until(|w| w.published.lock().unwrap().len() == 1)
+        .await;
     world.until(|w| w.disk.lock().unwrap().len() == 1).await;
     let status = ractor::call_t!(actor, Message::Status, 5_000).unwrap();
     assert_eq!((status.refused, status.recorded), (1, 1));
 }
 
 #[tokio::test]
-async fn an_outbox_that_fails_is_told_to_the_sender() {
+async fn an_outbox_failure_is_returned_to_the_sender() {
     let world = World::default();
     let mut arguments = world.arguments();
     arguments.outbox = port(|q| async move {

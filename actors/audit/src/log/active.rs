@@ -1,4 +1,4 @@
-//! The segment file that is written now, and how files come to be whole or not at all.
+//! The active segment file, and atomic file creation.
 
 use super::format::{FILE_HEADER, FileHeader};
 use crate::error::AuditError;
@@ -15,14 +15,14 @@ pub(super) fn segment_path(dir: &Path, first: u64) -> PathBuf {
     dir.join(format!("{first:020}.{SUFFIX}"))
 }
 
-/// The file that is written now.
+/// The segment that is being appended to.
 pub(super) struct Active {
     pub(super) file: Arc<File>,
     pub(super) path: Arc<Path>,
     pub(super) first: u64,
-    /// Where the next batch goes.
+    /// The offset of the next batch.
     pub(super) end: u64,
-    /// Up to where the file has blocks.
+    /// The preallocated length of the file.
     allocated: u64,
     /// The number of bytes that are synced.
     pub(super) synced: u64,
@@ -34,7 +34,7 @@ const FILL_BYTES: usize = 64 << 10;
 impl Active {
     pub(super) fn create(dir: &Path, header: FileHeader) -> Result<Self, AuditError> {
         let path = segment_path(dir, header.first);
-        write_whole(dir, &path, &header.to_bytes())?;
+        write_atomically(dir, &path, &header.to_bytes())?;
         Self::open(&path, header.first, FILE_HEADER as u64)
     }
 
@@ -68,7 +68,7 @@ impl Active {
                     .write_all_at(&zeros[..some as usize], self.allocated)
                 {
                     Ok(()) => self.allocated += some,
-                    // There may still be room for the batch itself.
+                    // There may still be space for the batch itself.
                     Err(_) => {
                         self.forget_tail()?;
                         break;
@@ -89,7 +89,7 @@ impl Active {
     }
 
     pub(super) fn seal(&self, footer: &[u8]) -> std::io::Result<()> {
-        // The entries first: a footer must not vouch for what a crash may still take.
+        // Syncs the entries first: a footer must not cover data that a crash could still lose.
         self.file.sync_data()?;
         self.file.write_all_at(footer, self.end)?;
         self.file.set_len(self.end + footer.len() as u64)?;
@@ -103,8 +103,8 @@ pub(super) fn sync_dir(dir: &Path) -> Result<(), AuditError> {
         .map_err(AuditError::io("syncing", dir))
 }
 
-/// Writes a file so that it is there whole or not at all.
-pub(super) fn write_whole(dir: &Path, path: &Path, bytes: &[u8]) -> Result<(), AuditError> {
+/// Writes a file atomically.
+pub(super) fn write_atomically(dir: &Path, path: &Path, bytes: &[u8]) -> Result<(), AuditError> {
     let part = path.with_extension("part");
     let write = || {
         let file = File::create(&part)?;

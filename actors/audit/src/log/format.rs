@@ -1,4 +1,4 @@
-//! The bytes of a segment file.
+//! The format of a segment file.
 //!
 //! ```text
 //! file    "\xffHALESG\x01" first(8) previous(32) sum(8)            then batches, then a footer
@@ -10,8 +10,8 @@
 //! All numbers are big-endian; a sum is the first eight bytes of a SHA-256. A frame's is the
 //! entry's own hash, so checking it costs nothing extra. A batch's covers its header and the
 //! head of each frame. `synced` is how far the file was synced when the batch was
-//! written: it tells a torn tail from damage. The first byte occurs in no UTF-8 text, so no body
-//! can pretend to be a batch.
+//! written: it distinguishes a torn tail from damage. The first byte occurs in no UTF-8 text, so no
+//! body can be mistaken for a batch.
 
 use crate::merkle::{self, Frontier};
 use hale_model::Digest;
@@ -40,7 +40,7 @@ fn first_eight(digest: &Digest) -> [u8; 8] {
     out
 }
 
-/// Reads fixed-size fields from the front of some bytes.
+/// Reads fixed-size fields from the front of a slice.
 pub(super) struct Fields<'a>(pub(super) &'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -59,7 +59,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// What a segment file begins with.
+/// The header of a segment file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FileHeader {
     pub(super) first: u64,
@@ -80,24 +80,24 @@ impl FileHeader {
         let bytes = bytes.get(..FILE_HEADER)?;
         let (body, checksum) = bytes.split_at(FILE_HEADER - 8);
         let mut f = Fields(body);
-        let right = f.bytes(8)? == FILE_MAGIC && sum(&[body]) == checksum;
-        right.then_some(Self {
+        let is_valid = f.bytes(8)? == FILE_MAGIC && sum(&[body]) == checksum;
+        is_valid.then_some(Self {
             first: f.number(8)?,
             previous: f.digest()?,
         })
     }
 }
 
-/// An entry with all that is derived from its bytes.
+/// An entry with the values derived from its encoding.
 pub(super) struct Framed {
-    /// Where its frame begins in the file.
+    /// The file offset of the entry's frame.
     pub(super) offset: u64,
     pub(super) entry: Entry,
     pub(super) hash: Digest,
     pub(super) leaf: Digest,
 }
 
-/// A batch ready to be written at some offset, and what it does to the chain.
+/// An encoded batch for a given offset, and the resulting changes to the log's state.
 pub(super) struct Batch {
     pub(super) bytes: Vec<u8>,
     pub(super) offsets: Vec<u32>,
@@ -136,16 +136,16 @@ pub(super) fn batch(entries: &[Entry], at: u64, synced: u64) -> Batch {
     out
 }
 
-/// A batch that was read, whole and right.
+/// A complete batch with valid checksums.
 pub(super) struct ReadBatch {
     pub(super) first: u64,
     pub(super) synced: u64,
     pub(super) entries: Vec<Framed>,
-    /// Where it ends in the file.
+    /// The file offset of the batch's end.
     pub(super) end: u64,
 }
 
-/// Reads the batch at `at` of a file's bytes.
+/// Reads the batch at offset `at`.
 pub(super) fn read_batch(file: &[u8], at: usize) -> Result<ReadBatch, &'static str> {
     let header = file
         .get(at..at + BATCH_HEADER)
@@ -206,20 +206,20 @@ pub(super) fn read_frame(offset: u64, head: &[u8], bytes: &[u8]) -> Result<Frame
     })
 }
 
-/// The length that a frame's head names, if it is one an entry can have.
+/// Returns the length in a frame's header, if it is valid for an entry.
 pub(super) fn frame_len(head: &[u8]) -> Option<usize> {
     let len = Fields(head).number(4)? as usize;
     (HEADER_BYTES..=MAX_ENTRY).contains(&len).then_some(len)
 }
 
-/// What a sealed segment ends with.
+/// The footer of a sealed segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Footer {
     pub(super) first: u64,
     pub(super) tip: Digest,
-    /// Of the whole chain up to this segment's end.
+    /// The Merkle frontier of the whole log at the end of this segment.
     pub(super) frontier: Frontier,
-    /// Where each entry's frame begins.
+    /// The offset of each entry's frame.
     pub(super) offsets: Vec<u32>,
 }
 
@@ -245,7 +245,7 @@ impl Footer {
         out
     }
 
-    /// The length of the whole footer, from the file's last [`Footer::TRAILER`] bytes.
+    /// Reads the footer's length from the file's last [`Footer::TRAILER`] bytes.
     pub(super) fn len_from(trailer: &[u8]) -> Option<u64> {
         let mut f = Fields(trailer);
         let len = f.number(4)?;
@@ -254,7 +254,7 @@ impl Footer {
 
     pub(super) const TRAILER: usize = TRAILER;
 
-    /// Reads a whole footer.
+    /// Parses a complete footer.
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let body = bytes.get(..bytes.len().checked_sub(TRAILER + 8)?)?;
         let checksum = &bytes[body.len()..body.len() + 8];

@@ -1,4 +1,4 @@
-//! Segment files as a bad disk, or a liar who knows how sums are made, might leave them.
+//! Fuzz targets for segment files that are corrupt, or forged with valid checksums.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -12,14 +12,14 @@ use hale_model::Digest;
 use std::fs;
 use std::path::PathBuf;
 
-/// A segment's file, as it is and with sums that fit.
+/// Opens a segment file, both unchanged and with repaired checksums.
 pub const FILE: Parser = Parser {
     name: "segment_file",
     seeds: || vec![written(false), written(true)],
     feed: file,
 };
 
-/// What a sealed segment ends with, under a sum that fits.
+/// Parses a footer with a repaired checksum.
 pub const FOOTER: Parser = Parser {
     name: "segment_footer",
     seeds: || vec![footer_of(&written(true))],
@@ -36,7 +36,7 @@ fn name(dir: &tempfile::TempDir) -> PathBuf {
     dir.path().join(format!("{:020}.{SUFFIX}", 0))
 }
 
-/// The file of a short chain, in three batches.
+/// Returns a segment file with 3 batches.
 fn written(sealed: bool) -> Vec<u8> {
     let dir = tempfile::tempdir().unwrap();
     let segments = Segments::open(dir.path(), OPTIONS).unwrap();
@@ -54,11 +54,11 @@ fn written(sealed: bool) -> Vec<u8> {
 fn file(bytes: &[u8]) {
     open(bytes);
     let mut bytes = bytes.to_vec();
-    sum_up(&mut bytes);
+    fix_checksums(&mut bytes);
     open(&bytes);
 }
 
-/// What opens is read to its end or to an error, is gone on from, and opens again as it was.
+/// Checks that a log that opens can be read to its end or to an error, appended to and reopened.
 fn open(bytes: &[u8]) {
     let dir = tempfile::tempdir().unwrap();
     fs::write(name(&dir), bytes).unwrap();
@@ -80,8 +80,8 @@ fn first_eight(parts: &[&[u8]]) -> [u8; 8] {
     sum
 }
 
-/// Makes the sums of header, batches, frames and footer fit what they stand over.
-fn sum_up(bytes: &mut [u8]) {
+/// Recomputes the checksums of the header, batches, frames and footer.
+fn fix_checksums(bytes: &mut [u8]) {
     let number = |b: &[u8]| b.iter().fold(0usize, |n, b| n << 8 | usize::from(*b));
     if bytes.len() < FILE_HEADER {
         return;
@@ -107,10 +107,10 @@ fn sum_up(bytes: &mut [u8]) {
         bytes[at + BATCH_HEADER - 8..at + BATCH_HEADER].copy_from_slice(&sum);
         at = end;
     }
-    sum_up_footer(&mut bytes[at..]);
+    fix_footer_checksum(&mut bytes[at..]);
 }
 
-fn sum_up_footer(footer: &mut [u8]) {
+fn fix_footer_checksum(footer: &mut [u8]) {
     if let Some(body) = footer.len().checked_sub(Footer::TRAILER + 8) {
         let sum = first_eight(&[&footer[..body]]);
         footer[body..body + 8].copy_from_slice(&sum);
@@ -125,9 +125,9 @@ fn footer_of(file: &[u8]) -> Vec<u8> {
 
 fn footer(bytes: &[u8]) {
     let mut bytes = bytes.to_vec();
-    sum_up_footer(&mut bytes);
+    fix_footer_checksum(&mut bytes);
     if let Some(footer) = Footer::read(&bytes) {
-        // The trailer is read before, where the file ends.
+        // The trailer is parsed separately, from the end of the file.
         let written = footer.to_bytes();
         assert_eq!(written[..written.len() - 8], bytes[..bytes.len() - 8]);
     }

@@ -1,5 +1,4 @@
-//! Finds out what is on disk: which segments, whether they go on from each other, and what a crash
-//! left at the end.
+//! Opens the log: lists the segments, checks that they are contiguous and recovers from a crash.
 
 use super::active::{Active, SUFFIX, SUMMARY_SUFFIX, segment_path, sync_dir};
 use super::format::{FILE_HEADER, FileHeader};
@@ -40,7 +39,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, AuditError> {
             .and_then(|s| s.parse().ok());
         match (path.extension().and_then(|e| e.to_str()), stem) {
             (Some(SUFFIX | SUMMARY_SUFFIX), Some(first)) => found.push((first, path)),
-            // What a crash left half-written.
+            // A crash left this file incomplete.
             (Some("part"), _) => {
                 fs::remove_file(&path).map_err(AuditError::io("removing", &path))?
             }
@@ -89,7 +88,7 @@ pub(super) fn load(
     options: Options,
 ) -> Result<(View, Writer, Option<TornTail>), AuditError> {
     let mut files = list(dir)?;
-    drop_unborn(dir, &mut files)?;
+    remove_headerless(dir, &mut files)?;
     let (mut writer, mut torn) = (Writer::default(), None);
     let mut view = View {
         sealed: vec![],
@@ -158,8 +157,8 @@ pub(super) fn load(
     Ok((view, writer, torn))
 }
 
-/// A last file shorter than its header holds nothing.
-fn drop_unborn(dir: &Path, files: &mut Vec<(u64, PathBuf)>) -> Result<(), AuditError> {
+/// Removes the last file if it is shorter than a header, and therefore has no entries.
+fn remove_headerless(dir: &Path, files: &mut Vec<(u64, PathBuf)>) -> Result<(), AuditError> {
     let Some((_, path)) = files.last().filter(|(_, path)| !is_summary(path)) else {
         return Ok(());
     };
@@ -201,7 +200,7 @@ fn load_active(
             copy.sync_all()?;
             active.forget_tail()?;
         }
-        // A crash may have left whole batches that were never synced; they are from here on.
+        // A crash may have left complete batches that were never synced.
         active.file.sync_all()
     };
     settle(&mut active).map_err(AuditError::io("syncing", path))?;
@@ -210,7 +209,7 @@ fn load_active(
     Ok(torn)
 }
 
-/// Reads sealed segments whole, newest first, as many as go into `budget` bytes.
+/// Verifies sealed segments, newest first, up to `budget` bytes.
 fn check_sealed(view: &View, mut budget: u64) -> Result<(), AuditError> {
     for sealed in view.sealed.iter().rev().filter(|s| !s.is_pruned) {
         let size = fs::metadata(&sealed.path)
@@ -225,10 +224,10 @@ fn check_sealed(view: &View, mut budget: u64) -> Result<(), AuditError> {
     Ok(())
 }
 
-/// Reads a sealed segment file whole and holds it against its footer.
+/// Verifies a sealed segment against its footer.
 ///
 /// # Errors
-/// If it is not sealed or damaged.
+/// If it is damaged or not sealed.
 pub(super) fn check_segment(path: &Path) -> Result<(), AuditError> {
     let file = File::open(path).map_err(AuditError::io("opening", path))?;
     let bytes = fs::read(path).map_err(AuditError::io("reading", path))?;

@@ -1,6 +1,6 @@
 //! Deletes archived segments, and passes their summaries to nodes that never had the entries.
 
-use super::active::{segment_path, sync_dir, write_whole};
+use super::active::{segment_path, sync_dir, write_atomically};
 use super::segments::{Sealed, Segments};
 use super::summary::Summary;
 use crate::error::AuditError;
@@ -81,7 +81,7 @@ impl Segments {
             self.view_mut().active = None;
             fs::remove_file(&segment.path).map_err(AuditError::io("removing", &segment.path))?;
         }
-        write_whole(&self.dir, &segment.summary_path(), &summary.to_bytes())?;
+        write_atomically(&self.dir, &segment.summary_path(), &summary.to_bytes())?;
         let mut view = self.view_mut();
         view.sealed.push(segment);
         view.previous_leaves = summary.leaves();

@@ -1,4 +1,4 @@
-//! Entries by number, from any segment, checked as they are read.
+//! Reads and verifies ranges of entries across segments.
 
 use super::format::{self, FRAME_HEADER};
 use super::recover;
@@ -12,16 +12,16 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// How much is read at once.
+/// The size of the read buffer.
 const WINDOW: usize = 256 << 10;
 
-/// Where some entries are.
+/// The location of a range of entries.
 pub(super) enum Source {
-    /// In a sealed file; its index is read when it is its turn.
+    /// A sealed segment, whose index is loaded on demand.
     Sealed(Arc<Path>),
     /// Deleted, up to this index.
     Pruned(u64),
-    /// In the file that is still written.
+    /// The active segment.
     Active {
         file: Arc<File>,
         path: Arc<Path>,
@@ -29,8 +29,8 @@ pub(super) enum Source {
     },
 }
 
-/// Entries in order, each with its bytes checked and pointing at the one before it. It ends after
-/// the first error. It keeps reading what was there when it was made.
+/// An iterator over the entries that existed when it was created. It checks each entry's checksum
+/// and its link to the previous one, and stops after the first error.
 pub struct Entries {
     sources: VecDeque<(u64, Source)>,
     range: Range<u64>,
@@ -48,7 +48,8 @@ struct Open {
 }
 
 impl Entries {
-    /// Over sources by the number of their first entry; `range` is within them.
+    /// Creates an iterator over `range`. Each source comes with the index of its first entry, and
+    /// together they must cover the range.
     pub(super) fn new(sources: VecDeque<(u64, Source)>, range: Range<u64>) -> Self {
         Self {
             sources,
@@ -134,7 +135,7 @@ impl Open {
         })
     }
 
-    /// `len` bytes at `at`, through the window.
+    /// Returns `len` bytes at offset `at`, using the read buffer.
     fn bytes(&mut self, at: u64, len: usize) -> Result<&[u8], AuditError> {
         let within =
             at >= self.window_at && at + len as u64 <= self.window_at + self.window.len() as u64;

@@ -1,4 +1,4 @@
-//! Reads a segment file from its beginning and tells a torn tail from damage.
+//! Scans a segment file and distinguishes a torn tail from corruption.
 
 use super::format::{self, BATCH_MAGIC, FILE_HEADER, FileHeader, Footer, ReadBatch};
 use crate::error::AuditError;
@@ -7,20 +7,20 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// What the batches of a file hold.
+/// The result of scanning a file's batches.
 pub(super) struct Scan {
     pub(super) offsets: Vec<u32>,
     pub(super) leaves: Vec<Digest>,
-    /// The last entry's hash, or the one before the file's first.
+    /// The hash of the last entry, or of the file's predecessor if the file is empty.
     pub(super) tip: Digest,
-    /// Where the last whole batch ends.
+    /// The end offset of the last complete batch.
     pub(super) end: u64,
-    /// How many bytes after it are neither a batch nor room for one.
+    /// The number of bytes after `end`, excluding preallocated space.
     pub(super) torn: u64,
 }
 
-/// Reads all batches. What follows the last whole one was cut short by a crash, unless a later
-/// batch records it as synced, in which case it is damage.
+/// Reads all batches. Data after the last complete one is a torn write, unless a later batch
+/// records it as synced, in which case it is corrupt.
 pub(super) fn scan(path: &Path, file: &[u8], header: FileHeader) -> Result<Scan, AuditError> {
     let mut found = Scan {
         offsets: vec![],
@@ -29,7 +29,7 @@ pub(super) fn scan(path: &Path, file: &[u8], header: FileHeader) -> Result<Scan,
         end: FILE_HEADER as u64,
         torn: 0,
     };
-    // What follows is room that was made before it was needed: as long as all the rest, maybe.
+    // Skips the preallocated zeros, which may be as long as the data.
     let used = file.iter().rposition(|b| *b != 0).map_or(0, |at| at + 1);
     loop {
         let at = found.end as usize;
@@ -71,7 +71,7 @@ fn take(path: &Path, header: FileHeader, found: &mut Scan, b: ReadBatch) -> Resu
     Ok(())
 }
 
-/// Whether a whole batch after `at` says that the file was synced beyond `at` before.
+/// Returns whether a complete later batch records that the file was synced beyond `at`.
 fn was_synced(file: &[u8], at: usize) -> bool {
     (at + 1..file.len().saturating_sub(BATCH_MAGIC.len()))
         .filter(|p| file[*p..].starts_with(&BATCH_MAGIC))
@@ -79,7 +79,7 @@ fn was_synced(file: &[u8], at: usize) -> bool {
         .any(|later| later.synced > at as u64)
 }
 
-/// The footer of a sealed file and where it begins; `None` if the file is not sealed.
+/// Returns the footer and its offset, or `None` if the file is not sealed.
 pub(super) fn footer(path: &Path, file: &File) -> Result<Option<(Footer, u64)>, AuditError> {
     let io = || AuditError::io("reading", path);
     let size = file.metadata().map_err(io())?.len();

@@ -1,6 +1,6 @@
 //! Finds entries in the whole log by scanning the summaries, which are built on first use.
 
-use super::active::write_whole;
+use super::active::write_atomically;
 use super::segments::{Sealed, Segments};
 use super::summary::{Row, Summary, key_of};
 use super::{recover, summary};
@@ -186,7 +186,9 @@ impl Segments {
         for entry in segment.entries() {
             summary.push(entry?);
         }
-        if let Err(error) = write_whole(&self.dir, &segment.summary_path(), &summary.to_bytes()) {
+        if let Err(error) =
+            write_atomically(&self.dir, &segment.summary_path(), &summary.to_bytes())
+        {
             tracing::warn!(%error, "failed to store the summary of an audit log segment");
         }
         Ok(summary)

@@ -19,18 +19,18 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-/// The most bytes of entries in one batch: what is read back at once.
+/// The maximum size of a batch's entries, which are read back together.
 const MAX_BATCH_BYTES: usize = 8 << 20;
 
-/// Sizes.
+/// The size limits of the log.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// A segment of this many bytes is sealed; at most 1 GiB.
+    /// The size at which a segment is sealed. At most 1 GiB.
     pub segment_bytes: u64,
-    /// How many bytes are zeroed ahead of the writer, so that a sync writes data alone.
+    /// The number of bytes zeroed ahead of the writer, so that a sync need not write metadata.
     pub preallocate_bytes: u64,
-    /// Sealed segments are read and checked whole on opening, newest first, up to so many bytes;
-    /// the rest is checked when it is read.
+    /// The number of bytes of sealed segments to verify on opening, newest first. The rest is
+    /// verified when it is read.
     pub check_bytes: u64,
 }
 
@@ -44,17 +44,17 @@ impl Default for Options {
     }
 }
 
-/// What a crash left after the last whole batch; it was cut off on opening. A copy is kept: should
-/// it not have been a crash but damage, it is what an examiner needs.
+/// The data after the last complete batch, which was truncated on opening. A copy is kept for
+/// investigation, in case the cause was corruption and not a crash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TornTail {
-    /// In which file.
+    /// The segment file.
     pub path: PathBuf,
-    /// Where.
+    /// The offset at which the file was truncated.
     pub offset: u64,
-    /// How many bytes.
+    /// The number of truncated bytes.
     pub bytes: u64,
-    /// The file that they are kept in.
+    /// The path of the copy.
     pub kept: PathBuf,
 }
 
@@ -127,10 +127,10 @@ impl Sealed {
 }
 
 impl Segments {
-    /// Opens the chain in `dir`, or founds it. A tail that a crash tore is cut off.
+    /// Opens or creates the log in `dir`, and truncates a torn tail.
     ///
     /// # Errors
-    /// If the directory can't be used or is in use, or if what was synced is damaged.
+    /// If the directory is unusable or locked, or if synced data is corrupt.
     pub fn open(dir: &Path, options: Options) -> Result<Self, AuditError> {
         fs::create_dir_all(dir).map_err(AuditError::io("creating", dir))?;
         let lock = lock(dir)?;
@@ -147,27 +147,27 @@ impl Segments {
         })
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     pub fn len(&self) -> u64 {
         self.view().leaves.frontier().size()
     }
 
-    /// Whether there are none.
+    /// Returns whether the log has no entries.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The last entry's hash; [`Digest::ZERO`] if there is none.
+    /// Returns the last entry's hash, or [`Digest::ZERO`] for an empty log.
     pub fn tip(&self) -> Digest {
         self.view().tip
     }
 
-    /// The root of the Merkle tree over all entries.
+    /// Returns the root of the Merkle tree over all entries.
     pub fn root(&self) -> Digest {
         self.view().leaves.frontier().root()
     }
 
-    /// The tree and the last entry's hash, of one moment: what a checkpoint signs.
+    /// Returns a consistent snapshot of the frontier and the head hash, for a checkpoint.
     pub fn state(&self) -> (Frontier, Digest) {
         let view = self.view();
         (view.leaves.frontier().clone(), view.tip)
@@ -196,7 +196,7 @@ impl Segments {
         if let Some((file, path, first)) = &view.active
             && range.end > *first
         {
-            // Only the part of the index that is asked for.
+            // Copies only the requested part of the index.
             let from = range.start.saturating_sub(*first);
             let offsets = view.offsets[from as usize..(range.end - first) as usize].to_vec();
             let (file, path) = (file.clone(), path.clone());
@@ -212,11 +212,11 @@ impl Segments {
         Entries::new(sources, range)
     }
 
-    /// Puts entries at the end. They are safe once [`Segments::sync`] has returned.
+    /// Appends entries. They are durable once [`Segments::sync`] has returned.
     ///
     /// # Errors
-    /// If they do not follow the last entry, or can't be written. Of entries over 8 MiB in all a
-    /// first part may then be there; [`Segments::len`] says so.
+    /// If they do not link to the last entry, or the write fails. If they exceed 8 MiB in total, a
+    /// prefix may have been appended; see [`Segments::len`].
     pub fn append(&self, entries: &[Entry]) -> Result<(), AuditError> {
         let mut writer = self.writer();
         self.check_can_write(&writer)?;
@@ -233,7 +233,7 @@ impl Segments {
     /// Returns once every appended entry is durable.
     ///
     /// # Errors
-    /// If the disk does not take it; nothing more is taken then.
+    /// If the sync fails. The log then refuses further writes.
     pub fn sync(&self) -> Result<(), AuditError> {
         let mut writer = self.writer();
         self.check_can_write(&writer)?;
@@ -314,7 +314,7 @@ impl Segments {
         };
         let batch = format::batch(entries, active.end, active.synced);
         if let Err(source) = active.write(&batch.bytes, self.options.preallocate_bytes) {
-            // What was written in part is cut off again; a full disk is no damage.
+            // Truncates the partial write, so that a full disk does not corrupt the log.
             let error = AuditError::io("writing to", &active.path)(source);
             writer.failed = active.forget_tail().is_err();
             return Err(error);
@@ -368,7 +368,7 @@ impl Segments {
     }
 }
 
-/// How many of the entries go into one batch: at least one.
+/// Returns how many of the entries fit into one batch, and at least 1.
 fn batch_len(entries: &[Entry]) -> usize {
     let mut bytes = 0;
     let fits = |e: &&Entry| {

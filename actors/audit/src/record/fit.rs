@@ -1,4 +1,4 @@
-//! Makes a record sayable in canonical JSON and small enough for the chain.
+//! Makes a record representable in canonical JSON and small enough for the audit log.
 
 use hale_model::canonical;
 use hale_model::execution::{LogLine, StepStatus};
@@ -7,32 +7,32 @@ use serde_json::Value;
 
 /// Beyond this, a JSON number is no longer exact in every reader (RFC 7493 section 2.2).
 const MAX_EXACT: u64 = 1 << 53;
-/// How deep a step's result may be nested; readers of JSON commonly stop at 128.
+/// The maximum nesting of a step's result. JSON parsers commonly stop at 128.
 const MAX_DEPTH: usize = 32;
 
-/// Texts and lists at each try; the first that fits is taken. The last is small for sure.
-const TRIES: [Cut; 5] = [
-    Cut {
+/// The size limits to try, in order. The last one always fits.
+const LIMITS: [Limits; 5] = [
+    Limits {
         text: 16_384,
         lines: 200,
         list: 200,
     },
-    Cut {
+    Limits {
         text: 4_096,
         lines: 100,
         list: 100,
     },
-    Cut {
+    Limits {
         text: 1_024,
         lines: 50,
         list: 50,
     },
-    Cut {
+    Limits {
         text: 512,
         lines: 20,
         list: 20,
     },
-    Cut {
+    Limits {
         text: 128,
         lines: 6,
         list: 6,
@@ -40,30 +40,29 @@ const TRIES: [Cut; 5] = [
 ];
 
 #[derive(Clone, Copy)]
-struct Cut {
-    /// The longest text, in bytes.
+struct Limits {
+    /// The maximum length of a string, in bytes.
     text: usize,
-    /// The most lines of one log.
+    /// The maximum number of lines in a log.
     lines: usize,
-    /// The most items of any other list.
+    /// The maximum number of items in any other list.
     list: usize,
 }
 
-/// Replaces what canonical JSON can't say exactly: integers beyond 2^53 become text, nesting
-/// beyond [`MAX_DEPTH`] a note.
-pub(super) fn make_sayable(record: &mut Record) {
+/// Replaces integers beyond 2^53 with strings, and nesting beyond [`MAX_DEPTH`] with a note.
+pub(super) fn make_representable(record: &mut Record) {
     for line in logs(record).into_iter().flatten() {
-        sayable(&mut line.result, 0);
+        representable(&mut line.result, 0);
     }
 }
 
-fn sayable(value: &mut Value, depth: usize) {
+fn representable(value: &mut Value, depth: usize) {
     match value {
         Value::Array(_) | Value::Object(_) if depth >= MAX_DEPTH => {
             *value = Value::from("(omitted: nested too deeply)");
         }
-        Value::Array(items) => items.iter_mut().for_each(|v| sayable(v, depth + 1)),
-        Value::Object(map) => map.values_mut().for_each(|v| sayable(v, depth + 1)),
+        Value::Array(items) => items.iter_mut().for_each(|v| representable(v, depth + 1)),
+        Value::Object(map) => map.values_mut().for_each(|v| representable(v, depth + 1)),
         Value::Number(n) => {
             let whole = n.as_u64().or_else(|| n.as_i64().map(i64::unsigned_abs));
             if whole.is_some_and(|w| w > MAX_EXACT) {
@@ -83,12 +82,12 @@ fn logs(record: &mut Record) -> [&mut Vec<LogLine>; 4] {
     ]
 }
 
-/// The canonical bytes of as much of the record as goes into `limit` bytes.
+/// Returns the record's canonical bytes, shortened to at most `limit`.
 pub(super) fn within(record: &Record, limit: usize) -> Vec<u8> {
     let mut bytes = vec![];
-    for cut in TRIES {
+    for limits in LIMITS {
         let mut smaller = record.clone();
-        shorten(&mut smaller, cut);
+        shorten(&mut smaller, limits);
         bytes = canonical::to_bytes(&smaller).unwrap_or_default();
         if !bytes.is_empty() && bytes.len() <= limit {
             return bytes;
@@ -97,37 +96,37 @@ pub(super) fn within(record: &Record, limit: usize) -> Vec<u8> {
     bytes
 }
 
-fn shorten(record: &mut Record, cut: Cut) {
+fn shorten(record: &mut Record, limits: Limits) {
     for log in logs(record) {
         for line in log.iter_mut() {
             for text in [&mut line.step, &mut line.kind, &mut line.message] {
-                shorten_text(text, cut.text);
+                shorten_text(text, limits.text);
             }
             let size = line.result.to_string().len();
-            if size > cut.text {
+            if size > limits.text {
                 let mut text = line.result.to_string();
-                shorten_text(&mut text, cut.text);
+                shorten_text(&mut text, limits.text);
                 line.result = Value::from(text);
             }
         }
-        shorten_log(log, cut.lines);
+        shorten_log(log, limits.lines);
     }
     let about = &mut record.incident_context;
-    about.anomalies.truncate(cut.list);
-    shorten_list(&mut about.events, cut.list);
-    shorten_list(&mut about.top_consumers, cut.list);
+    about.anomalies.truncate(limits.list);
+    shorten_list(&mut about.events, limits.list);
+    shorten_list(&mut about.top_consumers, limits.list);
     let tags = std::mem::take(&mut about.tags);
     let all = tags.len();
     about.tags = tags
         .into_iter()
-        .filter(|(k, _)| k.len() <= cut.text)
-        .take(cut.list)
+        .filter(|(k, _)| k.len() <= limits.text)
+        .take(limits.list)
         .collect();
     if about.tags.len() < all {
-        let left_out = all - about.tags.len();
+        let omitted = all - about.tags.len();
         about
             .tags
-            .insert("hale_tags_left_out".into(), left_out.to_string());
+            .insert("hale_tags_left_out".into(), omitted.to_string());
     }
     let texts = about.events.iter_mut().chain(&mut about.top_consumers);
     let texts = texts.chain(about.tags.values_mut()).chain([
@@ -142,16 +141,16 @@ fn shorten(record: &mut Record, cut: Cut) {
         .iter_mut()
         .chain(&mut record.decision.approved_by);
     let texts = texts.chain(names);
-    texts.for_each(|t| shorten_text(t, cut.text));
+    texts.for_each(|t| shorten_text(t, limits.text));
 }
 
-/// Leaves out the middle: how it began and how it ended tell the most.
-fn shorten_log(log: &mut Vec<LogLine>, most: usize) {
-    if log.len() <= most {
+/// Omits the middle of a log, because its start and end are the most informative.
+fn shorten_log(log: &mut Vec<LogLine>, max_len: usize) {
+    if log.len() <= max_len {
         return;
     }
-    let (head, tail) = (most / 2, most - most / 2);
-    let left_out = log.len() - head - tail;
+    let (head, tail) = (max_len / 2, max_len - max_len / 2);
+    let omitted = log.len() - head - tail;
     let note = LogLine {
         step: "left_out".into(),
         kind: "note".into(),
@@ -159,27 +158,27 @@ fn shorten_log(log: &mut Vec<LogLine>, most: usize) {
         duration_ms: 0,
         status: StepStatus::Skipped,
         result: Value::Null,
-        message: format!("{left_out} lines omitted: the record exceeded the size limit"),
+        message: format!("{omitted} lines omitted: the record exceeded the size limit"),
         attempts: 0,
     };
-    log.splice(head..head + left_out, [note]);
+    log.splice(head..head + omitted, [note]);
 }
 
-fn shorten_list(list: &mut Vec<String>, most: usize) {
-    if list.len() > most {
-        let left_out = list.len() - most;
-        list.truncate(most);
-        list.push(format!("({left_out} more omitted)"));
+fn shorten_list(list: &mut Vec<String>, max_len: usize) {
+    if list.len() > max_len {
+        let omitted = list.len() - max_len;
+        list.truncate(max_len);
+        list.push(format!("({omitted} more omitted)"));
     }
 }
 
-/// Leaves out the middle of a text, at character boundaries.
-fn shorten_text(text: &mut String, most: usize) {
-    if text.len() <= most {
+/// Omits the middle of a string, at character boundaries.
+fn shorten_text(text: &mut String, max_len: usize) {
+    if text.len() <= max_len {
         return;
     }
-    let head = text.floor_char_boundary(most / 2);
-    let tail = text.ceil_char_boundary(text.len() - most / 2);
+    let head = text.floor_char_boundary(max_len / 2);
+    let tail = text.ceil_char_boundary(text.len() - max_len / 2);
     let note = format!("… ({} bytes omitted) …", tail - head);
     text.replace_range(head..tail, &note);
 }

@@ -9,14 +9,14 @@ fn key() -> Keypair {
     Keypair::from_seed(&[7; 32])
 }
 
-fn told(report: &ExecutionReport) -> Value {
+fn signed_body(report: &ExecutionReport) -> Value {
     let record = of(report, key().node_id(), report.fence);
     serde_json::from_slice(&sign(&record, &key()).body).unwrap()
 }
 
 #[test]
-fn a_healed_incident_is_told_in_the_shape_that_auditors_know() {
-    let text = serde_json::to_string_pretty(&told(&report())).unwrap();
+fn the_record_of_a_remediated_incident_has_the_expected_fields() {
+    let text = serde_json::to_string_pretty(&signed_body(&report())).unwrap();
     expect![[r#"
         {
           "audit_metadata": {
@@ -144,7 +144,7 @@ fn an_escalation_ran_nothing_and_selected_nothing() {
     let mut r = report_of(OutcomeStatus::Escalated);
     r.decision.as_mut().unwrap().route = Route::Escalate;
     (r.plan, r.fence) = (None, None);
-    let t = told(&r);
+    let t = signed_body(&r);
     assert_eq!(t["decision"]["execution_mode"], "none");
     assert_eq!(t["decision"]["playbook_selected"], Value::Null);
     assert_eq!(t["audit_metadata"]["fence"], Value::Null);
@@ -153,23 +153,23 @@ fn an_escalation_ran_nothing_and_selected_nothing() {
 }
 
 #[test]
-fn an_approved_run_names_who_agreed() {
+fn an_approved_run_names_the_approver() {
     let mut r = report();
     r.mode = Mode::Approved {
         by: "marcus".into(),
     };
-    let t = told(&r);
+    let t = signed_body(&r);
     assert_eq!(t["decision"]["execution_mode"], "approved");
     assert_eq!(t["decision"]["approved_by"], "marcus");
     assert_eq!(t["decision"]["approval_required"], true);
 }
 
 #[test]
-fn a_run_by_hand_needs_no_decision() {
+fn a_manual_run_needs_no_decision() {
     let mut r = report();
     r.decision = None;
     r.mode = Mode::Manual { by: "ada".into() };
-    let t = told(&r);
+    let t = signed_body(&r);
     assert_eq!(t["decision"]["execution_mode"], "manual");
     assert!(
         t["decision"]["decision_rationale"]
@@ -184,13 +184,13 @@ fn a_run_by_hand_needs_no_decision() {
 }
 
 #[test]
-fn what_json_cannot_say_is_made_sayable() {
+fn values_that_json_cannot_represent_are_replaced() {
     let mut r = report();
     r.incident.anomalies[0].reading.value = f64::NAN;
     r.incident.anomalies[0].reading.sigma = f64::INFINITY;
     r.outcome.resolution_time_seconds = f64::NEG_INFINITY;
     r.execution_log[0].result = json!({ "xid": u64::MAX, "lsn": i64::MIN, "small": 89 });
-    let t = told(&r);
+    let t = signed_body(&r);
     assert_eq!(t["incident_context"]["anomaly"]["value"], 0);
     assert_eq!(t["incident_context"]["anomaly"]["sigma"], f64::MAX);
     assert_eq!(t["execution_log"][0]["result"]["xid"], u64::MAX.to_string());
@@ -198,14 +198,14 @@ fn what_json_cannot_say_is_made_sayable() {
 }
 
 #[test]
-fn a_result_nested_without_end_is_still_read_back() {
+fn a_deeply_nested_result_can_be_read_back() {
     let mut r = report();
     r.execution_log[0].result = (0..500).fold(json!(1), |v, _| json!([v]));
-    assert!(told(&r)["execution_log"][0]["result"].is_array());
+    assert!(signed_body(&r)["execution_log"][0]["result"].is_array());
 }
 
 #[test]
-fn a_record_over_the_limit_loses_the_middle_of_its_logs_and_says_so() {
+fn an_oversized_record_replaces_the_middle_of_its_logs_with_a_note() {
     let mut r = report();
     let line = r.execution_log[0].clone();
     r.execution_log = (0..50_000)
@@ -228,11 +228,11 @@ fn a_record_over_the_limit_loses_the_middle_of_its_logs_and_says_so() {
 }
 
 #[test]
-fn one_endless_text_is_cut_in_its_middle() {
+fn an_oversized_string_loses_its_middle() {
     let mut r = report();
     r.execution_log[0].message = "ä".repeat(2 << 20);
     r.outcome.reason = "why ".repeat(1 << 20);
-    let t = told(&r);
+    let t = signed_body(&r);
     assert!(
         t["execution_log"][0]["message"]
             .as_str()
@@ -245,7 +245,7 @@ fn one_endless_text_is_cut_in_its_middle() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
     #[test]
-    fn whatever_happened_can_be_signed_and_read_back(
+    fn any_report_can_be_signed_and_read_back(
         value in any::<f64>(), text in ".{0,40}", times in 1usize..20_000, lines in 0usize..800, tags in 0usize..500,
     ) {
         let mut r = report();

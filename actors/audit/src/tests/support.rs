@@ -1,4 +1,4 @@
-//! An incident, its execution and a chain, for the tests of this crate.
+//! Test fixtures: an incident, its execution and an audit log.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -92,7 +92,7 @@ fn incident() -> Incident {
     }
 }
 
-/// The incident of the mission: 28 seconds, healed without a human.
+/// Returns the report of an incident that was remediated unattended in 28 s.
 pub(crate) fn report() -> ExecutionReport {
     let incident = incident();
     let playbook = PlaybookName::new("postgres_connection_pool_reset").unwrap();
@@ -181,7 +181,7 @@ pub(crate) fn key(seed: u8) -> Keypair {
     Keypair::from_seed(&[seed; 32])
 }
 
-/// Puts a signed body at the end of a chain.
+/// Appends a signed body to a log.
 pub(crate) fn extend(chain: &mut Vec<Entry>, fence: u64, signed: Signed) {
     let previous = chain.last().map_or(Digest::ZERO, Entry::hash);
     chain.push(Entry::after(
@@ -221,7 +221,7 @@ pub(crate) fn lease(fence: u64, holder: u8) -> Lease {
     }
 }
 
-/// Two nodes enrolled, then `runs` grants opened and closed by turns.
+/// Returns a log in which 2 nodes are enrolled and take turns to open and close `runs` grants.
 pub(crate) fn chain(runs: u64) -> Vec<Entry> {
     let (a, b) = (key(1), key(2));
     let mut chain = vec![];

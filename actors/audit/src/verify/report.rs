@@ -16,7 +16,7 @@ pub const MAX_FAULTS: usize = 100;
 pub struct Place {
     /// The line of the file, from 1.
     pub line: Option<u64>,
-    /// The byte of the file, from 0.
+    /// The zero-based byte offset in the file.
     pub offset: Option<u64>,
     /// The entry's index.
     pub entry: Option<u64>,
@@ -119,7 +119,7 @@ pub enum Basis {
 /// The trust on which a verification rests.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Assurance {
-    /// Who vouches.
+    /// The basis of trust.
     pub basis: Basis,
     /// The origin of the last cosigned checkpoint.
     pub origin: Option<String>,

@@ -66,9 +66,9 @@ fn every_flipped_byte_of_an_export_is_found_and_located() {
             let Some(fault) = report.faults.first() else {
                 panic!("byte {at} flipped by {flip:#x} was not found");
             };
-            let (told, offset) = (fault.place.line.unwrap(), fault.place.offset.unwrap());
+            let (reported_line, offset) = (fault.place.line.unwrap(), fault.place.offset.unwrap());
             assert!(
-                told == line && offset >= start,
+                reported_line == line && offset >= start,
                 "byte {at} of line {line}: {fault}"
             );
         }
@@ -79,7 +79,7 @@ fn every_flipped_byte_of_an_export_is_found_and_located() {
 }
 
 #[test]
-fn every_cut_of_an_export_is_found() {
+fn every_truncation_of_an_export_is_detected() {
     let file = exported(&chain(1));
     for len in 0..file.len() {
         assert!(!verify(&file[..len]).is_sound(), "cut to {len} bytes");
@@ -87,7 +87,7 @@ fn every_cut_of_an_export_is_found() {
 }
 
 #[test]
-fn a_tail_cut_with_its_checkpoint_kept_is_found() {
+fn a_truncated_tail_with_the_original_checkpoint_is_detected() {
     let whole = chain(4);
     let c = checkpoint(&whole, 1);
     let mut v = Verifier::new(Trust::default());
@@ -105,7 +105,7 @@ fn a_tail_cut_with_its_checkpoint_kept_is_found() {
 }
 
 #[test]
-fn history_rewritten_with_a_stolen_order_is_found_at_its_place() {
+fn rewritten_history_is_detected_and_located() {
     let mut c = chain(4);
     c.swap(5, 6);
     let report = verify_entries(&c);
@@ -114,7 +114,7 @@ fn history_rewritten_with_a_stolen_order_is_found_at_its_place() {
 }
 
 #[test]
-fn a_signer_whom_nobody_enrolled_is_found() {
+fn an_unenrolled_signer_is_detected() {
     let mut c = chain(1);
     extend(&mut c, 50, intent(&key(9), "inc_x"));
     let report = verify_entries(&c);
@@ -140,7 +140,7 @@ fn a_removed_node_may_not_sign_any_more() {
     let report = verify_entries(&forged);
     assert_eq!(report.failed, [Check::Roster].into());
     assert!(report.faults[0].what.contains("was removed earlier"));
-    // Another member may close what it left open.
+    // Another member may close the removed node's open grants.
     extend(
         &mut c,
         20,
@@ -155,7 +155,7 @@ fn a_removed_node_may_not_sign_any_more() {
 }
 
 #[test]
-fn a_removal_of_nobody_is_a_fault() {
+fn removing_an_unknown_node_is_a_fault() {
     for forged in [
         removal(9, 1),
         Signed::new(EntryKind::Removal, b"{}".to_vec(), &key(1)),
@@ -186,7 +186,7 @@ fn given_keys_replace_the_trust_in_the_first_enrolment() {
 }
 
 #[test]
-fn a_checkpoint_of_a_stranger_is_found() {
+fn a_checkpoint_by_a_non_member_is_detected() {
     let c = chain(1);
     let mut v = Verifier::new(Trust::default());
     c.iter().for_each(|e| v.entry(e));
@@ -211,7 +211,7 @@ fn an_open_grant_is_listed_and_a_second_close_is_a_fault() {
 }
 
 #[test]
-fn a_fence_that_falls_and_a_record_under_anothers_fence_are_faults() {
+fn a_decreasing_fence_and_a_record_under_a_foreign_fence_are_faults() {
     let mut c = chain(2);
     extend(&mut c, 11, intent(&key(1), "inc_again"));
     assert!(!verify_entries(&c).passes(Check::Grants));
@@ -222,7 +222,7 @@ fn a_fence_that_falls_and_a_record_under_anothers_fence_are_faults() {
 }
 
 #[test]
-fn a_line_without_end_is_refused_without_being_kept() {
+fn an_oversized_line_is_refused_without_being_buffered() {
     let mut v = FileVerifier::new(Trust::default());
     let mut header = vec![];
     Line::EXPORT_HEADER.write(&mut header);
@@ -239,7 +239,7 @@ fn a_line_without_end_is_refused_without_being_kept() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn pieces_of_any_size_give_the_same_report(cuts in proptest::collection::vec(1usize..900, 1..40)) {
+    fn chunks_of_any_size_give_the_same_report(cuts in proptest::collection::vec(1usize..900, 1..40)) {
         let file = exported(&chain(2));
         let mut v = FileVerifier::new(Trust::default());
         let mut rest = &file[..];
@@ -253,7 +253,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_the_verifier_panic_or_pass(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
+    fn arbitrary_bytes_neither_panic_nor_verify(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
         prop_assert!(!verify(&bytes).is_sound());
     }
 }
@@ -275,7 +275,7 @@ fn recovery(by: u8, cause: Cause, lost: &[u8]) -> Signed {
 }
 
 #[test]
-fn a_recovery_by_a_member_is_told_and_takes_the_lost_off_the_roster() {
+fn a_recovery_by_a_member_is_reported_and_removes_the_lost_nodes() {
     let mut c = chain(2);
     extend(&mut c, 0, recovery(1, Cause::QuorumLost, &[2]));
     let report = verify_entries(&c);
@@ -288,18 +288,19 @@ fn a_recovery_by_a_member_is_told_and_takes_the_lost_off_the_roster() {
 }
 
 #[test]
-fn a_restore_by_a_key_that_nobody_enrolled_is_told_as_such() {
+fn a_restore_by_an_unenrolled_key_is_reported() {
     let mut c = chain(2);
     extend(&mut c, 0, recovery(9, Cause::Restored, &[1, 2]));
     extend(&mut c, 50, intent(&key(9), "inc_x"));
     let report = verify_entries(&c);
     assert!(report.is_sound(), "{:?}", report.faults);
     assert!(!report.recoveries[0].vouched);
-    // Who says which keys to believe is not told of one more.
+    // A restore cannot add a key to an explicit list of trusted keys.
     let mut v = Verifier::new(keys(1));
     c.iter().for_each(|e| v.entry(e));
     assert!(!v.finish().passes(Check::Roster));
-    // A stranger recovers no quorum, a removed node restores nothing, nobody speaks for another.
+    // A non-member cannot recover a quorum, a removed node cannot restore, and no node can sign
+    // another's recovery.
     for forged in [
         recovery(9, Cause::QuorumLost, &[1]),
         Signed::new(EntryKind::Recovery, b"{}".to_vec(), &key(1)),

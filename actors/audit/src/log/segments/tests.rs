@@ -38,7 +38,7 @@ fn all(s: &Segments) -> Vec<Entry> {
     s.read(0..u64::MAX).collect::<Result<_, _>>().unwrap()
 }
 
-fn assert_holds(s: &Segments, entries: &[Entry]) {
+fn assert_contains(s: &Segments, entries: &[Entry]) {
     assert_eq!(
         (s.len(), s.tip(), s.root()),
         (entries.len() as u64, tip_of(entries), root_of(entries))
@@ -46,9 +46,9 @@ fn assert_holds(s: &Segments, entries: &[Entry]) {
     assert_eq!(all(s), entries);
 }
 
-fn write(dir: &Path, options: Options, entries: &[Entry], at_once: usize) -> Segments {
+fn write(dir: &Path, options: Options, entries: &[Entry], batch_size: usize) -> Segments {
     let s = Segments::open(dir, options).unwrap();
-    for some in entries.chunks(at_once) {
+    for some in entries.chunks(batch_size) {
         s.append(some).unwrap();
         s.sync().unwrap();
     }
@@ -56,11 +56,11 @@ fn write(dir: &Path, options: Options, entries: &[Entry], at_once: usize) -> Seg
 }
 
 #[test]
-fn entries_are_there_after_a_restart_across_sealed_segments() {
+fn entries_survive_a_restart_across_sealed_segments() {
     let (dir, entries) = (temp(), chain(20));
-    assert_holds(&write(dir.path(), SMALL, &entries, 3), &entries);
+    assert_contains(&write(dir.path(), SMALL, &entries, 3), &entries);
     let s = Segments::open(dir.path(), SMALL).unwrap();
-    assert_holds(&s, &entries);
+    assert_contains(&s, &entries);
     assert!(s.view().sealed.len() > 3 && s.torn().is_none());
     let some: Vec<_> = s.read(7..31).map(Result::unwrap).collect();
     assert_eq!(some, entries[7..31]);
@@ -68,7 +68,7 @@ fn entries_are_there_after_a_restart_across_sealed_segments() {
 }
 
 #[test]
-fn a_file_cut_at_any_byte_recovers_a_prefix_with_all_that_was_synced_before() {
+fn a_file_truncated_at_any_byte_recovers_its_synced_prefix() {
     let (dir, entries) = (temp(), chain(3));
     let s = Segments::open(dir.path(), ONE_FILE).unwrap();
     let mut synced_at = vec![];
@@ -89,17 +89,17 @@ fn a_file_cut_at_any_byte_recovers_a_prefix_with_all_that_was_synced_before() {
             .map(|(_, n)| *n)
             .max();
         assert_eq!(s.len(), safe.unwrap_or(0), "cut to {len} bytes");
-        assert_holds(&s, &entries[..s.len() as usize]);
-        // And it goes on from there.
+        assert_contains(&s, &entries[..s.len() as usize]);
+        // The recovered log accepts appends.
         s.append(&entries[s.len() as usize..]).unwrap();
-        assert_holds(&s, &entries);
+        assert_contains(&s, &entries);
         drop(s);
         fs::remove_file(&path).unwrap();
     }
 }
 
 #[test]
-fn a_file_cut_within_its_footer_is_open_again() {
+fn a_file_with_a_truncated_footer_becomes_active_again() {
     let (dir, entries) = (temp(), chain(3));
     let s = write(dir.path(), ONE_FILE, &entries, 2);
     s.seal().unwrap();
@@ -111,12 +111,12 @@ fn a_file_cut_within_its_footer_is_open_again() {
         .unwrap();
     for len in footer_at as usize..whole.len() {
         fs::write(&path, &whole[..len]).unwrap();
-        assert_holds(&Segments::open(dir.path(), ONE_FILE).unwrap(), &entries);
+        assert_contains(&Segments::open(dir.path(), ONE_FILE).unwrap(), &entries);
     }
 }
 
 #[test]
-fn a_flipped_byte_of_what_was_synced_is_damage_with_its_place() {
+fn a_flipped_byte_in_synced_data_is_reported_with_its_offset() {
     let (dir, entries) = (temp(), chain(3));
     drop(write(dir.path(), ONE_FILE, &entries, 2));
     let path = list(dir.path()).unwrap()[0].1.clone();
@@ -139,7 +139,7 @@ fn a_flipped_byte_of_what_was_synced_is_damage_with_its_place() {
                     "byte {at}"
                 );
             }
-            // Nothing after it tells the last batch from one that a crash tore.
+            // Damage in the last batch is indistinguishable from a torn write.
             Ok(s) => assert!(at >= last_batch && s.torn().is_some(), "byte {at}"),
             Err(e) => panic!("byte {at}: {e}"),
         }
@@ -171,7 +171,7 @@ fn a_flipped_byte_of_a_sealed_segment_is_damage() {
 }
 
 #[test]
-fn a_hole_in_what_was_never_synced_is_a_torn_tail() {
+fn a_hole_in_unsynced_data_is_a_torn_tail() {
     let (dir, entries) = (temp(), chain(3));
     let s = Segments::open(dir.path(), ONE_FILE).unwrap();
     s.append(&entries[..2]).unwrap();
@@ -187,10 +187,10 @@ fn a_hole_in_what_was_never_synced_is_a_torn_tail() {
     let s = Segments::open(dir.path(), ONE_FILE).unwrap();
     let torn = s.torn().unwrap();
     assert_eq!(torn.offset, hole as u64);
-    // Should it have been damage: nothing of it is lost.
+    // The truncated bytes are preserved, in case the cause was corruption.
     let kept = fs::read(&torn.kept).unwrap();
     assert_eq!(kept, bytes[hole..hole + torn.bytes as usize]);
-    assert_holds(&s, &entries[..2]);
+    assert_contains(&s, &entries[..2]);
 }
 
 /// Checks every root and inclusion proof against a tree built from the entries themselves.
@@ -301,11 +301,11 @@ fn entries_that_do_not_follow_are_refused() {
         s.append(&entries[..1]),
         Err(AuditError::DoesNotFollow(_))
     ));
-    assert_holds(&s, &entries[..2]);
+    assert_contains(&s, &entries[..2]);
 }
 
 #[test]
-fn two_processes_do_not_write_one_chain() {
+fn a_log_cannot_be_opened_twice() {
     let dir = temp();
     let _first = Segments::open(dir.path(), SMALL).unwrap();
     assert!(matches!(
@@ -315,7 +315,7 @@ fn two_processes_do_not_write_one_chain() {
 }
 
 #[test]
-fn a_reader_goes_on_while_the_chain_grows() {
+fn a_reader_continues_while_the_log_grows() {
     let (dir, entries) = (temp(), chain(20));
     let s = write(dir.path(), SMALL, &entries[..10], 3);
     let mut reader = s.read(0..10);
@@ -349,7 +349,7 @@ proptest! {
             }
             prop_assert_eq!(s.len(), len as u64);
         }
-        assert_holds(&s, &entries[..len]);
+        assert_contains(&s, &entries[..len]);
         assert_tree(&s, &entries[..len]);
     }
 }
