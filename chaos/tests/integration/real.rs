@@ -1,4 +1,4 @@
-//! A short time of real faults on three hosts.
+//! Short runs of real faults against a small cluster.
 
 use hale_hostile::skipped;
 use serde_json::Value;
@@ -19,11 +19,11 @@ fn chaos() -> Command {
 }
 
 #[allow(clippy::unwrap_used, reason = "a test's helper")]
-/// Breaks a cluster, and gives the report if everything held.
+/// Injects faults into a cluster and returns the report.
 ///
 /// # Panics
-/// If anything did not hold.
-fn broken(hale: PathBuf, name: &str, args: &[&str]) -> Value {
+/// If an invariant was violated.
+fn run_faults(hale: PathBuf, name: &str, args: &[&str]) -> Value {
     let dir = std::env::temp_dir().join(format!("hale-report-{name}-{}", std::process::id()));
     let mut real = chaos();
     real.arg("real").args(args).arg("--json");
@@ -40,19 +40,19 @@ fn broken(hale: PathBuf, name: &str, args: &[&str]) -> Value {
     let events = std::fs::read_to_string(dir.join("events.jsonl")).unwrap();
     assert!(
         events.contains(r#""what":"cosigned""#),
-        "no checkpoint was judged"
+        "no checkpoint was checked"
     );
     std::fs::remove_dir_all(&dir).unwrap();
     serde_json::from_str(&out).unwrap()
 }
 
 #[test]
-fn nothing_that_must_hold_is_broken_by_real_faults() {
+fn invariants_hold_under_process_faults() {
     let Some(hale) = hale() else {
         return skipped(NO_BINARY);
     };
     let line = "--hosts 3 --seed 3 --minutes 0.6 --pause 4 --scenario processes";
-    let report = broken(hale, "short", &line.split(' ').collect::<Vec<_>>());
+    let report = run_faults(hale, "short", &line.split(' ').collect::<Vec<_>>());
     let count = |what: &str| report[what].as_u64().unwrap();
     assert!(count("leader_kills") >= 1, "{report}");
     assert!(
@@ -63,20 +63,20 @@ fn nothing_that_must_hold_is_broken_by_real_faults() {
 
 #[test]
 #[ignore = "slow: run with tests/slow"]
-fn nothing_that_must_hold_is_broken_by_any_kind_of_fault() {
+fn invariants_hold_under_every_kind_of_fault() {
     let Some(hale) = hale() else {
         return skipped(NO_BINARY);
     };
     let line = "--hosts 5 --seed 5 --minutes 8 --pause 1.5 --scenario each";
-    let report = broken(hale, "each", &line.split(' ').collect::<Vec<_>>());
-    let told = |what: &str| report[what].as_array().unwrap().len();
-    assert!(told("faults") + told("left_out") >= 20, "{report}");
-    // What it takes for them may be missing; that processes die needs nothing.
-    assert!(told("faults") >= 4, "{report}");
+    let report = run_faults(hale, "each", &line.split(' ').collect::<Vec<_>>());
+    let count = |what: &str| report[what].as_array().unwrap().len();
+    assert!(count("faults") + count("left_out") >= 20, "{report}");
+    // Other faults may lack their prerequisites, but processes can always be killed.
+    assert!(count("faults") >= 4, "{report}");
 }
 
 #[test]
-fn a_schedule_is_shown_without_being_begun_and_is_the_seeds_own() {
+fn a_dry_run_prints_a_schedule_that_depends_only_on_the_seed() {
     let schedule = |seed: &str| {
         let output = chaos()
             .args(["real", "--dry-run", "--minutes", "60", "--seed", seed])
@@ -99,7 +99,7 @@ fn a_schedule_is_shown_without_being_begun_and_is_the_seeds_own() {
 }
 
 #[test]
-fn what_cannot_be_done_is_told() {
+fn a_missing_binary_is_reported() {
     let output = chaos()
         .args(["real", "--hale", "/nowhere/hale"])
         .output()
@@ -109,7 +109,7 @@ fn what_cannot_be_done_is_told() {
 }
 
 #[test]
-fn a_directory_with_files_of_others_is_not_taken() {
+fn a_non_empty_directory_is_rejected() {
     let dir = std::env::temp_dir().join(format!("hale-chaos-full-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     std::fs::write(dir.join("mine"), "").unwrap();

@@ -3,7 +3,7 @@
 use crate::history::History;
 use crate::host::{Host, Invitation};
 use crate::{audit_log, gossip};
-use hale_harness::{Fleet, Member, SETTLED, wait_until};
+use hale_harness::{Fleet, Member, SETTLE_TIMEOUT, wait_until};
 use hale_transport::Peer;
 use serde_json::Value;
 use std::collections::{BTreeSet, VecDeque};
@@ -54,7 +54,9 @@ impl Cluster {
         };
         cluster.join(simulated);
         cluster.write_history();
-        wait_until("every host is alive", SETTLED, || cluster.revive() == 0);
+        wait_until("every host is alive", SETTLE_TIMEOUT, || {
+            cluster.revive() == 0
+        });
         cluster
     }
 

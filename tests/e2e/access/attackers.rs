@@ -1,13 +1,14 @@
-//! Attacks on a cluster of real nodes: by whoever can send packets, by strangers that speak TLS, by a
-//! member that lies. Each is refused and counted; nobody is down, much slower or larger for it.
+//! Attacks on a cluster of real nodes, with raw packets, from unauthenticated TLS peers and from a
+//! malicious member. Each must be refused and counted, while the nodes keep committing writes and
+//! their memory stays bounded.
 
 mod fleet;
 mod forged;
 mod member;
 mod port;
-mod stranger;
+mod unauthenticated;
 
-/// Something to run what an attacker does on.
+/// Creates the attacker's runtime.
 fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

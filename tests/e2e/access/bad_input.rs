@@ -1,4 +1,4 @@
-//! What nobody should send: each gets a clear answer, nothing is lost, the node stays up.
+//! Invalid input gets a clear error, loses no data and does not stop the node.
 
 use hale_harness::{Client, Node, Scratch, hale, wait_for, wait_until};
 use serde_json::json;
@@ -7,15 +7,15 @@ use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const SOON: Duration = Duration::from_secs(15);
-/// A configuration that watches nothing but the machine, quickly.
-const QUICK: &str = "[telemetry]\ninterval = \"200ms\"\n";
+const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
+/// A configuration that monitors only the machine, at a short interval.
+const SHORT_INTERVAL: &str = "[telemetry]\ninterval = \"200ms\"\n";
 
-fn node(scratch: &Scratch, further: &str) -> Node {
-    Node::new(scratch, &format!("{QUICK}{further}"))
+fn node(scratch: &Scratch, extra: &str) -> Node {
+    Node::new(scratch, &format!("{SHORT_INTERVAL}{extra}"))
 }
 
-/// One number of `/metrics`, over all labels that hold `part`.
+/// Returns the sum of a metric's samples whose line contains `partition`.
 fn metric(node: &Node, name: &str, part: &str) -> f64 {
     let text = node.client().try_get("/metrics").text();
     let lines = text
@@ -27,7 +27,7 @@ fn metric(node: &Node, name: &str, part: &str) -> f64 {
 }
 
 #[test]
-fn malformed_statsd_is_counted_and_what_is_well_formed_beside_it_is_kept() {
+fn malformed_statsd_lines_are_counted_and_valid_ones_are_kept() {
     let scratch = Scratch::new();
     let port = hale_harness::free_port();
     let statsd = format!("statsd = \"127.0.0.1:{port}\"\n");
@@ -64,20 +64,20 @@ fn malformed_statsd_is_counted_and_what_is_well_formed_beside_it_is_kept() {
         bad.iter().for_each(|b| send(b));
     }
     send(b"broken\nshop.orders:7|c\nx:1|zz\nshop.queue:42|g");
-    wait_for("the well-formed lines are there", SOON, || {
-        // A gauge stays; a lost datagram is UDP's, so it is sent again.
+    wait_for("the well-formed lines are ingested", WAIT_TIMEOUT, || {
+        // UDP may drop a datagram, and resending a gauge is harmless.
         send(b"shop.queue:42|g\nbroken");
         let snapshot = node.get("/v1/hosts/test-host/telemetry");
         (snapshot["metrics"]["custom"]["shop"]["queue"] == 42).then_some(())
     });
-    wait_until("the malformed lines are counted", SOON, || {
+    wait_until("the malformed lines are counted", WAIT_TIMEOUT, || {
         metric(&node, "hale_dropped_total", "statsd") >= 10.0
     });
     assert!(node.is_running());
 }
 
 #[test]
-fn log_lines_of_a_megabyte_and_of_no_encoding_are_cut_and_the_next_one_is_seen() {
+fn oversized_and_non_utf8_log_lines_do_not_hide_later_ones() {
     let scratch = Scratch::new();
     let path = scratch.write("shop.log", "INFO shop: started\n");
     let logs = format!("[[telemetry.logs]]\npath = {path:?}\nservice = \"shop\"\n");
@@ -93,9 +93,9 @@ fn log_lines_of_a_megabyte_and_of_no_encoding_are_cut_and_the_next_one_is_seen()
     for n in 0..5 {
         writeln!(log, "ERROR shop: order {n} could not be stored").unwrap();
     }
-    let detected = events.stage("shop", hale_model::Stage::Detected, SOON);
+    let detected = events.stage("shop", hale_model::Stage::Detected, WAIT_TIMEOUT);
     let id = detected.incident.unwrap().to_string();
-    wait_until("the line after them is evidence", SOON, || {
+    wait_until("the line after them is evidence", WAIT_TIMEOUT, || {
         let incident = node.get(&format!("/v1/incidents/{id}"));
         incident["incident"]["events"]
             .to_string()
@@ -104,7 +104,7 @@ fn log_lines_of_a_megabyte_and_of_no_encoding_are_cut_and_the_next_one_is_seen()
     let incident = node.get(&format!("/v1/incidents/{id}")).to_string();
     assert!(
         incident.len() < 256 << 10,
-        "a long line is told whole: {} bytes",
+        "a long line was not truncated: {} bytes",
         incident.len()
     );
     assert!(node.is_running());
@@ -123,7 +123,7 @@ fn resident_bytes(pid: u32) -> u64 {
         * 1024
 }
 
-/// Nine lists of nine of the one before: a thousand million of the first.
+/// Returns 10 levels of lists, each with 9 aliases of the previous one: billions of items.
 fn yaml_bomb() -> String {
     let mut text = String::from("a0: &a0 [lol, lol, lol, lol, lol, lol, lol, lol, lol]\n");
     for n in 1..10 {
@@ -134,14 +134,14 @@ fn yaml_bomb() -> String {
 }
 
 #[test]
-fn a_playbook_that_is_a_bomb_is_refused_by_name_and_never_unfolded() {
+fn a_yaml_bomb_is_rejected_without_being_expanded() {
     let scratch = Scratch::new();
     let path = scratch.write("playbooks/bomb.yaml", yaml_bomb());
     let linted = hale(&["playbook", "lint", path.to_str().unwrap()]);
     assert!(!linted.success(), "{linted}");
     assert!(linted.took < Duration::from_secs(5), "{linted}");
-    let said = format!("{}{}", linted.stdout, linted.stderr);
-    assert!(said.contains("bomb.yaml"), "{linted}");
+    let message = format!("{}{}", linted.stdout, linted.stderr);
+    assert!(message.contains("bomb.yaml"), "{linted}");
     for (name, text) in deep_and_broken() {
         let path = scratch.write(&format!("lint/{name}.yaml"), text);
         let linted = hale(&["playbook", "lint", path.to_str().unwrap()]);
@@ -154,7 +154,7 @@ fn a_playbook_that_is_a_bomb_is_refused_by_name_and_never_unfolded() {
             "{linted}"
         );
     }
-    // With it in the directory the node either starts without it, or refuses; it says so each way.
+    // The node may skip the playbook or refuse to start, but must name the file either way.
     let directory = scratch.path("playbooks");
     let mut node = node(
         &scratch,
@@ -163,11 +163,11 @@ fn a_playbook_that_is_a_bomb_is_refused_by_name_and_never_unfolded() {
     match node.try_start() {
         Ok(()) => assert!(
             node.log().contains("bomb.yaml"),
-            "it says nothing of the bomb"
+            "the log does not name the playbook"
         ),
-        Err(ended) => {
-            assert!(ended.stderr.contains("bomb.yaml"), "{ended}");
-            assert!(ended.code.is_some_and(|c| c != 0 && c != 101), "{ended}");
+        Err(result) => {
+            assert!(result.stderr.contains("bomb.yaml"), "{result}");
+            assert!(result.code.is_some_and(|c| c != 0 && c != 101), "{result}");
         }
     }
 }
@@ -188,26 +188,30 @@ fn deep_and_broken() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[test]
-fn what_is_wrong_with_a_request_is_answered_in_words() {
+fn an_invalid_request_gets_a_descriptive_error() {
     let scratch = Scratch::new();
     let mut node = node(&scratch, "").start();
     let client = node.client();
     // A body over the limit.
     let large = vec![b' '; 5 << 20];
     let json = [("content-type", "application/json")];
-    let answer = client.send("POST", "/v1/freeze", &json, &large).unwrap();
+    let response = client.send("POST", "/v1/freeze", &json, &large).unwrap();
     assert_eq!(
-        (answer.status, answer.error()[0].as_str()),
+        (response.status, response.error()[0].as_str()),
         (413, "too_large")
     );
-    // An unknown field is named, a missing one too.
-    let answer = client.try_post("/v1/freeze", &json!({ "by": "ana", "becuase": "x" }));
-    assert!([400, 422].contains(&answer.status), "{}", answer.text());
-    assert!(answer.error()[1].contains("becuase"), "{}", answer.text());
-    let answer = client.try_post("/v1/freeze", &json!({ "reason": "x" }));
-    assert!([400, 422].contains(&answer.status), "{}", answer.text());
-    assert!(answer.error()[1].contains("by"), "{}", answer.text());
-    // Not JSON, not the type, not UTF-8.
+    // The error names an unknown or missing field.
+    let response = client.try_post("/v1/freeze", &json!({ "by": "ana", "becuase": "x" }));
+    assert!([400, 422].contains(&response.status), "{}", response.text());
+    assert!(
+        response.error()[1].contains("becuase"),
+        "{}",
+        response.text()
+    );
+    let response = client.try_post("/v1/freeze", &json!({ "reason": "x" }));
+    assert!([400, 422].contains(&response.status), "{}", response.text());
+    assert!(response.error()[1].contains("by"), "{}", response.text());
+    // Invalid JSON, a wrong type and invalid UTF-8.
     for body in [
         &b"{"[..],
         b"",
@@ -216,9 +220,9 @@ fn what_is_wrong_with_a_request_is_answered_in_words() {
         b"{\"by\": 7}",
         &[b'['; 60_000],
     ] {
-        let answer = client.send("POST", "/v1/freeze", &json, body).unwrap();
-        assert!((400..500).contains(&answer.status), "{}", answer.text());
-        answer.error();
+        let response = client.send("POST", "/v1/freeze", &json, body).unwrap();
+        assert!((400..500).contains(&response.status), "{}", response.text());
+        response.error();
     }
     let xml = [("content-type", "application/xml")];
     assert_eq!(
@@ -229,11 +233,11 @@ fn what_is_wrong_with_a_request_is_answered_in_words() {
         415
     );
     // Unknown parameters, paths, methods, ids.
-    let answer = client.try_get("/v1/incidents?sort=age");
+    let response = client.try_get("/v1/incidents?sort=age");
     assert!(
-        (400..500).contains(&answer.status) && answer.error()[1].contains("sort"),
+        (400..500).contains(&response.status) && response.error()[1].contains("sort"),
         "{}",
-        answer.text()
+        response.text()
     );
     assert_eq!(
         client
@@ -253,30 +257,30 @@ fn what_is_wrong_with_a_request_is_answered_in_words() {
         "/v1/playbooks/..%2f..%2fetc",
         "/v1/audit/entries/-1",
     ] {
-        let answer = client.try_get(path);
+        let response = client.try_get(path);
         assert!(
-            (400..500).contains(&answer.status),
+            (400..500).contains(&response.status),
             "{path}: {}",
-            answer.text()
+            response.text()
         );
-        answer.error();
+        response.error();
     }
-    let answer = client.try_get("/v1/hosts/another/telemetry");
-    assert_eq!(answer.status, 404);
+    let response = client.try_get("/v1/hosts/another/telemetry");
+    assert_eq!(response.status, 404);
     assert!(!node.get("/v1/freeze")["frozen"].as_bool().unwrap());
     assert!(node.is_running());
 }
 
 #[test]
-fn without_the_token_nothing_is_told() {
+fn requests_without_a_valid_token_are_unauthorized() {
     let scratch = Scratch::new();
     let node = node(&scratch, "").start();
-    let right = node.token();
+    let valid = node.token();
     let wrong = [
         "",
         "x",
-        &right[..right.len() - 1],
-        &format!("{right}x"),
+        &valid[..valid.len() - 1],
+        &format!("{valid}x"),
         "\u{1F511}",
     ];
     for token in wrong.iter().map(|t| Some((*t).to_owned())).chain([None]) {
@@ -290,18 +294,18 @@ fn without_the_token_nothing_is_told() {
             "/metrics",
             "/v1/events?follow=true",
         ] {
-            let answer = client.try_get(path);
+            let response = client.try_get(path);
             assert_eq!(
-                answer.status,
+                response.status,
                 401,
                 "{path} {:?}: {}",
                 client.token,
-                answer.text()
+                response.text()
             );
-            assert!(!answer.text().contains(&right));
+            assert!(!response.text().contains(&valid));
         }
-        let answer = client.try_post("/v1/freeze", &json!({ "by": "mallory" }));
-        assert_eq!(answer.status, 401, "{}", answer.text());
+        let response = client.try_post("/v1/freeze", &json!({ "by": "mallory" }));
+        assert_eq!(response.status, 401, "{}", response.text());
         assert_eq!(client.try_get("/healthz").status, 200);
     }
     let api = node.data_dir().join("api.json");
@@ -312,12 +316,12 @@ fn without_the_token_nothing_is_told() {
         "{} can be read by others: {mode:o}",
         api.display()
     );
-    // Another host's name on a loopback listener is a page that plays tricks with DNS.
+    // A foreign Host header on a loopback listener indicates DNS rebinding.
     let raw = format!(
-        "GET /v1/status HTTP/1.1\r\nhost: evil.example\r\nauthorization: Bearer {right}\r\nconnection: close\r\n\r\n"
+        "GET /v1/status HTTP/1.1\r\nhost: evil.example\r\nauthorization: Bearer {valid}\r\nconnection: close\r\n\r\n"
     );
-    let answer = String::from_utf8_lossy(&node.client().raw(raw.as_bytes())).into_owned();
-    assert!(answer.starts_with("HTTP/1.1 421"), "{answer}");
+    let response = String::from_utf8_lossy(&node.client().raw(raw.as_bytes())).into_owned();
+    assert!(response.starts_with("HTTP/1.1 421"), "{response}");
 }
 
 #[test]
@@ -338,12 +342,13 @@ fn garbage_on_the_wire_closes_that_connection_and_no_other() {
         many_headers.as_bytes(),
     ];
     for bytes in garbage {
-        let back = String::from_utf8_lossy(&client.raw(bytes)).into_owned();
-        let refused =
-            back.is_empty() || back.starts_with("HTTP/1.1 4") || back.starts_with("HTTP/1.1 505");
+        let response = String::from_utf8_lossy(&client.raw(bytes)).into_owned();
+        let refused = response.is_empty()
+            || response.starts_with("HTTP/1.1 4")
+            || response.starts_with("HTTP/1.1 505");
         assert!(
             refused,
-            "{:?}: {back}",
+            "{:?}: {response}",
             String::from_utf8_lossy(&bytes[..bytes.len().min(60)])
         );
         assert_eq!(client.try_get("/healthz").status, 200);
@@ -351,7 +356,7 @@ fn garbage_on_the_wire_closes_that_connection_and_no_other() {
     assert!(node.is_running());
 }
 
-/// All files below a directory that hold something: the ballast only keeps room.
+/// Returns the non-empty files below a directory, except the ballast, which only reserves space.
 fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found = vec![];
     for entry in std::fs::read_dir(dir).unwrap().flatten() {
@@ -366,7 +371,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Changes bytes of a file where it holds something: what is not written yet may be anything.
+/// Flips non-zero bytes of a file. Preallocated space is not checked by the node.
 fn flip(path: &Path, at_percent: &[usize]) {
     let mut bytes = std::fs::read(path).unwrap();
     let used: Vec<usize> = (0..bytes.len()).filter(|n| bytes[*n] != 0).collect();
@@ -398,7 +403,7 @@ fn a_node_does_not_start_on_damaged_data_and_says_what_to_do() {
     for (n, file) in all.iter().enumerate() {
         let short = file.strip_prefix(&data).unwrap();
         for (m, damage) in damages.iter().enumerate() {
-            let mut damaged = Node::named(&scratch, &format!("damaged-{n}-{m}"), QUICK);
+            let mut damaged = Node::named(&scratch, &format!("damaged-{n}-{m}"), SHORT_INTERVAL);
             let copy = damaged.data_dir();
             let copied = std::process::Command::new("cp")
                 .arg("-a")
@@ -408,17 +413,22 @@ fn a_node_does_not_start_on_damaged_data_and_says_what_to_do() {
             assert!(copied.unwrap().success());
             flip(&copy.join(short), damage);
             let before = std::fs::read(copy.join(short)).unwrap();
-            let said = what_it_does(&mut damaged, short);
-            writeln!(std::io::stderr(), "{} {damage:?}: {said}", short.display()).unwrap();
-            if said.starts_with("refused") && !short.starts_with("state") {
+            let message = start_damaged(&mut damaged, short);
+            writeln!(
+                std::io::stderr(),
+                "{} {damage:?}: {message}",
+                short.display()
+            )
+            .unwrap();
+            if message.starts_with("refused") && !short.starts_with("state") {
                 assert_evidence_is_kept(&copy.join(short), &before);
             }
         }
     }
 }
 
-/// What is damaged is what an examiner needs: it stays as it was found, or what was cut off it is
-/// kept beside it.
+/// Checks that a damaged file is preserved for investigation: it is unchanged, or its truncated
+/// tail is saved beside it.
 fn assert_evidence_is_kept(file: &Path, before: &[u8]) {
     let mut now = std::fs::read(file).unwrap();
     if now == before {
@@ -434,14 +444,14 @@ fn assert_evidence_is_kept(file: &Path, before: &[u8]) {
     assert_eq!(now, before[..end], "{}", file.display());
 }
 
-/// Starts a node on damaged data: it refuses in words, or what was damaged was not needed.
-fn what_it_does(damaged: &mut Node, file: &Path) -> String {
-    let Err(ended) = damaged.try_start() else {
+/// Starts a node on damaged data. It must either refuse with an explanation or not need the data.
+fn start_damaged(damaged: &mut Node, file: &Path) -> String {
+    let Err(result) = damaged.try_start() else {
         let verified = damaged.get("/v1/audit/verify");
         assert_eq!(
             verified["valid"],
             true,
-            "{}: it runs on a broken chain: {verified}",
+            "{}: the node runs on a broken audit log: {verified}",
             file.display()
         );
         assert!(
@@ -449,24 +459,24 @@ fn what_it_does(damaged: &mut Node, file: &Path) -> String {
             "{}: entries are lost: {verified}",
             file.display()
         );
-        return "not needed, it starts".to_owned();
+        return "started without it".to_owned();
     };
-    let where_ = file.display();
+    let name = file.display();
     assert!(
-        ended.code.is_some_and(|c| c != 0 && c != 101),
-        "{where_}: {ended}"
+        result.code.is_some_and(|c| c != 0 && c != 101),
+        "{name}: {result}"
     );
-    assert!(!ended.stderr.contains("panicked"), "{where_}: {ended}");
+    assert!(!result.stderr.contains("panicked"), "{name}: {result}");
     let path = damaged.data_dir().to_string_lossy().into_owned();
     assert!(
-        ended.stderr.contains(&path),
-        "{where_}: it does not say what is damaged: {ended}"
+        result.stderr.contains(&path),
+        "{name}: the error does not name the damaged file: {result}"
     );
-    format!("refused with {:?}: {}", ended.code, ended.stderr.trim())
+    format!("refused with {:?}: {}", result.code, result.stderr.trim())
 }
 
 #[test]
-fn a_configuration_with_a_mistake_is_refused_with_its_place() {
+fn an_invalid_configuration_is_rejected_with_the_offending_key() {
     let scratch = Scratch::new();
     for (wrong, named) in [
         ("[telemetry]\nintervall = \"1s\"\n", "intervall"),
@@ -484,21 +494,21 @@ fn a_configuration_with_a_mistake_is_refused_with_its_place() {
         ),
         ("[telemetry\n", "telemetry"),
     ] {
-        let ended = Node::new(&scratch, wrong).refuses_to_start();
+        let result = Node::new(&scratch, wrong).refuses_to_start();
         assert!(
-            ended.code.is_some_and(|c| c != 0 && c != 101),
-            "{wrong}: {ended}"
+            result.code.is_some_and(|c| c != 0 && c != 101),
+            "{wrong}: {result}"
         );
-        assert!(ended.stderr.contains(named), "{wrong}: {ended}");
-        assert!(!ended.stderr.contains("panicked"), "{wrong}: {ended}");
+        assert!(result.stderr.contains(named), "{wrong}: {result}");
+        assert!(!result.stderr.contains("panicked"), "{wrong}: {result}");
     }
-    let ended = hale(&[
+    let result = hale(&[
         "node",
         "--config",
         scratch.path("nowhere.toml").to_str().unwrap(),
     ]);
     assert!(
-        !ended.success() && ended.stderr.contains("nowhere.toml"),
-        "{ended}"
+        !result.success() && result.stderr.contains("nowhere.toml"),
+        "{result}"
     );
 }

@@ -1,8 +1,8 @@
 //! OIDC logins against a real provider, and HTTPS. `curl` with a cookie jar stands in for the person.
 
 use hale_harness::{
-    Ended, Fleet, Guarded, Node, SOON, Scratch, free_port, hale_command, run, skipped, wait_for,
-    wait_until,
+    Fleet, Guarded, Node, ProcessOutput, Scratch, WAIT_TIMEOUT, free_port, hale_command, run,
+    skipped, wait_for, wait_until,
 };
 use regex::Regex;
 use serde_json::json;
@@ -27,7 +27,7 @@ impl Browser {
         for (name, value) in form {
             curl.args(["--data-urlencode", &format!("{name}={value}")]);
         }
-        let output = run(&mut curl, SOON).succeeded().stdout;
+        let output = run(&mut curl, WAIT_TIMEOUT).succeeded().stdout;
         let (html, url) = output.rsplit_once('\n').unwrap();
         Page {
             url: url.into(),
@@ -83,7 +83,7 @@ fn people_log_in_with_a_browser_or_a_device_code_and_get_their_groups_role() {
     let (scratch, leader, node) = (&fleet.scratch, &fleet.members[0], &fleet.members[1]);
     let base = format!("http://{}", node.http);
 
-    let down = node.open_client().try_get("/auth/login");
+    let down = node.anonymous_client().try_get("/auth/login");
     assert!(
         down.status == 503 && down.text().contains("OIDC provider"),
         "{}",
@@ -97,8 +97,8 @@ fn people_log_in_with_a_browser_or_a_device_code_and_get_their_groups_role() {
         .current_dir(home.join("provider"));
     let log = File::create(scratch.path("provider.log")).unwrap();
     let _provider = Guarded::spawn(provider.stdout(log.try_clone().unwrap()).stderr(log));
-    wait_until("the provider is up", SOON, || {
-        node.open_client().try_get("/auth/login").status == 303
+    wait_until("the provider is up", WAIT_TIMEOUT, || {
+        node.anonymous_client().try_get("/auth/login").status == 303
     });
 
     let browse = |url: &str, login: &str| {
@@ -118,13 +118,13 @@ fn people_log_in_with_a_browser_or_a_device_code_and_get_their_groups_role() {
         json!({"name": "oidc:ada", "role": "operator", "method": "oidc", "subject": subject, "claimed_name": null})
     );
     node.cli(&["user", "rm", "oidc:ada"]).succeeded();
-    wait_until("the session has ended", SOON, || {
+    wait_until("the session has ended", WAIT_TIMEOUT, || {
         ada.open(&page.url, &[]).url.ends_with("/ui/login")
     });
 
     let guest = browse(&format!("{base}/auth/login"), "eve.guests");
     assert!(guest.html.contains("eve has no role"), "{guest:?}");
-    let forged = node.open_client().try_post(
+    let forged = node.anonymous_client().try_post(
         "/v1/login/token",
         &json!({"id_token": "eyJhbGciOiJub25lIn0.e30."}),
     );
@@ -138,7 +138,7 @@ fn people_log_in_with_a_browser_or_a_device_code_and_get_their_groups_role() {
     let mut login = Guarded::spawn(
         hale(&["login", "--addr", &base]).stderr(File::create(scratch.path("login.log")).unwrap()),
     );
-    let link = wait_for("the link is printed", SOON, || {
+    let link = wait_for("the link is printed", WAIT_TIMEOUT, || {
         let log = scratch.read("login.log");
         Some(
             log.strip_prefix("Open ")?
@@ -149,19 +149,19 @@ fn people_log_in_with_a_browser_or_a_device_code_and_get_their_groups_role() {
     });
     browse(&link, "bo.staff");
     assert!(
-        wait_for("the login ends", SOON, || login.ended()).success(),
+        wait_for("the login ends", WAIT_TIMEOUT, || login.exit_status()).success(),
         "{}",
         scratch.read("login.log")
     );
-    let me = run(&mut hale(&["whoami", "--json"]), SOON)
+    let me = run(&mut hale(&["whoami", "--json"]), WAIT_TIMEOUT)
         .succeeded()
         .json();
     assert_eq!(
         (&me["name"], &me["role"]),
         (&json!("oidc:bo"), &json!("viewer"))
     );
-    assert_eq!(run(&mut hale(&["thaw"]), SOON).code, Some(4));
-    run(&mut hale(&["logout"]), SOON).succeeded();
+    assert_eq!(run(&mut hale(&["thaw"]), WAIT_TIMEOUT).code, Some(4));
+    run(&mut hale(&["logout"]), WAIT_TIMEOUT).succeeded();
     assert_eq!(leader.get("/v1/users")["users"], json!([]));
 }
 
@@ -195,7 +195,7 @@ fn https_follows_its_certificate_files_and_survives_bad_ones() {
     node.start_again();
 
     let addr = format!("https://localhost:{}", node.addr().port());
-    let trusting = |name: &str| -> Ended {
+    let trusting = |name: &str| -> ProcessOutput {
         node.cli(&[
             "whoami",
             "--addr",
@@ -213,12 +213,12 @@ fn https_follows_its_certificate_files_and_survives_bad_ones() {
     node.cli(&["whoami"]).succeeded();
 
     install("new", "crt");
-    wait_until("the mismatch is noticed", SOON, || {
+    wait_until("the mismatch is noticed", WAIT_TIMEOUT, || {
         trusting("old").succeeded();
         node.log().contains("the previous certificate stays in use")
     });
     install("new", "key");
-    wait_until("the new certificate is served", SOON, || {
+    wait_until("the new certificate is served", WAIT_TIMEOUT, || {
         trusting("new").success()
     });
 }

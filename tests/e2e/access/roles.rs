@@ -4,7 +4,8 @@ mod first_admin;
 mod manual_runs;
 
 use hale_harness::{
-    Answer, Client, Ended, Fleet, Playbook, SOON, check, command, wait_for, wait_until,
+    Client, Fleet, Playbook, ProcessOutput, Response, WAIT_TIMEOUT, check, command, wait_for,
+    wait_until,
 };
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +63,7 @@ impl Site {
         }
     }
 
-    fn send(&self, user: &str, node: usize, method: &str, path: &str, body: &Value) -> Answer {
+    fn send(&self, user: &str, node: usize, method: &str, path: &str, body: &Value) -> Response {
         let body = if method == "GET" {
             vec![]
         } else {
@@ -73,7 +74,7 @@ impl Site {
             .unwrap()
     }
 
-    fn cli(&self, user: &str, node: usize, args: &[&str]) -> Ended {
+    fn cli(&self, user: &str, node: usize, args: &[&str]) -> ProcessOutput {
         self.fleet.members[node].cli(&[args, &["--token", &self.tokens[user]]].concat())
     }
 
@@ -109,18 +110,18 @@ impl Site {
             });
             let path = path.replace(['{', '}'], "");
             for (rank, role) in ROLES.iter().enumerate() {
-                let answer = self.send(role, node, method, &path, &json!({"unknown": 1}));
+                let response = self.send(role, node, method, &path, &json!({"unknown": 1}));
                 let is_allowed = ROLES[..=rank].contains(&lowest);
                 assert_eq!(
-                    answer.status == 403,
+                    response.status == 403,
                     !is_allowed,
                     "{role} {method} {path}: {}",
-                    answer.text()
+                    response.text()
                 );
                 assert!(
-                    answer.status != 401 && answer.status < 500,
+                    response.status != 401 && response.status < 500,
                     "{role} {method} {path}: {}",
-                    answer.text()
+                    response.text()
                 );
             }
         }
@@ -176,17 +177,17 @@ impl Site {
             ),
         ] {
             for (rank, role) in ROLES.iter().enumerate() {
-                let answer = self.send(role, node, method, &path, &body);
+                let response = self.send(role, node, method, &path, &body);
                 let expected = if ROLES[..=rank].contains(&lowest) {
                     200
                 } else {
                     403
                 };
                 assert_eq!(
-                    answer.status,
+                    response.status,
                     expected,
                     "{role} {method} {path}: {}",
-                    answer.text()
+                    response.text()
                 );
             }
         }
@@ -203,12 +204,14 @@ impl Site {
             &["playbook", "run", "touch_file", "--host", host],
         )
         .succeeded();
-        let intent = wait_for("the run starts", SOON, || self.bodies("intent").pop());
+        let intent = wait_for("the run starts", WAIT_TIMEOUT, || {
+            self.bodies("intent").pop()
+        });
         assert_eq!(
             (&intent["actor"]["name"], &intent["plan"]["host"]),
             (&json!("operator"), &json!(host))
         );
-        self.fleet.rest();
+        self.fleet.wait_until_idle();
     }
 
     fn refusals_exports_and_role_changes_are_logged(&self) {
@@ -311,12 +314,12 @@ impl Site {
                 403,
             ),
         ] {
-            let answer = self.send(user, 2, method, path, &body);
+            let response = self.send(user, 2, method, path, &body);
             assert_eq!(
-                answer.status,
+                response.status,
                 expected,
                 "{user} {path} {body}: {}",
-                answer.text()
+                response.text()
             );
         }
     }
@@ -371,7 +374,7 @@ impl Site {
         ] {
             assert!(shown.contains(part), "{part} in {shown}");
         }
-        let refused = |ended: Ended, why: &str| {
+        let refused = |ended: ProcessOutput, why: &str| {
             assert!(
                 ended.code == Some(4) && ended.stderr.contains(why),
                 "{ended}"
@@ -399,8 +402,8 @@ impl Site {
         );
         assert!(!file.exists());
         self.cli("admin", 0, &["approve", id]).succeeded();
-        wait_until("the plan runs", SOON, || file.exists());
-        self.fleet.rest();
+        wait_until("the plan runs", WAIT_TIMEOUT, || file.exists());
+        self.fleet.wait_until_idle();
 
         let trail = self.bodies("approval");
         assert_eq!(trail[0]["actor"]["name"], "ada");
@@ -433,7 +436,7 @@ impl Site {
             [0, 1, 2].map(|n| site.client(user, n).try_get("/v1/whoami").status)
         };
         self.add("temp", &["--role", "viewer", "--ttl", "2s"]);
-        wait_until("the token expires", SOON, || {
+        wait_until("the token expires", WAIT_TIMEOUT, || {
             statuses(self, "temp") == [401; 3]
         });
         let rotated = self
@@ -457,7 +460,7 @@ impl Site {
             .unwrap();
         stream.read_exact(&mut [0; 12]).unwrap();
         self.cli("admin", 1, &["user", "rm", "temp"]).succeeded();
-        wait_until("the token is revoked", SOON, || {
+        wait_until("the token is revoked", WAIT_TIMEOUT, || {
             statuses(self, "temp") == [401; 3]
         });
         stream.read_to_end(&mut vec![]).unwrap();
@@ -467,7 +470,7 @@ impl Site {
         self.cli("admin", 0, &["policy", "local-token", "own-host"])
             .succeeded();
         let node = &self.fleet.members[2];
-        wait_until("the node knows", SOON, || {
+        wait_until("the node knows", WAIT_TIMEOUT, || {
             node.get("/v1/whoami")["scope"]["hosts"] == json!(["host-3"])
         });
         let dry_run = |host| ["playbook", "run", "touch_file", "--dry-run", "--host", host];
@@ -527,14 +530,14 @@ impl Site {
         for token in self.tokens.values() {
             grep.args(["-e", token.trim_start_matches("hale_")]);
         }
-        let found = hale_harness::run(grep.arg("-rlF").arg(self.fleet.scratch.dir()), SOON);
+        let found = hale_harness::run(grep.arg("-rlF").arg(self.fleet.scratch.dir()), WAIT_TIMEOUT);
         assert_eq!(found.code, Some(1), "{found}");
     }
 
     fn without_a_quorum_only_metrics_are_served(&mut self) {
         self.fleet.members[0].kill9();
         self.fleet.members[1].kill9();
-        wait_until("the node cannot know of revocations", SOON, || {
+        wait_until("the node cannot know of revocations", WAIT_TIMEOUT, || {
             self.client("admin", 2).try_get("/v1/whoami").status == 503
         });
         assert_eq!(self.client("metrics", 2).try_get("/metrics").status, 200);

@@ -1,8 +1,8 @@
 //! The audit log's archives: S3 Object Lock against MinIO, and a directory with pruning.
 
 use hale_harness::{
-    Auditor, Ended, Fleet, Member, Minio, Proxy, ProxyMode, Start, Writers, hale_command, run,
-    wait_for, wait_until,
+    Auditor, Fleet, Member, Minio, ProcessOutput, Proxy, ProxyMode, Start, Writers, hale_command,
+    run, wait_for, wait_until,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -29,7 +29,7 @@ fn cluster(count: usize, sections: &str) -> Fleet {
 }
 
 fn archive_status(member: &Member) -> Value {
-    member.ask("/v1/status").unwrap_or_default()["audit"]["archives"][0].take()
+    member.get_ok("/v1/status").unwrap_or_default()["audit"]["archives"][0].take()
 }
 
 fn log_size(member: &Member) -> u64 {
@@ -46,7 +46,7 @@ fn archived(member: &Member) -> u64 {
     })
 }
 
-fn hale_s3(minio: &Minio, args: &[&str]) -> Ended {
+fn hale_s3(minio: &Minio, args: &[&str]) -> ProcessOutput {
     let mut command = hale_command(args);
     command
         .args(["--endpoint", &format!("http://{}", minio.addr)])
@@ -96,7 +96,7 @@ fn the_bucket_alone_proves_the_log_after_outages_and_the_loss_of_every_node() {
     let written = writers.count();
     wait_until("writes continue", LOCKED, || writers.count() > written + 10);
     writers.end();
-    fleet.rest();
+    fleet.wait_until_idle();
     let survivor = &fleet.members[fleet.leader()];
     let size = archived(survivor);
 
@@ -281,7 +281,7 @@ fn a_pruned_log_is_still_exported_joined_and_restored_whole() {
         .succeeded();
     member.run();
     let renewed = wait_for("a new origin starts", LOCKED, || {
-        Some(member.cli(&["audit", "trust"])).filter(Ended::success)
+        Some(member.cli(&["audit", "trust"])).filter(ProcessOutput::success)
     });
     archive.write("renewed", renewed.stdout);
     archived(member);

@@ -5,7 +5,8 @@ mod forger;
 
 use forger::{EDITS, Forger};
 use hale_harness::{
-    Auditor, Fleet, Playbook, SETTLED, Scratch, Service, check, command, run, wait_for, wait_until,
+    Auditor, Fleet, Playbook, SETTLE_TIMEOUT, Scratch, Service, check, command, run, wait_for,
+    wait_until,
 };
 use serde_json::{Value, json};
 use std::fs;
@@ -46,19 +47,19 @@ impl History {
         fleet.members[watcher].run();
         fleet.grow(1);
         fleet.settle();
-        let trust = wait_for("3 voters cosign", SETTLED, || {
+        let trust = wait_for("3 voters cosign", SETTLE_TIMEOUT, || {
             Some(fleet.members[2].cli(&["audit", "trust"]).stdout).filter(|t| t.contains("voter-3"))
         });
         let trust = fleet.scratch.write("trust", trust).display().to_string();
 
-        wait_for("the health check has a baseline", SETTLED, || {
+        wait_for("the health check has a baseline", SETTLE_TIMEOUT, || {
             let known = fleet.members[watcher].get("/v1/hosts/host-2/baselines?series=health.up");
             known["baselines"][0]["baseline"]["samples"]
                 .as_u64()
                 .filter(|n| *n >= 10)
         });
         service.break_it();
-        let approval = wait_for("approval is requested", SETTLED, || {
+        let approval = wait_for("approval is requested", SETTLE_TIMEOUT, || {
             fleet.members[0].get("/v1/approvals")["approvals"][0]["id"]
                 .as_str()
                 .map(str::to_owned)
@@ -68,7 +69,7 @@ impl History {
             &json!({ "by": APPROVER }),
         );
         let recorded = |count: usize| {
-            wait_until("the run is recorded", SETTLED, || {
+            wait_until("the run is recorded", SETTLE_TIMEOUT, || {
                 fleet.members[0].chain().records().len() == count
             });
         };
@@ -108,8 +109,8 @@ impl History {
     }
 
     fn checkpoints_follow_the_log_unrequested(&self) {
-        let size = self.fleet.one_chain().entries.len();
-        wait_until("every node has the checkpoint", SETTLED, || {
+        let size = self.fleet.converged_chain().entries.len();
+        wait_until("every node has the checkpoint", SETTLE_TIMEOUT, || {
             self.fleet
                 .running()
                 .all(|m| m.get("/v1/status")["audit"]["cosigned_entries"] == size)
@@ -256,7 +257,7 @@ fn an_auditor_can_verify_what_a_cluster_did_and_detects_forgeries() {
 }
 
 #[test]
-fn an_export_of_0_5_0_verifies_as_the_word_of_one_signer() {
+fn an_export_of_0_5_0_verifies_with_a_single_signer() {
     let Some(auditor) = Auditor::find("0.5.0 export") else {
         return;
     };
@@ -268,7 +269,7 @@ fn an_export_of_0_5_0_verifies_as_the_word_of_one_signer() {
             .to_str()
             .unwrap(),
     ]);
-    run(tar.current_dir(scratch.dir()), SETTLED).succeeded();
+    run(tar.current_dir(scratch.dir()), SETTLE_TIMEOUT).succeeded();
     let export = &scratch.text_path("export.jsonl");
     let output = auditor.expect(0, "an export of 0.5.0", &[export]);
     assert!(output.contains("one signer"), "{output}");

@@ -1,4 +1,4 @@
-//! Recorded history through the binary: a folder, and a real Prometheus server.
+//! Backtests of recorded history, from a directory and from a real Prometheus server.
 
 use hale_harness::{Scratch, free_port, hale, skipped, wait_until};
 use serde_json::Value;
@@ -22,13 +22,13 @@ fn rows() -> impl Iterator<Item = (i64, f64)> {
 }
 
 fn backtest(args: &[&str]) -> Value {
-    let told = hale(&[&["--json", "backtest"], args].concat()).succeeded();
-    serde_json::from_str(&told.stdout).unwrap()
+    let reported = hale(&[&["--json", "backtest"], args].concat()).succeeded();
+    serde_json::from_str(&reported.stdout).unwrap()
 }
 
-/// One incident, when the disk jumped, and nothing before.
+/// Checks that the only incident opened when the disk usage jumped.
 #[track_caller]
-fn told_once(report: &Value) {
+fn assert_one_incident(report: &Value) {
     let incidents = report["incidents"].as_array().unwrap();
     assert_eq!(incidents.len(), 1, "{report}");
     assert_eq!(incidents[0]["host"], "db-01");
@@ -36,18 +36,21 @@ fn told_once(report: &Value) {
     let opened = incidents[0]["opened_at"].as_str().unwrap();
     assert!(opened.starts_with("2026-02-10T02:4"), "{opened}");
     assert_eq!(report["counts"]["alerts"]["critical"], 1);
-    // Nine days, of which seven are only learned from; one call of 20 minutes, or a question of 3.
+    // 7 of the 9 days are warm-up. An escalation costs 20 minutes, and an approval 3.
     let minutes = match incidents[0]["outcome"].as_str() {
         Some("escalated") => 20.0,
         Some("asked") => 3.0,
         _ => 0.0,
     };
-    let told = report["counts"]["minutes_per_host_week"].as_f64().unwrap();
-    assert!((told - minutes * 3.5).abs() < 0.1, "{told} of {minutes}");
+    let reported = report["counts"]["minutes_per_host_week"].as_f64().unwrap();
+    assert!(
+        (reported - minutes * 3.5).abs() < 0.1,
+        "{reported} of {minutes}"
+    );
 }
 
 #[test]
-fn a_folder_tells_what_would_have_been_seen_decided_and_done() {
+fn a_backtest_of_a_directory_reports_incidents_and_decisions() {
     let scratch = Scratch::new();
     let dir = scratch.path("history");
     fs::create_dir_all(dir.join("db-01")).unwrap();
@@ -56,11 +59,11 @@ fn a_folder_tells_what_would_have_been_seen_decided_and_done() {
         writeln!(text, "{t},{x}").unwrap();
     }
     fs::write(dir.join("db-01/disk.csv"), text).unwrap();
-    let about = r#"{"db-01/disk.csv": {"series": "system.disk_usage_percent{mount=\"/\"}",
+    let metadata = r#"{"db-01/disk.csv": {"series": "system.disk_usage_percent{mount=\"/\"}",
         "min": 0, "max": 100, "harm": "high"}}"#;
-    fs::write(dir.join("series.json"), about).unwrap();
+    fs::write(dir.join("series.json"), metadata).unwrap();
     let report = backtest(&[dir.to_str().unwrap()]);
-    told_once(&report);
+    assert_one_incident(&report);
     let incident = &report["incidents"][0];
     assert!(incident["playbook"].is_string(), "{incident}");
     assert!(
@@ -101,12 +104,12 @@ fn prometheus(dir: &Path, port: u16) -> Server {
     }
     text.push_str("# EOF\n");
     fs::write(dir.join("rows"), text).unwrap();
-    let made = Command::new("promtool")
+    let created = Command::new("promtool")
         .args(["tsdb", "create-blocks-from", "openmetrics"])
         .args([dir.join("rows"), dir.join("data")])
         .output()
         .unwrap();
-    assert!(made.status.success(), "{made:?}");
+    assert!(created.status.success(), "{created:?}");
     fs::write(dir.join("config.yml"), "global: {}\n").unwrap();
     let server = Command::new("prometheus")
         .arg(format!(
@@ -127,10 +130,10 @@ fn prometheus(dir: &Path, port: u16) -> Server {
 }
 
 #[test]
-fn a_prometheus_server_is_asked_for_its_history() {
+fn a_backtest_reads_history_from_prometheus() {
     if Command::new("promtool").arg("--version").output().is_err() {
         return skipped(
-            "a_prometheus_server_is_asked_for_its_history",
+            "a_backtest_reads_history_from_prometheus",
             "prometheus is not installed",
         );
     }
@@ -138,7 +141,7 @@ fn a_prometheus_server_is_asked_for_its_history() {
     let port = free_port();
     let _server = prometheus(scratch.dir(), port);
     let url = format!("http://127.0.0.1:{port}");
-    let asked = [
+    let args = [
         "--prometheus",
         &url,
         "--query",
@@ -150,15 +153,15 @@ fn a_prometheus_server_is_asked_for_its_history() {
         "--step",
         "60",
     ];
-    // While it starts it may answer with nothing yet.
+    // Prometheus may return no data while it starts.
     wait_until(
         "Prometheus knows the series",
         Duration::from_secs(60),
-        || hale(&[&["backtest"], asked.as_slice()].concat()).code == Some(0),
+        || hale(&[&["backtest"], args.as_slice()].concat()).code == Some(0),
     );
-    let report = backtest(&asked);
-    told_once(&report);
-    let mut wrong = asked;
+    let report = backtest(&args);
+    assert_one_incident(&report);
+    let mut wrong = args;
     wrong[3] = "node_disk_percent{";
     let refused = hale(&[&["backtest"], wrong.as_slice()].concat());
     assert_eq!(refused.code, Some(1), "{refused}");

@@ -2,7 +2,8 @@
 //! the demo and audit verification.
 
 use hale_harness::{
-    Ended, Node, Playbook, SOON, Scene, Scratch, check, command, free_port, hale, hale_command, run,
+    Node, Playbook, ProcessOutput, Scene, Scratch, WAIT_TIMEOUT, check, command, free_port, hale,
+    hale_command, run,
 };
 use serde_json::Value;
 use std::io::Write;
@@ -10,9 +11,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-const QUICK: &str = "[telemetry]\ninterval = \"200ms\"\n";
+const SHORT_INTERVAL: &str = "[telemetry]\ninterval = \"200ms\"\n";
 
-/// The commands that a help text lists.
+/// Returns the subcommands that a help text lists.
 fn listed(help: &str) -> Vec<String> {
     let after = help.lines().skip_while(|l| l.trim() != "Commands:").skip(1);
     let names = after
@@ -25,7 +26,7 @@ fn listed(help: &str) -> Vec<String> {
         .collect()
 }
 
-/// Every command, with what leads to it, down to the last.
+/// Returns the path and help text of a command and of all its descendants.
 fn commands(path: &[String]) -> Vec<(Vec<String>, String)> {
     let args: Vec<&str> = path.iter().map(String::as_str).chain(["--help"]).collect();
     let help = hale(&args).succeeded().stdout;
@@ -77,7 +78,7 @@ fn every_command_explains_itself_with_an_example() {
 }
 
 #[test]
-fn the_configuration_that_the_help_shows_is_one_that_a_node_takes() {
+fn a_node_accepts_the_configuration_in_its_help() {
     let help = hale(&["node", "--help"]).succeeded().stdout;
     let sample: Vec<&str> = help
         .lines()
@@ -86,23 +87,22 @@ fn the_configuration_that_the_help_shows_is_one_that_a_node_takes() {
         .take_while(|l| !l.starts_with("Options") && !l.starts_with("Usage"))
         .collect();
     assert!(sample.len() > 5, "the help shows no configuration:\n{help}");
-    starts_with("sample of the help", &sample.join("\n"));
+    assert_node_starts("sample of the help", &sample.join("\n"));
 }
 
 #[test]
-fn the_sample_configuration_is_one_that_a_node_takes_with_every_example_in_it() {
+fn a_node_accepts_the_sample_configuration_with_all_examples() {
     let path = hale_harness::repository().join("deploy/hale.toml");
     let text = std::fs::read_to_string(path).unwrap();
-    starts_with("deploy/hale.toml", &text);
-    starts_with(
+    assert_node_starts("deploy/hale.toml", &text);
+    assert_node_starts(
         "deploy/hale.toml with its examples",
         &text.replace("#! ", ""),
     );
 }
 
-/// Starts a node with a whole configuration, on a data directory and address of the test's own,
-/// and waits until it says so or ends.
-fn starts_with(what: &str, config: &str) {
+/// Checks that a node starts with `config`, using a private data directory and address.
+fn assert_node_starts(what: &str, config: &str) {
     let scratch = Scratch::new();
     let file = scratch.write("hale.toml", config);
     scratch.certificate("tls");
@@ -122,7 +122,7 @@ fn starts_with(what: &str, config: &str) {
         .replace("data_dir = \"/var/lib/hale\"", "");
     std::fs::create_dir_all(scratch.path("playbooks")).unwrap();
     std::fs::write(&file, text).unwrap();
-    // A member already: a node of no cluster would ask the sample's seeds to let it in.
+    // Without a cluster of its own, the node would try to join the sample's seeds.
     let data = scratch.text_path("data");
     let mut init = hale_command(&["init", "--bind", "127.0.0.1:0", "--data-dir", &data]);
     let founded = init.stdout(std::process::Stdio::null()).status();
@@ -134,7 +134,7 @@ fn starts_with(what: &str, config: &str) {
         .arg("--data-dir")
         .arg(scratch.path("data"));
     command.stdout(log.try_clone().unwrap()).stderr(log);
-    // The samples name variables; nobody listens where these lead.
+    // The samples refer to these variables. The URL points to a closed port.
     for name in ["HALE_WEBHOOK", "HALE_WEBHOOK_URL"] {
         command.env(name, "http://127.0.0.1:9/");
     }
@@ -154,21 +154,21 @@ fn starts_with(what: &str, config: &str) {
         command.env(format!("HALE_{name}"), "secret");
     }
     let mut node = hale_harness::Guarded::spawn(&mut command);
-    hale_harness::wait_until("the node answers or ends", SOON, || {
-        node.ended().is_some() || scratch.path("data/api.json").exists()
+    hale_harness::wait_until("the node starts or exits", WAIT_TIMEOUT, || {
+        node.exit_status().is_some() || scratch.path("data/api.json").exists()
     });
-    let ended = node.ended();
+    let result = node.exit_status();
     assert!(
-        ended.is_none(),
-        "{what}: {ended:?}\n{}",
+        result.is_none(),
+        "{what}: {result:?}\n{}",
         scratch.read("log")
     );
 }
 
 #[test]
-fn every_answer_is_json_where_json_is_wanted() {
+fn the_json_flag_makes_every_command_print_json() {
     let scratch = Scratch::new();
-    let node = Node::new(&scratch, QUICK).start();
+    let node = Node::new(&scratch, SHORT_INTERVAL).start();
     let incident = one_incident();
     // The dry run must not depend on how many files this machine has in /tmp.
     std::fs::create_dir(scratch.path("tmp")).unwrap();
@@ -191,20 +191,20 @@ fn every_answer_is_json_where_json_is_wanted() {
         &["freeze", "--reason", "test"],
         &["thaw"],
     ] {
-        let ended = node.cli(&[args, &["--json"]].concat());
-        assert!(ended.success(), "hale {args:?}: {ended}");
-        ended.json();
-        // The same for people says something too.
-        let ended = node.cli(args);
+        let result = node.cli(&[args, &["--json"]].concat());
+        assert!(result.success(), "hale {args:?}: {result}");
+        result.json();
+        // The text output is not empty either.
+        let result = node.cli(args);
         assert!(
-            ended.success() && !ended.stdout.trim().is_empty(),
-            "hale {args:?}: {ended}"
+            result.success() && !result.stdout.trim().is_empty(),
+            "hale {args:?}: {result}"
         );
     }
     let (scene, id) = &incident;
     for args in [&["why", id.as_str()][..], &["incidents", id.as_str()]] {
-        let ended = scene.node.cli(&[args, &["--json"]].concat());
-        assert!(ended.json().is_object(), "hale {args:?}: {ended}");
+        let result = scene.node.cli(&[args, &["--json"]].concat());
+        assert!(result.json().is_object(), "hale {args:?}: {result}");
     }
     let short = scene.node.cli(&["why", id]).succeeded().stdout;
     let lead: Vec<&str> = short.lines().take(3).collect();
@@ -235,7 +235,7 @@ fn bash_completes_subcommands_and_flags() {
     let scratch = Scratch::new();
     let script = hale(&["completions", "bash"]).succeeded().stdout;
     let script = scratch.write("hale.bash", script);
-    run(Command::new("bash").arg("-n").arg(&script), SOON).succeeded();
+    run(Command::new("bash").arg("-n").arg(&script), WAIT_TIMEOUT).succeeded();
     let complete = r#"source "$0"; COMP_WORDS=(hale "$@"); COMP_CWORD=$#
         _hale hale "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[@]}""#;
     for (typed, offered) in [
@@ -248,7 +248,10 @@ fn bash_completes_subcommands_and_flags() {
         bash.args(["-c", complete])
             .arg(&script)
             .args(typed.split(' '));
-        assert_eq!(run(&mut bash, SOON).succeeded().stdout.trim(), offered);
+        assert_eq!(
+            run(&mut bash, WAIT_TIMEOUT).succeeded().stdout.trim(),
+            offered
+        );
     }
     for (shell, marker) in [("zsh", "#compdef hale"), ("fish", "complete -c hale")] {
         let script = hale(&["completions", shell]).succeeded().stdout;
@@ -290,13 +293,13 @@ fn a_closed_pipe_is_not_an_error() {
     }
 }
 
-/// A node on which one incident was healed, and its id.
+/// Returns a node that has remediated one incident, and the incident's ID.
 fn one_incident() -> (Scene, String) {
     let scratch = Scratch::new();
     let broken = scratch.text_path("zulu.broken");
     Playbook::of("zulu_revive", "zulu")
-        .step(command("mend", &["/bin/rm", "-f", &broken]))
-        .verify(check("fine", "steps.mend.exit == 0"))
+        .step(command("repair", &["/bin/rm", "-f", &broken]))
+        .verify(check("fine", "steps.repair.exit == 0"))
         .write(&scratch);
     let mut scene = Scene::prepare("zulu", scratch, "", "");
     scene.node.start_again();
@@ -307,10 +310,10 @@ fn one_incident() -> (Scene, String) {
 }
 
 #[test]
-fn exit_codes_and_messages_tell_what_to_type_next() {
+fn errors_have_distinct_exit_codes_and_name_the_next_command() {
     let scratch = Scratch::new();
-    let mut node = Node::new(&scratch, QUICK).start();
-    let code = |ended: &Ended| ended.code.unwrap();
+    let mut node = Node::new(&scratch, SHORT_INTERVAL).start();
+    let code = |result: &ProcessOutput| result.code.unwrap();
     let wrong = hale(&["statsu"]);
     assert_eq!(code(&wrong), 2, "{wrong}");
     assert!(wrong.stderr.contains("status"), "no suggestion: {wrong}");
@@ -329,9 +332,9 @@ fn exit_codes_and_messages_tell_what_to_type_next() {
     );
     assert_eq!(code(&foreign), 4, "{foreign}");
     node.stop();
-    let nobody = node.cli(&["status"]);
-    assert_eq!(code(&nobody), 3, "{nobody}");
-    assert!(nobody.stderr.contains("hale node"), "{nobody}");
+    let stopped = node.cli(&["status"]);
+    assert_eq!(code(&stopped), 3, "{stopped}");
+    assert!(stopped.stderr.contains("hale node"), "{stopped}");
     let nowhere = hale(&[
         "status",
         "--data-dir",
@@ -344,10 +347,10 @@ fn exit_codes_and_messages_tell_what_to_type_next() {
 #[test]
 fn a_second_node_on_the_same_data_is_refused() {
     let scratch = Scratch::new();
-    let node = Node::new(&scratch, QUICK).start();
+    let node = Node::new(&scratch, SHORT_INTERVAL).start();
     let data = node.data_dir();
     let mut command = hale_command(&["node", "--listen", "127.0.0.1:0", "--data-dir"]);
-    let second = run(command.arg(&data), SOON);
+    let second = run(command.arg(&data), WAIT_TIMEOUT);
     assert!(second.code.is_some_and(|c| c != 0), "{second}");
     assert!(second.stderr.contains(data.to_str().unwrap()), "{second}");
     let taken = scratch.path("other");
@@ -356,19 +359,19 @@ fn a_second_node_on_the_same_data_is_refused() {
         .arg(&taken)
         .arg("--listen")
         .arg(node.addr().to_string());
-    let taken = run(&mut command, SOON);
+    let taken = run(&mut command, WAIT_TIMEOUT);
     assert!(taken.code.is_some_and(|c| c != 0), "{taken}");
     assert!(taken.stderr.contains(&node.addr().to_string()), "{taken}");
 }
 
-/// What a verification of a file says, as JSON.
+/// Verifies an export, and returns the exit code and the JSON report.
 fn verified(file: &Path) -> (i32, Value) {
-    let ended = hale(&["audit", "verify", file.to_str().unwrap(), "--json"]);
-    (ended.code.unwrap(), ended.json())
+    let result = hale(&["audit", "verify", file.to_str().unwrap(), "--json"]);
+    (result.code.unwrap(), result.json())
 }
 
 #[test]
-fn any_byte_of_an_exported_chain_that_is_flipped_is_found_and_located() {
+fn a_flipped_byte_in_an_export_is_detected_and_located() {
     let (scene, _) = one_incident();
     for n in 0..3 {
         let reason = format!("entry {n}");
@@ -397,7 +400,7 @@ fn any_byte_of_an_exported_chain_that_is_flipped_is_found_and_located() {
     assert!(whole["entries"].as_u64().unwrap() >= 9, "{whole:#}");
     let bytes = std::fs::read(&file).unwrap();
     let changed = scene.scratch.path("changed.jsonl");
-    // Every 37th byte, and the first and the last: 37 is prime to any period a line could have.
+    // Every 37th byte and the last one. A prime stride avoids aligning with the lines.
     let places = (0..bytes.len()).step_by(37).chain([bytes.len() - 2]);
     let (mut flipped, mut located) = (0, 0);
     for at in places {
@@ -409,17 +412,17 @@ fn any_byte_of_an_exported_chain_that_is_flipped_is_found_and_located() {
         assert_eq!(
             code,
             1,
-            "byte {at}, in line {}, was flipped unseen: {found:#}",
+            "byte {at}, in line {}, was flipped undetected: {found:#}",
             line + 1
         );
         let faults = found["faults"].as_array().unwrap();
         assert!(!faults.is_empty(), "{found:#}");
-        // The first fault named is where the change is, or at the next entry that rests on it.
-        let said = found["problems"].to_string();
+        // The fault is reported at the changed entry, or at the next one, which links to it.
+        let problems = found["problems"].to_string();
         let here = [line, line + 1].map(|l| format!("line {l}"));
         located += usize::from(
-            here.iter().any(|l| said.contains(l.as_str()))
-                || said.contains(&format!("entry {line}")),
+            here.iter().any(|l| problems.contains(l.as_str()))
+                || problems.contains(&format!("entry {line}")),
         );
         flipped += 1;
     }
@@ -440,7 +443,7 @@ fn any_byte_of_an_exported_chain_that_is_flipped_is_found_and_located() {
     .unwrap();
 }
 
-/// Other ways to rewrite history than flipping a byte.
+/// Returns other manipulations of an export than a flipped byte.
 fn forgeries(bytes: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     let lines: Vec<&[u8]> = bytes.split_inclusive(|b| *b == b'\n').collect();
     let without = |n: usize| {
@@ -472,8 +475,8 @@ fn assert_demo_is_brief(faults: usize) {
     let scratch = Scratch::new();
     let mut command = hale_command(&["demo"]);
     command.env("TMPDIR", scratch.dir());
-    let ended = run(&mut command, Duration::from_secs(90)).succeeded();
-    let output = ended.stdout + &ended.stderr;
+    let result = run(&mut command, Duration::from_secs(90)).succeeded();
+    let output = result.stdout + &result.stderr;
     assert!(output.lines().count() <= 60, "{output}");
     assert_fits(&output);
     let sections: Vec<&str> = output.split("✗ Fault:").skip(1).collect();
@@ -488,7 +491,7 @@ fn assert_demo_is_brief(faults: usize) {
     }
 }
 
-/// Processes whose command line or environment-free name holds a text.
+/// Returns the command lines of all processes that contain `text`.
 fn processes_with(text: &str) -> Vec<String> {
     let all = std::fs::read_dir("/proc").unwrap().flatten();
     let lines = all.filter_map(|p| std::fs::read(p.path().join("cmdline")).ok());
@@ -499,21 +502,21 @@ fn processes_with(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_demo_heals_everything_and_survives_its_leader_within_a_minute_and_leaves_nothing_behind() {
+fn the_demo_repairs_every_fault_survives_a_leader_kill_and_cleans_up() {
     let scratch = Scratch::new();
     let mut command = hale_command(&["demo", "--json"]);
     command.env("TMPDIR", scratch.dir());
-    let ended = run(&mut command, Duration::from_secs(90)).succeeded();
+    let result = run(&mut command, Duration::from_secs(90)).succeeded();
     assert!(
-        ended.took < Duration::from_secs(60),
+        result.took < Duration::from_secs(60),
         "it took {:?}",
-        ended.took
+        result.took
     );
-    let told = ended.json();
-    assert_eq!(told["healed"], true, "{told:#}");
-    assert_eq!(told["chain"]["valid"], true, "{told:#}");
-    let faults = told["faults"].as_array().unwrap();
-    assert!(faults.len() >= 2, "{told:#}");
+    let report = result.json();
+    assert_eq!(report["healed"], true, "{report:#}");
+    assert_eq!(report["chain"]["valid"], true, "{report:#}");
+    let faults = report["faults"].as_array().unwrap();
+    assert!(faults.len() >= 2, "{report:#}");
     for fault in faults {
         assert_eq!(fault["healed"], true, "{fault:#}");
         let stages: Vec<&str> = fault["story"]
@@ -534,22 +537,22 @@ fn the_demo_heals_everything_and_survives_its_leader_within_a_minute_and_leaves_
         ] {
             assert!(
                 stages.contains(&stage),
-                "{} tells nothing of {stage}: {stages:?}",
+                "{} has no stage {stage}: {stages:?}",
                 fault["fault"]
             );
         }
     }
-    let cluster = &told["cluster"];
+    let cluster = &report["cluster"];
     assert_eq!(cluster["nodes"], 3, "{cluster:#}");
     assert_eq!(cluster["record_kept"], true, "{cluster:#}");
     assert_eq!(cluster["chains_equal"], true, "{cluster:#}");
     let (killed, holder) = (&cluster["killed"], &faults[0]["story"][0]["host"]);
     assert!(killed.is_string(), "no leader was killed: {cluster:#}");
-    assert_ne!(killed, holder, "the host that was healed was killed");
+    assert_ne!(killed, holder, "the host with the fault was killed");
     assert_ne!(killed, &cluster["new_leader"], "{cluster:#}");
     let ms = |what: &str| {
         let ms = cluster[what].as_u64();
-        ms.unwrap_or_else(|| panic!("{what} is not told: {cluster:#}"))
+        ms.unwrap_or_else(|| panic!("{what} is missing: {cluster:#}"))
     };
     let (formed, led, caught_up) = (ms("formed_ms"), ms("new_leader_ms"), ms("caught_up_ms"));
     let left: Vec<_> = std::fs::read_dir(scratch.dir())
@@ -572,7 +575,7 @@ fn the_demo_heals_everything_and_survives_its_leader_within_a_minute_and_leaves_
         std::io::stderr(),
         "\ndemo: {:.1} s; from breaking to record: {}; 3 nodes formed in {formed} ms, another led \
          {led} ms after the leader was killed, which caught up in {caught_up} ms",
-        ended.took.as_secs_f64(),
+        result.took.as_secs_f64(),
         each.join(", ")
     )
     .unwrap();
@@ -594,7 +597,7 @@ fn only_a_failure_that_no_restart_fixes_has_the_requested_exit_code() {
         node.arg(scratch.write("hale.toml", section))
             .env("HALE_DATA_DIR", scratch.path("data"))
             .env("HALE_PERMANENT_FAILURE_CODE", requested);
-        let ended = hale_harness::run(&mut node, std::time::Duration::from_secs(30));
-        assert_eq!(ended.code, Some(expected), "{section}: {ended}");
+        let result = hale_harness::run(&mut node, std::time::Duration::from_secs(30));
+        assert_eq!(result.code, Some(expected), "{section}: {result}");
     }
 }

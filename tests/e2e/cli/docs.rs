@@ -19,8 +19,8 @@ const TUTORIAL_PORTS: [u16; 2] = [7117, 8080];
 const NOT_RUN: &str = "<!-- not run:";
 /// Only the build and the installation may be excluded.
 const MAX_BLOCKS_NOT_RUN: usize = 2;
-/// The user and group ID of `nobody`.
-const NOBODY: u32 = 65_534;
+/// The ID of the conventional unprivileged user and group.
+const UNPRIVILEGED_ID: u32 = 65_534;
 
 /// Stops at the first failure. The tutorial's last block removes the PID files, so the trap only
 /// kills processes that a failure left running.
@@ -186,8 +186,8 @@ fn run_blocks(blocks: &[String]) -> String {
         .env("HALE_DISCOVER", "false")
         .env("TMPDIR", &home);
     if rustix::process::geteuid().is_root() {
-        chown(&home, Some(NOBODY), Some(NOBODY)).unwrap();
-        bash.uid(NOBODY).gid(NOBODY);
+        chown(&home, Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID)).unwrap();
+        bash.uid(UNPRIVILEGED_ID).gid(UNPRIVILEGED_ID);
     }
     run(&mut bash, TUTORIAL_TIMEOUT).succeeded().stdout
 }

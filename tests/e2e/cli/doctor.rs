@@ -1,12 +1,12 @@
 //! End-to-end tests of `hale doctor`.
 
-use hale_harness::{Disk, Ended, Node, SOON, Scratch, free_port, hale, wait_for};
+use hale_harness::{Disk, Node, ProcessOutput, Scratch, WAIT_TIMEOUT, free_port, hale, wait_for};
 use serde_json::Value;
 use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, SystemTime};
 
 /// Runs the command without a node. `sections` follows `[node]`.
-fn doctor(scratch: &Scratch, port: u16, sections: &str, options: &[&str]) -> Ended {
+fn doctor(scratch: &Scratch, port: u16, sections: &str, options: &[&str]) -> ProcessOutput {
     let data = scratch.text_path("data/hale");
     let config = format!("[node]\nlisten = \"127.0.0.1:{port}\"\ndata_dir = {data:?}\n{sections}");
     scratch.write("hale.toml", config);
@@ -164,7 +164,7 @@ fn a_running_node_is_asked_and_its_ports_are_not_a_conflict() {
         "{report:#}"
     );
     scratch.write("shop.log", "");
-    wait_for("the log is read", SOON, || {
+    wait_for("the log is read", WAIT_TIMEOUT, || {
         (examine()["ok"] == true).then_some(())
     });
     node.kill9();

@@ -1,8 +1,8 @@
 //! Reloading the configuration of a real node with SIGHUP, and `hale config check`.
 
 use hale_harness::{
-    Node, Playbook, SOON, Scene, Scratch, Service, check, command, free_port, hale, wait_for,
-    wait_until,
+    Node, Playbook, Scene, Scratch, Service, WAIT_TIMEOUT, check, command, free_port, hale,
+    wait_for, wait_until,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ fn reload(node: &Node, text: &str) -> Value {
     fs::write(node.config_path(), text).unwrap();
     let pid = Pid::from_raw(node.pid().try_into().unwrap()).unwrap();
     kill_process(pid, Signal::HUP).unwrap();
-    wait_for("the node reloads", 2 * SOON, || {
+    wait_for("the node reloads", 2 * WAIT_TIMEOUT, || {
         Some(status()).filter(|after| *after != before)
     })
 }
@@ -49,7 +49,7 @@ fn a_reload_applies_changes_and_keeps_baselines_incidents_and_runs() {
     scene.learn();
     let (node, scratch) = (&scene.node, &scene.scratch);
     let mut events = scene.break_it();
-    wait_until("the run starts", SOON, || {
+    wait_until("the run starts", WAIT_TIMEOUT, || {
         scratch.path("gate.reached").exists()
     });
     let incident = node.get("/v1/incidents")["incidents"][0]["id"].clone();
@@ -62,7 +62,9 @@ fn a_reload_applies_changes_and_keeps_baselines_incidents_and_runs() {
     assert!(samples(node, "echo") >= learned);
     assert_eq!(node.get("/v1/incidents")["incidents"][0]["id"], incident);
     assert_eq!(node.get("/v1/hosts")["hosts"][0]["tags"]["rack"], "b");
-    wait_until("the new check runs", SOON, || samples(node, "shop") >= 10);
+    wait_until("the new check runs", WAIT_TIMEOUT, || {
+        samples(node, "shop") >= 10
+    });
     scratch.write("gate", "");
     let record = scene.record(&mut events, "echo");
     assert_eq!(record["incident_id"], incident);
@@ -82,11 +84,13 @@ fn a_reload_applies_changes_and_keeps_baselines_incidents_and_runs() {
     assert_eq!(node.get("/v1/status")["mode"], "ask");
     assert_eq!(node.get("/v1/status")["playbooks"], 1);
     shop.break_it();
-    let approval = scene.waiting();
+    let approval = scene.pending_approval();
     assert_eq!(approval["playbook"], "shop_revive");
     node.cli(&["approve", approval["id"].as_str().unwrap()])
         .succeeded();
-    wait_until("the playbook repairs it", SOON, || !shop.is_broken());
+    wait_until("the playbook repairs it", WAIT_TIMEOUT, || {
+        !shop.is_broken()
+    });
 
     let is_judged = || {
         let all = node.get("/v1/hosts/test-host/baselines?series=health.up");

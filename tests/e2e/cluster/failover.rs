@@ -1,17 +1,17 @@
-//! The leader is killed, over and over, while clients write and leases are held: nothing that was
-//! acknowledged is lost, no lease is held twice, and the next one is granted soon.
+//! Kills the leader repeatedly while clients write and leases are held. No acknowledged write may
+//! be lost, no lease may have 2 holders, and new leases must be granted.
 //!
-//! `HALE_KILLS=20 cargo test -p hale-tests --test failover -- --nocapture` takes more rounds.
+//! The tests print the failover times. `HALE_KILLS` sets the number of rounds under load.
 
-use hale_harness::{Fleet, Member, SETTLED, Writers, assert_written, wait_until};
+use hale_harness::{Fleet, Member, SETTLE_TIMEOUT, Writers, assert_written, wait_until};
 use std::io::Write;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Rounds of the normal suite.
+/// The default number of rounds.
 const KILLS: usize = 5;
 /// The most that may pass, on a busy machine, until a new lease is granted.
 const GRANTED: Duration = Duration::from_secs(5);
-/// How many write at a time.
+/// The number of concurrent writers.
 const CLIENTS: usize = 4;
 
 fn now_ns() -> u128 {
@@ -21,54 +21,58 @@ fn now_ns() -> u128 {
         .as_nanos()
 }
 
-/// What one round took, in milliseconds.
-struct Took {
+/// The time from a kill to the next lease and the next write, in milliseconds.
+struct Latency {
     lease: u128,
     write: u128,
 }
 
-fn kill_the_leader(fleet: &mut Fleet, writers: &Writers) -> Took {
+fn kill_the_leader(fleet: &mut Fleet, writers: &Writers) -> Latency {
     let leader = fleet.leader();
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    // The leader holds one lease, and two nodes want another.
+    // The leader holds one lease, and 2 nodes compete for another.
     let before: Vec<usize> = ["a", "b", "c"].map(|n| fleet.ticks(n).len()).to_vec();
     fleet.hold(leader, "a");
     fleet.hold(one, "b");
     fleet.hold(other, "b");
-    wait_until("two leases are held", SETTLED, || {
+    wait_until("two leases are held", SETTLE_TIMEOUT, || {
         fleet.ticks("a").len() > before[0] && fleet.ticks("b").len() > before[1]
     });
     let acked = writers.count();
-    wait_until("the clients write", SETTLED, || writers.count() > acked);
+    wait_until("the clients write", SETTLE_TIMEOUT, || {
+        writers.count() > acked
+    });
 
     let (killed, killed_at) = (now_ns(), Instant::now());
     fleet.members[leader].kill9();
-    // Whoever is left wants what the killed leader held, and something new.
-    wait_until("a run begins without the killed leader", SETTLED, || {
-        fleet.hold(one, "c").is_some()
-    });
+    // The survivors request a new lease, and the one that the killed leader held.
+    wait_until(
+        "a run begins without the killed leader",
+        SETTLE_TIMEOUT,
+        || fleet.hold(one, "c").is_some(),
+    );
     fleet.hold(other, "a");
     let mut granted = 0;
-    wait_until("a new lease is granted", SETTLED, || {
+    wait_until("a new lease is granted", SETTLE_TIMEOUT, || {
         let tick = fleet.ticks("c").get(before[2]).map(|(_, at)| *at);
         granted = tick.unwrap_or(0);
         tick.is_some()
     });
     let mut written = None;
-    wait_until("a write is acknowledged again", SETTLED, || {
+    wait_until("a write is acknowledged again", SETTLE_TIMEOUT, || {
         written = writers.first_after(killed_at);
         written.is_some()
     });
     fleet.members[leader].run();
     fleet.leader();
-    fleet.rest();
-    Took {
+    fleet.wait_until_idle();
+    Latency {
         lease: (granted - killed) / 1_000_000,
         write: (written.unwrap() - killed_at).as_millis(),
     }
 }
 
-fn told(what: &str, mut all: Vec<u128>) {
+fn print_latencies(what: &str, mut all: Vec<u128>) {
     all.sort_unstable();
     let at = |part: usize| all[(all.len() * part / 100).min(all.len() - 1)];
     let (median, p90, max) = (at(50), at(90), all[all.len() - 1]);
@@ -80,20 +84,20 @@ fn told(what: &str, mut all: Vec<u128>) {
 }
 
 #[test]
-fn a_killed_leader_loses_nothing_and_the_next_lease_is_granted_soon() {
+fn killing_the_leader_loses_no_write_and_leases_are_granted_again() {
     let kills = std::env::var("HALE_KILLS").ok();
     let kills: usize = kills.map_or(KILLS, |k| k.parse().unwrap());
     let mut fleet = Fleet::of(3);
     let clients: Vec<_> = fleet.members.iter().map(|m| m.client()).collect();
     let writers = Writers::start(CLIENTS, &clients);
-    let took: Vec<Took> = (0..kills)
+    let took: Vec<Latency> = (0..kills)
         .map(|_| kill_the_leader(&mut fleet, &writers))
         .collect();
     let acked = writers.end();
-    fleet.rest();
-    let chain = fleet.one_chain();
-    told("a new lease", took.iter().map(|t| t.lease).collect());
-    told(
+    fleet.wait_until_idle();
+    let chain = fleet.converged_chain();
+    print_latencies("a new lease", took.iter().map(|t| t.lease).collect());
+    print_latencies(
         "a write by any client",
         took.iter().map(|t| t.write).collect(),
     );
@@ -134,18 +138,20 @@ fn the_first_write_to_an_idle_cluster_replaces_its_killed_leader() {
     let (mut took, mut acked) = (vec![], vec![]);
     for _ in 0..KILLS {
         let leader = fleet.leader();
-        wait_until("the cluster is idle", SETTLED, || {
+        wait_until("the cluster is idle", SETTLE_TIMEOUT, || {
             is_idle(&fleet.members[leader])
         });
         let client = fleet.members[(leader + 1) % 3].client();
         let killed_at = Instant::now();
         fleet.members[leader].kill9();
         let writers = Writers::start(1, &[client]);
-        wait_until("a write is acknowledged", SETTLED, || writers.count() > 0);
+        wait_until("a write is acknowledged", SETTLE_TIMEOUT, || {
+            writers.count() > 0
+        });
         took.push((writers.first_after(killed_at).unwrap() - killed_at).as_millis());
         acked.extend(writers.end());
         fleet.members[leader].run();
     }
-    told("a write to an idle cluster", took);
-    assert_written(&fleet.one_chain(), &acked);
+    print_latencies("a write to an idle cluster", took);
+    assert_written(&fleet.converged_chain(), &acked);
 }

@@ -1,9 +1,11 @@
 //! `hale status` and `hale incidents` on a real cluster that loses hosts.
 
-use hale_harness::{Ended, Fleet, Member, Playbook, SETTLED, Service, check, command, wait_for};
+use hale_harness::{
+    Fleet, Member, Playbook, ProcessOutput, SETTLE_TIMEOUT, Service, check, command, wait_for,
+};
 use serde_json::{Value, json};
 
-fn cli(node: &Member, line: &str) -> Ended {
+fn cli(node: &Member, line: &str) -> ProcessOutput {
     node.cli(&line.split(' ').collect::<Vec<_>>())
 }
 
@@ -34,7 +36,7 @@ fn fleet() -> (Fleet, Service) {
     );
     last.run();
     fleet.settle();
-    wait_for("the health check has a baseline", SETTLED, || {
+    wait_for("the health check has a baseline", SETTLE_TIMEOUT, || {
         let known = fleet.members[2].get("/v1/hosts/host-3/baselines?series=health.up");
         let samples = known["baselines"][0]["baseline"]["samples"].as_u64();
         samples.filter(|n| *n >= 10)
@@ -46,7 +48,7 @@ fn fleet() -> (Fleet, Service) {
 fn dead_hosts_are_named_and_their_history_is_read_from_the_audit_log() {
     let (mut fleet, service) = fleet();
     let first = &fleet.members[0];
-    let cluster = wait_for("every host responds", SETTLED, || {
+    let cluster = wait_for("every host responds", SETTLE_TIMEOUT, || {
         let cluster = cli(first, "status --json").json()["cluster"].clone();
         (cluster["silent"] == json!([])).then_some(cluster)
     });
@@ -55,7 +57,7 @@ fn dead_hosts_are_named_and_their_history_is_read_from_the_audit_log() {
         (&json!(3), &json!(true))
     );
     service.break_it();
-    let live = wait_for("the incident is repaired", SETTLED, || {
+    let live = wait_for("the incident is repaired", SETTLE_TIMEOUT, || {
         let resolved = incidents(first, "--state resolved --host host-3 --since 1h").pop();
         resolved.filter(|row| row["outcome"] == "success")
     });

@@ -1,34 +1,33 @@
-//! How hosts join a cluster, and how they are told why they do not.
+//! Joining a cluster, and the errors of a failed join.
 
 use hale_harness::{
-    Ended, Fleet, Member, Node, Scratch, Start, free_port, hale, skipped, wait_until,
+    Fleet, Member, Node, ProcessOutput, Scratch, Start, free_port, hale, skipped, wait_until,
 };
 use serde_json::json;
 use std::net::{Ipv6Addr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
-/// A member is seen as it is within this time, on a busy machine.
-const SOON: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn hosts_join_by_any_seed_in_any_order_and_restart_with_the_same_command_line() {
     let mut fleet = Fleet::new(None);
     fleet.found();
     let token = Some(fleet.token(10));
-    let nobody = format!("127.0.0.1:{}", free_port());
+    let unreachable = format!("127.0.0.1:{}", free_port());
     let seeds_of = |fleet: &Fleet, members: &[usize]| {
         let found = members.iter().map(|n| fleet.members[*n].seed());
-        [nobody.clone()].into_iter().chain(found).collect()
+        [unreachable.clone()].into_iter().chain(found).collect()
     };
-    // The first seed is never there; the second host lets the third in.
+    // The first seed is always unreachable. The third host joins through the second.
     let seeds = seeds_of(&fleet, &[0]);
     let second = fleet.add(Start::Join(seeds, token.clone()));
     fleet.members[second].run();
     let seeds = seeds_of(&fleet, &[second, 0]);
     let third = fleet.add(Start::Join(seeds, token.clone()));
     fleet.members[third].run();
-    // Two at once, through whoever; one of the seeds is not a member yet itself.
+    // 2 hosts join concurrently, and one seed is not a member yet.
     let seeds = seeds_of(&fleet, &[third, second]);
     let fourth = fleet.add(Start::Join(seeds, token.clone()));
     let seeds = seeds_of(&fleet, &[fourth, second, 0]);
@@ -37,9 +36,9 @@ fn hosts_join_by_any_seed_in_any_order_and_restart_with_the_same_command_line() 
     fleet.members[fourth].run();
     fleet.members[fifth].ready();
     fleet.settle();
-    fleet.one_chain().assert_sound();
+    fleet.converged_chain().assert_sound();
 
-    // The same command line again: no token is looked at, and no seed needed.
+    // A restart with the same command line needs neither the token nor a seed.
     for n in [third, fifth] {
         fleet.members[n].kill9();
     }
@@ -47,13 +46,13 @@ fn hosts_join_by_any_seed_in_any_order_and_restart_with_the_same_command_line() 
         fleet.members[n].run();
     }
     fleet.settle();
-    let chain = fleet.one_chain();
+    let chain = fleet.converged_chain();
     let enrolled = chain.entries.iter().filter(|e| e["kind"] == "enrolment");
-    assert_eq!(enrolled.count(), 5, "nobody was let in twice");
+    assert_eq!(enrolled.count(), 5, "a host was enrolled twice");
 }
 
 #[test]
-fn a_host_joins_over_ipv6_and_is_told_when_it_listens_on_ipv4_only() {
+fn a_host_joins_over_ipv6_unless_it_listens_on_ipv4_only() {
     let mut fleet = Fleet::new(None);
     fleet.members[0].udp.set_ip(Ipv6Addr::LOCALHOST.into());
     fleet.found();
@@ -64,7 +63,7 @@ fn a_host_joins_over_ipv6_and_is_told_when_it_listens_on_ipv4_only() {
 
     let token = fleet.token(1);
     let on_ipv4 = joining_node(&fleet, "v4", std::slice::from_ref(&seed), Some(&token));
-    told(&on_ipv4, &["only IPv6 addresses", "--bind '[::]:"]);
+    assert_rejected(&on_ipv4, &["only IPv6 addresses", "--bind '[::]:"]);
 
     let joiner = fleet.add(Start::Join(vec![seed], Some(token)));
     fleet.members[joiner]
@@ -87,8 +86,8 @@ fn a_host_joins_a_cluster_whose_ledger_has_grown() {
         let body = json!({ "by": "ana", "reason": format!("{n}") });
         fleet.members[0].post("/v1/freeze", &body);
     }
-    // Hosts with many services of long names: together more than a joining node may send, which is less
-    // than it is told.
+    // Many long service names make the state that a joining node receives larger than the limit on
+    // what it may send.
     let names: Vec<String> = (10..74)
         .map(|n| format!("{}-{n}", "service".repeat(34)))
         .collect();
@@ -103,9 +102,9 @@ fn a_host_joins_a_cluster_whose_ledger_has_grown() {
         let mut member = Member::new(fleet.scratch.dir(), &host, fleet.joining(), &sections);
         member.run();
         fleet.members.push(member);
-        wait_until("its services are told", SOON, || {
-            let told = fleet.members[0].get("/v1/budgets");
-            let mut budgets = told["budgets"].as_array().into_iter().flatten();
+        wait_until("the host's services are registered", WAIT_TIMEOUT, || {
+            let view = fleet.members[0].get("/v1/budgets");
+            let mut budgets = view["budgets"].as_array().into_iter().flatten();
             budgets.any(|b| b["name"] == "all" && b["allowed"] == n)
         });
     }
@@ -114,24 +113,27 @@ fn a_host_joins_a_cluster_whose_ledger_has_grown() {
     assert!(size > 70_000, "the copy has only {size} bytes");
 }
 
-/// Tries, and expects to be told all of `words`.
+/// Checks that the join fails with an error that contains all of `words`.
 #[track_caller]
-fn told(member: &Member, words: &[&str]) -> Ended {
-    let ended = member.refuses();
-    expect(&ended, words);
-    ended
+fn assert_rejected(member: &Member, words: &[&str]) -> ProcessOutput {
+    let result = member.refuses_to_start();
+    assert_error(&result, words);
+    result
 }
 
 #[track_caller]
-fn expect(ended: &Ended, words: &[&str]) {
-    assert_eq!(ended.code, Some(1), "{ended}");
+fn assert_error(result: &ProcessOutput, words: &[&str]) {
+    assert_eq!(result.code, Some(1), "{result}");
     for word in words {
-        assert!(ended.stderr.contains(word), "`{word}` is not told: {ended}");
+        assert!(
+            result.stderr.contains(word),
+            "`{word}` is missing: {result}"
+        );
     }
-    assert!(!ended.stderr.contains("panicked"), "{ended}");
+    assert!(!result.stderr.contains("panicked"), "{result}");
 }
 
-/// A host that is no member, with a directory of its own.
+/// Returns a host that is not a member yet, with its own data directory.
 fn joining_node(fleet: &Fleet, n: &str, seeds: &[String], token: Option<&str>) -> Member {
     let start = Start::Join(seeds.to_vec(), token.map(str::to_owned));
     let mut member = Member::new(fleet.scratch.dir(), &format!("joiner-{n}"), start, "");
@@ -140,7 +142,7 @@ fn joining_node(fleet: &Fleet, n: &str, seeds: &[String], token: Option<&str>) -
 }
 
 #[test]
-fn who_is_not_let_in_is_told_why_and_what_to_type() {
+fn a_rejected_join_names_the_cause_and_the_next_command() {
     let mut fleet = Fleet::new(None);
     fleet.found();
     let good = fleet.token(1);
@@ -148,32 +150,32 @@ fn who_is_not_let_in_is_told_why_and_what_to_type() {
     let (id, secret) = good.split_once('.').unwrap();
 
     let unknown = format!("tok_0123456789.{secret}");
-    told(
+    assert_rejected(
         &joining_node(&fleet, "id", &seeds, Some(&unknown)),
         &["tok_0123456789", "hale token ls", "hale token create"],
     );
     let wrong = format!("{id}.{}", "ab".repeat(32));
-    let ended = told(
+    let result = assert_rejected(
         &joining_node(&fleet, "secret", &seeds, Some(&wrong)),
         &["wrong secret for token", id, "hale token create"],
     );
-    assert!(!ended.stderr.contains(&"ab".repeat(32)), "{ended}");
+    assert!(!result.stderr.contains(&"ab".repeat(32)), "{result}");
     for malformed in ["", "tok_", "hello", &good[..good.len() - 1]] {
-        let ended = joining_node(&fleet, "malformed", &seeds, Some(malformed)).refuses();
-        expect(&ended, &["not a join token", "hale token create"]);
-        assert!(!ended.stderr.contains(secret), "{ended}");
+        let result = joining_node(&fleet, "malformed", &seeds, Some(malformed)).refuses_to_start();
+        assert_error(&result, &["not a join token", "hale token create"]);
+        assert!(!result.stderr.contains(secret), "{result}");
     }
-    told(
+    assert_rejected(
         &joining_node(&fleet, "no-token", &seeds, None),
         &["no join token was given", "hale token create"],
     );
-    let nobody = [format!("127.0.0.1:{}", free_port())];
-    let ended = told(
-        &joining_node(&fleet, "no-seed", &nobody, Some(&good)),
-        &["no seed could be reached", &nobody[0], "hale members"],
+    let unreachable = [format!("127.0.0.1:{}", free_port())];
+    let result = assert_rejected(
+        &joining_node(&fleet, "no-seed", &unreachable, Some(&good)),
+        &["no seed could be reached", &unreachable[0], "hale members"],
     );
-    assert!(ended.took < Duration::from_secs(20), "{ended}");
-    told(
+    assert!(result.took < Duration::from_secs(20), "{result}");
+    assert_rejected(
         &joining_node(
             &fleet,
             "no-name",
@@ -183,77 +185,77 @@ fn who_is_not_let_in_is_told_why_and_what_to_type() {
         &["nobody.invalid", "hale members"],
     );
 
-    // The good token still lets one in, and then no other.
+    // The valid token still admits exactly 1 host.
     let mut first = joining_node(&fleet, "first", &seeds, Some(&good));
     first.run();
-    told(
+    assert_rejected(
         &joining_node(&fleet, "second", &seeds, Some(&good)),
         &["is used up", "hale token create --uses"],
     );
     let more = fleet.token(10);
-    let mut double = joining_node(&fleet, "first", &seeds, Some(&more));
-    double.data = fleet.scratch.path("another-directory");
-    (double.http, double.udp) = (
+    let mut duplicate = joining_node(&fleet, "first", &seeds, Some(&more));
+    duplicate.data = fleet.scratch.path("another-directory");
+    (duplicate.http, duplicate.udp) = (
         joining_node(&fleet, "x", &[], None).http,
         joining_node(&fleet, "x", &[], None).udp,
     );
-    told(&double, &["joiner-first", "hale remove"]);
+    assert_rejected(&duplicate, &["joiner-first", "hale remove"]);
 
     fleet.members[0]
         .cli(&["token", "revoke", more.split_once('.').unwrap().0])
         .succeeded();
-    told(
+    assert_rejected(
         &joining_node(&fleet, "revoked", &seeds, Some(&more)),
         &["has expired or was revoked", "hale token create"],
     );
     let short = fleet.members[0].post("/v1/tokens", &json!({ "ttl_seconds": 1, "by": "ana" }));
-    wait_until("the token runs out", SOON, || {
+    wait_until("the token expires", WAIT_TIMEOUT, || {
         let all = fleet.members[0].get("/v1/tokens");
         let id = &short["view"]["id"];
         let mut all = all["tokens"].as_array().unwrap().iter();
         all.any(|t| t["id"] == *id && t["state"] == "expired")
     });
-    told(
+    assert_rejected(
         &joining_node(&fleet, "late", &seeds, short["token"].as_str()),
         &["has expired or was revoked", "hale token create"],
     );
 }
 
 #[test]
-fn a_seed_of_another_cluster_lets_nobody_in() {
+fn a_seed_of_another_cluster_rejects_the_token() {
     let (mut ours, mut theirs) = (Fleet::new(None), Fleet::new(None));
     ours.found();
     theirs.found();
     let token = ours.token(1);
     let seeds = [theirs.members[0].seed()];
-    let astray = joining_node(&ours, "astray", &seeds, Some(&token));
-    told(&astray, &[&seeds[0], "unknown token", "hale token ls"]);
-    // Nothing of the other cluster was kept: with the right seed it joins.
+    let misdirected = joining_node(&ours, "astray", &seeds, Some(&token));
+    assert_rejected(&misdirected, &[&seeds[0], "unknown token", "hale token ls"]);
+    // The failed attempt stored nothing, so the host can join with the right seed.
     let mut again = joining_node(&ours, "astray", &[ours.members[0].seed()], Some(&token));
     again.run();
 }
 
 #[test]
-fn a_port_that_is_taken_is_named() {
+fn a_port_in_use_is_named_in_the_error() {
     let mut fleet = Fleet::new(None);
     fleet.found();
     let (token, seeds) = (fleet.token(5), [fleet.members[0].seed()]);
     let member = joining_node(&fleet, "udp", &seeds, Some(&token));
     let taken = UdpSocket::bind(member.udp).unwrap();
-    told(&member, &[&member.udp.to_string(), "ss -lunp"]);
+    assert_rejected(&member, &[&member.udp.to_string(), "ss -lunp"]);
     drop(taken);
     let member = joining_node(&fleet, "http", &seeds, Some(&token));
     let _taken = TcpListener::bind(member.http).unwrap();
-    told(
+    assert_rejected(
         &member,
         &[&member.http.to_string(), "hale status", "--listen"],
     );
-    // Neither cost a use of the token, nor a place on the roster.
+    // Neither attempt consumed the token or added a member.
     let members = fleet.members[0].get("/v1/members");
     assert_eq!(members["members"].as_array().unwrap().len(), 1, "{members}");
     let founder = Member::new(fleet.scratch.dir(), "another", Start::Node, "");
     let taken = UdpSocket::bind(founder.udp).unwrap();
-    expect(&founder.init(), &[&founder.udp.to_string(), "ss -lunp"]);
+    assert_error(&founder.init(), &[&founder.udp.to_string(), "ss -lunp"]);
     drop(taken);
     founder.init().succeeded();
 }
@@ -267,19 +269,19 @@ fn a_cluster_is_founded_once() {
     for member in &fleet.members {
         if !member.is_started() {
             let again = member.init();
-            expect(
+            assert_error(
                 &again,
                 &["already belongs to a cluster", "hale node", "hale join"],
             );
         }
     }
-    expect(
+    assert_error(
         &fleet.members[0].init(),
         &["another node is running in", "hale status"],
     );
     fleet.members[0].stop();
     let again = fleet.members[0].init();
-    expect(
+    assert_error(
         &again,
         &["already belongs to a cluster", "hale node", "hale join"],
     );
@@ -289,8 +291,8 @@ fn a_cluster_is_founded_once() {
 }
 
 #[test]
-fn a_host_whose_clock_is_far_off_is_told_to_set_it() {
-    let test = "a_host_whose_clock_is_far_off_is_told_to_set_it";
+fn a_host_with_a_skewed_clock_is_rejected() {
+    let test = "a_host_with_a_skewed_clock_is_rejected";
     let library = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
     if !Path::new(library).exists() {
         return skipped(test, "libfaketime is not installed");
@@ -306,24 +308,24 @@ fn a_host_whose_clock_is_far_off_is_told_to_set_it() {
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
         ];
         member.env = pairs.map(|(n, v)| (n.to_owned(), v.to_owned())).to_vec();
-        told(&member, &["this host's clock is", word, "chronyc makestep"]);
+        assert_rejected(&member, &["this host's clock is", word, "chronyc makestep"]);
     }
     let mut member = joining_node(&fleet, "clock", &seeds, Some(&token));
     member.run();
 }
 
 #[test]
-fn a_host_that_lost_the_answer_joins_again_with_the_same_token() {
+fn a_host_that_lost_the_response_joins_again_with_the_same_token() {
     let mut fleet = Fleet::new(None);
     fleet.found();
     let token = Some(fleet.token(1));
     let n = fleet.add(Start::Join(vec![fleet.members[0].seed()], token));
     fleet.members[n].spawn();
-    wait_until("it is on the roster", SOON, || {
+    wait_until("the host is on the roster", WAIT_TIMEOUT, || {
         let members = fleet.members[0].get("/v1/members");
         members["members"].as_array().unwrap().len() == 2
     });
-    // It ends before it could keep what it was told; its key is all that it has.
+    // Simulates a crash before the response was stored: only the key remains.
     fleet.members[n].kill9();
     let data = fleet.members[n].data.clone();
     for entry in std::fs::read_dir(&data).unwrap().flatten() {
@@ -338,17 +340,17 @@ fn a_host_that_lost_the_answer_joins_again_with_the_same_token() {
     fleet.settle();
     let chain = fleet.members[0].chain();
     let enrolled = chain.entries.iter().filter(|e| e["kind"] == "enrolment");
-    assert_eq!(enrolled.count(), 2, "it was let in once");
+    assert_eq!(enrolled.count(), 2, "the host was enrolled twice");
 }
 
 #[test]
 fn a_running_standalone_node_becomes_a_first_member_and_the_token_leaves_the_process_list() {
     let scratch = Scratch::new();
-    let mut alone = Node::new(&scratch, "").start();
-    alone
+    let mut standalone = Node::new(&scratch, "").start();
+    standalone
         .cli(&["freeze", "--reason", "from-before"])
         .succeeded();
-    let (seed, data) = (format!("127.0.0.1:{}", free_port()), alone.data_dir());
+    let (seed, data) = (format!("127.0.0.1:{}", free_port()), standalone.data_dir());
     let init = [
         "init",
         "--bind",
@@ -356,20 +358,22 @@ fn a_running_standalone_node_becomes_a_first_member_and_the_token_leaves_the_pro
         "--data-dir",
         data.to_str().unwrap(),
     ];
-    let said = hale(&init).succeeded().stdout;
-    assert!(said.contains("Restart it"), "{said}");
-    expect(&hale(&init), &["another node is running"]);
-    alone.stop();
-    alone.start_again();
+    let stdout = hale(&init).succeeded().stdout;
+    assert!(stdout.contains("Restart it"), "{stdout}");
+    assert_error(&hale(&init), &["another node is running"]);
+    standalone.stop();
+    standalone.start_again();
 
-    let created = alone.cli(&["token", "create", "--json"]).json();
+    let created = standalone.cli(&["token", "create", "--json"]).json();
     let token = created["token"].as_str().unwrap();
     let start = Start::Join(vec![seed.clone()], Some(token.to_owned()));
     let mut second = Member::new(scratch.dir(), "second", start, "");
     second.run();
-    wait_until("the second node has the earlier freeze", SOON, || {
-        second.cli(&["status"]).stdout.contains("from-before")
-    });
+    wait_until(
+        "the second node has the earlier freeze",
+        WAIT_TIMEOUT,
+        || second.cli(&["status"]).stdout.contains("from-before"),
+    );
     let processes = std::fs::read_dir("/proc").unwrap().flatten();
     let listed = processes.filter_map(|p| std::fs::read_to_string(p.path().join("cmdline")).ok());
     let joining = format!("\0join\0{seed}\0");
@@ -381,12 +385,15 @@ fn a_running_standalone_node_becomes_a_first_member_and_the_token_leaves_the_pro
 #[test]
 fn a_standalone_node_does_not_ignore_seeds_silently() {
     let scratch = Scratch::new();
-    let mut alone = Node::new(&scratch, "").start();
-    alone.stop();
-    let (seed, config) = (format!("127.0.0.1:{}", free_port()), alone.config_path());
+    let mut standalone = Node::new(&scratch, "").start();
+    standalone.stop();
+    let (seed, config) = (
+        format!("127.0.0.1:{}", free_port()),
+        standalone.config_path(),
+    );
     let joined = hale(&["join", &seed, "--config", config.to_str().unwrap()]);
-    expect(&joined, &["holds a standalone node", "move the directory"]);
-    alone.reconfigure(&format!("[cluster]\nseeds = [{seed:?}]"));
-    alone.start_again();
-    assert!(alone.log().contains("ignoring cluster.seeds"));
+    assert_error(&joined, &["holds a standalone node", "move the directory"]);
+    standalone.reconfigure(&format!("[cluster]\nseeds = [{seed:?}]"));
+    standalone.start_again();
+    assert!(standalone.log().contains("ignoring cluster.seeds"));
 }

@@ -1,6 +1,6 @@
-//! How hosts go: they leave, or are removed.
+//! Hosts that leave the cluster or are removed from it.
 
-use hale_harness::{Fleet, SETTLED, wait_until};
+use hale_harness::{Fleet, SETTLE_TIMEOUT, wait_until};
 use std::io::Write;
 use std::time::{Duration, Instant};
 
@@ -9,42 +9,42 @@ const GONE: Duration = Duration::from_secs(2);
 /// Within this time a host that was removed reaches nobody any more.
 const SHUT_OUT: Duration = Duration::from_secs(1);
 
-fn tell(text: &str) {
+fn report(text: &str) {
     std::io::stderr()
         .write_all(format!("\n{text}\n").as_bytes())
         .unwrap();
 }
 
-/// Whether a node takes a host for a member that lives.
-fn knows(fleet: &Fleet, node: usize, host: &str) -> bool {
+/// Returns whether a node lists a host as a member that is not down.
+fn lists_member(fleet: &Fleet, node: usize, host: &str) -> bool {
     let members = fleet.members[node].get("/v1/members?consistency=stale");
     let mut all = members["members"].as_array().unwrap().iter();
     all.any(|m| m["host"] == host && m["state"] != "down")
 }
 
-fn leaves(fleet: &mut Fleet, who: usize) {
-    let host = fleet.members[who].host.clone();
+fn leave(fleet: &mut Fleet, node: usize) {
+    let host = fleet.members[node].host.clone();
     let rest: Vec<usize> = (0..fleet.members.len())
-        .filter(|n| *n != who && fleet.members[*n].is_started())
+        .filter(|n| *n != node && fleet.members[*n].is_started())
         .collect();
-    let began = Instant::now();
-    fleet.members[who]
+    let started_at = Instant::now();
+    fleet.members[node]
         .cli(&["leave", "--reason", "retired", "--by", "ana"])
         .succeeded();
     let left = Instant::now();
     for n in &rest {
         let what = format!("{} knows that {host} has left", fleet.members[*n].host);
-        wait_until(&what, GONE, || !knows(fleet, *n, &host));
+        wait_until(&what, GONE, || !lists_member(fleet, *n, &host));
     }
-    tell(&format!(
+    report(&format!(
         "hale leave of {host}: took {:?}, seen by {} others {:?} later",
-        left - began,
+        left - started_at,
         rest.len(),
         left.elapsed()
     ));
-    let code = fleet.members[who].ends(Duration::from_secs(15));
-    assert_eq!(code, Some(0), "the process ends by itself");
-    let again = fleet.members[who].refuses();
+    let code = fleet.members[node].wait_for_exit(Duration::from_secs(15));
+    assert_eq!(code, Some(0), "the process must exit cleanly");
+    let again = fleet.members[node].refuses_to_start();
     assert_eq!(again.code, Some(1), "{again}");
     for word in ["left its cluster", "hale join", "hale audit verify"] {
         assert!(again.stderr.contains(word), "`{word}`: {again}");
@@ -52,81 +52,85 @@ fn leaves(fleet: &mut Fleet, who: usize) {
 }
 
 #[test]
-fn a_host_that_leaves_hands_over_the_lead_and_does_not_come_back() {
+fn a_leaving_host_transfers_leadership_and_cannot_restart() {
     let mut fleet = Fleet::of(4);
     let leader = fleet.leader();
-    leaves(&mut fleet, leader);
-    assert_ne!(fleet.leader(), leader, "another leads");
-    wait_until("a run on what is left", SETTLED, || {
+    leave(&mut fleet, leader);
+    assert_ne!(fleet.leader(), leader, "the leader did not change");
+    wait_until("a remaining node starts a run", SETTLE_TIMEOUT, || {
         let follower = fleet.follower();
         fleet.hold(follower, "a").is_some()
     });
     let follower = fleet.follower();
-    leaves(&mut fleet, follower);
+    leave(&mut fleet, follower);
     fleet.settle();
-    fleet.rest();
-    let chain = fleet.one_chain();
+    fleet.wait_until_idle();
+    let chain = fleet.converged_chain();
     let removals = chain.entries.iter().filter(|e| e["kind"] == "removal");
     assert_eq!(removals.count(), 2);
-    // The last one can't: there would be nobody left who knows what was done.
+    // The last node cannot leave, because the audit log would be lost.
     let leader = fleet.leader();
     let other = fleet.follower();
-    leaves(&mut fleet, other);
+    leave(&mut fleet, other);
     let refused = fleet.members[leader].cli(&["leave"]);
     assert_eq!(refused.code, Some(4), "{refused}");
     assert!(refused.stderr.contains("next: "), "{refused}");
-    fleet.one_chain().assert_sound();
+    fleet.converged_chain().assert_sound();
 }
 
 #[test]
-fn a_host_that_is_removed_is_shut_out_at_once() {
+fn a_removed_host_loses_its_leases_and_its_access() {
     let mut fleet = Fleet::of(3);
     let removed = fleet.follower();
     let host = fleet.members[removed].host.clone();
     let rest: Vec<usize> = (0..3).filter(|n| *n != removed).collect();
     fleet.hold(removed, "a").unwrap();
-    wait_until("it holds a lease", SETTLED, || !fleet.ticks("a").is_empty());
+    wait_until("the node holds a lease", SETTLE_TIMEOUT, || {
+        !fleet.ticks("a").is_empty()
+    });
     fleet.members[rest[0]]
         .cli(&["remove", &host, "--yes", "--reason", "scrapped"])
         .succeeded();
-    let began = Instant::now();
+    let started_at = Instant::now();
     for n in &rest {
-        let what = format!("the lease is dead for {}", fleet.members[*n].host);
+        let what = format!("the lease is revoked on {}", fleet.members[*n].host);
         wait_until(&what, SHUT_OUT, || fleet.lease(*n, "a").is_none());
-        let what = format!("{} shuts {host} out", fleet.members[*n].host);
-        wait_until(&what, SHUT_OUT, || !knows(&fleet, *n, &host));
+        let what = format!("{} drops {host}", fleet.members[*n].host);
+        wait_until(&what, SHUT_OUT, || !lists_member(&fleet, *n, &host));
     }
-    tell(&format!(
-        "hale remove of a holder: lease dead and shut out {:?} after the command",
-        began.elapsed()
+    report(&format!(
+        "hale remove of a holder: lease revoked and member dropped {:?} after the command",
+        started_at.elapsed()
     ));
-    // Whatever it is asked, nobody answers it: all that it has is what it knew.
+    // No peer responds to the removed node, so requests that need one fail.
     let other = &fleet.members[rest[1]].host;
     for path in [
         "/v1/leases".to_owned(),
         "/v1/audit/verify".to_owned(),
         format!("/v1/hosts/{other}/telemetry"),
     ] {
-        let answer = fleet.members[removed].client().try_get(&path);
-        assert_eq!(answer.status, 503, "{path}: {}", answer.text());
+        let response = fleet.members[removed].client().try_get(&path);
+        assert_eq!(response.status, 503, "{path}: {}", response.text());
     }
     assert!(fleet.hold(removed, "b").is_none());
     let ticks = fleet.ticks("a").len();
-    // Somebody else gets the lease, and the group is whole without it.
-    wait_until("another gets the lease", SETTLED, || {
+    // Another node gets the lease, and the group settles without the removed one.
+    wait_until("another node gets the lease", SETTLE_TIMEOUT, || {
         fleet.hold(rest[0], "a").is_some()
     });
-    wait_until("and acts", SETTLED, || fleet.ticks("a").len() > ticks);
-    let readiness = fleet.members[removed].open_client().try_get("/readyz");
+    wait_until("the new holder runs its step", SETTLE_TIMEOUT, || {
+        fleet.ticks("a").len() > ticks
+    });
+    let readiness = fleet.members[removed].anonymous_client().try_get("/readyz");
     assert_eq!(readiness.status, 503, "{}", readiness.text());
     fleet.members[removed].kill9();
-    fleet.rest();
+    fleet.wait_until_idle();
     fleet.settle();
-    fleet.one_chain().assert_sound();
+    fleet.converged_chain().assert_sound();
 }
 
 #[test]
-fn a_host_without_which_nothing_could_be_decided_leaves_and_is_not_removed() {
+fn the_only_voter_can_leave_but_cannot_be_removed() {
     let mut fleet = Fleet::of(2);
     let (voter, other) = (fleet.leader(), fleet.follower());
     let host = fleet.members[voter].host.clone();
@@ -137,18 +141,18 @@ fn a_host_without_which_nothing_could_be_decided_leaves_and_is_not_removed() {
     }
     let freeze = ["freeze", "--by", "ana", "--reason", "it goes on"];
     fleet.members[other].cli(&freeze).succeeded();
-    leaves(&mut fleet, voter);
+    leave(&mut fleet, voter);
     fleet.members[other]
         .cli(&["thaw", "--by", "ana"])
         .succeeded();
-    fleet.one_chain().assert_sound();
+    fleet.converged_chain().assert_sound();
 }
 
 #[test]
-fn two_that_leave_at_the_same_moment_leave_one_after_the_other() {
+fn concurrent_leaves_are_serialized() {
     let mut fleet = Fleet::of(4);
     let leader = fleet.leader();
-    let (voters, _) = fleet.seats(&fleet.members[leader]).unwrap();
+    let (voters, _) = fleet.raft_roles(&fleet.members[leader]).unwrap();
     let leaving: Vec<usize> = (0..4)
         .filter(|n| *n != leader && voters.contains(&fleet.members[*n].host))
         .collect();
@@ -160,12 +164,15 @@ fn two_that_leave_at_the_same_moment_leave_one_after_the_other() {
         }
     });
     for n in leaving {
-        assert_eq!(fleet.members[n].ends(Duration::from_secs(15)), Some(0));
+        assert_eq!(
+            fleet.members[n].wait_for_exit(Duration::from_secs(15)),
+            Some(0)
+        );
     }
     fleet.settle();
     let freeze = ["freeze", "--by", "ana", "--reason", "it goes on"];
     fleet.members[leader].cli(&freeze).succeeded();
-    fleet.one_chain().assert_sound();
+    fleet.converged_chain().assert_sound();
 }
 
 #[test]
@@ -175,7 +182,7 @@ fn a_host_that_joined_and_lost_its_ledger_founds_no_second_cluster() {
     fleet.members[other].stop();
     std::fs::remove_dir_all(fleet.members[other].data.join("ledger")).unwrap();
     std::fs::remove_dir_all(fleet.members[other].data.join("chain")).unwrap();
-    let refused = fleet.members[other].refuses();
+    let refused = fleet.members[other].refuses_to_start();
     assert_eq!(refused.code, Some(1), "{refused}");
     assert!(refused.stderr.contains("holds no ledger"), "{refused}");
 }

@@ -1,10 +1,12 @@
 //! `hale playbook publish` on a real cluster.
 
-use hale_harness::{Ended, Fleet, Member, Playbook, SETTLED, Start, check, command, wait_until};
+use hale_harness::{
+    Fleet, Member, Playbook, ProcessOutput, SETTLE_TIMEOUT, Start, check, command, wait_until,
+};
 use hale_model::Digest;
 use serde_json::{Value, json};
 
-fn cli(node: &Member, line: &str) -> Ended {
+fn cli(node: &Member, line: &str) -> ProcessOutput {
     node.cli(&line.split(' ').collect::<Vec<_>>())
 }
 
@@ -21,8 +23,8 @@ fn greet(fleet: &Fleet, version: &'static str) -> String {
 #[track_caller]
 fn wait_for_version(node: &Member, version: Option<&str>) {
     let what = format!("{} has greet {version:?}", node.host);
-    wait_until(&what, SETTLED, || {
-        let all = node.ask("/v1/playbooks?consistency=stale");
+    wait_until(&what, SETTLE_TIMEOUT, || {
+        let all = node.get_ok("/v1/playbooks?consistency=stale");
         all.is_some_and(|all| {
             let mut all = all["playbooks"].as_array().unwrap().iter();
             all.find(|p| p["name"] == "greet")
@@ -57,7 +59,7 @@ fn published_playbooks_reach_every_host_and_can_be_reverted_and_restored() {
     );
     let files = json!({"a.yaml": v1, "bad.yaml": "steps: 1"});
     let body = json!({"files": files, "by": "ada"});
-    assert_eq!(second.tell("/v1/playbook-versions", &body), None);
+    assert_eq!(second.post_ok("/v1/playbook-versions", &body), None);
     std::fs::remove_file(invalid).unwrap();
     let planned = cli(second, &format!("{publish} --dry-run"))
         .succeeded()
@@ -101,7 +103,7 @@ fn published_playbooks_reach_every_host_and_can_be_reverted_and_restored() {
     wait_for_version(&fleet.members[late], Some("1.0.0"));
     let first = &fleet.members[0];
     cli(first, "playbook run greet --host host-3 --service shop").succeeded();
-    wait_until("version 1 runs", SETTLED, || {
+    wait_until("version 1 runs", SETTLE_TIMEOUT, || {
         fleet.scratch.path("ran-1.0.0").exists()
     });
     let versions = cli(first, "playbook versions --json").json();

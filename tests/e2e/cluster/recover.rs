@@ -1,15 +1,17 @@
-//! A cluster of three loses two voters for good, and then all of its nodes: real processes, killed
-//! with `kill -9`, brought back with `hale recover` and with `hale restore`.
+//! Disaster recovery of 3 nodes: `hale recover` after the permanent loss of 2 voters, and
+//! `hale restore` after the loss of all nodes.
 
-use hale_harness::{Client, Ended, Guarded, Scratch, free_port, hale_command, run, wait_until};
+use hale_harness::{
+    Client, Guarded, ProcessOutput, Scratch, free_port, hale_command, run, wait_until,
+};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How long a node may take to start, to join, and the seats to be given: on a busy machine.
-const LONG: Duration = Duration::from_secs(90);
+/// The timeout for a node to start, join or become a voter.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A member, running or not.
 struct Member {
@@ -34,7 +36,7 @@ impl Member {
         }
     }
 
-    /// Runs it with `node` or `join …`, until it is ready.
+    /// Runs `hale node` or `hale join` and waits until the node is ready.
     fn start(&mut self, args: &[&str]) {
         let log = File::options().create(true).append(true).open(&self.log);
         let log = log.unwrap();
@@ -54,10 +56,10 @@ impl Member {
             addr: self.api,
             token: None,
         };
-        wait_until(&format!("{} is ready", self.name), LONG, || {
+        wait_until(&format!("{} is ready", self.name), WAIT_TIMEOUT, || {
             let ready = client.send("GET", "/readyz", &[], b"");
             assert!(
-                self.process.as_mut().unwrap().ended().is_none(),
+                self.process.as_mut().unwrap().exit_status().is_none(),
                 "{} ended: {}",
                 self.name,
                 std::fs::read_to_string(&self.log).unwrap_or_default()
@@ -70,7 +72,7 @@ impl Member {
         self.process.take().unwrap().kill();
     }
 
-    fn cli(&self, args: &[&str]) -> Ended {
+    fn cli(&self, args: &[&str]) -> ProcessOutput {
         let mut command = hale_command(args);
         command.arg("--data-dir").arg(&self.dir);
         run(&mut command, Duration::from_secs(60))
@@ -78,17 +80,21 @@ impl Member {
 
     fn json(&self, args: &[&str]) -> Value {
         let args: Vec<_> = args.iter().copied().chain(["--json"]).collect();
-        let ended = self.cli(&args);
-        // It ends with 1 where the host has an incident, which on a busy machine it may well have.
+        let result = self.cli(&args);
+        // `status` exits with 1 if the host has an incident, which is likely on a busy machine.
         match args[0] {
-            "status" => ended.json(),
-            _ => ended.succeeded().json(),
+            "status" => result.json(),
+            _ => result.succeeded().json(),
         }
     }
 
     fn token(&self) -> String {
-        let made = self.json(&["token", "create", "--uses", "5"]);
-        let texts = made.as_object().unwrap().values().filter_map(Value::as_str);
+        let created = self.json(&["token", "create", "--uses", "5"]);
+        let texts = created
+            .as_object()
+            .unwrap()
+            .values()
+            .filter_map(Value::as_str);
         let found = texts
             .filter(|t| t.starts_with("tok_") && t.contains('.'))
             .max();
@@ -104,14 +110,14 @@ impl Member {
     }
 
     fn voters(&self) -> usize {
-        let told = self.cli(&["voters", "--json"]);
-        let told: Option<Value> = serde_json::from_str(&told.stdout).ok();
-        let told = told.unwrap_or_default();
-        let seats = told["voters"].as_array().cloned().unwrap_or_default();
+        let view = self.cli(&["voters", "--json"]);
+        let view: Option<Value> = serde_json::from_str(&view.stdout).ok();
+        let view = view.unwrap_or_default();
+        let seats = view["voters"].as_array().cloned().unwrap_or_default();
         seats.iter().filter(|v| v["seat"] != "learner").count()
     }
 
-    /// Something that goes on the chain.
+    /// Appends 2 entries to the audit log.
     fn freeze_and_thaw(&self) {
         self.cli(&["freeze", "--reason", "a test"]).succeeded();
         self.cli(&["thaw"]).succeeded();
@@ -123,7 +129,7 @@ impl Member {
     }
 }
 
-fn founded(scratch: &Scratch) -> Vec<Member> {
+fn start_cluster(scratch: &Scratch) -> Vec<Member> {
     let mut all: Vec<_> = ["alpha", "beta", "gamma"]
         .iter()
         .map(|n| Member::new(scratch, n))
@@ -137,14 +143,14 @@ fn founded(scratch: &Scratch) -> Vec<Member> {
     for member in &mut all[1..] {
         member.join(&seed, &token);
     }
-    wait_until("all three vote", LONG, || all[0].voters() == 3);
+    wait_until("all three vote", WAIT_TIMEOUT, || all[0].voters() == 3);
     all
 }
 
 #[test]
-fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
+fn a_sole_survivor_recovers_and_the_others_rejoin() {
     let scratch = Scratch::new();
-    let mut all = founded(&scratch);
+    let mut all = start_cluster(&scratch);
     all[0].freeze_and_thaw();
     let before = all[0].entries();
     let running = all[0].cli(&["recover"]);
@@ -157,17 +163,24 @@ fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
         member.kill9();
     }
 
-    // Each survivor says how far it came; nothing changes by asking.
-    let places: Vec<Value> = all.iter().map(|m| m.json(&["recover"])).collect();
-    for (member, place) in all.iter().zip(&places) {
-        assert_eq!(place["voters"].as_array().unwrap().len(), 3, "{place}");
-        assert_eq!(&member.json(&["recover"])["last_log"], &place["last_log"]);
+    // Without flags, `recover` reports the log position and changes nothing.
+    let positions: Vec<Value> = all.iter().map(|m| m.json(&["recover"])).collect();
+    for (member, position) in all.iter().zip(&positions) {
+        assert_eq!(
+            position["voters"].as_array().unwrap().len(),
+            3,
+            "{position}"
+        );
+        assert_eq!(
+            &member.json(&["recover"])["last_log"],
+            &position["last_log"]
+        );
     }
-    let place_of = |v: &Value| {
+    let position_of = |v: &Value| {
         let number = |k: &str| v["last_log"][k].as_u64().unwrap();
         (number("term"), number("index"))
     };
-    let best = (0..3).max_by_key(|n| place_of(&places[*n])).unwrap();
+    let best = (0..3).max_by_key(|n| position_of(&positions[*n])).unwrap();
     let mut survivor = all.remove(best);
     let text = survivor.cli(&["recover"]).succeeded().stdout;
     for part in [
@@ -179,27 +192,29 @@ fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
-    let unasked = survivor.cli(&["recover", "--as-sole-voter"]);
-    assert_eq!(unasked.code, Some(2), "{unasked}");
+    let unconfirmed = survivor.cli(&["recover", "--as-sole-voter"]);
+    assert_eq!(unconfirmed.code, Some(2), "{unconfirmed}");
     let done = survivor.json(&["recover", "--as-sole-voter", "--yes"]);
     assert_eq!(done["told"]["lost"].as_array().unwrap().len(), 2, "{done}");
     let again = survivor.cli(&["recover", "--as-sole-voter", "--yes"]);
     assert_eq!(again.code, Some(1), "{again}");
 
     survivor.start(&["node"]);
-    assert!(survivor.entries() > before, "all it had, and the recovery");
+    assert!(survivor.entries() > before, "entries are missing");
     let verified = survivor.cli(&["audit", "verify"]).succeeded();
     assert!(verified.stdout.contains("NOTE"), "{verified}");
     survivor.freeze_and_thaw();
 
-    // One with its old directory is shut out; wiped, it joins as a new node under its old name.
+    // A lost node needs an empty directory to join again, with a new key and its old name.
     let mut other = all.remove(0);
     let (seed, token) = (survivor.seed(), survivor.token());
     std::fs::rename(&other.dir, scratch.path("old")).unwrap();
     other.join(&seed, &token);
     std::fs::remove_dir_all(&all[0].dir).unwrap();
     all[0].join(&seed, &token);
-    wait_until("all three vote again", LONG, || survivor.voters() == 3);
+    wait_until("all three vote again", WAIT_TIMEOUT, || {
+        survivor.voters() == 3
+    });
     survivor.freeze_and_thaw();
     let members = survivor.json(&["members"]);
     let members = members["members"].as_array().or(members.as_array());
@@ -210,40 +225,40 @@ fn a_survivor_of_three_goes_on_and_the_others_join_anew() {
 #[test]
 fn a_backup_becomes_a_cluster_after_all_nodes_are_lost() {
     let scratch = Scratch::new();
-    let mut all = founded(&scratch);
+    let mut all = start_cluster(&scratch);
     all[0].freeze_and_thaw();
     let file = scratch.text_path("hale.backup");
-    let made = all[2].json(&["backup", &file]);
-    let entries = made["entries"].as_u64().unwrap();
-    assert!(entries >= 5, "{made}");
+    let created = all[2].json(&["backup", &file]);
+    let entries = created["entries"].as_u64().unwrap();
+    assert!(entries >= 5, "{created}");
     for member in &mut all {
         member.kill9();
     }
 
-    // A file that is not whole makes nothing.
-    let whole = std::fs::read(&file).unwrap();
-    let mut forged = whole.clone();
-    forged[whole.len() / 2] ^= 1;
+    // A damaged backup creates no cluster.
+    let intact = std::fs::read(&file).unwrap();
+    let mut forged = intact.clone();
+    forged[intact.len() / 2] ^= 1;
     let broken = scratch.write("broken.backup", &forged);
     let mut new = Member::new(&scratch, "alpha-2");
-    let to_new = |file: &str, more: &[&str]| {
+    let restore = |file: &str, more: &[&str]| {
         let bind = new.seed();
         let args = ["restore", file, "--host", "alpha-2", "--bind", &bind];
         new.cli(&[&args, more].concat())
     };
-    let refused = to_new(&broken.to_string_lossy(), &["--yes"]);
+    let refused = restore(&broken.to_string_lossy(), &["--yes"]);
     assert_eq!(refused.code, Some(1), "{refused}");
     assert!(!new.dir.join("cluster.id").exists());
-    let unasked = to_new(&file, &[]);
-    assert_eq!(unasked.code, Some(2), "{unasked}");
-    let done = to_new(&file, &["--yes", "--json"]).succeeded().json();
+    let unconfirmed = restore(&file, &[]);
+    assert_eq!(unconfirmed.code, Some(2), "{unconfirmed}");
+    let done = restore(&file, &["--yes", "--json"]).succeeded().json();
     assert_eq!(done["told"]["lost"].as_array().unwrap().len(), 3, "{done}");
-    let again = to_new(&file, &["--yes"]);
+    let again = restore(&file, &["--yes"]);
     assert!(again.stderr.contains("is not empty"), "{again}");
 
     new.start(&["node"]);
     // The restored log is followed by the recovery, and by the founding of a new set of cosigners.
-    wait_until("the new voter cosigns", LONG, || {
+    wait_until("the new voter cosigns", WAIT_TIMEOUT, || {
         new.entries() >= entries + 3
     });
     let export = new.cli(&["audit", "export"]).succeeded().stdout;
@@ -261,13 +276,13 @@ fn a_backup_becomes_a_cluster_after_all_nodes_are_lost() {
     assert_eq!(report["roster"].as_array().unwrap().len(), 1, "{report}");
     new.freeze_and_thaw();
 
-    // Others join it anew, under the names they had.
+    // The other hosts join as new nodes under their old names.
     let (seed, token) = (new.seed(), new.token());
     for member in &mut all[..2] {
         std::fs::remove_dir_all(&member.dir).unwrap();
         member.join(&seed, &token);
     }
-    wait_until("three vote", LONG, || new.voters() == 3);
+    wait_until("three vote", WAIT_TIMEOUT, || new.voters() == 3);
     let second = new.json(&["backup", &scratch.text_path("second.backup")]);
     assert!(second["entries"].as_u64().unwrap() > entries, "{second}");
 }

@@ -3,8 +3,8 @@
 mod receivers;
 
 use hale_harness::{
-    Ended, Fleet, Member, Playbook, SETTLED, SOON, Scene, Scratch, Service, check, command, hale,
-    pause, wait_for, wait_until,
+    Fleet, Member, Playbook, ProcessOutput, SETTLE_TIMEOUT, Scene, Scratch, Service, WAIT_TIMEOUT,
+    check, command, hale, pause, wait_for, wait_until,
 };
 use receivers::{Receivers, SECRET};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const POST_MESSAGE: &str = "/api/chat.postMessage";
 
 #[track_caller]
-fn json_of(ended: Ended) -> Value {
+fn json_of(ended: ProcessOutput) -> Value {
     assert_eq!(ended.code, Some(0), "{ended:?}");
     serde_json::from_str(&ended.stdout).unwrap()
 }
@@ -62,9 +62,11 @@ impl Shops {
         fleet.settle();
         for member in fleet.running() {
             let path = format!("/v1/hosts/{}/baselines?series=health.up", member.host);
-            wait_until("the health check has a baseline", 2 * SETTLED, || {
-                member.get(&path)["baselines"][0]["baseline"]["samples"].as_u64() >= Some(10)
-            });
+            wait_until(
+                "the health check has a baseline",
+                2 * SETTLE_TIMEOUT,
+                || member.get(&path)["baselines"][0]["baseline"]["samples"].as_u64() >= Some(10),
+            );
         }
         Self {
             fleet,
@@ -84,19 +86,23 @@ impl Shops {
     /// Waits until the alert about `shop` is open on so many hosts, and returns it.
     #[track_caller]
     fn alert_on(&self, hosts: usize) -> Value {
-        wait_for(&format!("{hosts} hosts need a person"), 2 * SETTLED, || {
-            let alerts = self.any().ask("/v1/alerts")?;
-            let mut alerts = list(&alerts["alerts"]).iter();
-            let alert = alerts.find(|alert| alert["service"] == "shop");
-            let open = alert.map_or(0, |alert| list(&alert["hosts"]).len());
-            (open == hosts).then(|| alert.cloned().unwrap_or_default())
-        })
+        wait_for(
+            &format!("{hosts} hosts need a person"),
+            2 * SETTLE_TIMEOUT,
+            || {
+                let alerts = self.any().get_ok("/v1/alerts")?;
+                let mut alerts = list(&alerts["alerts"]).iter();
+                let alert = alerts.find(|alert| alert["service"] == "shop");
+                let open = alert.map_or(0, |alert| list(&alert["hosts"]).len());
+                (open == hosts).then(|| alert.cloned().unwrap_or_default())
+            },
+        )
     }
 
     #[track_caller]
     fn wait_until_delivered(&self) {
-        wait_until("every queue is empty", 2 * SETTLED, || {
-            self.any().ask("/v1/alerts").is_some()
+        wait_until("every queue is empty", 2 * SETTLE_TIMEOUT, || {
+            self.any().get_ok("/v1/alerts").is_some()
                 && self.fleet.running().all(|member| {
                     let notifiers = member.get("/v1/notifiers");
                     list(&notifiers["notifiers"])
@@ -106,7 +112,7 @@ impl Shops {
         });
     }
 
-    /// Returns what PagerDuty was told about `shop`.
+    /// Returns the events that PagerDuty received for `shop`.
     fn pages(&self) -> Vec<String> {
         let triggers = self
             .receivers
@@ -124,14 +130,16 @@ impl Shops {
     /// Runs a playbook manually, and waits until its result is queued in the ledger.
     fn run_manually(&self, node: usize, name: &str) {
         let queued = || {
-            let notifiers = self.fleet.members[(node + 1) % 3].ask("/v1/notifiers");
-            let notifiers = notifiers.or_else(|| self.fleet.members[node].ask("/v1/notifiers"));
+            let notifiers = self.fleet.members[(node + 1) % 3].get_ok("/v1/notifiers");
+            let notifiers = notifiers.or_else(|| self.fleet.members[node].get_ok("/v1/notifiers"));
             list(&notifiers.unwrap()["notifiers"]).last().unwrap()["queued"].as_u64()
         };
         let before = queued();
-        wait_for("the run starts", SOON, || self.fleet.hold(node, name));
-        self.fleet.rest();
-        wait_until("its result is queued", SOON, || queued() > before);
+        wait_for("the run starts", WAIT_TIMEOUT, || {
+            self.fleet.hold(node, name)
+        });
+        self.fleet.wait_until_idle();
+        wait_until("its result is queued", WAIT_TIMEOUT, || queued() > before);
     }
 }
 
@@ -140,28 +148,28 @@ fn survive_an_outage(outage: Duration) {
     let mut shops = Shops::start(3, "250ms");
     let leader = shops.fleet.leader();
     let (a, b) = ((leader + 1) % 3, (leader + 2) % 3);
-    wait_until("the leader connects to Slack", SOON, || {
+    wait_until("the leader connects to Slack", WAIT_TIMEOUT, || {
         shops.receivers.connections() > 0
     });
     let connections = shops.receivers.connections();
 
     shops.receivers.set_down(true);
-    let began = Instant::now();
+    let started_at = Instant::now();
     shops.services.iter().for_each(Service::break_it);
     shops.run_manually(leader, "a");
     let alert = shops.alert_on(3);
-    wait_until("the leader fails to send", SOON, || {
+    wait_until("the leader fails to send", WAIT_TIMEOUT, || {
         let notifiers = shops.fleet.members[leader].get("/v1/notifiers");
         list(&notifiers["notifiers"])
             .iter()
             .all(|n| n["error"].is_string())
     });
     shops.fleet.members[leader].kill9();
-    wait_until("another node leads", SETTLED, || {
-        shops.fleet.leader_known().is_some_and(|new| new != leader)
+    wait_until("another node leads", SETTLE_TIMEOUT, || {
+        shops.fleet.agreed_leader().is_some_and(|new| new != leader)
     });
     let mut runs = 1;
-    while began.elapsed() < outage {
+    while started_at.elapsed() < outage {
         shops.run_manually(a, "b");
         runs += 1;
         pause(Duration::from_secs(20));
@@ -193,7 +201,7 @@ fn survive_an_outage(outage: Duration) {
     let id = alert["id"].as_str().unwrap();
     let acked = json_of(shops.fleet.members[b].cli(&["ack", id, "--reason", "on it", "--json"]));
     assert!(acked["acknowledged"]["by"].is_string());
-    wait_until("the new leader connects to Slack", SETTLED, || {
+    wait_until("the new leader connects to Slack", SETTLE_TIMEOUT, || {
         receivers.connections() > connections
     });
     let host = format!("required on {}", shops.fleet.members[a].host);
@@ -225,7 +233,7 @@ fn approve_in_slack(shops: &Shops, request: &Value) {
     let repaired = shops.fleet.scratch.path("repaired");
     for (user, why) in [("UNOBODY", "has no role"), ("UVIEW", "needs approver")] {
         receivers.click(user, request, "Approve");
-        wait_until(why, SOON, || {
+        wait_until(why, WAIT_TIMEOUT, || {
             !receivers
                 .accepted("/api/chat.postEphemeral", why)
                 .is_empty()
@@ -233,13 +241,13 @@ fn approve_in_slack(shops: &Shops, request: &Value) {
     }
     assert!(!repaired.exists());
     receivers.click("UADA", request, "Approve");
-    let updated = wait_for("the message shows the answer", SOON, || {
+    let updated = wait_for("the message shows the answer", WAIT_TIMEOUT, || {
         receivers
             .accepted("/api/chat.update", "Approved by ada")
             .pop()
     });
     assert!(updated["ts"] == request["ts"] && !updated.to_string().contains("hale_approve"));
-    wait_until("the playbook runs", SOON, || repaired.exists());
+    wait_until("the playbook runs", WAIT_TIMEOUT, || repaired.exists());
     let entries = shops.any().get("/v1/audit/entries?kind=approval");
     let mut actors = list(&entries["entries"])
         .iter()
@@ -322,10 +330,12 @@ fn notifiers_are_tested_and_an_unattended_fix_is_a_routed_change_event() {
     );
     receivers.clear();
 
-    wait_until("Slack is connected", SOON, || receivers.connections() == 1);
+    wait_until("Slack is connected", WAIT_TIMEOUT, || {
+        receivers.connections() == 1
+    });
     receivers.push(&json!({"type": "interactive", "envelope_id": "1", "payload": [null]}));
     receivers.push(&json!({"type": "disconnect", "reason": "refresh_requested"}));
-    wait_until("Slack is reconnected", SOON, || {
+    wait_until("Slack is reconnected", WAIT_TIMEOUT, || {
         receivers.connections() == 2
     });
 
@@ -337,12 +347,14 @@ fn notifiers_are_tested_and_an_unattended_fix_is_a_routed_change_event() {
     );
     scene.service.break_it();
     let queued = r#"hale_notifications_queued{notifier="pagerduty.oncall",outbox="cluster"} 1"#;
-    wait_until("the fix is queued", SOON, || has_metric(&scene, queued));
+    wait_until("the fix is queued", WAIT_TIMEOUT, || {
+        has_metric(&scene, queued)
+    });
     scene.node.kill9();
     receivers.set_down(false);
     scene.node.start_again();
     for path in ["/v2/change/enqueue", "/text", POST_MESSAGE] {
-        wait_until(path, SOON, || {
+        wait_until(path, WAIT_TIMEOUT, || {
             !receivers.accepted(path, "echo_revive").is_empty()
         });
     }
@@ -373,17 +385,17 @@ fn a_silence_withholds_a_page_until_it_ends_and_is_audited() {
     assert_eq!(run("silence ls"), json!([silence]));
     scene.service.break_it();
     let silenced = r#"hale_notifications_silenced_total{outbox="cluster"} 1"#;
-    wait_until("the page is withheld", SOON, || {
+    wait_until("the page is withheld", WAIT_TIMEOUT, || {
         has_metric(&scene, silenced)
     });
     assert!(receivers.accepted("/", "echo").is_empty());
 
     run("silence add --service other --for 1s --reason expires");
     run(&format!("silence rm {}", silence["id"].as_str().unwrap()));
-    let page = wait_for("the page is sent", SOON, || {
+    let page = wait_for("the page is sent", WAIT_TIMEOUT, || {
         receivers.accepted("/hook", "echo").pop()
     });
-    wait_until("the silence expires", SOON, || {
+    wait_until("the silence expires", WAIT_TIMEOUT, || {
         run("silence ls") == json!([])
     });
     assert!(cli("ack").stdout.contains(page["alert"].as_str().unwrap()));
@@ -391,7 +403,7 @@ fn a_silence_withholds_a_page_until_it_ends_and_is_audited() {
         "ack {} --resolve",
         page["incident"].as_str().unwrap()
     ));
-    wait_for("the page is resolved", SOON, || {
+    wait_for("the page is resolved", WAIT_TIMEOUT, || {
         receivers.accepted("/v2/enqueue", "\"resolve\"").pop()
     });
 

@@ -1,7 +1,7 @@
 //! Real nodes notify a webhook of faults of the cluster, and of incidents that do not recover.
 
 use hale_harness::{
-    Disk, Fleet, Member, Playbook, SOON, Scene, Scratch, check, command, skipped, wait_for,
+    Disk, Fleet, Member, Playbook, Scene, Scratch, WAIT_TIMEOUT, check, command, skipped, wait_for,
     wait_until,
 };
 use serde_json::{Value, json};
@@ -152,7 +152,7 @@ fn a_dead_leader_pages_once_across_leaders_and_resolves_when_it_returns() {
     let end = webhook.nth(2, DOWN, PAGED);
     assert!(end.contains("Recovered"), "{end}");
     let asked = &fleet.members[dead];
-    wait_until("the cluster is healthy", SOON, || {
+    wait_until("the cluster is healthy", WAIT_TIMEOUT, || {
         asked.cli(&["status"]).code == Some(0)
     });
     assert_eq!(incidents(asked, "all").len(), 1);
@@ -232,14 +232,14 @@ fn a_full_disk_a_skewed_clock_and_a_stalled_archive_page_and_resolve() {
 }
 
 /// Returns a node that watches the log of `shop`, with a playbook for its errors.
-fn logging_scene(webhook: &Webhook, further: &str, adjust: fn(Playbook) -> Playbook) -> Scene {
+fn logging_scene(webhook: &Webhook, extra: &str, adjust: fn(Playbook) -> Playbook) -> Scene {
     let scratch = Scratch::new();
     let playbook = Playbook::of("shop_revive", "shop")
-        .step(command("mend", &[&Scene::note(&scratch), "mended"]))
-        .verify(check("fine", "steps.mend.exit == 0"));
+        .step(command("repair", &[&Scene::note(&scratch), "repaired"]))
+        .verify(check("fine", "steps.repair.exit == 0"));
     adjust(playbook).write(&scratch);
     let config = format!(
-        "[[telemetry.logs]]\npath = {:?}\nservice = \"shop\"\n{}{further}",
+        "[[telemetry.logs]]\npath = {:?}\nservice = \"shop\"\n{}{extra}",
         scratch.write("shop.log", ""),
         webhook.config()
     );
@@ -262,13 +262,13 @@ fn a_logged_fault_that_returns_after_its_fix_is_escalated() {
     let webhook = Webhook::start();
     let scene = logging_scene(&webhook, "", |playbook| playbook);
     log_errors(&scene);
-    webhook.nth(1, "Resolved", SOON);
+    webhook.nth(1, "Resolved", WAIT_TIMEOUT);
     webhook.await_beats(30);
     assert_eq!(webhook.with("POST /page").len(), 1);
     log_errors(&scene);
-    let page = webhook.nth(1, "Action required", SOON);
+    let page = webhook.nth(1, "Action required", WAIT_TIMEOUT);
     assert!(page.contains("has returned after `shop_revive`"), "{page}");
-    assert_eq!(scene.did(), ["mended"]);
+    assert_eq!(scene.step_log(), ["repaired"]);
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn a_quiet_log_does_not_withdraw_a_request_or_count_as_a_recovery() {
     let scene = logging_scene(&webhook, ttl, Playbook::not_idempotent);
     log_errors(&scene);
     webhook.nth(1, "Approval expired", EVENTUALLY);
-    webhook.nth(1, "cannot confirm a recovery", SOON);
+    webhook.nth(1, "cannot confirm a recovery", WAIT_TIMEOUT);
     let listed = scene.node.get("/v1/incidents?state=all");
     assert_eq!(listed["incidents"][0]["outcome"], "expired", "{listed:#}");
     assert_eq!(webhook.with("Recovered"), [""; 0]);

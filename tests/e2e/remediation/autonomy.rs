@@ -1,14 +1,16 @@
-//! How much a playbook may do: earned by what the ledger counts, by one text, and
-//! signed on the chain; and what it is not to mend once more.
+//! Earned autonomy: the ledger counts runs per playbook digest, level changes are signed in the
+//! audit log, and a recurring incident is no longer remediated unattended.
 
-use hale_harness::{Node, Playbook, SOON, Scene, Scratch, check, command, wait_for, wait_until};
+use hale_harness::{
+    Node, Playbook, Scene, Scratch, WAIT_TIMEOUT, check, command, wait_for, wait_until,
+};
 use serde_json::{Value, json};
 
-/// It succeeds as long as there is no file `fails`.
-fn playbook(scratch: &Scratch, says: &str) -> Playbook {
+/// Returns a playbook that succeeds unless the file `fails` exists.
+fn playbook(scratch: &Scratch, text: &str) -> Playbook {
     Playbook::of("echo_revive", "echo")
         .change()
-        .step(command("say", &["/bin/echo", says]))
+        .step(command("say", &["/bin/echo", text]))
         .step(command(
             "repair",
             &["/bin/rm", "-f", &scratch.text_path("echo.broken")],
@@ -34,10 +36,10 @@ fn bodies(node: &Node, kind: &str) -> Vec<Value> {
         .collect()
 }
 
-/// The change of level with this number, once it is the last on the chain.
+/// Waits until the audit log has `number` level changes, and returns the last.
 #[track_caller]
-fn signed(node: &Node, number: usize) -> Value {
-    wait_for("the level is signed", SOON, || {
+fn level_change(node: &Node, number: usize) -> Value {
+    wait_for("the level is signed", WAIT_TIMEOUT, || {
         let mut all = bodies(node, "level");
         (all.len() == number).then(|| all.pop().unwrap())
     })
@@ -55,13 +57,13 @@ fn promoted() -> Scene {
     for count in 1..=2 {
         assert_eq!(row(node)["level"], "ask", "{}", row(node));
         scene.service.break_it();
-        node.cli(&["approve", scene.waiting()["id"].as_str().unwrap()]);
-        wait_until("the run is counted", SOON, || {
+        node.cli(&["approve", scene.pending_approval()["id"].as_str().unwrap()]);
+        wait_until("the run is counted", WAIT_TIMEOUT, || {
             row(node)["history"]["succeeded"] == count
         });
         scene.wait_until_resolved();
     }
-    let promotion = signed(node, 1);
+    let promotion = level_change(node, 1);
     assert_eq!(
         [&promotion["from"], &promotion["to"], &promotion["service"]],
         ["ask", "auto", "echo"]
@@ -81,7 +83,9 @@ fn manual_runs_on_a_healthy_service_earn_nothing() {
     } = promoted();
     for count in 3..=4 {
         node.run_playbook("echo_revive", "echo");
-        wait_until("the run is recorded", SOON, || successes(&node) == count);
+        wait_until("the run is recorded", WAIT_TIMEOUT, || {
+            successes(&node) == count
+        });
     }
     assert_eq!(row(&node)["history"]["succeeded"], 2);
 }
@@ -96,7 +100,7 @@ fn successes(node: &Node) -> usize {
 }
 
 #[test]
-fn what_a_playbook_earned_outlasts_a_crash_and_not_a_change_of_its_text() {
+fn earned_autonomy_survives_a_crash_but_not_an_edit() {
     let Scene {
         mut node,
         service: _service,
@@ -104,9 +108,9 @@ fn what_a_playbook_earned_outlasts_a_crash_and_not_a_change_of_its_text() {
     } = promoted();
     node.kill9();
     node.start_again();
-    assert_eq!(row(&node)["level"], "auto", "the same text is no news");
+    assert_eq!(row(&node)["level"], "auto", "a restart changed the level");
     playbook(&scratch, "two").write(&scratch);
-    let (demotion, changed) = (signed(&node, 2), row(&node));
+    let (demotion, changed) = (level_change(&node, 2), row(&node));
     assert_eq!([&demotion["to"], &changed["level"]], ["ask", "ask"]);
     assert_eq!(demotion["digest"], changed["digest"]);
     assert_eq!(changed["history"]["succeeded"], 0, "{changed:#}");
@@ -116,7 +120,7 @@ fn what_a_playbook_earned_outlasts_a_crash_and_not_a_change_of_its_text() {
 }
 
 #[test]
-fn a_text_that_was_changed_while_the_node_was_down_begins_anew() {
+fn an_edit_while_the_node_is_down_resets_autonomy() {
     let Scene {
         mut node,
         service: _service,
@@ -126,7 +130,7 @@ fn a_text_that_was_changed_while_the_node_was_down_begins_anew() {
     playbook(&scratch, "two").write(&scratch);
     node.start_again();
     assert_eq!(row(&node)["level"], "ask");
-    assert_eq!(signed(&node, 2)["evidence"]["succeeded"], 0);
+    assert_eq!(level_change(&node, 2)["evidence"]["succeeded"], 0);
 }
 
 #[test]
@@ -138,28 +142,28 @@ fn a_failure_demotes_with_its_evidence_on_the_chain() {
     } = promoted();
     scratch.write("fails", "");
     node.run_playbook("echo_revive", "echo");
-    wait_until("the run is counted", SOON, || {
+    wait_until("the run is counted", WAIT_TIMEOUT, || {
         row(&node)["history"]["failed"] == 1
     });
     assert_eq!(row(&node)["level"], "ask");
-    assert_eq!(signed(&node, 2)["evidence"]["failed"], 1);
+    assert_eq!(level_change(&node, 2)["evidence"]["failed"], 1);
 }
 
-fn healing(scratch: &Scratch) -> Playbook {
+fn repairing(scratch: &Scratch) -> Playbook {
     Playbook::of("echo_revive", "echo")
         .step(command(
-            "mend",
+            "repair",
             &["/bin/rm", "-f", &scratch.text_path("echo.broken")],
         ))
-        .verify(check("fine", "steps.mend.exit == 0"))
+        .verify(check("fine", "steps.repair.exit == 0"))
 }
 
 #[test]
-fn a_playbook_that_is_added_to_a_running_node_mends_the_next_incident() {
+fn a_playbook_added_at_runtime_remediates_the_next_incident() {
     let mut scene = Scene::prepare("echo", Scratch::new(), "", "");
     scene.node.start_again();
-    healing(&scene.scratch).write(&scene.scratch);
-    wait_until("it is in the index", SOON, || {
+    repairing(&scene.scratch).write(&scene.scratch);
+    wait_until("the playbook is indexed", WAIT_TIMEOUT, || {
         scene
             .node
             .client()
@@ -170,36 +174,36 @@ fn a_playbook_that_is_added_to_a_running_node_mends_the_next_incident() {
     scene
         .scratch
         .write("playbooks/echo_revive.yaml", "metadata: [");
-    wait_until("the slip is told", SOON, || {
+    wait_until("the syntax error is logged", WAIT_TIMEOUT, || {
         scene.node.log().contains("echo_revive.yaml")
     });
     let record = scene.record(&mut scene.break_it(), "echo");
     assert_eq!(record["outcome"]["status"], "success", "{record:#}");
     std::fs::remove_file(scene.scratch.path("playbooks/echo_revive.yaml")).unwrap();
-    wait_until("it is gone", SOON, || {
+    wait_until("the playbook is unloaded", WAIT_TIMEOUT, || {
         scene.node.get("/v1/playbooks")["playbooks"] == json!([])
     });
 }
 
 #[test]
-fn what_keeps_coming_back_opens_a_note_and_is_mended_alone_again_once_that_is_closed() {
+fn a_recurring_incident_needs_approval_until_its_note_is_closed() {
     let scratch = Scratch::new();
-    // Long enough for its series to be seen down.
+    // The wait lets the health check's series record the outage.
     let slow = Playbook::of("echo_revive", "echo").step("name: begin\ntype: wait\nduration: 2s");
-    let mend = command(
-        "mend",
+    let repair = command(
+        "repair",
         &["/bin/rm", "-f", &scratch.text_path("echo.broken")],
     );
-    slow.step(mend)
-        .verify(check("fine", "steps.mend.exit == 0"))
+    slow.step(repair)
+        .verify(check("fine", "steps.repair.exit == 0"))
         .write(&scratch);
     let autonomy = "[decision.autonomy]\nnew = \"auto\"\nroot_cause_after = 1\n";
     let mut scene = Scene::prepare("echo", scratch, autonomy, "");
     scene.node.start_again();
     scene.learn();
     let node = &scene.node;
-    let is_over = || {
-        wait_until("the incident ends", SOON, || {
+    let wait_until_resolved = || {
+        wait_until("the incident ends", WAIT_TIMEOUT, || {
             let open = node.get("/v1/incidents");
             open["incidents"]
                 .as_array()
@@ -208,28 +212,30 @@ fn what_keeps_coming_back_opens_a_note_and_is_mended_alone_again_once_that_is_cl
                 .all(|i| i["service"] != "echo")
         })
     };
-    let is_mended_alone = || {
+    let assert_repaired_unattended = || {
         let record = scene.record(&mut scene.break_it(), "echo");
         assert_eq!(record["outcome"]["status"], "success", "{record:#}");
-        is_over();
+        wait_until_resolved();
     };
-    is_mended_alone();
+    assert_repaired_unattended();
     scene.service.break_it();
-    let asked = scene.waiting();
-    let note = wait_for("a note is opened", SOON, || bodies(node, "note").pop());
+    let approval = scene.pending_approval();
+    let note = wait_for("a note is opened", WAIT_TIMEOUT, || {
+        bodies(node, "note").pop()
+    });
     assert_eq!(
         (&note["incident"], &note["times"]),
-        (&asked["incident"], &json!(1))
+        (&approval["incident"], &json!(1))
     );
     let id = note["incident"].as_str().unwrap();
     assert!(node.cli(&["note", "ls"]).stdout.contains(id));
     node.cli(&["note", "close", id, "--cause", "a leak", "--by", "ada"]);
     assert_eq!(bodies(node, "note")[1]["closed"]["cause"], "a leak");
     std::fs::remove_file(scene.scratch.path("echo.broken")).unwrap();
-    is_over();
-    wait_until("both are recorded", SOON, || {
+    wait_until_resolved();
+    wait_until("both are recorded", WAIT_TIMEOUT, || {
         !node.chain().records_of(id).is_empty()
     });
-    is_mended_alone();
+    assert_repaired_unattended();
     scene.assert_nothing_is_left();
 }

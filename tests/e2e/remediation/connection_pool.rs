@@ -1,5 +1,5 @@
-//! The main job on real parts: a client leaks connections until PostgreSQL refuses new ones, and
-//! nobody has to wake up.
+//! A client leaks connections until a real PostgreSQL server refuses new ones, and the node
+//! remediates that unattended.
 
 use hale_harness::{Cluster, Node, PgError, Scratch, Service, Session, wait_for, wait_until};
 use hale_model::Stage;
@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// What the server takes; three of them are reserved for superusers.
+/// The server's limit, of which 3 connections are reserved for superusers.
 const MAX_CONNECTIONS: u32 = 100;
 /// The most that may pass between the first refusal and the record of success.
 const PROMISE: Duration = Duration::from_secs(10);
-/// How many readings the node takes of the normal state before anything is broken.
+/// The number of baseline samples before the fault.
 const LEARN_READINGS: u64 = 12;
-/// Sessions that are at work throughout.
+/// The number of sessions that stay active throughout.
 const BUSY: usize = 3;
 const POOL_RESET: &str = "postgres_connection_pool_reset";
 /// The role that the documentation recommends: it has no reserved connection slot.
@@ -45,8 +45,8 @@ idle_seconds = 2
     )
 }
 
-/// What an application of this database needs, and a role for the node: a superuser's, so that it
-/// has a slot when the others have none.
+/// Creates the application's role and table. The node's role is a superuser, so that it can use a
+/// reserved slot.
 fn prepare(cluster: &Cluster) {
     cluster.sql("CREATE ROLE app LOGIN");
     cluster.sql("CREATE ROLE hale LOGIN SUPERUSER");
@@ -65,21 +65,21 @@ fn leak(cluster: &Cluster) -> (Vec<Session>, Instant, PgError) {
             Err(refusal) => return (leaked, Instant::now(), refusal),
         }
     }
-    panic!("the server took more connections than it may");
+    panic!("the server exceeded max_connections");
 }
 
-/// How many readings there are of a series.
+/// Returns the number of samples in a series' baseline.
 fn readings(node: &Node, series: &str) -> u64 {
     let path = format!("/v1/hosts/test-host/baselines?series={series}");
-    let answer = node.get(&path);
-    answer["baselines"][0]["baseline"]["samples"]
+    let response = node.get(&path);
+    response["baselines"][0]["baseline"]["samples"]
         .as_u64()
         .unwrap_or(0)
 }
 
 #[test]
-fn an_exhausted_connection_pool_is_healed_within_ten_seconds_of_the_first_refusal() {
-    let test = "an_exhausted_connection_pool_is_healed_within_ten_seconds_of_the_first_refusal";
+fn an_exhausted_connection_pool_is_remediated_unattended() {
+    let test = "an_exhausted_connection_pool_is_remediated_unattended";
     let Some(cluster) = Cluster::start(test, MAX_CONNECTIONS) else {
         return;
     };
@@ -88,23 +88,21 @@ fn an_exhausted_connection_pool_is_healed_within_ten_seconds_of_the_first_refusa
     let shop = Service::start(&scratch.path("shop.broken"));
     let node = Node::new(&scratch, &configuration(&cluster, &shop)).start();
 
-    // Normal operation: some sessions at work.
+    // Normal operation: a few active sessions.
     let mut busy: Vec<Session> = (0..BUSY)
         .map(|_| cluster.session("app", "checkout-report").unwrap())
         .collect();
     busy.iter_mut()
         .for_each(|s| s.begin("SELECT pg_sleep(300)").unwrap());
-    wait_until(
-        "the node knows what is normal",
-        Duration::from_secs(40),
-        || readings(&node, "database.connections_utilization") >= LEARN_READINGS,
-    );
+    wait_until("the node has a baseline", Duration::from_secs(40), || {
+        readings(&node, "database.connections_utilization") >= LEARN_READINGS
+    });
     let mut events = node.events();
 
     let (leaked, refused_at, refusal) = leak(&cluster);
     assert!(refusal.is_full(), "{refusal:?}");
 
-    // What the application sees: refusals until somebody acts. It goes on trying.
+    // The application keeps retrying until a connection is accepted.
     let mut served_again = None;
     let (recorded_at, recorded) = loop {
         if served_again.is_none() && cluster.session("app", "checkout-retry").is_ok() {
@@ -122,7 +120,7 @@ fn an_exhausted_connection_pool_is_healed_within_ten_seconds_of_the_first_refusa
         assert!(
             refused_at.elapsed() < PROMISE * 3,
             "no record\n{}",
-            events.story()
+            events.timeline()
         );
         std::thread::park_timeout(Duration::from_millis(200));
     };
@@ -131,7 +129,7 @@ fn an_exhausted_connection_pool_is_healed_within_ten_seconds_of_the_first_refusa
     let chain = node.chain();
     let record = chain.record_of(&incident);
     assert_eq!(record["outcome"]["status"], "success", "{record:#}");
-    assert!(took <= PROMISE, "it took {took:?}\n{}", events.story());
+    assert!(took <= PROMISE, "it took {took:?}\n{}", events.timeline());
     let served_again = served_again.unwrap_or_else(|| {
         wait_for("a new connection", Duration::from_secs(3), || {
             cluster
@@ -141,8 +139,8 @@ fn an_exhausted_connection_pool_is_healed_within_ten_seconds_of_the_first_refusa
         })
     });
 
-    assert_the_busy_are_untouched(&cluster, &busy);
-    let ended = ended(&cluster, &leaked);
+    assert_still_active(&cluster, &busy);
+    let terminated = count_terminated(&cluster, &leaked);
     let mut fresh = cluster.session("app", "checkout").unwrap();
     fresh
         .query("INSERT INTO orders (what) VALUES ('tea')")
@@ -155,20 +153,24 @@ fn an_exhausted_connection_pool_is_healed_within_ten_seconds_of_the_first_refusa
     chain.assert_sound();
     let verified = node.cli(&["audit", "verify", "--json"]).succeeded().json();
     assert_eq!(verified["valid"], true, "{verified}");
-    tell(took, served_again, (leaked.len(), ended), &mut events);
+    print_timings(took, served_again, (leaked.len(), terminated), &mut events);
 }
 
-fn assert_the_busy_are_untouched(cluster: &Cluster, busy: &[Session]) {
+fn assert_still_active(cluster: &Cluster, busy: &[Session]) {
     let pids: Vec<String> = busy.iter().map(|s| s.pid.to_string()).collect();
     let left = cluster.sql(&format!(
         "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND pid IN ({})",
         pids.join(",")
     ));
-    assert_eq!(left.len(), BUSY, "a session at work was ended: {left:?}");
+    assert_eq!(
+        left.len(),
+        BUSY,
+        "an active session was terminated: {left:?}"
+    );
 }
 
-/// How many of the leaked sessions were ended: enough for room, however young the leak was.
-fn ended(cluster: &Cluster, leaked: &[Session]) -> usize {
+/// Checks that enough leaked sessions were terminated to free capacity, and returns their number.
+fn count_terminated(cluster: &Cluster, leaked: &[Session]) -> usize {
     let left = cluster
         .sql("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'checkout-leak'");
     let left: usize = left[0][0].as_deref().unwrap().parse().unwrap();
@@ -180,7 +182,7 @@ fn ended(cluster: &Cluster, leaked: &[Session]) -> usize {
     leaked.len() - left
 }
 
-/// That the verification proved what it claims: by the playbook's text and the record's log.
+/// Checks the kinds of verification that passed, using the playbook's definition and the record.
 fn assert_verified_by_connection_write_and_health(node: &Node, record: &Value) {
     let name = record["decision"]["playbook_selected"].as_str().unwrap();
     let playbook = node.get(&format!("/v1/playbooks/{name}"));
@@ -202,20 +204,20 @@ fn assert_verified_by_connection_write_and_health(node: &Node, record: &Value) {
     passed("a health check", &|a| a["type"] == "http_check");
 }
 
-fn tell(
+fn print_timings(
     took: Duration,
     served_again: Duration,
-    (leaked, ended): (usize, usize),
+    (leaked, terminated): (usize, usize),
     events: &mut hale_harness::Events,
 ) {
     let mut out = std::io::stderr();
     let text = format!(
-        "\npool: {leaked} idle sessions leaked, {ended} ended; from the first refusal to a served connection {:.2} s, \
+        "\npool: {leaked} idle sessions leaked, {terminated} ended; from the first refusal to a served connection {:.2} s, \
          to the record of success {:.2} s\n{}\n",
         served_again.as_secs_f64(),
         took.as_secs_f64(),
         events
-            .story()
+            .timeline()
             .lines()
             .map(|l| format!("    {:.160}\n", l))
             .collect::<String>(),
@@ -224,8 +226,8 @@ fn tell(
 }
 
 #[test]
-fn a_database_that_is_down_is_handed_to_a_person() {
-    let test = "a_database_that_is_down_is_handed_to_a_person";
+fn a_stopped_database_is_escalated() {
+    let test = "a_stopped_database_is_escalated";
     let Some(cluster) = Cluster::start(test, 30) else {
         return;
     };
@@ -415,8 +417,8 @@ fn idle_transactions_with_state_are_ended_by_their_own_step() {
         let record = run(&node, "postgres_idle_in_transaction_kill", &params);
         assert_eq!(record["outcome"]["status"], "success", "{record:#}");
         let steps = record["execution_log"].as_array().unwrap().iter();
-        let ended = steps.map(|s| json!([s["step"], s["result"]["rows"][0]["terminated"]]));
-        assert_eq!(ended.collect::<Value>(), expected, "{record:#}");
+        let terminated = steps.map(|s| json!([s["step"], s["result"]["rows"][0]["terminated"]]));
+        assert_eq!(terminated.collect::<Value>(), expected, "{record:#}");
         assert!(!sessions.iter_mut().any(is_open));
     };
     let (with_state, without_state) = (

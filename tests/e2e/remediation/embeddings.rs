@@ -1,47 +1,47 @@
-//! Another model at an OpenAI-compatible endpoint: it is used while it answers, nothing waits for it when it
-//! does not, and its key is told to nobody else. The hosted ones can't be had here: a small server stands in.
+//! An embedding model behind a mock OpenAI-compatible endpoint. The node uses it while it responds,
+//! falls back when it does not, and never reveals the API key.
 
-use hale_harness::{Playbook, SOON, Scene, Scratch, check, command, hale, wait_until};
+use hale_harness::{Playbook, Scene, Scratch, WAIT_TIMEOUT, check, command, hale, wait_until};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 #[derive(Clone, Copy, PartialEq)]
-enum Mood {
-    Answers,
+enum Behavior {
+    Responds,
     Refuses,
     Hangs,
 }
 
-/// Its model counts letters.
+/// A mock endpoint whose embeddings are letter counts.
 struct Server {
     port: u16,
-    mood: Arc<Mutex<Mood>>,
+    behavior: Arc<Mutex<Behavior>>,
 }
 
-/// Any variable that a node inherits will do.
+/// Returns the API key. Any variable that the node inherits can serve as one.
 fn key() -> String {
     std::env::var("PATH").unwrap()
 }
 
 impl Server {
-    fn start(mood: Mood) -> Self {
+    fn start(behavior: Behavior) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let mood = Arc::new(Mutex::new(mood));
-        let now = Arc::clone(&mood);
+        let behavior = Arc::new(Mutex::new(behavior));
+        let current = Arc::clone(&behavior);
         std::thread::spawn(move || {
             let mut waiting = vec![];
             for stream in listener.incoming().flatten() {
-                let mood = *now.lock().unwrap();
-                match mood {
-                    Mood::Hangs => waiting.push(stream),
-                    _ => answer(&stream, mood),
+                let behavior = *current.lock().unwrap();
+                match behavior {
+                    Behavior::Hangs => waiting.push(stream),
+                    _ => respond(&stream, behavior),
                 }
             }
         });
-        Self { port, mood }
+        Self { port, behavior }
     }
 
     fn section(&self, timeout: &str) -> String {
@@ -53,16 +53,16 @@ impl Server {
     }
 }
 
-fn answer(mut stream: &TcpStream, mood: Mood) {
+fn respond(mut stream: &TcpStream, behavior: Behavior) {
     let mut reader = BufReader::new(stream);
     let lines = reader.by_ref().lines().map_while(Result::ok);
     let head: Vec<String> = lines.take_while(|l| !l.is_empty()).collect();
     let header = |name: &str| head.iter().find_map(|l| l.strip_prefix(name));
     let length = header("content-length: ").map_or(0, |n| n.parse().unwrap());
     let request: Value = serde_json::from_reader(reader.take(length)).unwrap_or_default();
-    let is_known =
+    let is_authorized =
         header("authorization: Bearer ") == Some(&key()) && request["model"] == "letters";
-    let (status, body) = if is_known && mood == Mood::Answers {
+    let (status, body) = if is_authorized && behavior == Behavior::Responds {
         let item = |(index, text): (usize, &Value)| {
             let count = |letter| 1 + text.as_str().unwrap().matches(letter).count();
             json!({"index": index, "embedding": ('a'..='z').map(count).collect::<Vec<_>>()})
@@ -83,24 +83,25 @@ fn answer(mut stream: &TcpStream, mood: Mood) {
     .ok();
 }
 
-/// What `hale why` says of a fault that was mended while the endpoint was in this mood.
-fn why_of_a_repair(mood: Mood, timeout: &str) -> String {
-    let (server, scratch) = (Server::start(Mood::Answers), Scratch::new());
+/// Returns the output of `hale why` for a fault that was repaired while the endpoint had
+/// `behavior`.
+fn why_of_a_repair(behavior: Behavior, timeout: &str) -> String {
+    let (server, scratch) = (Server::start(Behavior::Responds), Scratch::new());
     let broken = scratch.text_path("echo.broken");
     Playbook::of("echo_revive", "echo")
-        .step(command("mend", &["/bin/rm", "-f", &broken]))
-        .verify(check("fine", "steps.mend.exit == 0"))
+        .step(command("repair", &["/bin/rm", "-f", &broken]))
+        .verify(check("fine", "steps.repair.exit == 0"))
         .write(&scratch);
     let mut scene = Scene::prepare("echo", scratch, &server.section(timeout), "");
     scene.node.start_again();
     scene.learn();
-    wait_until("the playbooks are embedded", SOON, || {
+    wait_until("the playbooks are embedded", WAIT_TIMEOUT, || {
         scene
             .node
             .log()
             .contains("the endpoint has embedded all playbooks")
     });
-    *server.mood.lock().unwrap() = mood;
+    *server.behavior.lock().unwrap() = behavior;
     let record = scene.record(&mut scene.break_it(), "echo");
     assert_eq!(record["outcome"]["status"], "success", "{record:#}");
     let incident = record["incident_id"].as_str().unwrap();
@@ -116,27 +117,27 @@ fn why_of_a_repair(mood: Mood, timeout: &str) -> String {
 
 #[test]
 fn why_names_the_model_that_read_the_incident() {
-    let why = why_of_a_repair(Mood::Answers, "10s");
+    let why = why_of_a_repair(Behavior::Responds, "10s");
     assert!(why.contains("model: letters (endpoint)"), "{why}");
 }
 
 #[test]
 fn an_endpoint_that_refuses_does_not_prevent_remediation() {
-    let why = why_of_a_repair(Mood::Refuses, "10s");
-    let told = "(embedded), not letters: the endpoint returned 401 Unauthorized; check the key";
-    assert!(why.contains(told), "{why}");
+    let why = why_of_a_repair(Behavior::Refuses, "10s");
+    let expected = "(embedded), not letters: the endpoint returned 401 Unauthorized; check the key";
+    assert!(why.contains(expected), "{why}");
 }
 
 #[test]
 fn an_endpoint_that_hangs_does_not_prevent_remediation() {
-    let why = why_of_a_repair(Mood::Hangs, "300ms");
-    let told = "(embedded), not letters: request timed out after 300ms";
-    assert!(why.contains(told), "{why}");
+    let why = why_of_a_repair(Behavior::Hangs, "300ms");
+    let expected = "(embedded), not letters: request timed out after 300ms";
+    assert!(why.contains(expected), "{why}");
 }
 
 #[test]
 fn a_replay_measures_the_endpoint_or_fails() {
-    let (server, scratch) = (Server::start(Mood::Answers), Scratch::new());
+    let (server, scratch) = (Server::start(Behavior::Responds), Scratch::new());
     scratch.write("hale.toml", server.section("10s"));
     let incident = json!({"query_id": "q", "text": "something is amiss in the cellar"});
     scratch.write("in.jsonl", incident.to_string());
@@ -164,7 +165,7 @@ fn a_replay_measures_the_endpoint_or_fails() {
     };
     let config = ["--config", &scratch.text_path("hale.toml")];
     assert_ne!(ranked(&[]), ranked(&config));
-    *server.mood.lock().unwrap() = Mood::Refuses;
+    *server.behavior.lock().unwrap() = Behavior::Refuses;
     let refused = replay(&config);
     assert_eq!(refused.code, Some(1));
     assert!(refused.stderr.contains("401"), "{}", refused.stderr);

@@ -1,15 +1,14 @@
-//! `kill -9` at every step of an execution, then a restart on the same data: nothing that must not
-//! be repeated is repeated, no grant stays open, the chain holds, and what happened is told.
+//! Kills a node at each phase of a run and restarts it. No step of a non-idempotent playbook may
+//! run twice, every grant must be closed with a record, and the audit log must verify.
 
-use hale_harness::{Events, Playbook, SOON, Scene, Scratch, command, wait_until};
+use hale_harness::{Events, Playbook, Scene, Scratch, WAIT_TIMEOUT, command, wait_until};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-/// How long a killed run may take to be settled after the restart: a lease's time and some.
-const SETTLED: Duration = Duration::from_secs(30);
-/// Where a run of three steps can be killed: as soon as `did` has this line.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Where a run of three steps can be killed: as soon as `step_log` has this line.
 const MOMENTS: [&str; 8] = [
     "begin pre",
     "end pre",
@@ -21,8 +20,7 @@ const MOMENTS: [&str; 8] = [
     "end verify",
 ];
 
-/// A playbook whose every part says in `did` when it begins and ends, and takes a while between.
-/// Its second step heals the service.
+/// Returns a playbook whose slow steps log their start and end. The second repairs the service.
 fn slow(scratch: &Scratch, verifies: bool) -> Playbook {
     let (did, broken) = (scratch.text_path("did"), scratch.text_path("victim.broken"));
     let slowly = scratch.script(
@@ -48,26 +46,26 @@ fn slow(scratch: &Scratch, verifies: bool) -> Playbook {
 fn scene(playbook: impl FnOnce(&Scratch) -> Playbook) -> Scene {
     let scratch = Scratch::new();
     playbook(&scratch).write(&scratch);
-    let further = "[executor]\nlease_ttl = \"5s\"\n";
-    let mut scene = Scene::prepare("victim", scratch, further, "");
+    let extra = "[executor]\nlease_ttl = \"5s\"\n";
+    let mut scene = Scene::prepare("victim", scratch, extra, "");
     scene.node.start_again();
     scene
 }
 
-/// Kills the node once `did` has a line, and starts it again.
+/// Kills and restarts the node once the playbook has logged `line`.
 fn kill_at(scene: &mut Scene, line: &str, events: &mut Events) {
     wait_until(
-        &format!("the run comes to `{line}`\n{}", events.story()),
-        SOON,
-        || scene.did().iter().any(|l| l == line),
+        &format!("the run reaches `{line}`\n{}", events.timeline()),
+        WAIT_TIMEOUT,
+        || scene.step_log().iter().any(|l| l == line),
     );
     scene.node.kill9();
     scene.node.start_again();
 }
 
-/// Waits until nothing runs any more, and checks what then has to hold. Returns how the runs ended.
+/// Waits until all runs have ended, checks the invariants and returns the outcomes.
 fn settled(scene: &Scene) -> Vec<String> {
-    wait_until("every grant is closed", SETTLED, || {
+    wait_until("every grant is closed", SETTLE_TIMEOUT, || {
         let chain = scene.node.chain();
         scene.node.get("/v1/leases")["leases"] == json!([])
             && scene.node.get("/v1/executions")["executions"] == json!([])
@@ -80,10 +78,10 @@ fn settled(scene: &Scene) -> Vec<String> {
     chain.records().into_iter().map(status).collect()
 }
 
-/// How often each part began.
-fn begun(scene: &Scene) -> BTreeMap<String, usize> {
+/// Returns how often each step started.
+fn start_counts(scene: &Scene) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
-    for line in scene.did() {
+    for line in scene.step_log() {
         if let Some(part) = line.strip_prefix("begin ") {
             *counts.entry(part.to_owned()).or_insert(0) += 1;
         }
@@ -91,36 +89,41 @@ fn begun(scene: &Scene) -> BTreeMap<String, usize> {
     counts
 }
 
-fn tell(what: &str, moment: &str, outcomes: &[String], counts: &BTreeMap<String, usize>) {
-    let text = format!("\nkill -9 of {what} at `{moment}`: {outcomes:?}, begun {counts:?}\n");
+fn print_outcome(
+    what: &str,
+    kill_point: &str,
+    outcomes: &[String],
+    counts: &BTreeMap<String, usize>,
+) {
+    let text = format!("\nkill -9 of {what} at `{kill_point}`: {outcomes:?}, started {counts:?}\n");
     std::io::stderr().write_all(text.as_bytes()).unwrap();
 }
 
 #[test]
 fn a_run_that_must_not_be_repeated_runs_no_step_twice_wherever_its_node_is_killed() {
-    for moment in MOMENTS {
+    for kill_point in MOMENTS {
         let mut scene = scene(|s| slow(s, true).not_idempotent());
         let mut events = scene.break_it();
-        let approval = scene.waiting();
+        let approval = scene.pending_approval();
         let id = approval["id"].as_str().unwrap();
         scene.node.post(
             &format!("/v1/approvals/{id}/approve"),
             &json!({ "by": "ana" }),
         );
-        kill_at(&mut scene, moment, &mut events);
+        kill_at(&mut scene, kill_point, &mut events);
         let outcomes = settled(&scene);
-        let counts = begun(&scene);
-        tell(
+        let counts = start_counts(&scene);
+        print_outcome(
             "a run that must not be repeated",
-            moment,
+            kill_point,
             &outcomes,
             &counts,
         );
         for step in ["first", "second", "third"] {
             assert!(
                 counts.get(step).is_none_or(|n| *n <= 1),
-                "{moment}: {counts:?} {:?}",
-                scene.did()
+                "{kill_point}: {counts:?} {:?}",
+                scene.step_log()
             );
         }
     }
@@ -128,13 +131,13 @@ fn a_run_that_must_not_be_repeated_runs_no_step_twice_wherever_its_node_is_kille
 
 #[test]
 fn a_run_that_may_be_repeated_is_settled_wherever_its_node_is_killed() {
-    for moment in MOMENTS {
+    for kill_point in MOMENTS {
         let mut scene = scene(|s| slow(s, true));
         let mut events = scene.break_it();
-        kill_at(&mut scene, moment, &mut events);
+        kill_at(&mut scene, kill_point, &mut events);
         let outcomes = settled(&scene);
-        let counts = begun(&scene);
-        tell("a run that may be repeated", moment, &outcomes, &counts);
+        let counts = start_counts(&scene);
+        print_outcome("a run that may be repeated", kill_point, &outcomes, &counts);
         let grants = scene
             .node
             .chain()
@@ -145,7 +148,7 @@ fn a_run_that_may_be_repeated_is_settled_wherever_its_node_is_killed() {
         for (part, n) in &counts {
             assert!(
                 *n <= grants + 1,
-                "{moment}: {part} began {n} times under {grants} grants"
+                "{kill_point}: {part} began {n} times under {grants} grants"
             );
         }
     }
@@ -153,42 +156,42 @@ fn a_run_that_may_be_repeated_is_settled_wherever_its_node_is_killed() {
 
 #[test]
 fn a_node_killed_while_it_undoes_leaves_no_grant_open() {
-    for moment in ["begin undo_second", "end undo_second", "begin undo_first"] {
+    for kill_point in ["begin undo_second", "end undo_second", "begin undo_first"] {
         let mut scene = scene(|s| slow(s, false).not_idempotent());
         let mut events = scene.break_it();
-        let approval = scene.waiting();
+        let approval = scene.pending_approval();
         let id = approval["id"].as_str().unwrap();
         scene.node.post(
             &format!("/v1/approvals/{id}/approve"),
             &json!({ "by": "ana" }),
         );
-        kill_at(&mut scene, moment, &mut events);
+        kill_at(&mut scene, kill_point, &mut events);
         let outcomes = settled(&scene);
-        let counts = begun(&scene);
-        tell("a run that is undone", moment, &outcomes, &counts);
+        let counts = start_counts(&scene);
+        print_outcome("a run that is undone", kill_point, &outcomes, &counts);
         assert!(!outcomes.contains(&"success".to_owned()), "{outcomes:?}");
         for step in ["first", "second", "third"] {
             assert!(
                 counts.get(step).is_none_or(|n| *n <= 1),
-                "{moment}: {counts:?}"
+                "{kill_point}: {counts:?}"
             );
         }
     }
 }
 
 #[test]
-fn a_question_to_a_person_outlives_its_node() {
+fn an_approval_request_survives_a_kill() {
     let mut scene = scene(|s| slow(s, true).not_idempotent());
     scene.break_it();
-    let asked = scene.waiting();
+    let original = scene.pending_approval();
     scene.node.kill9();
     scene.node.start_again();
-    let again = scene.waiting();
+    let again = scene.pending_approval();
     assert_eq!(
-        again["plan_digest"], asked["plan_digest"],
-        "it asks for the same"
+        again["plan_digest"], original["plan_digest"],
+        "the plan changed"
     );
-    assert!(scene.did().is_empty(), "{:?}", scene.did());
+    assert!(scene.step_log().is_empty(), "{:?}", scene.step_log());
     let mut events = scene.node.events();
     let id = again["id"].as_str().unwrap();
     scene.node.post(
@@ -197,17 +200,21 @@ fn a_question_to_a_person_outlives_its_node() {
     );
     let record = scene.record(&mut events, "victim");
     assert_eq!(record["outcome"]["status"], "success", "{record:#}");
-    assert!(begun(&scene).values().all(|n| *n == 1), "{:?}", scene.did());
+    assert!(
+        start_counts(&scene).values().all(|n| *n == 1),
+        "{:?}",
+        scene.step_log()
+    );
     scene.assert_nothing_is_left();
 }
 
 #[test]
-fn a_node_that_is_killed_over_and_over_keeps_its_chain() {
+fn repeated_kills_lose_no_audit_entries() {
     let mut scene = scene(|s| slow(s, true));
     let mut entries = 0;
     for round in 0..6 {
         std::fs::write(&scene.service.broken, "broken\n").unwrap();
-        // At another moment each time, whatever the node does then.
+        // Varies the time of the kill. The invariants must hold at any time.
         hale_harness::pause(Duration::from_millis(300 + 370 * round));
         scene.node.kill9();
         scene.node.start_again();
@@ -220,5 +227,5 @@ fn a_node_that_is_killed_over_and_over_keeps_its_chain() {
     }
     std::fs::remove_file(&scene.service.broken).ok();
     let outcomes = settled(&scene);
-    tell("a node over and over", "any", &outcomes, &begun(&scene));
+    print_outcome("a node repeatedly", "any", &outcomes, &start_counts(&scene));
 }

@@ -1,5 +1,4 @@
-//! Playbooks of the library, started by hand on real servers: they do what they say, and the
-//! record says so too.
+//! Manual runs of library playbooks against real servers, checked by their effect and their record.
 
 use hale_harness::{Client, Cluster, Nginx, Node, Redis, Scratch, wait_for};
 use hale_model::Stage;
@@ -7,8 +6,8 @@ use serde_json::Value;
 use std::fmt::Write;
 use std::time::Duration;
 
-/// How long a run may take, with the time for which its verification has to hold.
-const RUN: Duration = Duration::from_secs(40);
+/// The timeout of a run, including the period for which its verification must keep passing.
+const RUN_TIMEOUT: Duration = Duration::from_secs(40);
 
 fn node(scratch: &Scratch, services: &str) -> Node {
     Node::new(
@@ -18,7 +17,7 @@ fn node(scratch: &Scratch, services: &str) -> Node {
     .start()
 }
 
-/// Runs a playbook with the command an operator types, and waits for its record.
+/// Runs a playbook through the CLI and waits for its record.
 fn run(node: &Node, playbook: &str, service: &str, params: &[&str]) -> Value {
     let mut events = node.events();
     let mut args = vec![
@@ -35,7 +34,7 @@ fn run(node: &Node, playbook: &str, service: &str, params: &[&str]) -> Value {
     let started = node.cli(&args).succeeded().json();
     assert!(started["execution"].is_string(), "{started:#}");
     let incident = started["plan"]["incident"].as_str().unwrap();
-    events.wait("its record", RUN, |h| {
+    events.wait("its record", RUN_TIMEOUT, |h| {
         h.stage == Stage::Recorded
             && h.incident
                 .as_ref()
@@ -76,7 +75,7 @@ fn nginx_serves_its_new_configuration_after_a_reload() {
     nginx.configure("second");
     assert_success(&run(&node, "nginx_reload", "nginx", &[]));
     assert_eq!(web.try_get("/").text(), "second");
-    // A configuration that is wrong is not loaded, and a person is told.
+    // An invalid configuration is escalated instead of being loaded.
     nginx
         .scratch
         .write("nginx.conf", "this is no configuration\n");
@@ -86,8 +85,8 @@ fn nginx_serves_its_new_configuration_after_a_reload() {
 }
 
 #[test]
-fn a_redis_that_is_full_takes_writes_again() {
-    let test = "a_redis_that_is_full_takes_writes_again";
+fn a_full_redis_accepts_writes_again() {
+    let test = "a_full_redis_accepts_writes_again";
     let Some(redis) = Redis::start(test, "4mb") else {
         return;
     };
@@ -104,15 +103,15 @@ fn a_redis_that_is_full_takes_writes_again() {
         (0..500).map(|n| redis.command(&["SET", &format!("session:{n}"), &value, "EX", "3600"]));
     let refused = refused
         .into_iter()
-        .find(|answer| answer.starts_with("-OOM"));
+        .find(|response| response.starts_with("-OOM"));
     assert!(refused.is_some(), "the server did not fill up");
     assert_success(&run(&node, "redis_memory_purge", "redis", &[]));
     assert_eq!(redis.command(&["SET", "order:1", "tea"]), "+OK\r\n");
 }
 
 #[test]
-fn forgotten_transactions_are_ended_and_their_locks_are_free() {
-    let test = "forgotten_transactions_are_ended_and_their_locks_are_free";
+fn idle_transactions_are_terminated_and_release_their_locks() {
+    let test = "idle_transactions_are_terminated_and_release_their_locks";
     let Some(cluster) = Cluster::start(test, 30) else {
         return;
     };
@@ -135,11 +134,15 @@ fn forgotten_transactions_are_ended_and_their_locks_are_free() {
     waiting
         .begin("UPDATE stock SET n = 3 WHERE id = 1")
         .unwrap();
-    wait_for("the transaction has been idle for a second", RUN, || {
-        let old = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'forgetful' \
+    wait_for(
+        "the transaction has been idle for a second",
+        RUN_TIMEOUT,
+        || {
+            let old = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'forgetful' \
                    AND state_change < clock_timestamp() - interval '1.1 seconds'";
-        cluster.sql(old).first().map(|_| ())
-    });
+            cluster.sql(old).first().map(|_| ())
+        },
+    );
     let params = ["idle_seconds=1", "when_blocking_idle_seconds=1"];
     assert_success(&run(
         &node,
@@ -147,20 +150,20 @@ fn forgotten_transactions_are_ended_and_their_locks_are_free() {
         "postgresql",
         &params,
     ));
-    assert!(forgotten.query("COMMIT").is_err(), "it is still there");
+    assert!(forgotten.query("COMMIT").is_err(), "the session survived");
     let n = cluster.sql("SELECT n FROM stock WHERE id = 1");
     assert_eq!(
         n[0][0].as_deref(),
         Some("3"),
-        "who waited for the lock has it"
+        "the blocked update did not complete"
     );
     let pid = working.pid;
     let left = cluster.sql(&format!("SELECT 1 FROM pg_stat_activity WHERE pid = {pid}"));
-    assert_eq!(left.len(), 1, "a session at work was ended");
+    assert_eq!(left.len(), 1, "an active session was terminated");
 }
 
 #[test]
-fn a_runaway_log_is_cut_to_its_end_and_nothing_else_is_touched() {
+fn a_runaway_log_is_truncated_to_its_tail_and_other_files_are_untouched() {
     let scratch = Scratch::new();
     let mut text = String::new();
     (0..400_000).for_each(|n| {
@@ -175,7 +178,7 @@ fn a_runaway_log_is_cut_to_its_end_and_nothing_else_is_touched() {
     assert_eq!(
         std::fs::read_to_string(&data).unwrap().len(),
         text.len(),
-        "no log was touched"
+        "a data file was changed"
     );
     let left = std::fs::read_to_string(&log).unwrap();
     assert!(
@@ -185,7 +188,7 @@ fn a_runaway_log_is_cut_to_its_end_and_nothing_else_is_touched() {
     );
     assert!(
         text.ends_with(&left) || left.lines().count() > 1,
-        "the end is kept"
+        "the tail was lost"
     );
     std::io::Write::write_all(&mut writer, b"INFO the writer kept its handle\n").unwrap();
     assert!(

@@ -1,6 +1,6 @@
 //! A node in a cluster of three loses its lease between two steps that change a file.
 
-use hale_harness::{Fleet, Network, Playbook, SETTLED, check, command, wait_until};
+use hale_harness::{Fleet, Network, Playbook, SETTLE_TIMEOUT, check, command, wait_until};
 use serde_json::{Value, json};
 
 const VICTIM: usize = 2;
@@ -36,15 +36,15 @@ fn fleet(network: Option<Network>) -> Fleet {
 fn run_first_step(fleet: &Fleet, playbook: &str) {
     let path = format!("/v1/playbooks/{playbook}/run");
     fleet.members[VICTIM].post(&path, &json!({ "service": "a", "by": "test" }));
-    wait_until("the second step runs", SETTLED, || {
+    wait_until("the second step runs", SETTLE_TIMEOUT, || {
         fleet.scratch.path("waiting").exists()
     });
     assert!(!fleet.scratch.path("site.pem").exists());
 }
 
 fn wait_for_expiry(fleet: &Fleet) {
-    wait_until("the lease has expired", SETTLED, || {
-        let view = fleet.members[0].ask("/v1/leases");
+    wait_until("the lease has expired", SETTLE_TIMEOUT, || {
+        let view = fleet.members[0].get_ok("/v1/leases");
         view.is_some_and(|view| view["leases"][0]["live"] == false)
     });
 }
@@ -57,9 +57,11 @@ fn outcome(fleet: &Fleet, playbook: &str) -> Value {
         let own = records.filter(|r| r["decision"]["playbook_selected"] == playbook);
         own.map(|record| record["outcome"].clone()).collect()
     };
-    wait_until("both runs are recorded", SETTLED, || outcomes().len() >= 2);
-    fleet.rest();
-    fleet.one_chain().assert_sound();
+    wait_until("both runs are recorded", SETTLE_TIMEOUT, || {
+        outcomes().len() >= 2
+    });
+    fleet.wait_until_idle();
+    fleet.converged_chain().assert_sound();
     let mut outcomes = outcomes();
     let last = outcomes.pop().unwrap();
     assert!(
@@ -84,7 +86,7 @@ fn a_killed_node_rolls_back_unless_another_run_has_held_the_scope() {
         wait_for_expiry(fleet);
         let ticks = fleet.ticks("a").len();
         let other = fleet.hold(0, "a").unwrap();
-        wait_until("the other run acts", SETTLED, || {
+        wait_until("the other run acts", SETTLE_TIMEOUT, || {
             fleet.ticks("a").len() > ticks
         });
         fleet.members[VICTIM].run();
@@ -113,7 +115,7 @@ fn a_node_that_was_cut_off_rolls_back_once_it_reaches_the_majority() {
     let fleet = fleet(Some(network));
     let network = fleet.network.as_ref().unwrap();
     run_first_step(&fleet, "swap_shared");
-    network.part(&[VICTIM], &[0, 1]);
+    network.partition(&[VICTIM], &[0, 1]);
     wait_for_expiry(&fleet);
     assert!(
         !fleet.scratch.path("site.pem").exists(),

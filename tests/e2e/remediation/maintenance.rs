@@ -1,6 +1,6 @@
 //! Maintenance windows, through the command line of a real node.
 
-use hale_harness::{Node, Playbook, SOON, Scene, Scratch, check, command, hale, wait_for};
+use hale_harness::{Node, Playbook, Scene, Scratch, WAIT_TIMEOUT, check, command, hale, wait_for};
 use serde_json::{Value, json};
 
 /// Runs a command line that has no spaces within its arguments, and returns its JSON output.
@@ -45,7 +45,7 @@ fn scene() -> Scene {
 fn held(scene: &Scene, window: &Value) -> String {
     let node = &scene.node;
     let window = window["id"].as_str().unwrap();
-    let id = wait_for("the incident is held", SOON, || {
+    let id = wait_for("the incident is held", WAIT_TIMEOUT, || {
         let open = node.get("/v1/incidents?service=echo");
         let id = open["incidents"][0]["id"].as_str()?.to_owned();
         let why = node.get(&format!("/v1/incidents/{id}/why"));
@@ -65,7 +65,7 @@ fn held(scene: &Scene, window: &Value) -> String {
 
 #[track_caller]
 fn assert_repaired(scene: &Scene, incident: &str) {
-    let record = wait_for("the incident is handled", SOON, || {
+    let record = wait_for("the incident is handled", WAIT_TIMEOUT, || {
         let chain = scene.node.chain();
         chain.records_of(incident).first().copied().cloned()
     });
@@ -126,7 +126,7 @@ fn a_held_incident_is_repaired_when_the_window_expires() {
     assert_eq!(started["warnings"], json!([]));
     scene.service.break_it();
     let incident = held(&scene, &started["window"]);
-    wait_for("the window expires", 2 * SOON, || {
+    wait_for("the window expires", 2 * WAIT_TIMEOUT, || {
         let active = node.get("/v1/maintenance");
         active["windows"].get(1).is_none().then_some(())
     });

@@ -2,7 +2,8 @@
 //! The gallery covers the guards that need systemd.
 
 use hale_harness::{
-    Guarded, Node, Playbook, SOON, Scene, Scratch, Service, check, command, wait_for, wait_until,
+    Guarded, Node, Playbook, Scene, Scratch, Service, WAIT_TIMEOUT, check, command, wait_for,
+    wait_until,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -52,7 +53,7 @@ fn assert_repairs_unattended(scene: &Scene) {
 #[track_caller]
 fn expect_request(scene: &Scene, reason: &str) -> String {
     scene.service.break_it();
-    let request = scene.waiting();
+    let request = scene.pending_approval();
     let rationale = request["rationale"].as_str().unwrap();
     assert!(rationale.contains(reason), "{rationale}");
     assert!(scene.service.is_broken());
@@ -62,7 +63,9 @@ fn expect_request(scene: &Scene, reason: &str) -> String {
 #[track_caller]
 fn approve(scene: &Scene, request: &str) {
     assert_eq!(scene.node.cli(&["approve", request]).code, Some(0));
-    wait_until("it is repaired", SOON, || !scene.service.is_broken());
+    wait_until("it is repaired", WAIT_TIMEOUT, || {
+        !scene.service.is_broken()
+    });
 }
 
 #[test]
@@ -133,7 +136,7 @@ fn a_routine_playbook_runs_none_of_its_steps_if_one_is_a_change() {
         "{listed}"
     );
     let request = expect_request(&scene, "step `make` has the impact `change`");
-    assert!(scene.did().is_empty() && !scene.scratch.path("made").exists());
+    assert!(scene.step_log().is_empty() && !scene.scratch.path("made").exists());
     approve(&scene, &request);
     assert!(scene.scratch.path("made").exists());
 }
@@ -196,11 +199,11 @@ fn a_running_service_that_closes_its_port_is_repaired_only_if_it_does_not_reopen
         scene.service = Service::start(&broken);
         if reopens {
             let is_waiting = || scene.node.log().contains("to reopen its port");
-            wait_until("the run waits", SOON, is_waiting);
+            wait_until("the run waits", WAIT_TIMEOUT, is_waiting);
             scene.service = Service::start_on(port, &broken);
         }
         let record = scene.record(&mut events, "echo");
-        assert_eq!(scene.did().is_empty(), reopens, "{record:#}");
+        assert_eq!(scene.step_log().is_empty(), reopens, "{record:#}");
     }
 }
 
@@ -220,7 +223,9 @@ fn a_new_process_is_starting_only_until_it_passes_a_check_between_two_cycles() {
         scene.node.start_again();
         let wait_for_checks = |count: usize| {
             let total = scene.service.requests() + count;
-            wait_until("it is checked", SOON, || scene.service.requests() >= total);
+            wait_until("it is checked", WAIT_TIMEOUT, || {
+                scene.service.requests() >= total
+            });
         };
         wait_for_checks(2);
         let mut events = scene.node.events();
@@ -236,10 +241,10 @@ fn a_new_process_is_starting_only_until_it_passes_a_check_between_two_cycles() {
             scene.service.break_it();
             scene.record(&mut events, "echo");
         } else {
-            wait_until("the run waits", SOON, is_waiting);
+            wait_until("the run waits", WAIT_TIMEOUT, is_waiting);
         }
         assert_eq!(is_waiting(), !has_passed, "{}", scene.node.log());
-        assert_eq!(scene.did().is_empty(), !has_passed);
+        assert_eq!(scene.step_log().is_empty(), !has_passed);
     }
 }
 
@@ -272,7 +277,7 @@ fn the_hourly_breaker_requests_approval_and_notifies_even_after_a_restart() {
     scene.node.kill9();
     scene.node.start_again();
     let request = expect_request(&scene, "circuit breaker has tripped");
-    wait_for("the webhook is notified", SOON, || {
+    wait_for("the webhook is notified", WAIT_TIMEOUT, || {
         received
             .try_iter()
             .find(|text| text.contains("circuit breaker"))

@@ -97,8 +97,8 @@ impl Node {
     /// Runs a script that must succeed, and returns its output.
     fn shell(&self, script: &str) -> String {
         let ended = self.host.run(&["bash", "-ec", script], TIMEOUT).unwrap();
-        assert!(ended.success(), "{script}\n{}", ended.said);
-        ended.said.trim().to_owned()
+        assert!(ended.success(), "{script}\n{}", ended.output);
+        ended.output.trim().to_owned()
     }
 
     fn wait_until(&self, script: &str) {

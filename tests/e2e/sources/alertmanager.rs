@@ -1,7 +1,7 @@
 //! A real Alertmanager posts to one node of a cluster.
 
 use hale_harness::{
-    Client, Fleet, Guarded, Member, SETTLED, free_port, skipped, wait_for, wait_until,
+    Client, Fleet, Guarded, Member, SETTLE_TIMEOUT, free_port, skipped, wait_for, wait_until,
 };
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -71,7 +71,7 @@ fn alertmanager(fleet: &Fleet, node: &Member) -> (Guarded, Client) {
             .arg("--cluster.listen-address=")
             .stderr(Stdio::null()),
     );
-    wait_until("Alertmanager listens", SETTLED, || {
+    wait_until("Alertmanager listens", SETTLE_TIMEOUT, || {
         std::net::TcpStream::connect(addr).is_ok()
     });
     (process, Client { addr, token: None })
@@ -86,7 +86,7 @@ fn incidents(node: &Member, name: &str) -> Vec<Value> {
 
 #[track_caller]
 fn only_incident(node: &Member, name: &str, state: &str) -> Value {
-    wait_for(&format!("{name} is {state}"), 2 * SETTLED, || {
+    wait_for(&format!("{name} is {state}"), 2 * SETTLE_TIMEOUT, || {
         let found = incidents(node, name);
         assert!(found.len() <= 1, "{found:?}");
         found.into_iter().find(|i| i["state"] == state)
@@ -132,7 +132,7 @@ fn alerts_open_and_resolve_one_incident_on_the_host_that_they_name() {
         only_incident(second, "SwitchOverheats", "open")["host"],
         "switch-7"
     );
-    wait_until("the unknown host is notified", SETTLED, || {
+    wait_until("the unknown host is notified", SETTLE_TIMEOUT, || {
         let bodies = notified.lock().unwrap();
         bodies
             .iter()
@@ -152,7 +152,10 @@ fn alerts_open_and_resolve_one_incident_on_the_host_that_they_name() {
     only_incident(second, "SwitchOverheats", "resolved");
 
     let message = json!({"alerts": [{"status": "firing", "labels": {"alertname": "Forged"}}]});
-    assert_eq!(first.open_client().try_post(ROUTE, &message).status, 401);
+    assert_eq!(
+        first.anonymous_client().try_post(ROUTE, &message).status,
+        401
+    );
     let viewer = Client {
         token: Some(token(first, "viewer")),
         ..first.client()

@@ -46,7 +46,7 @@ fn fleet(section: &str, env: &[(String, String)]) -> Fleet {
 #[track_caller]
 fn source(fleet: &Fleet, target: &str, state: &str, part: &str) -> String {
     let detail = |member: &Member| {
-        let status = member.ask("/v1/status")?;
+        let status = member.get_ok("/v1/status")?;
         let mut sources = status["sources"].as_array()?.iter();
         let source = sources.find(|s| s["target"] == target && s["state"] == state)?;
         Some(source["detail"].as_str()?.to_owned()).filter(|detail| detail.contains(part))
@@ -68,10 +68,10 @@ fn reader_and_other(fleet: &Fleet, target: &str) -> (usize, usize) {
 
 /// Returns the incidents on a node's host that have an event with a text, each with that event.
 fn incidents(member: &Member, text: &str) -> Vec<(Value, Value)> {
-    let listed = member.ask(&format!("/v1/incidents?state=all&host={}", member.host));
+    let listed = member.get_ok(&format!("/v1/incidents?state=all&host={}", member.host));
     let listed = listed.unwrap_or_default()["incidents"].take();
     let with_event = |row: &Value| {
-        let incident = member.ask(&format!("/v1/incidents/{}", row["id"].as_str()?))?;
+        let incident = member.get_ok(&format!("/v1/incidents/{}", row["id"].as_str()?))?;
         let mut events = incident["incident"]["events"].as_array()?.iter();
         let event = events.find(|e| e["message"].as_str().unwrap().contains(text))?;
         Some((row.clone(), event.clone()))

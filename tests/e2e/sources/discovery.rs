@@ -1,7 +1,7 @@
 //! A node without configuration on a host of its own: namespaces in which only the test's servers
 //! and its journald run.
 
-use hale_harness::{Ended, Guarded, Scratch, binary, run, skipped, wait_for, wait_until};
+use hale_harness::{Guarded, ProcessOutput, Scratch, binary, run, skipped, wait_for, wait_until};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -54,7 +54,7 @@ impl Host {
         let mut init = Guarded::spawn(unshare.current_dir(scratch.dir()));
         let is_ready = || scratch.path("ready").exists();
         wait_until("the namespaces exist", TIMEOUT, || {
-            is_ready() || init.ended().is_some()
+            is_ready() || init.exit_status().is_some()
         });
         if !is_ready() {
             skipped(test, "creating namespaces needs root");
@@ -64,7 +64,7 @@ impl Host {
     }
 
     /// Runs a script in the namespaces. `$HALE` is the program.
-    fn try_sh(&self, script: &str) -> Ended {
+    fn try_sh(&self, script: &str) -> ProcessOutput {
         let pid = self.init.pid();
         let mut nsenter = Command::new("nsenter");
         nsenter.args(["--target", &pid.to_string(), "--net", "--mount"]);
@@ -225,7 +225,7 @@ fn the_journal_is_followed_across_restarts_and_other_programs_stay_quiet() {
 }
 
 #[test]
-fn data_of_an_earlier_version_discovers_only_when_told_to() {
+fn data_of_an_earlier_version_discovers_only_when_configured_to() {
     let Some(host) = Host::start("data_of_an_earlier_version", &["/usr/bin/redis-server"]) else {
         return;
     };

@@ -1,8 +1,8 @@
 //! The OTLP receiver, fed by the OpenTelemetry SDK and by hand-written requests.
 
 use hale_harness::{
-    Answer, Client, Guarded, Node, SOON, Scratch, free_port, hale, run, skipped, wait_for,
-    wait_until,
+    Client, Guarded, Node, Response, Scratch, WAIT_TIMEOUT, free_port, hale, run, skipped,
+    wait_for, wait_until,
 };
 use serde_json::{Value, json};
 use std::io::Write;
@@ -65,7 +65,7 @@ impl Receiver {
         command
     }
 
-    fn post(&self, token: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
+    fn post(&self, token: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
         let client = Client {
             addr: self.http,
             token: Some(token.into()),
@@ -78,14 +78,14 @@ impl Receiver {
         let (address, file) = (self.grpc.to_string(), self.scratch.text_path("message"));
         let ended = run(
             &mut self.sender(&["call", &address, token, &file]),
-            3 * SOON,
+            3 * WAIT_TIMEOUT,
         );
         ended.succeeded().stdout.trim().to_owned()
     }
 
     /// Waits for a series of a service, and returns its value.
     fn value(&self, service: &str, metric: &str) -> f64 {
-        wait_for(&format!("{service} has {metric}"), 3 * SOON, || {
+        wait_for(&format!("{service} has {metric}"), 3 * WAIT_TIMEOUT, || {
             let all = self
                 .node
                 .get(&format!("/v1/hosts/test-host/baselines?series={metric}"));
@@ -169,7 +169,7 @@ fn bad_requests_get_the_responses_that_otlp_specifies() {
 
     let zeros = vec![0; 17 << 20];
     let file = receiver.scratch.write("bomb", &zeros);
-    run(Command::new("gzip").arg(file), SOON).succeeded();
+    run(Command::new("gzip").arg(file), WAIT_TIMEOUT).succeeded();
     // Concatenated gzip members inflate to 1.7 GB.
     let bomb = std::fs::read(receiver.scratch.path("bomb.gz"))
         .unwrap()
@@ -182,7 +182,7 @@ fn bad_requests_get_the_responses_that_otlp_specifies() {
 
     back_pressure_lasts_while_too_many_requests_are_in_flight(&receiver);
     receiver.scratch.write("token", "rotated");
-    wait_until("the old token is refused", SOON, || {
+    wait_until("the old token is refused", WAIT_TIMEOUT, || {
         status(&[JSON], b"{}") == 401
     });
     assert_eq!(receiver.post("rotated", &[JSON], b"{}").json(), json!({}));
@@ -201,15 +201,15 @@ fn back_pressure_lasts_while_too_many_requests_are_in_flight(receiver: &Receiver
     };
     let stalled = [receiver.http, receiver.grpc].repeat(150);
     let mut stalled: Vec<_> = stalled.into_iter().map(stall).collect();
-    let refused = wait_for("the receiver pushes back", SOON, || {
+    let refused = wait_for("the receiver pushes back", WAIT_TIMEOUT, || {
         // An earlier probe may have held the last place while the stalled requests were refused.
         stalled.push(stall(receiver.http));
-        Some(receiver.post(TOKEN, &[JSON], b"{}")).filter(|answer| answer.status == 503)
+        Some(receiver.post(TOKEN, &[JSON], b"{}")).filter(|response| response.status == 503)
     });
     assert_eq!(refused.headers["retry-after"], "1");
     assert_eq!(receiver.call(TOKEN, b""), "UNAVAILABLE");
     drop(stalled);
-    wait_until("the receiver recovers", SOON, || {
+    wait_until("the receiver recovers", WAIT_TIMEOUT, || {
         receiver.post(TOKEN, &[JSON], b"{}").status == 200
     });
 }

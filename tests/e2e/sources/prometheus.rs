@@ -1,6 +1,8 @@
 //! Scraping, remote write and backtests against node_exporter and Prometheus.
 
-use hale_harness::{Client, Guarded, Node, SOON, Scratch, free_port, hale, skipped, wait_for};
+use hale_harness::{
+    Client, Guarded, Node, Scratch, WAIT_TIMEOUT, free_port, hale, skipped, wait_for,
+};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
@@ -55,7 +57,7 @@ fn basic_auth() -> String {
 
 /// Waits for a metric and returns the readings of its series.
 fn readings(node: &Node, metric: &str) -> Vec<Value> {
-    wait_for(metric, 3 * SOON, || {
+    wait_for(metric, 3 * WAIT_TIMEOUT, || {
         let all = node.get(&format!("/v1/hosts/test-host/baselines?series={metric}"));
         all["baselines"]
             .as_array()
@@ -66,7 +68,7 @@ fn readings(node: &Node, metric: &str) -> Vec<Value> {
 
 /// Waits for a source whose detail contains `text`, and returns its state.
 fn state_of_source(node: &Node, text: &str) -> Value {
-    wait_for(text, 3 * SOON, || {
+    wait_for(text, 3 * WAIT_TIMEOUT, || {
         let status = node.get("/v1/status");
         let mut sources = status["sources"].as_array()?.iter();
         let source = sources.find(|source| source["detail"].to_string().contains(text))?;

@@ -1,6 +1,8 @@
 //! The syslog listener, fed by `logger` and by rsyslog.
 
-use hale_harness::{Guarded, Node, SOON, Scratch, free_port, run, skipped, wait_for, wait_until};
+use hale_harness::{
+    Guarded, Node, Scratch, WAIT_TIMEOUT, free_port, run, skipped, wait_for, wait_until,
+};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
@@ -20,12 +22,12 @@ fn start(scratch: &Scratch, port: u16, keys: &str) -> Node {
 fn logger(port: u16, options: &str, text: &str) {
     let mut logger = Command::new("logger");
     logger.args(["--server", "127.0.0.1", "--port", &port.to_string()]);
-    run(logger.args(options.split(' ')).arg(text), SOON).succeeded();
+    run(logger.args(options.split(' ')).arg(text), WAIT_TIMEOUT).succeeded();
 }
 
 /// Waits for an incident that contains all the texts, and returns it.
 fn incident_with(node: &Node, texts: &[&str]) -> Value {
-    wait_for(&format!("an incident with {texts:?}"), SOON, || {
+    wait_for(&format!("an incident with {texts:?}"), WAIT_TIMEOUT, || {
         let list = node.cli(&["incidents", "--json"]).json();
         let mut all = list.as_array()?.iter().map(|summary| {
             let id = summary["id"].as_str().unwrap();
@@ -77,7 +79,7 @@ fn rsyslog_forwards_with_the_documented_template_and_another_host_stays_apart() 
         .arg(scratch.write("rsyslog.conf", config));
     let _rsyslogd = Guarded::spawn(rsyslogd.arg("-i").arg(scratch.path("rsyslog.pid")));
     let connect = || std::net::TcpStream::connect(("127.0.0.1", relay));
-    wait_until("rsyslog listens", SOON, || connect().is_ok());
+    wait_until("rsyslog listens", WAIT_TIMEOUT, || connect().is_ok());
 
     for _ in 0..3 {
         logger(port, "--udp -t shop -p user.err", "without the token");

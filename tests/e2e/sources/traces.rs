@@ -2,8 +2,8 @@
 //! traces: shop calls payments, which calls ledger. Only shop has a health check.
 
 use hale_harness::{
-    Guarded, Node, Playbook, SOON, Scratch, check, command, free_port, library_names, skipped,
-    wait_for, wait_until,
+    Guarded, Node, Playbook, Scratch, WAIT_TIMEOUT, check, command, free_port, library_names,
+    skipped, wait_for, wait_until,
 };
 use serde_json::{Value, json};
 use std::io::{Read, Write};
@@ -163,7 +163,7 @@ fn a_caller_whose_downstream_fails_is_restarted_only_with_approval() {
     shop.node
         .cli(&["approve", request["id"].as_str().unwrap()])
         .succeeded();
-    wait_until("shop is restarted", SOON, || shop.is_restarted());
+    wait_until("shop is restarted", WAIT_TIMEOUT, || shop.is_restarted());
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Every parser of outside bytes by its name, as the crates list them in their `src/fuzz.rs`.
-//! The API's is the file that its own tests use.
+//! Looks up the parsers that the crates list in their `src/fuzz.rs`. The API's parser is shared
+//! with its integration tests.
 
 use hale_hostile::Parser;
 use std::path::Path;
@@ -12,7 +12,7 @@ mod hostile;
 #[path = "../../../node/api/tests/integration/fixtures.rs"]
 mod fixtures;
 
-/// All of them.
+/// Returns all parsers.
 pub fn parsers() -> impl Iterator<Item = &'static Parser> {
     let api: &[Parser] = &[hostile::REQUEST];
     let all = [
@@ -37,7 +37,7 @@ fn named(name: &str) -> &'static Parser {
     parser.expect("a parser of that name")
 }
 
-/// Puts the parser's valid bytes into the corpus that libFuzzer is about to read.
+/// Writes the parser's seed inputs to libFuzzer's corpus.
 ///
 /// # Panics
 /// If they can't be written.
@@ -52,8 +52,8 @@ pub fn begin(name: &str) {
     }
 }
 
-/// Feeds bytes to the parser of that name; the process aborts if it panics. Its own hook, unlike
-/// libFuzzer's, lets the product catch what it catches around foreign code.
+/// Feeds bytes to the named parser, and aborts if it panics. Replaces libFuzzer's panic hook, so
+/// that the product can still catch panics of third-party code.
 pub fn feed(name: &str, bytes: &[u8]) {
     static QUIET: Once = Once::new();
     QUIET.call_once(|| std::panic::set_hook(Box::new(|info| eprintln!("{info}"))));

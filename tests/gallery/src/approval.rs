@@ -1,8 +1,8 @@
 //! Approves a request as an operator would, and checks the fix and what follows it.
 
 use super::case::{Case, Expect};
-use super::course::RUN_TIMEOUT;
 use super::node::Node;
+use super::runner::RUN_TIMEOUT;
 use super::stop;
 use super::verdict::{self, Seen};
 use serde_json::Value;
@@ -35,7 +35,7 @@ pub(crate) fn approve(node: &Node<'_>, request: &Value) -> Result<Value, String>
     let [id, plan] = ["id", "plan_digest"].map(|key| request[key].as_str().unwrap_or_default());
     let ended = node.cli(&["approve", id, "--plan", plan, "--by", "gallery"])?;
     if !ended.success() {
-        return Err(format!("cannot approve {id}: {}", ended.said.trim()));
+        return Err(format!("cannot approve {id}: {}", ended.output.trim()));
     }
     stop::wait_for("the approved run is recorded", RUN_TIMEOUT, || {
         node.records().ok()?.into_iter().find(|record| {

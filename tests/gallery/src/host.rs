@@ -38,14 +38,14 @@ pub(crate) struct Host {
 
 /// The result of a command.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct ProcessOutput {
     /// `None` if a signal terminated it.
     pub(crate) code: Option<i32>,
     /// Standard output and standard error, interleaved.
-    pub(crate) said: String,
+    pub(crate) output: String,
 }
 
-impl Ended {
+impl ProcessOutput {
     pub(crate) fn success(&self) -> bool {
         self.code == Some(0)
     }
@@ -54,8 +54,8 @@ impl Ended {
 impl Host {
     /// Boots a host with a disk of this size and the directory `case` mounted at `/case`.
     pub(crate) fn boot(parts: &Parts, case: &Path, disk: &str) -> Result<Self, String> {
-        static MADE: AtomicUsize = AtomicUsize::new(0);
-        let n = MADE.fetch_add(1, Ordering::Relaxed);
+        static CREATED: AtomicUsize = AtomicUsize::new(0);
+        let n = CREATED.fetch_add(1, Ordering::Relaxed);
         let name = format!("hale-gallery-{}x{n}", std::process::id());
         let scratch = Scratch::new();
         fs::create_dir(scratch.path("root")).map_err(|e| e.to_string())?;
@@ -89,7 +89,7 @@ impl Host {
     fn wait_for_leader(&mut self) -> Result<u32, String> {
         let mut ended = None;
         let found = stop::wait_for("the container's systemd has started", BOOT_TIMEOUT, || {
-            ended = self.container.ended();
+            ended = self.container.exit_status();
             if ended.is_some() {
                 return Some(None);
             }
@@ -110,7 +110,7 @@ impl Host {
         stop::wait_for("the host has booted", BOOT_TIMEOUT, || {
             let state = self.run(&ask, BOOT_TIMEOUT).ok()?;
             ["running", "degraded"]
-                .contains(&state.said.trim())
+                .contains(&state.output.trim())
                 .then_some(())
         })
     }
@@ -146,21 +146,21 @@ impl Host {
             .map_err(|e| format!("cannot join {path}: {e}"))
     }
 
-    /// Runs one of the case's scripts. Fails if it does not exit within `bound`.
-    pub(crate) fn script(&self, name: &str, bound: Duration) -> Result<Ended, String> {
-        self.run(&[&format!("/case/{name}")], bound)
+    /// Runs one of the case's scripts. Fails if it does not exit within `timeout`.
+    pub(crate) fn script(&self, name: &str, timeout: Duration) -> Result<ProcessOutput, String> {
+        self.run(&[&format!("/case/{name}")], timeout)
     }
 
     /// Runs a program in the host.
-    pub(crate) fn run(&self, argv: &[&str], bound: Duration) -> Result<Ended, String> {
+    pub(crate) fn run(&self, argv: &[&str], timeout: Duration) -> Result<ProcessOutput, String> {
         static RUN: AtomicUsize = AtomicUsize::new(0);
-        let file = format!("said-{}", RUN.fetch_add(1, Ordering::Relaxed));
+        let file = format!("output-{}", RUN.fetch_add(1, Ordering::Relaxed));
         // A file, not a pipe: a background process may keep the output open.
         let out = fs::File::create(self.scratch.path(&file)).map_err(|e| e.to_string())?;
         let mut command = Command::new("nsenter");
         command
             .args(["--target", &self.leader.to_string(), "--all", "--wd"])
-            .args(["timeout", "--kill-after=5", &bound.as_secs().to_string()])
+            .args(["timeout", "--kill-after=5", &timeout.as_secs().to_string()])
             .args(argv)
             .env_clear()
             .envs([
@@ -174,21 +174,25 @@ impl Host {
             .stdin(Stdio::null());
         let mut process = Guarded::spawn(&mut command);
         let (what, started) = (format!("{} has exited", argv[0]), std::time::Instant::now());
-        let ended = stop::wait_for(&what, bound + Duration::from_secs(10), || process.ended());
-        let said = self.scratch.read(&file);
+        let ended = stop::wait_for(&what, timeout + Duration::from_secs(10), || {
+            process.exit_status()
+        });
+        let output = self.scratch.read(&file);
         fs::remove_file(self.scratch.path(&file)).ok();
         match ended {
             // A script's own `timeout` exits with the same code.
-            Ok(status) if status.code() == Some(124) && started.elapsed() >= bound => Err(format!(
-                "{} timed out after {} s\n{said}",
-                argv[0],
-                bound.as_secs()
-            )),
-            Ok(status) => Ok(Ended {
+            Ok(status) if status.code() == Some(124) && started.elapsed() >= timeout => {
+                Err(format!(
+                    "{} timed out after {} s\n{output}",
+                    argv[0],
+                    timeout.as_secs()
+                ))
+            }
+            Ok(status) => Ok(ProcessOutput {
                 code: status.code(),
-                said,
+                output,
             }),
-            Err(why) => Err(format!("{why}\n{said}")),
+            Err(why) => Err(format!("{why}\n{output}")),
         }
     }
 }

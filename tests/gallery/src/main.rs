@@ -8,7 +8,7 @@
 mod approval;
 mod case;
 mod config;
-mod course;
+mod diagnostics;
 mod expected_failures;
 mod host;
 mod layout;
@@ -20,8 +20,8 @@ mod options;
 mod plan;
 mod report;
 mod rollback;
+mod runner;
 mod stop;
-mod story;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -174,7 +174,7 @@ fn run_all(
                     let mut report = run_with_retries(run, parts, options);
                     report.expected_failure = known.reason(&report.name, report.outcome);
                     if !report.is_failed() && !options.stories {
-                        report.story.clear();
+                        report.diagnostics.clear();
                     }
                     // With `--keep` the report was printed before the interrupt. Otherwise a case
                     // that fails during an interrupt was cut short and has no result.
@@ -212,7 +212,7 @@ fn run_with_retries(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
 }
 
 fn attempt(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
-    let ended = std::thread::scope(|one| one.spawn(|| course::run(run, parts, options)).join());
+    let ended = std::thread::scope(|one| one.spawn(|| runner::run(run, parts, options)).join());
     ended.unwrap_or_else(|_| {
         let mut report = Report::of(run);
         report.fail("the runner panicked".into());

@@ -2,7 +2,7 @@
 
 use super::case::Expect;
 use super::config;
-use super::host::{Ended, Host};
+use super::host::{Host, ProcessOutput};
 use super::plan::Run;
 use super::rollback;
 use super::stop;
@@ -53,7 +53,7 @@ impl<'a> Node<'a> {
         ] {
             let ended = host.run(argv, READY_TIMEOUT)?;
             if !ended.success() {
-                return Err(format!("cannot start the node: {}", ended.said));
+                return Err(format!("cannot start the node: {}", ended.output));
             }
         }
         let addr = ([127, 0, 0, 1], 7117).into();
@@ -113,7 +113,7 @@ impl<'a> Node<'a> {
     }
 
     /// Runs `hale` in the host, as an operator would.
-    pub(crate) fn cli(&self, args: &[&str]) -> Result<Ended, String> {
+    pub(crate) fn cli(&self, args: &[&str]) -> Result<ProcessOutput, String> {
         self.host.run(&[&["hale"], args].concat(), CLI_TIMEOUT)
     }
 }

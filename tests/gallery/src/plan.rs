@@ -2,9 +2,9 @@
 
 use super::case::{Case, Expect};
 use super::config;
-use super::course::QUIET_PERIOD;
 use super::mode::Mode;
 use super::options::Sample;
+use super::runner::QUIET_PERIOD;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -31,7 +31,7 @@ pub(crate) struct Report {
     /// Whether the runner responded to an approval request.
     pub(crate) approved: bool,
     /// Whether `check` failed right after the fault.
-    pub(crate) felt: bool,
+    pub(crate) has_symptom: bool,
     /// Seconds from the fault to the incident.
     pub(crate) detected: Option<f64>,
     /// Seconds from the fault to the record.
@@ -41,7 +41,7 @@ pub(crate) struct Report {
     /// The duration, including the host's boot.
     pub(crate) took: Duration,
     /// Diagnostics for a failed case.
-    pub(crate) story: String,
+    pub(crate) diagnostics: String,
 }
 
 impl Report {
@@ -58,12 +58,12 @@ impl Report {
             disturbed: false,
             playbook: None,
             approved: false,
-            felt: false,
+            has_symptom: false,
             detected: None,
             fixed: None,
             rerun: None,
             took: Duration::ZERO,
-            story: String::new(),
+            diagnostics: String::new(),
         }
     }
 
@@ -136,8 +136,8 @@ impl Report {
         if let Some(why) = &self.why {
             line.push_str(&format!("\n{why}"));
         }
-        if !self.story.is_empty() {
-            line.push_str(&format!("\n{}── end of {}\n", self.story, self.name));
+        if !self.diagnostics.is_empty() {
+            line.push_str(&format!("\n{}── end of {}\n", self.diagnostics, self.name));
         }
         say(&line);
     }
@@ -154,7 +154,7 @@ impl Report {
             "skipped": self.skipped,
             "playbook": self.playbook,
             "approved": self.approved,
-            "felt_by_check": self.felt,
+            "felt_by_check": self.has_symptom,
             "seconds_to_incident": self.detected,
             "seconds_to_record": self.fixed,
             "run_again": self.rerun,

@@ -2,10 +2,10 @@
 
 use super::approval;
 use super::case::{Case, Expect};
-use super::course::{SCRIPT_TIMEOUT, failed};
 use super::host::Host;
 use super::layout;
 use super::node::Node;
+use super::runner::{SCRIPT_TIMEOUT, failed};
 use super::stop;
 use super::verdict::{self, Seen};
 use std::collections::BTreeSet;
@@ -99,7 +99,7 @@ fn compare(case: &Case, host: &Host, before: &BTreeSet<String>) -> Result<Vec<St
 fn snapshot(case: &Case, host: &Host) -> Result<BTreeSet<String>, String> {
     let ended = host.run(&["bash", "-c", SNAPSHOT], SCRIPT_TIMEOUT)?;
     if !ended.success() {
-        return Err(format!("cannot take a snapshot: {}", ended.said));
+        return Err(format!("cannot take a snapshot: {}", ended.output));
     }
     let is_kept = |line: &str| {
         let mut kept = case.spec.rollback.iter().flat_map(|test| &test.keeps);
@@ -108,7 +108,7 @@ fn snapshot(case: &Case, host: &Host) -> Result<BTreeSet<String>, String> {
             None => line.starts_with(&format!("{path} ")),
         })
     };
-    let lines = ended.said.lines().filter(|line| !is_kept(line));
+    let lines = ended.output.lines().filter(|line| !is_kept(line));
     // Only a client can see which configuration a server has loaded.
     let works = failed(host, "check")?.is_none().then_some("`check` passes");
     Ok(lines.chain(works).map(str::to_owned).collect())

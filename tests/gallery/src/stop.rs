@@ -31,13 +31,13 @@ pub(crate) fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
 
-/// Polls until `poll` returns a value. Fails after `bound`.
+/// Polls until `poll` returns a value. Fails after `timeout`.
 pub(crate) fn wait_for<T>(
     what: &str,
-    bound: Duration,
+    timeout: Duration,
     mut poll: impl FnMut() -> Option<T>,
 ) -> Result<T, String> {
-    let until = Instant::now() + bound;
+    let until = Instant::now() + timeout;
     loop {
         if let Some(found) = poll() {
             return Ok(found);
@@ -48,7 +48,7 @@ pub(crate) fn wait_for<T>(
         if Instant::now() > until {
             return Err(format!(
                 "timed out after {} s waiting until {what}",
-                bound.as_secs()
+                timeout.as_secs()
             ));
         }
         pause(POLL_INTERVAL);

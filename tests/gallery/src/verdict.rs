@@ -165,7 +165,7 @@ impl Seen {
         recorded.any(|r| wanted.is_none_or(|w| playbook(r) == w))
     }
 
-    fn is_asked_for(&self, wanted: Option<&str>) -> bool {
+    fn is_requested(&self, wanted: Option<&str>) -> bool {
         let mut asked = self.approvals.values();
         asked.any(|a| wanted.is_none() || a["playbook"].as_str() == wanted)
     }
@@ -174,11 +174,11 @@ impl Seen {
     pub(crate) fn is_as_expected(&self, case: &Case) -> bool {
         match case.spec.expect {
             Expect::Resolved => {
-                self.success(case).is_some() || case.approves() && self.is_asked_for(case.wanted())
+                self.success(case).is_some() || case.approves() && self.is_requested(case.wanted())
             }
-            Expect::Asked | Expect::RolledBack => self.is_asked_for(case.wanted()),
+            Expect::Asked | Expect::RolledBack => self.is_requested(case.wanted()),
             Expect::Escalated => self.is_escalated(case.wanted()),
-            Expect::Person => self.is_asked_for(None) || self.is_escalated(None),
+            Expect::Person => self.is_requested(None) || self.is_escalated(None),
             Expect::Nothing => false,
         }
     }
@@ -216,7 +216,7 @@ pub(crate) fn judge(case: &Case, seen: &Seen, health: &Health) -> (Outcome, Opti
                 r["outcome"]["reason"]
             )
         }),
-        Outcome::Asked if !seen.is_asked_for(case.wanted()) => {
+        Outcome::Asked if !seen.is_requested(case.wanted()) => {
             let asked: Vec<_> = seen
                 .approvals
                 .values()

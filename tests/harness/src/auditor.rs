@@ -1,6 +1,6 @@
 //! Runs Hale's verifier and the independent one on the same input.
 
-use super::process::{Ended, run};
+use super::process::{ProcessOutput, run};
 use super::program::hale;
 use super::wait::skipped;
 use std::process::Command;
@@ -34,7 +34,7 @@ impl Auditor {
     }
 
     /// Runs the independent verifier.
-    pub fn independent(&self, args: &[&str]) -> Ended {
+    pub fn independent(&self, args: &[&str]) -> ProcessOutput {
         run(Command::new(self.python).arg(SCRIPT).args(args), TIMEOUT)
     }
 

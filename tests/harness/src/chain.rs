@@ -1,9 +1,9 @@
-//! A node's chain, read over HTTP, and what has to hold of it.
+//! A node's audit log, read over HTTP, and its invariants.
 
 use super::http::Client;
 use serde_json::Value;
 
-/// The entries of a chain, in order, as `/v1/audit/entries` shows them.
+/// The entries of an audit log, in order, as `/v1/audit/entries` returns them.
 #[derive(Debug, Clone)]
 pub struct Chain {
     /// The entries.
@@ -11,26 +11,26 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// Reads the whole chain, page by page.
+    /// Reads the whole audit log, page by page.
     ///
     /// # Panics
-    /// If the node does not answer.
+    /// If the node does not respond.
     #[track_caller]
     pub fn read(client: &Client) -> Self {
         Self::pages(client, "")
     }
 
-    /// Reads what the node itself holds of it.
+    /// Reads the node's local copy.
     #[track_caller]
-    pub(crate) fn known(client: &Client) -> Self {
+    pub(crate) fn read_stale(client: &Client) -> Self {
         Self::pages(client, "&consistency=stale")
     }
 
     #[track_caller]
-    fn pages(client: &Client, further: &str) -> Self {
+    fn pages(client: &Client, extra: &str) -> Self {
         let (mut entries, mut from) = (vec![], Some(0));
         while let Some(start) = from {
-            let path = format!("/v1/audit/entries?from={start}&limit=500{further}");
+            let path = format!("/v1/audit/entries?from={start}&limit=500{extra}");
             let page = client.get(&path);
             entries.extend(page["entries"].as_array().unwrap().iter().cloned());
             from = page["next"].as_u64();
@@ -42,12 +42,12 @@ impl Chain {
         self.entries.iter().filter(move |e| e["kind"] == kind)
     }
 
-    /// The records.
+    /// Returns the bodies of all records.
     pub fn records(&self) -> Vec<&Value> {
         self.of_kind("record").map(|e| &e["body"]).collect()
     }
 
-    /// The records of one incident.
+    /// Returns the records of an incident.
     pub fn records_of(&self, incident: &str) -> Vec<&Value> {
         self.records()
             .into_iter()
@@ -55,7 +55,7 @@ impl Chain {
             .collect()
     }
 
-    /// The one record of an incident.
+    /// Returns the only record of an incident.
     ///
     /// # Panics
     /// If there is none, or more than one.
@@ -66,14 +66,14 @@ impl Chain {
         records[0]
     }
 
-    /// The fences of grants that no record closes.
+    /// Returns the fences of grants that no record closes.
     pub fn open_intents(&self) -> Vec<u64> {
         let fences = |kind| self.of_kind(kind).filter_map(|e| e["fence"].as_u64());
         let closed: Vec<u64> = fences("record").collect();
         fences("intent").filter(|f| !closed.contains(f)).collect()
     }
 
-    /// The fences of grants that more than one record closes.
+    /// Returns the fences of grants that more than one record closes.
     pub fn closed_twice(&self) -> Vec<u64> {
         let mut closed: Vec<u64> = self
             .of_kind("record")
@@ -87,17 +87,17 @@ impl Chain {
             .collect()
     }
 
-    /// Checks what always has to hold once nothing runs: every grant closed exactly once, each
-    /// entry after the one before it.
+    /// Checks the invariants of an idle cluster: every grant is closed exactly once, and every
+    /// entry links to its predecessor.
     ///
     /// # Panics
-    /// If it does not hold.
+    /// If one is violated.
     #[track_caller]
     pub fn assert_sound(&self) {
         assert_eq!(
             self.open_intents(),
             [0; 0],
-            "grants that nothing closes: {:#?}",
+            "open grants: {:#?}",
             self.entries
         );
         assert_eq!(

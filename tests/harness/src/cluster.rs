@@ -11,26 +11,26 @@ use serde_json::{Value, json};
 use std::fmt::Write;
 use std::time::Duration;
 
-/// How long a group may take until all its seats are given, or all of it is as it should be again.
-pub const SETTLED: Duration = Duration::from_secs(60);
-/// How long a step of the playbook `hold_…` goes on, in tenths of a second.
+/// The timeout for a cluster to form, or to converge after a fault.
+pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The duration of the step of a `hold_NAME` playbook, in tenths of a second.
 const HOLD_TICKS: u32 = 20;
 
-/// The nodes. They end, by their pids, when this is dropped.
+/// A cluster. Its nodes are killed on drop.
 #[derive(Debug)]
 pub struct Fleet {
-    /// The nodes; the first one makes the cluster.
+    /// The nodes. The first one founds the cluster.
     pub members: Vec<Member>,
-    /// The directory of it all.
+    /// The directory for all nodes' files.
     pub scratch: Scratch,
-    /// What joins the hosts, where each has a namespace of its own.
+    /// The network, if each host has its own namespace.
     pub network: Option<Network>,
     sections: String,
     join: Option<String>,
 }
 
 impl Fleet {
-    /// One that is not made yet: its first node is not started.
+    /// Creates a cluster of 1 node, without starting it.
     pub fn new(network: Option<Network>) -> Self {
         let scratch = Scratch::new();
         let sections = sections(&scratch);
@@ -45,16 +45,16 @@ impl Fleet {
         this
     }
 
-    /// A cluster of so many on loopback, all seats given.
+    /// Starts `count` nodes on loopback and waits until the cluster has settled.
     ///
     /// # Panics
-    /// If it does not come about.
+    /// If it does not settle.
     #[track_caller]
     pub fn of(count: usize) -> Self {
         Self::grown(None, count)
     }
 
-    /// A cluster of so many in namespaces of their own, all seats given.
+    /// Like [`Self::of`], with each node in its own network namespace.
     #[track_caller]
     pub fn within(network: Network, count: usize) -> Self {
         Self::grown(Some(network), count)
@@ -69,7 +69,7 @@ impl Fleet {
         this
     }
 
-    /// One more node, not started, with what all of them watch and know.
+    /// Adds a node with the shared configuration, without starting it. Returns its index.
     pub fn add(&mut self, start: Start) -> usize {
         let n = self.members.len();
         let host = format!("host-{}", n + 1);
@@ -81,7 +81,7 @@ impl Fleet {
         n
     }
 
-    /// Makes the cluster, starts its first node, and makes a token for all others.
+    /// Initializes the cluster, starts its first node and creates a join token for the others.
     #[track_caller]
     pub fn found(&mut self) {
         self.members[0].init().succeeded();
@@ -89,20 +89,20 @@ impl Fleet {
         self.join = Some(self.token(500));
     }
 
-    /// A new token.
+    /// Creates a join token.
     #[track_caller]
     pub fn token(&self, uses: u64) -> String {
-        let asked = json!({ "uses": uses, "by": "a tester" });
-        let made = self.members[0].post("/v1/tokens", &asked);
-        made["token"].as_str().unwrap().to_owned()
+        let request = json!({ "uses": uses, "by": "a tester" });
+        let created = self.members[0].post("/v1/tokens", &request);
+        created["token"].as_str().unwrap().to_owned()
     }
 
-    /// The command line by which another host joins through the first.
+    /// Returns the command that joins a host through the first node.
     pub fn joining(&self) -> Start {
         Start::Join(vec![self.members[0].seed()], self.join.clone())
     }
 
-    /// Lets so many more in, all at once.
+    /// Joins `by` more nodes concurrently.
     #[track_caller]
     pub fn grow(&mut self, by: usize) {
         let new: Vec<usize> = (0..by).map(|_| self.add(self.joining())).collect();
@@ -114,23 +114,23 @@ impl Fleet {
         }
     }
 
-    /// Those that run.
+    /// Returns the running nodes.
     pub fn running(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|m| m.is_started())
     }
 
-    /// Which node has a host's name.
+    /// Returns the index of a host's node.
     pub fn index_of(&self, host: &str) -> usize {
         self.members.iter().position(|m| m.host == host).unwrap()
     }
 
-    /// The nodes that vote, and those that stand by, as the one that is asked knows it.
-    pub fn seats(&self, asked: &Member) -> Option<(Vec<String>, Vec<String>)> {
-        let view = asked.ask("/v1/voters")?;
+    /// Returns the voters and the learners, as `member` sees them.
+    pub fn raft_roles(&self, member: &Member) -> Option<(Vec<String>, Vec<String>)> {
+        let view = member.get_ok("/v1/voters")?;
         let of = |wanted: &[&str]| {
             let all = view["voters"].as_array().unwrap().iter();
-            let seated = all.filter(|v| wanted.contains(&v["seat"].as_str().unwrap_or_default()));
-            let mut hosts: Vec<String> = seated
+            let matching = all.filter(|v| wanted.contains(&v["seat"].as_str().unwrap_or_default()));
+            let mut hosts: Vec<String> = matching
                 .map(|v| v["host"].as_str().unwrap_or("?").to_owned())
                 .collect();
             hosts.sort();
@@ -139,8 +139,8 @@ impl Fleet {
         Some((of(&["leader", "voter"]), of(&["learner"])))
     }
 
-    /// Waits until every node that runs follows the same leader, as many vote as should, and
-    /// everybody takes everybody for alive.
+    /// Waits until all running nodes follow the same leader and see each other as alive, and the
+    /// Raft group has the expected numbers of voters and learners.
     #[track_caller]
     pub fn settle(&self) {
         let count = self.running().count();
@@ -150,17 +150,21 @@ impl Fleet {
             _ => (5, (count - 5).min(2)),
         };
         let mut seen = String::new();
-        wait_until(&format!("{count} nodes have their seats"), SETTLED, || {
-            let leader = self.leader_known();
-            let seats = leader.and_then(|l| self.seats(&self.members[l]));
-            seen = format!("{leader:?} {seats:?}");
-            let filled = seats.is_some_and(|(v, l)| v.len() == voters && l.len() == learners);
-            filled && self.running().all(|m| self.sees(m, count))
-        });
+        wait_until(
+            &format!("{count} nodes have their Raft roles"),
+            SETTLE_TIMEOUT,
+            || {
+                let leader = self.agreed_leader();
+                let seats = leader.and_then(|l| self.raft_roles(&self.members[l]));
+                seen = format!("{leader:?} {seats:?}");
+                let filled = seats.is_some_and(|(v, l)| v.len() == voters && l.len() == learners);
+                filled && self.running().all(|m| self.sees(m, count))
+            },
+        );
     }
 
     fn sees(&self, member: &Member, count: usize) -> bool {
-        let Some(view) = member.ask("/v1/members?consistency=stale") else {
+        let Some(view) = member.get_ok("/v1/members?consistency=stale") else {
             return false;
         };
         let all = view["members"].as_array().unwrap();
@@ -168,11 +172,11 @@ impl Fleet {
         alive == count
     }
 
-    /// The node that leads, if all that run name the same.
-    pub fn leader_known(&self) -> Option<usize> {
+    /// Returns the leader, if all running nodes agree on one.
+    pub fn agreed_leader(&self) -> Option<usize> {
         let mut known = None;
         for member in self.running() {
-            let view = member.ask("/v1/leader")?;
+            let view = member.get_ok("/v1/leader")?;
             let host = view["host"].as_str()?.to_owned();
             match &known {
                 None => known = Some(host),
@@ -184,15 +188,15 @@ impl Fleet {
         self.members[leader].is_started().then_some(leader)
     }
 
-    /// Waits until all that run name the same leader.
+    /// Waits until all running nodes agree on a leader, and returns it.
     #[track_caller]
     pub fn leader(&self) -> usize {
-        wait_for("one leader is known to all", SETTLED, || {
-            self.leader_known()
+        wait_for("one leader is known to all", SETTLE_TIMEOUT, || {
+            self.agreed_leader()
         })
     }
 
-    /// A node that runs and does not lead.
+    /// Returns a running node other than the leader.
     #[track_caller]
     pub fn follower(&self) -> usize {
         let leader = self.leader();
@@ -200,13 +204,13 @@ impl Fleet {
         (0..self.members.len()).find(other).unwrap()
     }
 
-    /// Waits until the chains of these nodes are equal, and returns one.
+    /// Waits until the audit logs of these nodes are equal, and returns one.
     ///
     /// # Panics
-    /// If they never are, or differ where both have an entry.
+    /// If they do not converge, or have conflicting entries.
     #[track_caller]
     pub fn equal_chains(&self, of: &[usize]) -> Chain {
-        wait_for("the chains are equal", SETTLED, || {
+        wait_for("the chains are equal", SETTLE_TIMEOUT, || {
             let chains: Vec<Chain> = of.iter().map(|n| self.members[*n].chain()).collect();
             for (chain, n) in chains.iter().zip(of) {
                 let (one, other) = (&chains[0].entries, &chain.entries);
@@ -226,9 +230,9 @@ impl Fleet {
         })
     }
 
-    /// The chains of all that run and hold one.
+    /// Waits until the audit logs of all running nodes are equal, and returns one.
     #[track_caller]
-    pub fn one_chain(&self) -> Chain {
+    pub fn converged_chain(&self) -> Chain {
         let all: Vec<usize> = (0..self.members.len()).collect();
         let running: Vec<usize> = all
             .into_iter()
@@ -237,74 +241,74 @@ impl Fleet {
         self.equal_chains(&running)
     }
 
-    /// Has a node run the playbook `hold_NAME`, which takes a cluster-wide lease and ticks under it
-    /// for two seconds. The execution, if the node began it.
+    /// Starts the playbook `hold_NAME`, which writes ticks for 2 s under a cluster-wide lease.
+    /// Returns the execution ID, if the node accepted the run.
     pub fn hold(&self, node: usize, name: &str) -> Option<String> {
         let path = format!("/v1/playbooks/hold_{name}/run");
-        let run = self.members[node].tell(&path, &json!({ "service": name, "by": "a tester" }))?;
+        let run =
+            self.members[node].post_ok(&path, &json!({ "service": name, "by": "a tester" }))?;
         Some(run["execution"].as_str()?.to_owned())
     }
 
-    /// What was done under the lease of `hold_NAME`: by whom, and when, in nanoseconds.
+    /// Returns the ticks of `hold_NAME`: the writer's PID and the time in nanoseconds.
     pub fn ticks(&self, name: &str) -> Vec<(String, u128)> {
         let lines = self.scratch.lines(&format!("ticks-{name}"));
         let parsed = lines.iter().filter_map(|l| {
-            let (who, at) = l.split_once(' ')?;
-            Some((who.to_owned(), at.parse().ok()?))
+            let (pid, at) = l.split_once(' ')?;
+            Some((pid.to_owned(), at.parse().ok()?))
         });
         parsed.collect()
     }
 
-    /// Checks that what was done under the lease of `hold_NAME` was done by one after the other.
+    /// Checks that the runs of `hold_NAME` were mutually exclusive.
     ///
     /// # Panics
-    /// If two were at it at a time.
+    /// If the ticks of 2 runs overlap.
     #[track_caller]
     pub fn assert_held_by_one(&self, name: &str) {
         let mut spans: Vec<(String, u128, u128)> = vec![];
-        for (who, at) in self.ticks(name) {
-            match spans.iter_mut().find(|(w, ..)| *w == who) {
+        for (pid, at) in self.ticks(name) {
+            match spans.iter_mut().find(|(w, ..)| *w == pid) {
                 Some((_, _, last)) => *last = (*last).max(at),
-                None => spans.push((who, at, at)),
+                None => spans.push((pid, at, at)),
             }
         }
         spans.sort_by_key(|(_, first, _)| *first);
         for pair in spans.windows(2) {
             assert!(
                 pair[0].2 < pair[1].1,
-                "two held {name} at a time: {:?} and {:?}",
+                "2 runs held {name} concurrently: {:?} and {:?}",
                 pair[0],
                 pair[1]
             );
         }
     }
 
-    /// The live lease on `custom:NAME`, as a node knows it.
+    /// Returns the live lease on `custom:NAME` from a node's local state.
     pub fn lease(&self, node: usize, name: &str) -> Option<Value> {
-        let view = self.members[node].ask("/v1/leases?consistency=stale")?;
+        let view = self.members[node].get_ok("/v1/leases?consistency=stale")?;
         let scope = format!("custom:{name}");
         let mut leases = view["leases"].as_array()?.iter();
         let found = leases.find(|l| l["scope"] == scope.as_str() && l["live"] == true);
         found.cloned()
     }
 
-    /// Waits until nobody holds anything and every grant is closed.
+    /// Waits until no lease is held or awaited.
     #[track_caller]
-    pub fn rest(&self) {
-        wait_until("every lease is closed", SETTLED, || {
-            let view = self.running().find_map(|m| m.ask("/v1/leases"));
+    pub fn wait_until_idle(&self) {
+        wait_until("every lease is closed", SETTLE_TIMEOUT, || {
+            let view = self.running().find_map(|m| m.get_ok("/v1/leases"));
             view.is_some_and(|v| v["leases"] == json!([]) && v["waiting"] == json!([]))
         });
     }
 }
 
-/// What every node of a test watches and knows: nothing of the machine, and the playbooks `hold_a`
-/// to `hold_d`.
+/// Writes the playbooks `hold_a` to `hold_d` and returns the shared configuration.
 fn sections(scratch: &Scratch) -> String {
     std::fs::create_dir_all(scratch.path("playbooks")).unwrap();
     for name in ["a", "b", "c", "d"] {
         let ticks = scratch.text_path(&format!("ticks-{name}"));
-        // Each run names itself by its process, so that two runs are told apart.
+        // The PID distinguishes the runs.
         let script = scratch.script(
             &format!("hold-{name}"),
             &format!(

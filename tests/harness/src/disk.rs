@@ -1,4 +1,4 @@
-//! A small disk for one data directory, that a test fills and empties.
+//! A small file system for a data directory, which a test can fill and empty.
 
 use super::process::run;
 use super::wait::skipped;
@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// A tmpfs that is mounted for as long as this lives.
+/// A tmpfs that is unmounted on drop.
 #[derive(Debug)]
 pub struct Disk(PathBuf);
 
 impl Disk {
-    /// Mounts one of so many MiB, or says that `test` is skipped where that can't be done.
+    /// Mounts a tmpfs of `mib` MiB, or reports `test` as skipped if that is not possible.
     ///
     /// # Panics
-    /// If the directory can't be made.
+    /// If the directory cannot be created.
     pub fn small(test: &str, at: &Path, mib: u64) -> Option<Self> {
         if !rustix::process::geteuid().is_root() {
             skipped(test, "mounting a small disk needs root");
@@ -27,7 +27,7 @@ impl Disk {
             .args(["-t", "tmpfs", "-o", &size, "hale-test"])
             .arg(at);
         if !mount.status().is_ok_and(|s| s.success()) {
-            skipped(test, "this machine mounts no tmpfs");
+            skipped(test, "this machine cannot mount a tmpfs");
             return None;
         }
         Some(Self(at.to_owned()))
@@ -37,10 +37,10 @@ impl Disk {
         self.0.join("filler")
     }
 
-    /// Fills it until so many MiB are left.
+    /// Fills the file system until `left_mib` MiB are free.
     ///
     /// # Panics
-    /// If it can't be written.
+    /// If the write fails.
     pub fn fill(&self, left_mib: u64) {
         let found = rustix::fs::statvfs(&self.0).unwrap();
         let free = found.f_bavail * found.f_frsize;
@@ -52,10 +52,10 @@ impl Disk {
         }
     }
 
-    /// Takes away what filled it.
+    /// Frees the space that [`Self::fill`] used.
     ///
     /// # Panics
-    /// If it is not there.
+    /// If the file system was not filled.
     pub fn empty(&self) {
         std::fs::remove_file(self.filler()).unwrap();
     }
@@ -63,7 +63,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // Lazily: a node may have files open still.
+        // Unmounts lazily, because a node may still have files open.
         let mut umount = Command::new("umount");
         umount.arg("-l").arg(&self.0);
         if !std::thread::panicking() {

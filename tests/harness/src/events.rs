@@ -1,4 +1,4 @@
-//! What a node tells live, as typed events.
+//! A node's live event stream.
 
 use super::http::Client;
 use hale_model::{Stage, TimelineEvent};
@@ -6,30 +6,29 @@ use std::io::BufRead;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-/// Follows a node's `/v1/events`. What was seen is kept, so that nothing is missed however late it
-/// is asked for.
+/// Follows a node's `/v1/events`. Events are retained, so that a late wait misses none.
 pub struct Events {
     lines: Receiver<Result<TimelineEvent, String>>,
     seen: Vec<(Instant, TimelineEvent)>,
 }
 
 impl Events {
-    /// Follows from the first that the node remembers.
+    /// Follows the stream from the oldest event that the node has retained.
     ///
     /// # Panics
-    /// If the node does not answer.
+    /// If the node does not respond.
     pub(crate) fn follow(client: &Client) -> Self {
         let body = client.follow("/v1/events?follow=true&after=0").unwrap();
-        let (tell, lines) = sync_channel(4096);
+        let (sender, lines) = sync_channel(4096);
         std::thread::spawn(move || {
-            // The node's end ends the stream; that is no failure of its own.
+            // A read error only means that the node has exited.
             for line in body
                 .lines()
                 .map_while(Result::ok)
                 .filter(|l| !l.trim().is_empty())
             {
                 let parsed = serde_json::from_str(&line).map_err(|e| format!("{e}: {line}"));
-                if tell.send(parsed).is_err() {
+                if sender.send(parsed).is_err() {
                     return;
                 }
             }
@@ -40,91 +39,96 @@ impl Events {
         }
     }
 
-    /// What was seen so far, each with when.
+    /// Returns the events so far, with their arrival times.
     ///
     /// # Panics
-    /// If the node sent what is no event.
+    /// If the node sent an invalid event.
     pub fn seen(&mut self) -> &[(Instant, TimelineEvent)] {
         while self.take(Duration::ZERO).is_some() {}
         &self.seen
     }
 
-    fn take(&mut self, bound: Duration) -> Option<()> {
-        match self.lines.recv_timeout(bound) {
+    fn take(&mut self, timeout: Duration) -> Option<()> {
+        match self.lines.recv_timeout(timeout) {
             Ok(Ok(event)) => self.seen.push((Instant::now(), event)),
-            Ok(Err(why)) => panic!("the node sent what is no event: {why}"),
+            Ok(Err(why)) => panic!("the node sent an invalid event: {why}"),
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => return None,
         }
         Some(())
     }
 
-    /// The first event that fits, of those seen and those to come.
+    /// Returns the first past or future event that matches.
     ///
     /// # Panics
-    /// If there is none within `bound`; the story so far is told.
+    /// If none arrives within `timeout`.
     #[track_caller]
     pub fn wait(
         &mut self,
         what: &str,
-        bound: Duration,
-        fits: impl Fn(&TimelineEvent) -> bool,
+        timeout: Duration,
+        matches: impl Fn(&TimelineEvent) -> bool,
     ) -> TimelineEvent {
-        self.wait_timed(what, bound, fits).1
+        self.wait_timed(what, timeout, matches).1
     }
 
-    /// The same, with when it was seen.
+    /// Like [`Self::wait`], but also returns the arrival time.
     #[track_caller]
     pub fn wait_timed(
         &mut self,
         what: &str,
-        bound: Duration,
-        fits: impl Fn(&TimelineEvent) -> bool,
+        timeout: Duration,
+        matches: impl Fn(&TimelineEvent) -> bool,
     ) -> (Instant, TimelineEvent) {
-        let until = Instant::now() + bound;
-        let mut looked = 0;
+        let deadline = Instant::now() + timeout;
+        let mut checked = 0;
         loop {
-            if let Some(found) = self.seen[looked..].iter().find(|(_, h)| fits(h)) {
+            if let Some(found) = self.seen[checked..]
+                .iter()
+                .find(|(_, event)| matches(event))
+            {
                 return found.clone();
             }
-            looked = self.seen.len();
-            let left = until.saturating_duration_since(Instant::now());
+            checked = self.seen.len();
+            let left = deadline.saturating_duration_since(Instant::now());
             if self.take(left).is_none() {
                 assert!(
                     !left.is_zero(),
-                    "waited {bound:?} in vain for {what}\n{}",
-                    self.story()
+                    "timed out after {timeout:?} waiting for {what}\n{}",
+                    self.timeline()
                 );
                 std::thread::park_timeout(Duration::from_millis(5));
             }
         }
     }
 
-    /// The record of a service's incident.
+    /// Waits until an incident of `service` is recorded.
     #[track_caller]
-    pub fn recorded(&mut self, service: &str, bound: Duration) -> TimelineEvent {
-        self.wait(&format!("a record of {service}"), bound, |h| {
-            h.stage == Stage::Recorded && is_of(h, service)
+    pub fn recorded(&mut self, service: &str, timeout: Duration) -> TimelineEvent {
+        self.wait(&format!("a record of {service}"), timeout, |event| {
+            event.stage == Stage::Recorded && is_of(event, service)
         })
     }
 
-    /// The first event of a stage of a service's incident.
+    /// Waits until an incident of `service` reaches `stage`.
     #[track_caller]
-    pub fn stage(&mut self, service: &str, stage: Stage, bound: Duration) -> TimelineEvent {
-        self.wait(&format!("{} of {service}", stage.as_str()), bound, |h| {
-            h.stage == stage && is_of(h, service)
-        })
+    pub fn stage(&mut self, service: &str, stage: Stage, timeout: Duration) -> TimelineEvent {
+        self.wait(
+            &format!("{} of {service}", stage.as_str()),
+            timeout,
+            |event| event.stage == stage && is_of(event, service),
+        )
     }
 
-    /// What happened, a line each.
-    pub fn story(&mut self) -> String {
-        let lines = self.seen().iter().map(|(_, h)| {
-            let service = h.service.as_ref().map_or("-", |s| s.as_str());
+    /// Formats the events so far, one per line.
+    pub fn timeline(&mut self) -> String {
+        let lines = self.seen().iter().map(|(_, event)| {
+            let service = event.service.as_ref().map_or("-", |s| s.as_str());
             format!(
                 "{} {} {service}: {} {}",
-                h.at,
-                h.stage.as_str(),
-                h.text,
-                h.detail
+                event.at,
+                event.stage.as_str(),
+                event.text,
+                event.detail
             )
         });
         lines.collect::<Vec<_>>().join("\n")

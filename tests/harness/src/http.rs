@@ -7,21 +7,21 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// How long an answer may take: longer than the node's own limit for quick requests.
-const BOUND: Duration = Duration::from_secs(35);
+/// Longer than the node's own timeout for short requests.
+const TIMEOUT: Duration = Duration::from_secs(35);
 
-/// Asks one node.
+/// A client of one node's API.
 #[derive(Debug, Clone)]
 pub struct Client {
-    /// Where it listens.
+    /// The node's address.
     pub addr: SocketAddr,
-    /// What it is shown, if anything.
+    /// The bearer token, if any.
     pub token: Option<String>,
 }
 
-/// What a node answered.
+/// An HTTP response.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct Response {
     /// The status code.
     pub status: u16,
     /// The headers, by lower-case name.
@@ -30,32 +30,32 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
-impl Answer {
-    /// The body as text.
+impl Response {
+    /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as JSON.
+    /// Parses the body as JSON.
     ///
     /// # Panics
-    /// If it is none.
+    /// If it is invalid.
     #[track_caller]
     pub fn json(&self) -> Value {
         match serde_json::from_slice(&self.body) {
             Ok(value) => value,
             Err(e) => panic!(
-                "an answer with status {} is no JSON: {e}\n{}",
+                "a response with status {} is not JSON: {e}\n{}",
                 self.status,
                 self.text()
             ),
         }
     }
 
-    /// What an error says: its word, its sentence and what to do next.
+    /// Returns the `code`, `message` and `next` of an error.
     ///
     /// # Panics
-    /// If it is no error of the shape that all errors have.
+    /// If one of them is missing.
     #[track_caller]
     pub fn error(&self) -> [String; 3] {
         let error = &self.json()["error"];
@@ -67,40 +67,40 @@ impl Answer {
 }
 
 impl Client {
-    /// Sends a request and reads its answer.
+    /// Sends a request and reads the response.
     ///
     /// # Errors
-    /// If the node does not answer, or not in HTTP.
+    /// If there is no valid HTTP response.
     pub fn send(
         &self,
         method: &str,
         path: &str,
         headers: &[(&str, &str)],
         body: &[u8],
-    ) -> io::Result<Answer> {
+    ) -> io::Result<Response> {
         let mut stream = self.open(method, path, headers, body)?;
         let (status, headers) = head(&mut stream)?;
-        let mut answer = Answer {
+        let mut response = Response {
             status,
             headers,
             body: vec![],
         };
-        if answer
+        if response
             .headers
             .get("transfer-encoding")
             .is_some_and(|v| v.contains("chunked"))
         {
-            Chunks::new(stream).read_to_end(&mut answer.body)?;
-        } else if let Some(length) = answer.headers.get("content-length") {
+            Chunks::new(stream).read_to_end(&mut response.body)?;
+        } else if let Some(length) = response.headers.get("content-length") {
             let length = length.parse().map_err(|_| io::Error::other("no length"))?;
-            stream.take(length).read_to_end(&mut answer.body)?;
+            stream.take(length).read_to_end(&mut response.body)?;
         } else {
-            stream.read_to_end(&mut answer.body)?;
+            stream.read_to_end(&mut response.body)?;
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    /// Begins a request whose answer goes on and on; returns its body.
+    /// Requests a stream and returns its body.
     pub(crate) fn follow(&self, path: &str) -> io::Result<impl BufRead + use<>> {
         let mut stream = self.open("GET", path, &[], b"")?;
         stream.get_ref().set_read_timeout(None)?;
@@ -110,7 +110,7 @@ impl Client {
             .is_some_and(|v| v.contains("chunked"));
         if status != 200 || !is_chunked {
             return Err(io::Error::other(format!(
-                "{path} answered {status} {headers:?}"
+                "{path} returned {status} {headers:?}"
             )));
         }
         Ok(BufReader::new(Chunks::new(stream)))
@@ -123,9 +123,9 @@ impl Client {
         headers: &[(&str, &str)],
         body: &[u8],
     ) -> io::Result<BufReader<TcpStream>> {
-        let mut stream = TcpStream::connect_timeout(&self.addr, BOUND)?;
-        stream.set_read_timeout(Some(BOUND))?;
-        stream.set_write_timeout(Some(BOUND))?;
+        let mut stream = TcpStream::connect_timeout(&self.addr, TIMEOUT)?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         let mut request = format!("{method} {path} HTTP/1.1\r\nhost: {}\r\n", self.addr);
         if let Some(token) = &self.token {
             request.push_str(&format!("authorization: Bearer {token}\r\n"));
@@ -153,62 +153,62 @@ impl Client {
         Ok(BufReader::new(stream))
     }
 
-    /// Asks, and expects 200 with JSON.
+    /// Sends a GET request and returns the JSON body.
     ///
     /// # Panics
-    /// If there is another answer.
+    /// If the status is not 200.
     #[track_caller]
     pub fn get(&self, path: &str) -> Value {
-        let answer = self.try_get(path);
-        assert_eq!(answer.status, 200, "GET {path}: {}", answer.text());
-        answer.json()
+        let response = self.try_get(path);
+        assert_eq!(response.status, 200, "GET {path}: {}", response.text());
+        response.json()
     }
 
-    /// Asks, whatever the status.
+    /// Sends a GET request and returns the response, whatever its status.
     ///
     /// # Panics
-    /// If there is no answer.
+    /// If there is no response.
     #[track_caller]
-    pub fn try_get(&self, path: &str) -> Answer {
+    pub fn try_get(&self, path: &str) -> Response {
         match self.send("GET", path, &[], b"") {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(e) => panic!("GET {path}: {e}"),
         }
     }
 
-    /// Sends JSON, whatever the status of the answer.
+    /// Posts JSON and returns the response, whatever its status.
     ///
     /// # Panics
-    /// If there is no answer.
+    /// If there is no response.
     #[track_caller]
-    pub fn try_post(&self, path: &str, body: &Value) -> Answer {
+    pub fn try_post(&self, path: &str, body: &Value) -> Response {
         let json = [("content-type", "application/json")];
         match self.send("POST", path, &json, body.to_string().as_bytes()) {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(e) => panic!("POST {path}: {e}"),
         }
     }
 
-    /// Sends JSON, and expects success with JSON.
+    /// Posts JSON and returns the JSON body.
     ///
     /// # Panics
-    /// If there is another answer.
+    /// If the status is not 2xx.
     #[track_caller]
     pub fn post(&self, path: &str, body: &Value) -> Value {
-        let answer = self.try_post(path, body);
+        let response = self.try_post(path, body);
         assert!(
-            (200..300).contains(&answer.status),
+            (200..300).contains(&response.status),
             "POST {path}: {}",
-            answer.text()
+            response.text()
         );
-        answer.json()
+        response.json()
     }
 
-    /// Sends bytes as they are and reads what comes back within a second.
+    /// Sends raw bytes and reads until the node closes the connection.
     pub fn raw(&self, bytes: &[u8]) -> Vec<u8> {
-        let mut back = vec![];
-        let Ok(mut stream) = TcpStream::connect_timeout(&self.addr, BOUND) else {
-            return back;
+        let mut received = vec![];
+        let Ok(mut stream) = TcpStream::connect_timeout(&self.addr, TIMEOUT) else {
+            return received;
         };
         stream
             .set_read_timeout(Some(Duration::from_secs(1)))
@@ -217,12 +217,12 @@ impl Client {
             .set_write_timeout(Some(Duration::from_secs(1)))
             .unwrap();
         stream.write_all(bytes).ok();
-        stream.read_to_end(&mut back).ok();
-        back
+        stream.read_to_end(&mut received).ok();
+        received
     }
 }
 
-/// The status and the headers of an answer.
+/// Reads the status and the headers of a response.
 fn head(stream: &mut impl BufRead) -> io::Result<(u16, BTreeMap<String, String>)> {
     let mut line = String::new();
     stream.read_line(&mut line)?;
@@ -241,7 +241,7 @@ fn head(stream: &mut impl BufRead) -> io::Result<(u16, BTreeMap<String, String>)
     }
 }
 
-/// A chunked body without its chunks.
+/// A decoder of the chunked transfer coding.
 struct Chunks<R> {
     from: R,
     left: u64,
@@ -262,7 +262,7 @@ impl<R: BufRead> Chunks<R> {
         self.from.read_line(&mut line)?;
         let size = line.trim().split(';').next().unwrap_or_default();
         self.left = u64::from_str_radix(size, 16)
-            .map_err(|_| io::Error::other(format!("the body broke off: {line:?}")))?;
+            .map_err(|_| io::Error::other(format!("the body is truncated: {line:?}")))?;
         self.ended = self.left == 0;
         Ok(())
     }
@@ -279,12 +279,12 @@ impl<R: BufRead> Read for Chunks<R> {
                 return Ok(0);
             }
         }
-        let most = into
+        let limit = into
             .len()
             .min(usize::try_from(self.left).unwrap_or(usize::MAX));
-        let n = self.from.read(&mut into[..most])?;
+        let n = self.from.read(&mut into[..limit])?;
         if n == 0 {
-            return Err(io::Error::other("the body broke off within a chunk"));
+            return Err(io::Error::other("the body is truncated within a chunk"));
         }
         self.left -= n as u64;
         if self.left == 0 {

@@ -1,7 +1,6 @@
-//! What the end-to-end tests share: a real `hale` program, real servers beside it, and ways to
-//! wait for what must happen. The tests themselves are the files beside this one.
+//! Support for end-to-end tests: the `hale` binary, real servers and waiting for conditions.
 //!
-//! Whatever is started here ends when its value is dropped, also when a test panics.
+//! Every process is stopped when its handle is dropped, even if the test panics.
 
 #![allow(
     clippy::unwrap_used,
@@ -33,10 +32,10 @@ mod writers;
 
 pub use auditor::Auditor;
 pub use chain::Chain;
-pub use cluster::{Fleet, SETTLED};
+pub use cluster::{Fleet, SETTLE_TIMEOUT};
 pub use disk::Disk;
 pub use events::Events;
-pub use http::{Answer, Client};
+pub use http::{Client, Response};
 pub use member::{Member, Start};
 pub use minio::Minio;
 pub use mysql::{Mysql, MysqlSession};
@@ -44,10 +43,10 @@ pub use network::Network;
 pub use node::Node;
 pub use playbook::{Playbook, check, command};
 pub use postgres::{Cluster, PgError, Session};
-pub use process::{Ended, Guarded, run};
+pub use process::{Guarded, ProcessOutput, run};
 pub use program::{binary, hale, hale_command, repository};
 pub use proxy::{Proxy, ProxyMode};
-pub use scene::{SOON, Scene, library_names};
+pub use scene::{Scene, WAIT_TIMEOUT, library_names};
 pub use scratch::{Scratch, free_port};
 pub use servers::{Nginx, Redis};
 pub use service::Service;

@@ -3,7 +3,7 @@
 
 use super::chain::Chain;
 use super::http::Client;
-use super::process::{Ended, Guarded, run};
+use super::process::{Guarded, ProcessOutput, run};
 use super::program::hale_command;
 use super::scratch::free_port;
 use serde_json::Value;
@@ -13,10 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// How long a node of a cluster may take until it is ready, on a busy machine.
-const READY: Duration = Duration::from_secs(60);
-/// How long it may take to end when it is asked to.
-const STOP: Duration = Duration::from_secs(15);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How the process is started.
 #[derive(Debug, Clone)]
@@ -30,23 +28,23 @@ pub enum Start {
 /// A node of a cluster.
 #[derive(Debug)]
 pub struct Member {
-    /// Its host's name.
+    /// The host name.
     pub host: String,
-    /// Further names of its host.
+    /// The host's aliases.
     pub aliases: Vec<String>,
-    /// How it is started next.
+    /// The command for the next start.
     pub start: Start,
-    /// Where it answers HTTP.
+    /// The API address.
     pub http: SocketAddr,
-    /// Where it listens for the others.
+    /// The cluster address.
     pub udp: SocketAddr,
-    /// Further variables of its environment.
+    /// Additional environment variables.
     pub env: Vec<(String, String)>,
-    /// Its configuration after `[node]` and `[cluster]`.
+    /// The configuration after `[node]` and `[cluster]`.
     pub sections: String,
-    /// Where it keeps its state.
+    /// The data directory.
     pub data: PathBuf,
-    /// How long it tries to reach a seed.
+    /// The timeout for reaching a seed.
     pub join_timeout: &'static str,
     dir: PathBuf,
     namespace: Option<String>,
@@ -54,7 +52,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A node that is not started, on loopback.
+    /// Creates a node on loopback, without starting it.
     pub fn new(dir: &Path, host: &str, start: Start, sections: &str) -> Self {
         let loopback = IpAddr::from([127, 0, 0, 1]);
         Self {
@@ -73,7 +71,7 @@ impl Member {
         }
     }
 
-    /// The same in a network namespace, under that namespace's address.
+    /// Moves the node into a network namespace with the address `ip`.
     pub fn within(mut self, namespace: String, ip: IpAddr) -> Self {
         self.namespace = Some(namespace);
         self.http.set_ip(ip);
@@ -81,13 +79,13 @@ impl Member {
         self
     }
 
-    /// Takes other ports, from the next start on.
+    /// Selects new ports for the next start.
     pub fn move_ports(&mut self) {
         self.http.set_port(free_port());
         self.udp.set_port(free_port());
     }
 
-    /// As others name it as a seed.
+    /// Returns the address that other nodes use as a seed.
     pub fn seed(&self) -> String {
         self.udp.to_string()
     }
@@ -120,7 +118,7 @@ impl Member {
         path
     }
 
-    /// `hale` with arguments and this node's configuration, where the node runs.
+    /// Builds a `hale` command with this node's namespace and environment.
     fn command(&self, args: &[&str]) -> Command {
         let hale = hale_command(args);
         let mut command = match &self.namespace {
@@ -144,14 +142,14 @@ impl Member {
         command
     }
 
-    /// `hale init`, to its end.
+    /// Runs `hale init`.
     #[track_caller]
-    pub fn init(&self) -> Ended {
+    pub fn init(&self) -> ProcessOutput {
         let mut command = self.command(&["init", "--config"]);
         run(command.arg(self.write_config()), Duration::from_secs(30))
     }
 
-    fn started(&self) -> Command {
+    fn start_command(&self) -> Command {
         let config = self.write_config();
         let mut args = vec![];
         match &self.start {
@@ -169,14 +167,14 @@ impl Member {
         command
     }
 
-    /// Starts it, and does not wait until it is ready.
+    /// Starts the node without waiting for readiness.
     ///
     /// # Panics
-    /// If it runs already.
+    /// If it is already running.
     #[track_caller]
     pub fn spawn(&mut self) {
-        assert!(self.process.is_none(), "{} runs already", self.host);
-        let mut command = self.started();
+        assert!(self.process.is_none(), "{} is already running", self.host);
+        let mut command = self.start_command();
         let log = fs::File::options()
             .create(true)
             .append(true)
@@ -186,109 +184,109 @@ impl Member {
         self.process = Some(Guarded::spawn(&mut command));
     }
 
-    /// Runs it where it should end by itself, and tells how it did.
+    /// Runs a node that is expected to exit, and returns its output.
     ///
     /// # Panics
-    /// If it goes on.
+    /// If it keeps running.
     #[track_caller]
-    pub fn refuses(&self) -> Ended {
-        run(&mut self.started(), READY)
+    pub fn refuses_to_start(&self) -> ProcessOutput {
+        run(&mut self.start_command(), READY_TIMEOUT)
     }
 
-    /// Waits until it is ready.
+    /// Waits until the node is ready.
     ///
     /// # Panics
-    /// If it ends, or is not ready in time; its log is told.
+    /// If it exits or the wait times out.
     #[track_caller]
     pub fn ready(&mut self) {
-        let (began, client) = (Instant::now(), self.open_client());
+        let (started_at, client) = (Instant::now(), self.anonymous_client());
         let mut last = String::new();
         loop {
-            if let Ok(answer) = client.send("GET", "/readyz", &[], b"") {
-                if answer.status == 200 {
+            if let Ok(response) = client.send("GET", "/readyz", &[], b"") {
+                if response.status == 200 {
                     return;
                 }
-                last = answer.text();
+                last = response.text();
             }
-            let (host, log) = (&self.host, self.log_end());
-            if let Some(status) = self.process.as_mut().unwrap().ended() {
-                panic!("{host} ended with {status} before it was ready\n{log}");
+            let (host, log) = (&self.host, self.log_tail());
+            if let Some(status) = self.process.as_mut().unwrap().exit_status() {
+                panic!("{host} exited with {status} before it was ready\n{log}");
             }
             assert!(
-                began.elapsed() < READY,
-                "{host} was not ready in {READY:?}: {last}\n{log}"
+                started_at.elapsed() < READY_TIMEOUT,
+                "{host} was not ready in {READY_TIMEOUT:?}: {last}\n{log}"
             );
             std::thread::park_timeout(Duration::from_millis(20));
         }
     }
 
-    /// Starts it and waits until it is ready.
+    /// Starts the node and waits until it is ready.
     #[track_caller]
     pub fn run(&mut self) {
         self.spawn();
         self.ready();
     }
 
-    /// Whether it was started and not stopped since.
+    /// Returns whether the node was started and not stopped since.
     pub fn is_started(&self) -> bool {
         self.process.is_some()
     }
 
-    /// `kill -9`.
+    /// Kills the node with SIGKILL.
     ///
     /// # Panics
-    /// If it does not run.
+    /// If it is not running.
     pub fn kill9(&mut self) {
         self.process.take().unwrap().kill();
     }
 
-    /// Asks it to end.
+    /// Stops the node with SIGTERM.
     ///
     /// # Panics
-    /// If it does not run, or does not end in time, or not with 0.
+    /// If it is not running, or does not exit with 0 in time.
     #[track_caller]
     pub fn stop(&mut self) {
-        let status = self.process.take().unwrap().stop(STOP);
+        let status = self.process.take().unwrap().stop(STOP_TIMEOUT);
         assert!(
             status.is_some_and(|s| s.success()),
-            "{} ended with {status:?}\n{}",
+            "{} exited with {status:?}\n{}",
             self.host,
-            self.log_end()
+            self.log_tail()
         );
     }
 
-    /// Waits until it ends by itself, and returns its exit code.
+    /// Waits until the node exits, and returns its exit code.
     ///
     /// # Panics
-    /// If it does not in time.
+    /// If the wait times out.
     #[track_caller]
-    pub fn ends(&mut self, bound: Duration) -> Option<i32> {
+    pub fn wait_for_exit(&mut self, timeout: Duration) -> Option<i32> {
         let mut process = self.process.take().unwrap();
-        let what = format!("{} ends by itself", self.host);
-        super::wait::wait_for(&what, bound, || process.ended()).code()
+        let what = format!("{} exits", self.host);
+        super::wait::wait_for(&what, timeout, || process.exit_status()).code()
     }
 
-    /// Stops it from running, as a machine that hangs.
+    /// Suspends the process, to simulate a hung machine.
     pub fn freeze(&self) {
         let process = self.process.as_ref().unwrap();
-        process.signal(rustix::process::Signal::STOP);
+        process.signal(rustix::process::Signal::STOP_TIMEOUT);
     }
 
-    /// Lets it run on.
+    /// Resumes the suspended process.
     pub fn resume(&self) {
         let process = self.process.as_ref().unwrap();
         process.signal(rustix::process::Signal::CONT);
     }
 
-    /// A client without a token.
-    pub fn open_client(&self) -> Client {
+    /// Returns a client without a token.
+    pub fn anonymous_client(&self) -> Client {
         Client {
             addr: self.http,
             token: None,
         }
     }
 
-    /// A client with the node's token.
+    /// Returns a client with the node's token.
     pub fn client(&self) -> Client {
         let token = fs::read_to_string(self.data.join("api.token"));
         Client {
@@ -297,63 +295,63 @@ impl Member {
         }
     }
 
-    /// Asks, and expects 200 with JSON.
+    /// Calls [`Client::get`] with the node's token.
     #[track_caller]
     pub fn get(&self, path: &str) -> Value {
         self.client().get(path)
     }
 
-    /// Asks, and gives what it says if that is 200.
-    pub fn ask(&self, path: &str) -> Option<Value> {
-        let answer = self.client().send("GET", path, &[], b"").ok()?;
-        (answer.status == 200).then(|| answer.json())
+    /// Sends a GET request, and returns the body if the status is 200.
+    pub fn get_ok(&self, path: &str) -> Option<Value> {
+        let response = self.client().send("GET", path, &[], b"").ok()?;
+        (response.status == 200).then(|| response.json())
     }
 
-    /// Sends JSON; whether and how the node agrees.
-    pub fn tell(&self, path: &str, body: &Value) -> Option<Value> {
+    /// Posts JSON, and returns the body if the status is 2xx.
+    pub fn post_ok(&self, path: &str, body: &Value) -> Option<Value> {
         let json = [("content-type", "application/json")];
         let body = body.to_string();
-        let answer = self
+        let response = self
             .client()
             .send("POST", path, &json, body.as_bytes())
             .ok()?;
         (200..300)
-            .contains(&answer.status)
-            .then(|| serde_json::from_slice(&answer.body).unwrap_or_default())
+            .contains(&response.status)
+            .then(|| serde_json::from_slice(&response.body).unwrap_or_default())
     }
 
-    /// Sends JSON, and expects success.
+    /// Calls [`Client::post`] with the node's token.
     #[track_caller]
     pub fn post(&self, path: &str, body: &Value) -> Value {
         self.client().post(path, body)
     }
 
-    /// The chain as this node holds it, without asking the others whether there is more.
+    /// Returns the node's local copy of the audit log, which may be stale.
     #[track_caller]
     pub fn chain(&self) -> Chain {
-        Chain::known(&self.client())
+        Chain::read_stale(&self.client())
     }
 
-    /// Runs a command of the CLI against this node, from where it runs.
+    /// Runs a CLI command against this node, in its namespace.
     #[track_caller]
-    pub fn cli(&self, args: &[&str]) -> Ended {
+    pub fn cli(&self, args: &[&str]) -> ProcessOutput {
         let mut command = self.command(args);
         command.arg("--data-dir").arg(&self.data);
         run(&mut command, Duration::from_secs(40))
     }
 
-    /// Where its log is.
+    /// Returns the path of the node's log.
     pub fn log_path(&self) -> PathBuf {
         self.dir.join(format!("{}.log", self.host))
     }
 
-    /// Its whole log.
+    /// Returns the node's log.
     pub fn log(&self) -> String {
         let bytes = fs::read(self.log_path()).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    fn log_end(&self) -> String {
+    fn log_tail(&self) -> String {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
@@ -363,7 +361,7 @@ impl Member {
 impl Drop for Member {
     fn drop(&mut self) {
         if std::thread::panicking() && self.log_path().exists() {
-            let (mut err, log) = (std::io::stderr(), self.log_end());
+            let (mut err, log) = (std::io::stderr(), self.log_tail());
             let text = format_args!("the end of the log of {}:\n{log}\n", self.host).to_string();
             let _ = std::io::Write::write_all(&mut err, text.as_bytes());
         }

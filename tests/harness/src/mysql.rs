@@ -57,7 +57,7 @@ impl Mysql {
         );
         wait_until("MySQL accepts connections", START_TIMEOUT, || {
             let log = scratch.read("server.log");
-            assert!(server.ended().is_none(), "mysqld exited:\n{log}");
+            assert!(server.exit_status().is_none(), "mysqld exited:\n{log}");
             log.contains("ready for connections")
         });
         let mysql = Self {
@@ -88,8 +88,8 @@ impl Mysql {
     /// If one fails.
     #[track_caller]
     pub fn sql(&self, text: &str) -> String {
-        let ended = run(self.client("root").args(["-e", text]), START_TIMEOUT);
-        ended.succeeded().stdout.trim().to_owned()
+        let result = run(self.client("root").args(["-e", text]), START_TIMEOUT);
+        result.succeeded().stdout.trim().to_owned()
     }
 
     /// Opens a session as `app` and runs `statements` in it. Returns `None` if the connection is

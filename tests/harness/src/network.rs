@@ -1,5 +1,5 @@
-//! Network namespaces, one a host, joined by a bridge in a namespace of its own: packets between
-//! two hosts can be dropped in one direction or both, while the test reaches every host.
+//! One network namespace per host, connected by a bridge in another namespace. Packets between
+//! hosts can be dropped in either direction, while the test still reaches every host.
 
 use super::process::run;
 use super::wait::skipped;
@@ -11,12 +11,12 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// How long one command of `ip` or `nft` may take on a busy machine.
-const BOUND: Duration = Duration::from_secs(20);
-/// The last part of the test's own address.
-const OURS: u8 = 254;
+/// The timeout of an `ip` or `nft` command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
+/// The last octet of the test's own address.
+const TEST_OCTET: u8 = 254;
 
-/// The hosts' network. It is taken down when dropped.
+/// The hosts' network. It is removed on drop.
 #[derive(Debug)]
 pub struct Network {
     name: String,
@@ -26,10 +26,10 @@ pub struct Network {
 }
 
 impl Network {
-    /// Joins `hosts` namespaces, or says that `test` is skipped where that can't be done.
+    /// Connects `hosts` namespaces, or reports `test` as skipped if they are not available.
     ///
     /// # Panics
-    /// If it can be done and fails.
+    /// If the setup fails.
     pub fn of(test: &str, hosts: usize) -> Option<Self> {
         if !rustix::process::geteuid().is_root() {
             skipped(test, "network namespaces need root");
@@ -49,17 +49,17 @@ impl Network {
             }
         }
         sweep();
-        static MADE: AtomicUsize = AtomicUsize::new(0);
-        let (pid, n) = (std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
+        static CREATED: AtomicUsize = AtomicUsize::new(0);
+        let (pid, n) = (std::process::id(), CREATED.fetch_add(1, Ordering::Relaxed));
         let probe = format!("haleprobe{pid}");
         if !succeeds("ip", &["netns", "add", &probe]) {
-            skipped(test, "this machine gives no network namespaces");
+            skipped(test, "this machine cannot create network namespaces");
             return None;
         }
         ip(&["netns", "del", &probe]);
         let this = Self {
             name: format!("hale{pid}x{n}"),
-            // Benchmarking addresses (RFC 2544): nobody's own.
+            // These addresses are reserved for benchmarks (RFC 2544).
             prefix: [
                 198,
                 18 + (pid / 250 % 2) as u8,
@@ -95,7 +95,7 @@ impl Network {
             "link", "add", &ours, "type", "veth", "peer", "name", "out", "netns", &switch,
         ]);
         let [a, b, c] = self.prefix;
-        let addr = format!("{}/24", Ipv4Addr::new(a, b, c, OURS));
+        let addr = format!("{}/24", Ipv4Addr::new(a, b, c, TEST_OCTET));
         ip(&["addr", "add", &addr, "dev", &ours]);
         ip(&["link", "set", &ours, "up"]);
         self.plug("out");
@@ -116,25 +116,25 @@ impl Network {
         format!("{}o", self.name)
     }
 
-    /// The namespace of a host.
+    /// Returns the namespace of a host.
     pub fn namespace(&self, host: usize) -> String {
         format!("{}h{host}", self.name)
     }
 
-    /// The address of a host.
+    /// Returns the address of a host.
     pub fn addr(&self, host: usize) -> IpAddr {
         let [a, b, c] = self.prefix;
         IpAddr::V4(Ipv4Addr::new(a, b, c, host as u8 + 1))
     }
 
-    /// From now on nothing gets from one host to another.
+    /// Drops all packets from one host to another.
     pub fn cut(&self, from: usize, to: usize) {
         self.cuts.lock().unwrap().insert((from, to));
         self.apply();
     }
 
-    /// From now on nothing gets from one side to the other, nor back.
-    pub fn part(&self, one: &[usize], other: &[usize]) {
+    /// Drops all packets between 2 groups of hosts.
+    pub fn partition(&self, one: &[usize], other: &[usize]) {
         {
             let mut cuts = self.cuts.lock().unwrap();
             for (a, b) in one.iter().flat_map(|a| other.iter().map(move |b| (*a, *b))) {
@@ -144,7 +144,7 @@ impl Network {
         self.apply();
     }
 
-    /// Everything gets through again.
+    /// Removes all partitions.
     pub fn heal(&self) {
         self.cuts.lock().unwrap().clear();
         self.apply();
@@ -182,7 +182,7 @@ fn port(host: usize) -> String {
     format!("p{host}")
 }
 
-/// Takes down what a test left that was killed.
+/// Removes the namespaces that killed tests left behind.
 fn sweep() {
     for entry in std::fs::read_dir("/run/netns")
         .into_iter()
@@ -203,7 +203,7 @@ fn sweep() {
 
 #[track_caller]
 fn ip(args: &[&str]) {
-    run(Command::new("ip").args(args), BOUND).succeeded();
+    run(Command::new("ip").args(args), COMMAND_TIMEOUT).succeeded();
 }
 
 fn succeeds(program: &str, args: &[&str]) -> bool {

@@ -3,7 +3,7 @@
 use super::chain::Chain;
 use super::events::Events;
 use super::http::Client;
-use super::process::{Ended, Guarded, run};
+use super::process::{Guarded, ProcessOutput, run};
 use super::program::hale_command;
 use super::scratch::{Scratch, free_port};
 use serde_json::{Value, json};
@@ -13,10 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-/// How long a node may take until it is ready, on a busy machine.
-const READY: Duration = Duration::from_secs(20);
-/// How long a node may take to end when it is asked to.
-const STOP: Duration = Duration::from_secs(10);
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node that can be started, stopped, killed and started again on the same data.
 #[derive(Debug)]
@@ -30,12 +28,12 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that is not started yet. `sections` is the configuration after `[node]`.
+    /// Creates a node without starting it. `sections` is the configuration after `[node]`.
     pub fn new(scratch: &Scratch, sections: &str) -> Self {
         Self::named(scratch, "node", sections)
     }
 
-    /// The same under a name, for tests with several.
+    /// Like [`Self::new`], for tests with several nodes.
     pub fn named(scratch: &Scratch, name: &str, sections: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -47,13 +45,13 @@ impl Node {
         }
     }
 
-    /// Further lines for the section `[node]`: `tags = { … }`.
+    /// Adds lines to the `[node]` section, such as `tags = { … }`.
     pub fn with(mut self, settings: &str) -> Self {
         self.settings = settings.to_owned();
         self
     }
 
-    /// Replaces the configuration after `[node]`; it holds from the next start on.
+    /// Replaces the configuration after `[node]` for the next start.
     pub fn reconfigure(&mut self, sections: &str) {
         sections.clone_into(&mut self.sections);
     }
@@ -63,39 +61,39 @@ impl Node {
         &self.sections
     }
 
-    /// Starts it and waits until it is ready.
+    /// Starts the node and waits until it is ready.
     ///
     /// # Panics
-    /// If it ends, or is not ready in time; its log is told.
+    /// If it exits or the wait times out.
     #[track_caller]
     pub fn start(mut self) -> Self {
         self.start_again();
         self
     }
 
-    /// Starts it on the data that it has.
+    /// Starts the node on its existing data.
     ///
     /// # Panics
-    /// If it runs already, ends, or is not ready in time.
+    /// If it is already running, exits or is not ready in time.
     #[track_caller]
     pub fn start_again(&mut self) {
-        if let Err(ended) = self.try_start() {
-            panic!("the node did not start: {ended}");
+        if let Err(result) = self.try_start() {
+            panic!("the node did not start: {result}");
         }
     }
 
-    /// Starts it, and waits until it is ready.
+    /// Starts the node and waits until it is ready.
     ///
     /// # Errors
-    /// If it refuses to start: how it ended, and what it said.
+    /// Returns the exit code and the log if the node exits instead.
     ///
     /// # Panics
-    /// If it runs already, or neither ends nor is ready in time.
+    /// If it is already running or the wait times out.
     #[track_caller]
-    pub fn try_start(&mut self) -> Result<(), Ended> {
-        assert!(self.process.is_none(), "it runs already");
+    pub fn try_start(&mut self) -> Result<(), ProcessOutput> {
+        assert!(self.process.is_none(), "the node is already running");
         let config = self.write_config();
-        let said_before = self.log().len();
+        let log_offset = self.log().len();
         let log = fs::File::options()
             .create(true)
             .append(true)
@@ -107,7 +105,7 @@ impl Node {
             .stdout(log.try_clone().unwrap())
             .stderr(log);
         let mut process = Guarded::spawn(&mut command);
-        let (began, client) = (
+        let (started_at, client) = (
             Instant::now(),
             Client {
                 addr: self.addr,
@@ -118,21 +116,21 @@ impl Node {
             .send("GET", "/readyz", &[], b"")
             .is_ok_and(|a| a.status == 200)
         {
-            if let Some(status) = process.ended() {
-                let stderr = self.log().get(said_before..).unwrap_or_default().to_owned();
-                let (stdout, took) = (String::new(), began.elapsed());
-                return Err(Ended {
+            if let Some(status) = process.exit_status() {
+                let stderr = self.log().get(log_offset..).unwrap_or_default().to_owned();
+                let (stdout, took) = (String::new(), started_at.elapsed());
+                return Err(ProcessOutput {
                     code: status.code(),
                     stdout,
                     stderr,
                     took,
                 });
             }
-            if began.elapsed() > READY {
+            if started_at.elapsed() > READY_TIMEOUT {
                 let last = client.send("GET", "/readyz", &[], b"").map(|a| a.text());
                 panic!(
-                    "the node was not ready in {READY:?}: {last:?}\n{}",
-                    self.log_end()
+                    "the node was not ready in {READY_TIMEOUT:?}: {last:?}\n{}",
+                    self.log_tail()
                 );
             }
             std::thread::park_timeout(Duration::from_millis(20));
@@ -141,15 +139,15 @@ impl Node {
         Ok(())
     }
 
-    /// Starts it where it should refuse to.
+    /// Runs a node that is expected to exit during startup.
     ///
     /// # Panics
     /// If it starts.
     #[track_caller]
-    pub fn refuses_to_start(&mut self) -> Ended {
+    pub fn refuses_to_start(&mut self) -> ProcessOutput {
         match self.try_start() {
-            Err(ended) => ended,
-            Ok(()) => panic!("it started\n{}", self.log_end()),
+            Err(result) => result,
+            Ok(()) => panic!("the node started\n{}", self.log_tail()),
         }
     }
 
@@ -162,7 +160,7 @@ impl Node {
             ..
         } = self;
         let data = self.data_dir();
-        // What the machine that runs the tests does besides is no trouble of theirs.
+        // Other load on the test machine must not open incidents.
         let quiet = ["system.*", "process.*"]
             .map(|s| format!("[[baseline.overrides]]\nseries = {s:?}\nignore = true\n"))
             .concat();
@@ -174,46 +172,48 @@ impl Node {
         path
     }
 
-    /// Where it keeps its state.
+    /// Returns the data directory.
     pub fn data_dir(&self) -> PathBuf {
         self.dir.join(format!("{}-data", self.name))
     }
 
-    /// Where it listens.
+    /// Returns the API address.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// Its process id.
+    /// Returns the process ID.
     ///
     /// # Panics
-    /// If it does not run.
+    /// If the node is not running.
     pub fn pid(&self) -> u32 {
         self.process.as_ref().unwrap().pid()
     }
 
-    /// Whether its process still runs.
+    /// Returns whether the process is running.
     pub fn is_running(&mut self) -> bool {
-        self.process.as_mut().is_some_and(|p| p.ended().is_none())
+        self.process
+            .as_mut()
+            .is_some_and(|p| p.exit_status().is_none())
     }
 
-    /// `kill -9`.
+    /// Kills the node with SIGKILL.
     ///
     /// # Panics
-    /// If it does not run.
+    /// If it is not running.
     pub fn kill9(&mut self) {
         self.process.take().unwrap().kill();
     }
 
-    /// Asks it to end. `None` if it did not in time.
+    /// Stops the node with SIGTERM. Returns `None` if it did not exit in time.
     ///
     /// # Panics
-    /// If it does not run.
+    /// If it is not running.
     pub fn stop(&mut self) -> Option<ExitStatus> {
-        self.process.take().unwrap().stop(STOP)
+        self.process.take().unwrap().stop(STOP_TIMEOUT)
     }
 
-    /// A client with the node's token.
+    /// Returns a client with the node's token.
     ///
     /// # Panics
     /// If the node wrote none.
@@ -224,69 +224,69 @@ impl Node {
         }
     }
 
-    /// The token that the node wrote for its operators.
+    /// Returns the node's local API token.
     ///
     /// # Panics
     /// If there is none.
     pub fn token(&self) -> String {
         let path = self.data_dir().join("api.json");
-        let known = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-        let known: Value = serde_json::from_str(&known).unwrap();
-        known["token"]
+        let api = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+        let api: Value = serde_json::from_str(&api).unwrap();
+        api["token"]
             .as_str()
             .expect("api.json holds a token")
             .to_owned()
     }
 
-    /// Asks, and expects 200 with JSON.
+    /// Calls [`Client::get`] with the node's token.
     #[track_caller]
     pub fn get(&self, path: &str) -> Value {
         self.client().get(path)
     }
 
-    /// Sends JSON, and expects success.
+    /// Calls [`Client::post`] with the node's token.
     #[track_caller]
     pub fn post(&self, path: &str, body: &Value) -> Value {
         self.client().post(path, body)
     }
 
-    /// Follows what happens.
+    /// Subscribes to the node's events.
     pub fn events(&self) -> Events {
         Events::follow(&self.client())
     }
 
-    /// The chain as it is now.
+    /// Reads the audit log.
     #[track_caller]
     pub fn chain(&self) -> Chain {
         Chain::read(&self.client())
     }
 
-    /// Starts a playbook by hand; if it has to be approved, approves it. Returns the run's answer.
+    /// Starts a manual run and approves it if necessary. Returns the response to the start.
     #[track_caller]
     pub fn run_playbook(&self, playbook: &str, service: &str) -> Value {
         let body = json!({ "service": service, "by": "a tester" });
         let run = self.post(&format!("/v1/playbooks/{playbook}/run"), &body);
         if let Some(approval) = run["approval"].as_str() {
-            let answer = json!({ "by": "a tester" });
-            self.post(&format!("/v1/approvals/{approval}/approve"), &answer);
+            let approver = json!({ "by": "a tester" });
+            self.post(&format!("/v1/approvals/{approval}/approve"), &approver);
         }
         run
     }
 
-    /// Runs a command of the CLI against this node.
+    /// Runs a CLI command against this node.
     #[track_caller]
-    pub fn cli(&self, args: &[&str]) -> Ended {
+    pub fn cli(&self, args: &[&str]) -> ProcessOutput {
         let mut command = hale_command(args);
         command.arg("--data-dir").arg(self.data_dir());
         run(&mut command, Duration::from_secs(30))
     }
 
-    /// Where its log is.
+    /// Returns the path of the node's log.
     pub fn log_path(&self) -> PathBuf {
         self.dir.join(format!("{}.log", self.name))
     }
 
-    /// Its whole log.
+    /// Returns the node's log.
     pub fn log(&self) -> String {
         fs::read(self.log_path()).map_or_else(
             |_| String::new(),
@@ -294,13 +294,13 @@ impl Node {
         )
     }
 
-    fn log_end(&self) -> String {
+    fn log_tail(&self) -> String {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
 
-    /// Where its configuration is.
+    /// Returns the path of the configuration file.
     pub fn config_path(&self) -> PathBuf {
         Path::new(&self.dir).join(format!("{}.toml", self.name))
     }
@@ -312,7 +312,11 @@ impl Drop for Node {
             let mut err = std::io::stderr();
             let _ = std::io::Write::write_fmt(
                 &mut err,
-                format_args!("the end of the log of {}:\n{}\n", self.name, self.log_end()),
+                format_args!(
+                    "the end of the log of {}:\n{}\n",
+                    self.name,
+                    self.log_tail()
+                ),
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Playbooks that tests write, in the language that operators write.
+//! A builder of YAML playbooks for tests.
 
 use super::scratch::Scratch;
 use std::fmt::Write;
@@ -6,7 +6,7 @@ use std::fmt::Write;
 /// A playbook for the failing health check of one service.
 #[derive(Debug, Clone)]
 pub struct Playbook {
-    /// Its name.
+    /// The playbook's name.
     pub name: String,
     service: String,
     idempotent: bool,
@@ -16,7 +16,7 @@ pub struct Playbook {
     sections: [(&'static str, Vec<String>); 5],
 }
 
-/// A check or step that runs a program: its name and its arguments.
+/// Returns a check or step that runs a program.
 pub fn command(name: &str, argv: &[&str]) -> String {
     let argv: Vec<String> = argv.iter().map(|a| format!("{a:?}")).collect();
     format!(
@@ -25,13 +25,13 @@ pub fn command(name: &str, argv: &[&str]) -> String {
     )
 }
 
-/// A check that holds if and only if `condition` does.
+/// Returns a check that passes if `condition` is true.
 pub fn check(name: &str, condition: &str) -> String {
     format!("name: {name}\ntype: condition\ncondition: {condition:?}")
 }
 
 impl Playbook {
-    /// One without any steps yet. It may run unattended.
+    /// Creates an empty playbook that may run unattended.
     pub fn of(name: &str, service: &str) -> Self {
         let sections = [
             "pre_execution_checks",
@@ -51,7 +51,7 @@ impl Playbook {
         }
     }
 
-    /// It may not be run twice, so it always asks.
+    /// Marks the playbook as not idempotent, so that it always needs approval.
     pub fn not_idempotent(mut self) -> Self {
         self.idempotent = false;
         self
@@ -63,14 +63,14 @@ impl Playbook {
         self
     }
 
-    /// Another version of it.
+    /// Sets the version.
     pub fn version(mut self, version: &'static str) -> Self {
         self.version = version;
         self
     }
 
-    /// What is leased for it, instead of its service on its host: `custom:NAME` is one for the whole
-    /// cluster.
+    /// Sets the lease scope, which defaults to the service on its host. `custom:NAME` is
+    /// cluster-wide.
     pub fn scope(mut self, scope: &str) -> Self {
         scope.clone_into(&mut self.scope);
         self
@@ -81,32 +81,32 @@ impl Playbook {
         self
     }
 
-    /// With one more check before anything is touched.
+    /// Adds a pre-check.
     pub fn pre_check(self, step: impl Into<String>) -> Self {
         self.add(0, step.into())
     }
 
-    /// With one more step.
+    /// Adds a step.
     pub fn step(self, step: impl Into<String>) -> Self {
         self.add(1, step.into())
     }
 
-    /// With one more check afterwards.
+    /// Adds a verification.
     pub fn verify(self, step: impl Into<String>) -> Self {
         self.add(2, step.into())
     }
 
-    /// With one more step that undoes.
+    /// Adds a rollback step.
     pub fn undo(self, step: impl Into<String>) -> Self {
         self.add(3, step.into())
     }
 
-    /// With one more probe.
+    /// Adds a probe.
     pub fn probe(self, step: impl Into<String>) -> Self {
         self.add(4, step.into())
     }
 
-    /// Its YAML.
+    /// Renders the playbook as YAML.
     pub fn yaml(&self) -> String {
         let Self {
             name,
@@ -137,7 +137,7 @@ impl Playbook {
         text
     }
 
-    /// Writes it into the directory `playbooks` of a test.
+    /// Writes the playbook to the test's `playbooks` directory.
     pub fn write(&self, scratch: &Scratch) {
         scratch.write(&format!("playbooks/{}.yaml", self.name), self.yaml());
     }

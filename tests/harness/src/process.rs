@@ -1,15 +1,15 @@
-//! Processes that end with their value, and programs that are run to their end within a bound.
+//! Child processes that are killed on drop, and commands with a timeout.
 
 use std::io::Read;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// A child process that is killed, by its pid, when this is dropped.
+/// A child process that is killed on drop.
 #[derive(Debug)]
 pub struct Guarded(Child);
 
 impl Guarded {
-    /// Starts it.
+    /// Starts the process.
     ///
     /// # Panics
     /// If it can't be started.
@@ -21,39 +21,43 @@ impl Guarded {
         }
     }
 
-    /// Its process id.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.0.id()
     }
 
-    /// How it ended, if it has.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    /// Returns the exit status, if the process has exited.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.0.try_wait().unwrap()
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the process.
     pub fn signal(&self, signal: rustix::process::Signal) {
         let pid = rustix::process::Pid::from_child(&self.0);
-        // It may have ended by itself.
+        // The process may have exited already.
         rustix::process::kill_process(pid, signal).ok();
     }
 
-    /// Kills it and waits until it is gone.
+    /// Kills and reaps the process.
     pub fn kill(&mut self) {
         self.0.kill().ok();
         self.0.wait().ok();
     }
 
-    /// Asks it to end and waits. `None` if it did not within the bound; then it was killed.
-    pub fn stop(&mut self, bound: Duration) -> Option<ExitStatus> {
-        self.end(rustix::process::Signal::TERM, bound)
+    /// Sends SIGTERM and waits. After `timeout`, kills the process and returns `None`.
+    pub fn stop(&mut self, timeout: Duration) -> Option<ExitStatus> {
+        self.terminate(rustix::process::Signal::TERM, timeout)
     }
 
-    fn end(&mut self, signal: rustix::process::Signal, bound: Duration) -> Option<ExitStatus> {
+    fn terminate(
+        &mut self,
+        signal: rustix::process::Signal,
+        timeout: Duration,
+    ) -> Option<ExitStatus> {
         self.signal(signal);
-        let began = Instant::now();
-        while began.elapsed() < bound {
-            if let Some(status) = self.ended() {
+        let started_at = Instant::now();
+        while started_at.elapsed() < timeout {
+            if let Some(status) = self.exit_status() {
                 return Some(status);
             }
             std::thread::park_timeout(Duration::from_millis(10));
@@ -69,49 +73,49 @@ impl Drop for Guarded {
     }
 }
 
-/// How a program ended and what it said.
+/// The exit code and output of a program.
 #[derive(Debug)]
-pub struct Ended {
-    /// Its exit code; none if a signal ended it.
+pub struct ProcessOutput {
+    /// The exit code, or `None` if a signal terminated the program.
     pub code: Option<i32>,
-    /// What it wrote to standard output.
+    /// The standard output.
     pub stdout: String,
-    /// What it wrote to standard error.
+    /// The standard error.
     pub stderr: String,
-    /// How long it ran.
+    /// The run time.
     pub took: Duration,
 }
 
-impl Ended {
-    /// Whether it ended with 0.
+impl ProcessOutput {
+    /// Returns whether the exit code is 0.
     pub fn success(&self) -> bool {
         self.code == Some(0)
     }
 
-    /// Its standard output as JSON.
+    /// Parses the standard output as JSON.
     ///
     /// # Panics
-    /// If it is none.
+    /// If it is invalid.
     #[track_caller]
     pub fn json(&self) -> serde_json::Value {
         match serde_json::from_str(&self.stdout) {
             Ok(value) => value,
-            Err(e) => panic!("this is no JSON: {e}\n{self}"),
+            Err(e) => panic!("the output is not JSON: {e}\n{self}"),
         }
     }
 
-    /// Itself, if it ended with 0.
+    /// Checks that the program succeeded.
     ///
     /// # Panics
-    /// If it did not.
+    /// If the exit code is not 0.
     #[track_caller]
     pub fn succeeded(self) -> Self {
-        assert!(self.success(), "it should have ended with 0\n{self}");
+        assert!(self.success(), "expected exit code 0\n{self}");
         self
     }
 }
 
-impl std::fmt::Display for Ended {
+impl std::fmt::Display for ProcessOutput {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self {
             code,
@@ -126,13 +130,13 @@ impl std::fmt::Display for Ended {
     }
 }
 
-/// Runs a program to its end.
+/// Runs a program to completion.
 ///
 /// # Panics
-/// If it can't be started or does not end within `bound`.
+/// If it cannot be started or does not exit within `timeout`.
 #[track_caller]
-pub fn run(command: &mut Command, bound: Duration) -> Ended {
-    let began = Instant::now();
+pub fn run(command: &mut Command, timeout: Duration) -> ProcessOutput {
+    let started_at = Instant::now();
     let mut child = Guarded::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
     let (out, err) = (
         child.0.stdout.take().unwrap(),
@@ -147,21 +151,21 @@ pub fn run(command: &mut Command, bound: Duration) -> Ended {
     };
     let (out, err) = (read(Box::new(out)), read(Box::new(err)));
     let status = loop {
-        if let Some(status) = child.ended() {
+        if let Some(status) = child.exit_status() {
             break status;
         }
-        if began.elapsed() > bound {
-            // It may have started others: first it is asked to clean up.
-            child.end(rustix::process::Signal::INT, Duration::from_secs(10));
+        if started_at.elapsed() > timeout {
+            // SIGINT lets the program stop its own children.
+            child.terminate(rustix::process::Signal::INT, Duration::from_secs(10));
             let (out, err) = (out.join().unwrap(), err.join().unwrap());
-            panic!("{command:?} did not end within {bound:?}\nstdout: {out}\nstderr: {err}");
+            panic!("{command:?} did not exit within {timeout:?}\nstdout: {out}\nstderr: {err}");
         }
         std::thread::park_timeout(Duration::from_millis(5));
     };
-    Ended {
+    ProcessOutput {
         code: status.code(),
         stdout: out.join().unwrap(),
         stderr: err.join().unwrap(),
-        took: began.elapsed(),
+        took: started_at.elapsed(),
     }
 }

@@ -1,6 +1,6 @@
 //! The program under test.
 
-use super::process::{Ended, run};
+use super::process::{ProcessOutput, run};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub fn binary() -> PathBuf {
     path
 }
 
-/// The program with arguments, and nothing of the caller's settings.
+/// Builds a `hale` command that inherits none of the caller's settings.
 pub fn hale_command(args: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command.args(args);
@@ -39,8 +39,8 @@ pub fn hale_command(args: &[&str]) -> Command {
     command
 }
 
-/// Runs the program to its end, within half a minute.
+/// Runs `hale` to completion.
 #[track_caller]
-pub fn hale(args: &[&str]) -> Ended {
+pub fn hale(args: &[&str]) -> ProcessOutput {
     run(&mut hale_command(args), Duration::from_secs(30))
 }

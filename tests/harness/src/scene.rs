@@ -1,4 +1,4 @@
-//! A node that watches small web services, with playbooks of the test's own for them.
+//! A node that monitors a small web service, with playbooks that the test supplies.
 
 use super::events::Events;
 use super::node::Node;
@@ -9,25 +9,25 @@ use serde_json::Value;
 use std::fmt::Write;
 use std::time::Duration;
 
-/// How long anything of a small playbook may take on a busy machine.
-pub const SOON: Duration = Duration::from_secs(15);
+/// The default timeout of a wait. It only detects hangs, so it allows for a very busy machine.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A node and what it watches. The node is dropped, and so killed, first.
+/// A node and its service. The node is dropped, and therefore killed, first.
 #[derive(Debug)]
 pub struct Scene {
     /// The node.
     pub node: Node,
-    /// What it watches.
+    /// The monitored service.
     pub service: Service,
-    /// The directory of it all.
+    /// The directory for the files of both.
     pub scratch: Scratch,
 }
 
 impl Scene {
-    /// A node that watches one service, `name`, and knows the playbooks that the test wrote into
-    /// `scratch`, and no other; not started. `further` is more configuration, `settings` more lines
-    /// for the section `[node]`. A playbook that fits at all is sure enough to run.
-    pub fn prepare(name: &str, scratch: Scratch, further: &str, settings: &str) -> Self {
+    /// Creates a node that monitors the service `name`, without starting it. It loads only the
+    /// playbooks in `scratch`, and runs any that matches at all. `extra` is appended to the
+    /// configuration, and `settings` to its `[node]` section.
+    pub fn prepare(name: &str, scratch: Scratch, extra: &str, settings: &str) -> Self {
         let service = Service::start(&scratch.path(&format!("{name}.broken")));
         std::fs::create_dir_all(scratch.path("playbooks")).unwrap();
         let mut sections = format!(
@@ -35,14 +35,14 @@ impl Scene {
              [[telemetry.health]]\nservice = \"{name}\"\nhttp = \"{}\"\ntimeout = \"1s\"\n",
             service.url()
         );
-        if !further.contains("[decision]") {
+        if !extra.contains("[decision]") {
             sections.push_str("[decision]\nexecute_at = 0.05\nask_at = 0.05\n");
         }
         let directory = scratch.path("playbooks");
-        // None of the library's may act on the machine that runs the tests.
+        // Library playbooks must not act on the test machine.
         let disabled = library_names();
-        // The test's own playbooks need not earn anything first.
-        if !further.contains("[decision.autonomy]") {
+        // The test's playbooks need not earn autonomy first.
+        if !extra.contains("[decision.autonomy]") {
             sections.push_str("[decision.autonomy]\nnew = \"auto\"\n");
         }
         writeln!(
@@ -50,7 +50,7 @@ impl Scene {
             "[playbooks]\ndirectory = {directory:?}\ndisabled = {disabled:?}"
         )
         .ok();
-        sections.push_str(further);
+        sections.push_str(extra);
         let node = Node::new(&scratch, &sections).with(settings);
         Self {
             node,
@@ -59,19 +59,19 @@ impl Scene {
         }
     }
 
-    /// Waits until the node knows the service as healthy.
+    /// Waits until the health check has a baseline.
     #[track_caller]
     pub fn learn(&self) {
-        wait_for("the health check has a baseline", SOON, || {
-            let known = self
+        wait_for("the health check has a baseline", WAIT_TIMEOUT, || {
+            let view = self
                 .node
                 .get("/v1/hosts/test-host/baselines?series=health.up");
-            let samples = known["baselines"][0]["baseline"]["samples"].as_u64();
+            let samples = view["baselines"][0]["baseline"]["samples"].as_u64();
             samples.filter(|n| *n >= 10)
         });
     }
 
-    /// A program for `argv` that writes its arguments, as one line, to the file `did`.
+    /// Writes a script that appends its arguments as a line to the file `step_log`. Returns its path.
     pub fn note(scratch: &Scratch) -> String {
         scratch.script(
             "note",
@@ -79,12 +79,12 @@ impl Scene {
         )
     }
 
-    /// What the playbooks' programs wrote to `did`.
-    pub fn did(&self) -> Vec<String> {
+    /// Returns the lines that steps have written to the file `step_log`.
+    pub fn step_log(&self) -> Vec<String> {
         self.scratch.lines("did")
     }
 
-    /// Breaks the service, and follows what happens.
+    /// Subscribes to the node's events, then breaks the service.
     pub fn break_it(&self) -> Events {
         let events = self.node.events();
         self.service.break_it();
@@ -94,7 +94,7 @@ impl Scene {
     /// Waits until no incident of a service is open.
     #[track_caller]
     pub fn wait_until_resolved(&self) {
-        wait_for("the incident resolves", SOON, || {
+        wait_for("the incident resolves", WAIT_TIMEOUT, || {
             let open = self.node.get("/v1/incidents");
             let mut open = open["incidents"].as_array().unwrap().iter();
             open.all(|incident| incident["service"].is_null())
@@ -102,27 +102,27 @@ impl Scene {
         });
     }
 
-    /// The approval that waits.
+    /// Waits for a pending approval request and returns it.
     #[track_caller]
-    pub fn waiting(&self) -> Value {
-        wait_for("an approval is asked for", SOON, || {
+    pub fn pending_approval(&self) -> Value {
+        wait_for("approval is requested", WAIT_TIMEOUT, || {
             let waiting = self.node.get("/v1/approvals");
             waiting["approvals"].as_array().unwrap().first().cloned()
         })
     }
 
-    /// The one record of an incident once it is there.
+    /// Waits for the record of an incident of `service` and returns it.
     #[track_caller]
     pub fn record(&self, events: &mut Events, service: &str) -> Value {
-        let recorded = events.recorded(service, SOON);
+        let recorded = events.recorded(service, WAIT_TIMEOUT);
         let incident = recorded.incident.unwrap().to_string();
         self.node.chain().record_of(&incident).clone()
     }
 
-    /// Checks that nothing is left: no lease, no open grant, a chain that holds.
+    /// Checks that no lease or grant is open and that the audit log verifies.
     ///
     /// # Panics
-    /// If anything is.
+    /// If a check fails.
     #[track_caller]
     pub fn assert_nothing_is_left(&self) {
         assert_eq!(self.node.get("/v1/leases")["leases"], serde_json::json!([]));
@@ -132,15 +132,15 @@ impl Scene {
     }
 }
 
-/// The names of the library's playbooks: as their files are named.
+/// Returns the names of the library's playbooks, taken from their file names.
 pub fn library_names() -> Vec<String> {
     let mut names = vec![];
-    let mut left = vec![crate::repository().join("playbooks/library")];
-    while let Some(dir) = left.pop() {
+    let mut pending = vec![crate::repository().join("playbooks/library")];
+    while let Some(dir) = pending.pop() {
         for entry in std::fs::read_dir(dir).unwrap().flatten() {
             let path = entry.path();
             if path.is_dir() {
-                left.push(path);
+                pending.push(path);
             } else if let Some(name) = path.file_stem() {
                 names.push(name.to_string_lossy().into_owned());
             }

@@ -1,4 +1,4 @@
-//! A directory of a test's own, removed with it.
+//! Temporary directories and free ports.
 
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
@@ -20,7 +20,7 @@ impl Default for Scratch {
 }
 
 impl Scratch {
-    /// A new one.
+    /// Creates an empty directory.
     pub fn new() -> Self {
         let dir = tempfile::Builder::new()
             .prefix("hale-test-")
@@ -30,22 +30,22 @@ impl Scratch {
         Self(dir)
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub fn dir(&self) -> &Path {
         self.0.path()
     }
 
-    /// A path in it.
+    /// Returns the path of a file in the directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    /// A path in it, as text for a configuration or a playbook.
+    /// Like [`Self::path`], as a string for a configuration or a playbook.
     pub fn text_path(&self, name: &str) -> String {
         self.path(name).to_string_lossy().into_owned()
     }
 
-    /// Writes a file, and the directories above it.
+    /// Writes a file, creating its parent directories.
     pub fn write(&self, name: &str, content: impl AsRef<[u8]>) -> PathBuf {
         let path = self.path(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -53,17 +53,17 @@ impl Scratch {
         path
     }
 
-    /// The text of a file; empty if there is none.
+    /// Reads a file. A missing file counts as empty.
     pub fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap_or_default()
     }
 
-    /// The lines of a file; none if there is none.
+    /// Reads the lines of a file. A missing file counts as empty.
     pub fn lines(&self, name: &str) -> Vec<String> {
         self.read(name).lines().map(str::to_owned).collect()
     }
 
-    /// Writes a program of `sh`'s, for a playbook's `argv` to name.
+    /// Writes an executable shell script and returns its path.
     pub fn script(&self, name: &str, body: &str) -> String {
         let path = self.write(name, format!("#!/bin/sh\n{body}\n"));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -79,7 +79,7 @@ impl Scratch {
         );
         let mut openssl = std::process::Command::new("openssl");
         openssl.current_dir(self.dir()).args(args.split(' '));
-        super::process::run(&mut openssl, super::scene::SOON).succeeded();
+        super::process::run(&mut openssl, super::scene::WAIT_TIMEOUT).succeeded();
     }
 }
 
@@ -96,8 +96,8 @@ fn claim_port_range() -> (u16, UnixListener) {
     (0..RANGES).find_map(claim).unwrap()
 }
 
-/// A port that is free on loopback for TCP and UDP, below those that the system gives to clients:
-/// it stays free while whatever has it is down.
+/// Returns a loopback port that is free for TCP and UDP. It is below the ephemeral range, so it
+/// stays free while its server is down.
 pub fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     static RANGE: LazyLock<(u16, UnixListener)> = LazyLock::new(claim_port_range);

@@ -1,4 +1,4 @@
-//! nginx and Redis of a test's own, each in a directory and on a port of its own.
+//! Private nginx and Redis servers, each with its own directory and port.
 
 use super::process::Guarded;
 use super::scratch::{Scratch, free_port};
@@ -24,18 +24,18 @@ fn listens(port: u16) -> bool {
 /// A running nginx.
 #[derive(Debug)]
 pub struct Nginx {
-    /// Its port on loopback.
+    /// The loopback port.
     pub port: u16,
-    /// Its program.
+    /// The path of the binary.
     pub program: PathBuf,
-    /// Its directory: `nginx.conf`, `nginx.pid`, `error.log`.
+    /// The directory with `nginx.conf`, `nginx.pid` and `error.log`.
     pub scratch: Scratch,
-    // Dropped, and so killed, before the directory goes.
+    // Stopped before the directory is removed.
     process: Option<Guarded>,
 }
 
 impl Nginx {
-    /// Starts one, or says that `test` is skipped where it is not installed.
+    /// Starts nginx, or reports `test` as skipped if it is not installed.
     ///
     /// # Panics
     /// If it is installed and does not start.
@@ -65,12 +65,12 @@ impl Nginx {
         Some(nginx)
     }
 
-    /// Where its configuration is.
+    /// Returns the path of the configuration file.
     pub fn config(&self) -> PathBuf {
         self.scratch.path("nginx.conf")
     }
 
-    /// Writes a configuration whose `/` answers `text`; it holds from the next reload on.
+    /// Writes a configuration that serves `text` at `/` after the next reload.
     pub fn configure(&self, text: &str) {
         let (port, dir) = (self.port, self.scratch.dir().display());
         let temp = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
@@ -90,7 +90,7 @@ impl Nginx {
 
 impl Drop for Nginx {
     fn drop(&mut self) {
-        // Its workers end with it if it is asked; killed, it would leave them behind.
+        // SIGKILL would leave the workers running.
         if let Some(process) = &mut self.process {
             process.stop(Duration::from_secs(5));
         }
@@ -100,14 +100,14 @@ impl Drop for Nginx {
 /// A running Redis.
 #[derive(Debug)]
 pub struct Redis {
-    /// Its port on loopback.
+    /// The loopback port.
     pub port: u16,
     process: Guarded,
     scratch: Scratch,
 }
 
 impl Redis {
-    /// Starts one with so much memory, or says that `test` is skipped where it is not installed.
+    /// Starts Redis with a memory limit, or reports `test` as skipped if it is not installed.
     ///
     /// # Panics
     /// If it is installed and does not start.
@@ -138,35 +138,35 @@ impl Redis {
             process: Guarded::spawn(&mut command),
             scratch,
         };
-        wait_until("Redis answers", Duration::from_secs(10), || listens(port));
+        wait_until("Redis listens", Duration::from_secs(10), || listens(port));
         Some(redis)
     }
 
-    /// Sends a command and returns its answer as Redis wrote it.
+    /// Sends a command and returns the raw reply.
     ///
     /// # Panics
-    /// If it does not answer.
-    pub fn command(&self, words: &[&str]) -> String {
+    /// If there is no reply.
+    pub fn command(&self, args: &[&str]) -> String {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream
             .set_read_timeout(Some(Duration::from_secs(5)))
             .unwrap();
-        let mut text = format!("*{}\r\n", words.len());
-        for word in words {
-            text.push_str(&format!("${}\r\n{word}\r\n", word.len()));
+        let mut text = format!("*{}\r\n", args.len());
+        for arg in args {
+            text.push_str(&format!("${}\r\n{arg}\r\n", arg.len()));
         }
         stream.write_all(text.as_bytes()).unwrap();
-        let mut answer = vec![0; 64 << 10];
-        let n = stream.read(&mut answer).unwrap();
-        String::from_utf8_lossy(&answer[..n]).into_owned()
+        let mut response = vec![0; 64 << 10];
+        let n = stream.read(&mut response).unwrap();
+        String::from_utf8_lossy(&response[..n]).into_owned()
     }
 
-    /// Its log.
+    /// Returns the path of the log.
     pub fn log(&self) -> PathBuf {
         self.scratch.path("redis.log")
     }
 
-    /// Its process id.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }

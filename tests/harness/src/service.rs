@@ -1,5 +1,5 @@
-//! A small web service that a test breaks and a playbook heals: it answers 200 unless a file says
-//! that it is broken.
+//! A small web service that a test breaks and a playbook repairs. It returns 200 unless a marker
+//! file exists.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The service. It ends when dropped.
+/// The service. It stops on drop.
 #[derive(Debug)]
 pub struct Service {
-    /// Its port on loopback.
+    /// The loopback port.
     pub port: u16,
-    /// While this file is there, every answer is 503. Removing it heals the service.
+    /// The marker file. While it exists, every response is 503.
     pub broken: PathBuf,
     requests: Arc<AtomicUsize>,
     stop: Arc<AtomicBool>,
@@ -22,10 +22,10 @@ pub struct Service {
 }
 
 impl Service {
-    /// Starts it; it is broken while `broken` exists.
+    /// Starts the service with the marker file `broken`.
     ///
     /// # Panics
-    /// If there is no port for it.
+    /// If no port is free.
     pub fn start(broken: &Path) -> Self {
         Self::start_on(0, broken)
     }
@@ -47,7 +47,7 @@ impl Service {
                     return;
                 }
                 if let Ok(stream) = stream {
-                    answer(stream, marker.exists());
+                    respond(stream, marker.exists());
                     answered.fetch_add(1, Ordering::Relaxed);
                 }
             }
@@ -61,7 +61,7 @@ impl Service {
         }
     }
 
-    /// Breaks it.
+    /// Creates the marker file.
     ///
     /// # Panics
     /// If the file can't be written.
@@ -69,7 +69,7 @@ impl Service {
         std::fs::write(&self.broken, "broken\n").unwrap();
     }
 
-    /// Whether it is broken.
+    /// Returns whether the marker file exists.
     pub fn is_broken(&self) -> bool {
         self.broken.exists()
     }
@@ -79,13 +79,13 @@ impl Service {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Where it answers.
+    /// Returns the URL of the health check.
     pub fn url(&self) -> String {
         format!("http://127.0.0.1:{}/health", self.port)
     }
 }
 
-fn answer(stream: TcpStream, is_broken: bool) {
+fn respond(stream: TcpStream, is_broken: bool) {
     stream.set_read_timeout(Some(Duration::from_secs(1))).ok();
     let mut reader = BufReader::new(&stream);
     let mut line = String::new();

@@ -1,55 +1,54 @@
-//! Waiting for a condition with a bound, and saying what was not tested.
+//! Waits for conditions and reports skipped tests.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// How often a condition is looked at.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Waits until a condition holds. Returns how long that took.
+/// Waits until a condition holds, and returns the elapsed time.
 ///
 /// # Panics
-/// If it does not hold within `bound`.
+/// If it does not hold within `timeout`.
 #[track_caller]
-pub fn wait_until(what: &str, bound: Duration, mut holds: impl FnMut() -> bool) -> Duration {
-    let began = Instant::now();
-    wait_for(what, bound, || holds().then_some(()));
-    began.elapsed()
+pub fn wait_until(what: &str, timeout: Duration, mut holds: impl FnMut() -> bool) -> Duration {
+    let started_at = Instant::now();
+    wait_for(what, timeout, || holds().then_some(()));
+    started_at.elapsed()
 }
 
-/// Waits until there is something, and returns it.
+/// Polls until there is a value, and returns it.
 ///
 /// # Panics
-/// If there is nothing within `bound`.
+/// If there is none within `timeout`.
 #[track_caller]
-pub fn wait_for<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
+pub fn wait_for<T>(what: &str, timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> T {
+    let started_at = Instant::now();
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
         assert!(
-            began.elapsed() < bound,
-            "waited {bound:?} in vain until {what}"
+            started_at.elapsed() < timeout,
+            "timed out after {timeout:?} waiting until {what}"
         );
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
-/// Lets time pass where the passing itself is what is tested: a load that lasts, a bound that must
-/// not be reached. Never a way to wait for something.
+/// Sleeps. Use it only where elapsed time is part of the scenario, such as the length of an outage,
+/// and never to wait for a condition.
 pub fn pause(duration: Duration) {
-    let until = Instant::now() + duration;
-    while let left = until.saturating_duration_since(Instant::now())
+    let deadline = Instant::now() + duration;
+    while let left = deadline.saturating_duration_since(Instant::now())
         && !left.is_zero()
     {
         std::thread::park_timeout(left);
     }
 }
 
-/// Says that a test did not run, past the capture of a passing test's output.
+/// Reports a skipped test, bypassing the test runner's output capture.
 pub fn skipped(test: &str, why: &str) {
-    // The test's name may stand in this line already, without its end.
+    // The runner may have printed the test's name without a newline.
     let line = format!("\nSKIPPED {test}: {why}\n");
     let _ = std::io::stderr().write_all(line.as_bytes());
 }

@@ -1,4 +1,4 @@
-//! Clients that write to a cluster without pause and remember what was acknowledged.
+//! Clients that write to a cluster continuously and record the acknowledged writes.
 
 use super::chain::Chain;
 use super::http::Client;
@@ -9,10 +9,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Between two writes of one client, and before it goes to another node.
-const PAUSE: Duration = Duration::from_millis(150);
+/// The delay between a client's attempts.
+const WRITE_INTERVAL: Duration = Duration::from_millis(150);
 
-/// What was acknowledged: the text that names the entry, and when.
+/// The label and time of each acknowledged write.
 type Acked = Arc<Mutex<Vec<(String, Instant)>>>;
 
 /// The clients. They stop when this is dropped.
@@ -24,7 +24,7 @@ pub struct Writers {
 }
 
 impl Writers {
-    /// So many clients, each of which goes to the next node when one does not answer.
+    /// Starts `count` clients. Each switches to the next node when a write fails.
     pub fn start(count: usize, nodes: &[Client]) -> Self {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let group = STARTED.fetch_add(1, Ordering::Relaxed);
@@ -41,18 +41,18 @@ impl Writers {
         }
     }
 
-    /// How many writes were acknowledged so far.
+    /// Returns the number of acknowledged writes.
     pub fn count(&self) -> usize {
         self.acked.lock().unwrap().len()
     }
 
-    /// When the first write after `moment` was acknowledged.
+    /// Returns the time of the first acknowledgment after `moment`.
     pub fn first_after(&self, moment: Instant) -> Option<Instant> {
         let acked = self.acked.lock().unwrap();
         acked.iter().map(|(_, at)| *at).find(|at| *at > moment)
     }
 
-    /// Ends them and returns what was acknowledged.
+    /// Stops the clients and returns the labels of the acknowledged writes.
     ///
     /// # Panics
     /// If one of them failed.
@@ -84,21 +84,21 @@ fn write(
         if stop.load(Ordering::Relaxed) {
             return;
         }
-        // A budget that is set to another value is a new entry; no service is called that.
+        // Each change of a budget appends an entry. The budget's service does not exist.
         let by = format!("client {group}.{k} write {n}");
         let budget = json!({ "name": format!("b{group}.{k}"), "service": "nothing", "at_most": n % 1000 + 1, "by": by });
         let body = budget.to_string();
         match nodes[at].send("POST", "/v1/budgets", &json, body.as_bytes()) {
-            Ok(answer) if (200..300).contains(&answer.status) => {
+            Ok(response) if (200..300).contains(&response.status) => {
                 acked.lock().unwrap().push((by, Instant::now()));
             }
             Ok(_) | Err(_) => at = (at + 1) % nodes.len(),
         }
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(WRITE_INTERVAL);
     }
 }
 
-/// Checks that each write that was acknowledged is on the chain, once.
+/// Checks that each acknowledged write is in the audit log exactly once.
 ///
 /// # Panics
 /// If one is not.
@@ -115,8 +115,8 @@ pub fn assert_written(chain: &Chain, acked: &[String]) {
         .collect();
     assert!(
         lost.is_empty(),
-        "acknowledged and not on the chain: {lost:?}"
+        "acknowledged and not in the audit log: {lost:?}"
     );
     let twice: Vec<_> = found.iter().filter(|(_, n)| **n > 1).collect();
-    assert!(twice.is_empty(), "on the chain twice: {twice:?}");
+    assert!(twice.is_empty(), "in the audit log twice: {twice:?}");
 }

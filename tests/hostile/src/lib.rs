@@ -1,44 +1,44 @@
-//! Bytes that nobody should send, held against whatever reads them.
+//! Property tests of parsers against hostile input.
 //!
-//! A crate that reads bytes from outside lists its readers as [`Parser`]s in its `src/fuzz.rs`. The
-//! tests there call [`hold`]: bytes of any kind and valid ones that were spoilt, always the same for
-//! one seed. The targets in `tests/fuzz/` feed the same functions for hours.
+//! A crate that reads untrusted bytes lists its [`Parser`]s in `src/fuzz.rs`. Its tests call
+//! [`hold`], which feeds them random bytes and mutations of valid inputs, reproducibly for a seed.
+//! The targets in `tests/fuzz/` run the same functions under libFuzzer.
 
 mod memory;
+mod mutate;
 mod skip;
-mod spoil;
 
 pub use skip::skipped;
 
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 
-/// What reads bytes from outside.
+/// A parser of untrusted bytes.
 pub struct Parser {
-    /// Its name: the fuzz target's too.
+    /// The name of the parser and of its fuzz target.
     pub name: &'static str,
-    /// Bytes that it reads without an error.
+    /// Returns valid inputs.
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// Reads these bytes, whatever they are, and panics if what must hold does not.
+    /// Parses arbitrary bytes, and panics if an invariant is violated.
     pub feed: fn(&[u8]),
 }
 
 /// How many inputs of each kind [`hold`] tries.
 const CASES: u32 = 384;
-/// The longest input of random bytes.
+/// The maximum length of a random input.
 const MAX_RANDOM_BYTES: usize = 300;
-/// Where another seed than [`DEFAULT_SEED`] is taken from, a number.
+/// The environment variable that overrides [`DEFAULT_SEED`].
 const SEED_VARIABLE: &str = "HALE_HOSTILE_SEED";
 const DEFAULT_SEED: u64 = 7118;
 
-/// Holds hostile bytes against a parser.
+/// Tests a parser with random and mutated inputs.
 ///
 /// # Panics
-/// If it panics; with the seed and the shortest bytes found.
+/// If the parser panics. The message has the seed and the minimized input.
 pub fn hold(parser: &Parser) {
     hold_for(parser, CASES);
 }
 
-/// As [`hold`], with so many inputs of each kind: fewer where each takes long.
+/// Like [`hold`], with `cases` inputs of each kind, for slow parsers.
 ///
 /// # Panics
 /// As [`hold`].
@@ -47,14 +47,14 @@ pub fn hold_for(parser: &Parser, cases: u32) {
     let seeds = (parser.seeds)();
     assert!(
         !seeds.is_empty(),
-        "{} has no valid bytes to spoil",
+        "{} has no valid input to mutate",
         parser.name
     );
     for seed in &seeds {
         (parser.feed)(seed);
     }
-    run(parser, cases, &spoil::random(MAX_RANDOM_BYTES));
-    run(parser, cases, &spoil::spoilt(seeds));
+    run(parser, cases, &mutate::random(MAX_RANDOM_BYTES));
+    run(parser, cases, &mutate::mutated(seeds));
 }
 
 fn run(parser: &Parser, cases: u32, strategy: &impl proptest::strategy::Strategy<Value = Vec<u8>>) {
@@ -71,14 +71,14 @@ fn run(parser: &Parser, cases: u32, strategy: &impl proptest::strategy::Strategy
         ..Config::default()
     };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
-    let held = TestRunner::new_with_rng(config, rng).run(strategy, |bytes| {
+    let result = TestRunner::new_with_rng(config, rng).run(strategy, |bytes| {
         (parser.feed)(&bytes);
         Ok::<(), TestCaseError>(())
     });
-    match held {
+    match result {
         Ok(()) => {}
         Err(TestError::Fail(why, bytes)) => panic!(
-            "{}: {why}\nthe bytes: b\"{}\"\nagain: {SEED_VARIABLE}={seed}",
+            "{}: {why}\ninput: b\"{}\"\nreproduce with: {SEED_VARIABLE}={seed}",
             parser.name,
             bytes.escape_ascii()
         ),
@@ -97,17 +97,17 @@ mod tests {
     };
 
     #[test]
-    fn what_only_spoilt_bytes_reach_is_reached_and_told_with_the_seed() {
-        let told = std::panic::catch_unwind(|| hold_for(&PICKY, 3_000)).unwrap_err();
-        let told = told.downcast_ref::<String>().unwrap();
+    fn a_panic_on_a_mutated_input_is_reported_with_the_seed() {
+        let message = std::panic::catch_unwind(|| hold_for(&PICKY, 3_000)).unwrap_err();
+        let message = message.downcast_ref::<String>().unwrap();
         assert!(
-            told.contains("HALE\\xff") && told.contains("HALE_HOSTILE_SEED=7118"),
-            "{told}"
+            message.contains("HALE\\xff") && message.contains("HALE_HOSTILE_SEED=7118"),
+            "{message}"
         );
     }
 
     #[test]
-    fn a_parser_that_takes_everything_is_left_alone() {
+    fn a_parser_that_never_panics_passes() {
         hold(&Parser {
             name: "all",
             seeds: || vec![vec![]],

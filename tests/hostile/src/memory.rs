@@ -1,15 +1,14 @@
-//! A bound on the memory of the process, so that a length that was believed ends the test.
+//! Limits the process's memory, so that a parser that trusts a length field fails its test.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::Once;
 
-/// So much more address space than at the first call. Threads and their heaps take some of it
-/// without using it.
-const MORE_BYTES: u64 = 4 << 30;
-/// No page is larger where this matters, and a smaller one makes the bound a looser one.
+/// The allowed growth of the address space. Threads and their heaps reserve some without using it.
+const MAX_GROWTH_BYTES: u64 = 4 << 30;
+/// The assumed page size.
 const PAGE_BYTES: u64 = 4096;
 
-/// From now on a request for memory far beyond what any input justifies aborts the process.
+/// Sets the limit, once. An allocation beyond it aborts the process.
 pub(crate) fn bound() {
     static BOUND: Once = Once::new();
     BOUND.call_once(|| {
@@ -17,10 +16,10 @@ pub(crate) fn bound() {
         let pages = pages.split(' ').next().and_then(|n| n.parse::<u64>().ok());
         let now = pages.unwrap_or(0) * PAGE_BYTES;
         let limits = Rlimit {
-            current: Some(now + MORE_BYTES),
+            current: Some(now + MAX_GROWTH_BYTES),
             ..getrlimit(Resource::As)
         };
-        // Where the system does not allow it, the fuzz targets' own limit remains.
+        // If this is not permitted, the fuzz targets still have their own limit.
         let _ = setrlimit(Resource::As, limits);
     });
 }

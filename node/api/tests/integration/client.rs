@@ -1,4 +1,4 @@
-//! A client that speaks raw HTTP to a real listener.
+//! A client that sends raw HTTP to a real listener.
 
 use crate::fake::Fake;
 use hale_api::{ApiConfig, Token, bind};
@@ -41,15 +41,15 @@ pub(crate) async fn node() -> Node {
     }
 }
 
-/// An answer: status, head, body.
+/// An HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct RawResponse {
     pub(crate) status: u16,
     pub(crate) head: String,
     pub(crate) body: Vec<u8>,
 }
 
-impl Answer {
+impl RawResponse {
     pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
             .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&self.body)))
@@ -64,24 +64,24 @@ impl Node {
         TcpStream::connect(self.addr).await.unwrap()
     }
 
-    /// Sends bytes as they are and reads until the node closes.
-    pub(crate) async fn raw(&self, request: &[u8]) -> Answer {
+    /// Sends raw bytes and reads until the node closes the connection.
+    pub(crate) async fn raw(&self, request: &[u8]) -> RawResponse {
         let mut stream = self.connect().await;
-        // A node that refuses early may close before it read all.
+        // A node that refuses early may close before it has read everything.
         stream.write_all(request).await.ok();
         let mut all = Vec::new();
         let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut all));
-        read.await.expect("the node answers and closes").ok();
+        read.await.expect("the node responds and closes").ok();
         parse(&all)
     }
 
-    pub(crate) async fn ask(
+    pub(crate) async fn request(
         &self,
         method: &str,
         path: &str,
         token: Option<&str>,
         body: &str,
-    ) -> Answer {
+    ) -> RawResponse {
         let mut head =
             format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n");
         if let Some(token) = token {
@@ -96,15 +96,15 @@ impl Node {
         self.raw(format!("{head}\r\n{body}").as_bytes()).await
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
-        self.ask("GET", path, Some(TOKEN), "").await
+    pub(crate) async fn get(&self, path: &str) -> RawResponse {
+        self.request("GET", path, Some(TOKEN), "").await
     }
-    pub(crate) async fn post(&self, path: &str, body: &str) -> Answer {
-        self.ask("POST", path, Some(TOKEN), body).await
+    pub(crate) async fn post(&self, path: &str, body: &str) -> RawResponse {
+        self.request("POST", path, Some(TOKEN), body).await
     }
 }
 
-fn parse(all: &[u8]) -> Answer {
+fn parse(all: &[u8]) -> RawResponse {
     let end = all
         .windows(4)
         .position(|w| w == b"\r\n\r\n")
@@ -119,7 +119,7 @@ fn parse(all: &[u8]) -> Answer {
         body.to_vec()
     };
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    Answer { status, head, body }
+    RawResponse { status, head, body }
 }
 
 /// RFC 9112 section 7.1; an aborted body lacks its last chunk, which `head` does not show.

@@ -1,4 +1,4 @@
-//! What operators ask of the cluster.
+//! The routes for cluster administration.
 
 use crate::client::node;
 use crate::error;
@@ -14,10 +14,10 @@ async fn cluster_requests_reach_the_backend_unchanged() {
         ("POST", "/v1/leader/transfer", r#"{"by":"ana"}"#),
         ("DELETE", "/v1/budgets/web", r#"{"by":"bob"}"#),
     ] {
-        let answer = node.ask(method, path, Some(crate::TOKEN), body).await;
-        assert_eq!(answer.status, 200, "{method} {path}: {answer:?}");
+        let response = node.request(method, path, Some(crate::TOKEN), body).await;
+        assert_eq!(response.status, 200, "{method} {path}: {response:?}");
     }
-    let heard = node.fake.heard.lock().unwrap().join("\n");
+    let calls = node.fake.calls.lock().unwrap().join("\n");
     for part in [
         r#"CreateTokenRequest { ttl_seconds: 3600, uses: 1, by: "ana" }"#,
         r#"tok_1 ByRequest { by: "ana" }"#,
@@ -25,7 +25,7 @@ async fn cluster_requests_reach_the_backend_unchanged() {
         r#"TransferRequest { to: None, by: "ana" }"#,
         r#"web ByRequest { by: "bob" }"#,
     ] {
-        assert!(heard.contains(part), "{part} in {heard}");
+        assert!(calls.contains(part), "{part} in {calls}");
     }
 }
 
@@ -50,7 +50,7 @@ async fn a_member_is_removed_by_its_host_or_by_digits_of_its_key() {
 }
 
 #[tokio::test]
-async fn limits_of_the_cluster_s_requests_are_kept_and_named() {
+async fn limits_of_cluster_requests_are_enforced_and_named() {
     let node = node().await;
     for (path, body, names) in [
         (
@@ -79,13 +79,13 @@ async fn limits_of_the_cluster_s_requests_are_kept_and_named() {
         ("/v1/leader/transfer", r#"{"by":"ana","to":"a b"}"#, "a b"),
         ("/v1/leave", r#"{"by":"ana","force":true}"#, "`force`"),
     ] {
-        let answer = node.post(path, body).await;
-        assert_eq!(answer.status, 422, "{path} {body}: {answer:?}");
-        let message = error(&answer).1;
+        let response = node.post(path, body).await;
+        assert_eq!(response.status, 422, "{path} {body}: {response:?}");
+        let message = error(&response).1;
         assert!(message.contains(names), "{body}: {message}");
     }
     let strange = node
-        .ask(
+        .request(
             "DELETE",
             "/v1/tokens/a%1bb",
             Some(crate::TOKEN),
@@ -97,7 +97,7 @@ async fn limits_of_the_cluster_s_requests_are_kept_and_named() {
 }
 
 #[tokio::test]
-async fn a_backup_comes_as_bytes_and_does_not_look_whole_when_it_breaks_off() {
+async fn a_backup_is_streamed_and_its_truncation_is_detectable() {
     let node = node().await;
     let whole = node.get("/v1/backup").await;
     assert!(
@@ -107,12 +107,12 @@ async fn a_backup_comes_as_bytes_and_does_not_look_whole_when_it_breaks_off() {
     );
     assert_eq!(whole.body, [0, 159, 146, 150]);
     node.fake.ready.store(false, Ordering::SeqCst);
-    let raw = crate::streams::to_the_end(&node, "/v1/backup").await;
+    let raw = crate::streams::read_until_closed(&node, "/v1/backup").await;
     assert!(!raw.ends_with(b"0\r\n\r\n"));
 }
 
 #[tokio::test]
-async fn a_token_s_secret_is_not_in_a_log() {
+async fn a_token_secret_is_not_logged() {
     let shown = format!("{:?}", crate::fixtures::new_token());
     assert!(
         shown.contains("tok_1") && !shown.contains("a-secret"),

@@ -5,7 +5,7 @@ use crate::client::{TOKEN, node};
 #[tokio::test]
 async fn an_open_incident_makes_its_host_unhealthy() {
     let node = node().await;
-    let fleet = node.ask("GET", "/v1/fleet", Some(TOKEN), "").await;
+    let fleet = node.request("GET", "/v1/fleet", Some(TOKEN), "").await;
     let host = &fleet.json()["hosts"][0];
     assert!(host["health"] != "healthy" && host["incidents_open"] == 1);
 }
@@ -21,7 +21,7 @@ async fn a_search_needs_every_word_and_counts_all_pages() {
         ("offset=1", 1, 0),
     ] {
         let path = format!("/v1/fleet/incidents?state=all&{query}");
-        let found = node.ask("GET", &path, Some(TOKEN), "").await.json();
+        let found = node.request("GET", &path, Some(TOKEN), "").await.json();
         let rows = found["incidents"].as_array().unwrap().len();
         assert_eq!((&found["total"], rows), (&total.into(), listed), "{query}");
     }

@@ -1,4 +1,4 @@
-//! A backend that knows one of each.
+//! A fake backend with one resource of each kind.
 
 use crate::fixtures::*;
 use async_trait::async_trait;
@@ -19,8 +19,8 @@ use tokio::sync::mpsc;
 pub(crate) struct Fake {
     pub(crate) feed: Feed,
     pub(crate) ready: AtomicBool,
-    /// What the last write said.
-    pub(crate) heard: Mutex<Vec<String>>,
+    /// The calls that the backend has received.
+    pub(crate) calls: Mutex<Vec<String>>,
 }
 
 impl Default for Fake {
@@ -28,22 +28,22 @@ impl Default for Fake {
         Self {
             feed: Feed::new(),
             ready: AtomicBool::new(true),
-            heard: Mutex::default(),
+            calls: Mutex::default(),
         }
     }
 }
 
 impl Fake {
-    pub(crate) fn hear(&self, said: String) {
-        self.heard.lock().unwrap().push(said);
+    pub(crate) fn record_call(&self, description: String) {
+        self.calls.lock().unwrap().push(description);
     }
 
-    /// One piece and the end; one piece and an error, if the node is not ready.
-    fn pieces(&self, piece: Vec<u8>) -> Pieces {
+    /// Returns a stream of one chunk, followed by an error if the node is not ready.
+    fn chunks(&self, chunk: Vec<u8>) -> Pieces {
         let (tx, rx) = mpsc::channel(8);
         let ready = self.ready.load(Ordering::SeqCst);
         tokio::spawn(async move {
-            tx.send(Ok(piece)).await.ok();
+            tx.send(Ok(chunk)).await.ok();
             if !ready {
                 tx.send(Err(Problem::internal("segment 3 can't be read")))
                     .await
@@ -242,7 +242,7 @@ impl backend::HostBackend for Fake {
     }
 
     async fn exclude(&self, _: HostName, request: ExcludeRequest) -> Reply<Excluded> {
-        self.hear(format!("{request:?}"));
+        self.record_call(format!("{request:?}"));
         Ok(Excluded { series: 2 })
     }
 }
@@ -250,7 +250,7 @@ impl backend::HostBackend for Fake {
 #[async_trait]
 impl backend::IncidentBackend for Fake {
     async fn incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
-        self.hear(format!("{query:?}"));
+        self.record_call(format!("{query:?}"));
         Ok(hale_api::Incidents {
             incidents: vec![IncidentRow::of(&incident(), Some(&decision()), None)],
             ..Default::default()
@@ -402,7 +402,7 @@ impl backend::AuditBackend for Fake {
     }
 
     async fn entries(&self, query: EntryQuery) -> Reply<EntryPage> {
-        self.hear(format!("{query:?}"));
+        self.record_call(format!("{query:?}"));
         Ok(EntryPage {
             entries: vec![(&entry(4)).into()],
             next: Some(5),
@@ -415,7 +415,7 @@ impl backend::AuditBackend for Fake {
     }
 
     async fn export(&self, _: hale_audit::log::Filter) -> Reply<Pieces> {
-        Ok(self.pieces(b"{\"index\":0}\n".to_vec()))
+        Ok(self.chunks(b"{\"index\":0}\n".to_vec()))
     }
 
     async fn verify(&self) -> Reply<Verification> {
@@ -448,16 +448,16 @@ impl backend::AuditBackend for Fake {
 
     async fn proof(&self, id: IncidentId) -> Reply<Pieces> {
         let proof = json!({"format": "hale.audit.proof", "version": 1, "incident_id": id, "entries": [], "enrolments": [], "changes": []});
-        Ok(self.pieces(proof.to_string().into_bytes()))
+        Ok(self.chunks(proof.to_string().into_bytes()))
     }
 
     async fn report(&self, query: ReportQuery) -> Reply<Pieces> {
-        self.hear(query.path());
-        Ok(self.pieces(b"{}".to_vec()))
+        self.record_call(query.path());
+        Ok(self.chunks(b"{}".to_vec()))
     }
 
     async fn stats(&self, query: StatsQuery) -> Reply<stats::Stats> {
-        self.hear(query.path());
+        self.record_call(query.path());
         Ok(hale_audit::stats::Collector::default().finish(query.filter.from, None))
     }
 }
@@ -483,7 +483,7 @@ impl backend::MaintenanceBackend for Fake {
     }
 
     async fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
-        self.hear(format!("{request:?}"));
+        self.record_call(format!("{request:?}"));
         Ok(StartedWindow {
             window: window(None),
             warnings: vec!["service shop is not configured on any host".into()],
@@ -502,7 +502,7 @@ impl backend::ClusterBackend for Fake {
     }
 
     async fn remove_member(&self, name: MemberName, request: RemoveRequest) -> Reply<MemberView> {
-        self.hear(format!("{request:?}"));
+        self.record_call(format!("{request:?}"));
         match name.among(&[member(false)]) {
             Ok(_) => Ok(member(true)),
             Err(problem) => no(problem),
@@ -510,7 +510,7 @@ impl backend::ClusterBackend for Fake {
     }
 
     async fn leave(&self, request: RemoveRequest) -> Reply<MemberView> {
-        self.hear(format!("{request:?}"));
+        self.record_call(format!("{request:?}"));
         Ok(member(true))
     }
 
@@ -523,12 +523,12 @@ impl backend::ClusterBackend for Fake {
     }
 
     async fn transfer_leadership(&self, request: TransferRequest) -> Reply<LeaderView> {
-        self.hear(format!("{request:?}"));
+        self.record_call(format!("{request:?}"));
         Ok(leader())
     }
 
     async fn backup(&self) -> Reply<Pieces> {
-        Ok(self.pieces(vec![0, 159, 146, 150]))
+        Ok(self.chunks(vec![0, 159, 146, 150]))
     }
 }
 
@@ -539,12 +539,12 @@ impl backend::TokenBackend for Fake {
     }
 
     async fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken> {
-        self.hear(format!("{request:?}"));
+        self.record_call(format!("{request:?}"));
         Ok(new_token())
     }
 
     async fn revoke_token(&self, id: String, request: ByRequest) -> Reply<TokenView> {
-        self.hear(format!("{id} {request:?}"));
+        self.record_call(format!("{id} {request:?}"));
         Ok(token())
     }
 }
@@ -597,7 +597,7 @@ impl backend::BudgetBackend for Fake {
     }
 
     async fn remove_budget(&self, name: String, request: ByRequest) -> Reply<BudgetView> {
-        self.hear(format!("{name} {request:?}"));
+        self.record_call(format!("{name} {request:?}"));
         Ok(budget(BudgetLimitView::AtMost(1)))
     }
 }

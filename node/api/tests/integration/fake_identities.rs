@@ -57,7 +57,7 @@ impl Identities for Fake {
         scope.is_everything()
     }
     async fn log_access(&self, event: AccessEvent) {
-        self.hear(format!("{event:?}"));
+        self.record_call(format!("{event:?}"));
     }
     async fn users(&self, _: Consistency) -> Reply<Vec<User>> {
         Ok(vec![session(Role::Viewer)])

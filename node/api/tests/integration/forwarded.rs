@@ -21,13 +21,13 @@ fn internal() -> (Internal, Arc<Fake>, watch::Sender<bool>) {
     (internal.acting(Some(caller(Role::Admin))), fake, stop)
 }
 
-fn json(answer: &InternalResponse) -> Value {
-    assert_eq!(answer.content_type, "application/json");
-    serde_json::from_slice(&answer.body).unwrap()
+fn json(response: &InternalResponse) -> Value {
+    assert_eq!(response.content_type, "application/json");
+    serde_json::from_slice(&response.body).unwrap()
 }
 
-fn code(answer: &InternalResponse) -> (u16, String) {
-    (answer.status, crate::error_in(&json(answer)).0)
+fn code(response: &InternalResponse) -> (u16, String) {
+    (response.status, crate::error_in(&json(response)).0)
 }
 
 /// A login link stands for the caller's token, which never leaves the node that received it.
@@ -36,14 +36,14 @@ const NEEDS_THE_TOKEN: &str = "/v1/console/links";
 #[tokio::test]
 async fn a_member_cannot_create_a_login_link() {
     let (internal, _, _stop) = internal();
-    let answer = internal
+    let response = internal
         .call("POST", NEEDS_THE_TOKEN, r#"{"by":"ana"}"#.into(), LIMIT)
         .await;
-    assert_eq!(code(&answer), (403, "forbidden".into()));
+    assert_eq!(code(&response), (403, "forbidden".into()));
 }
 
 #[tokio::test]
-async fn every_route_answers_a_member_as_it_answers_a_client() {
+async fn every_route_responds_to_a_member_as_to_a_client() {
     let (internal, _, _stop) = internal();
     for route in ROUTES
         .iter()
@@ -54,9 +54,9 @@ async fn every_route_answers_a_member_as_it_answers_a_client() {
             .body
             .map_or("", |b| crate::body_for(&(b.schema_name)()));
         let path = crate::filled(route.path);
-        let answer = internal.call(&method, &path, body.into(), LIMIT).await;
-        assert_eq!(answer.status, 200, "{method} {path}: {answer:?}");
-        let media = answer.content_type.split(';').next();
+        let response = internal.call(&method, &path, body.into(), LIMIT).await;
+        assert_eq!(response.status, 200, "{method} {path}: {response:?}");
+        let media = response.content_type.split(';').next();
         assert_eq!(media, Some(route.response.media), "{method} {path}");
     }
 }
@@ -77,12 +77,12 @@ async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
             .map_or("", |b| crate::body_for(&(b.schema_name)()));
         let needed = route.permission.role;
         for role in Role::ALL {
-            let answer = internal
+            let response = internal
                 .acting(Some(caller(role)))
                 .call(&method, &path, body.into(), LIMIT)
                 .await;
             assert_eq!(
-                answer.status,
+                response.status,
                 if role < needed { 403 } else { 200 },
                 "{role} {method} {path}"
             );
@@ -103,9 +103,9 @@ async fn the_receiver_checks_the_role_of_a_forwarded_request_itself() {
 async fn a_forwarded_write_reaches_the_backend_and_a_refusal_comes_back() {
     let (internal, fake, _stop) = internal();
     let post = async |path: &str, body: &str| internal.call("POST", path, body.into(), LIMIT).await;
-    let answer = post("/v1/leave", r#"{"by":"ana","reason":"retired"}"#).await;
-    assert_eq!(json(&answer)["removed"], true);
-    assert!(fake.heard.lock().unwrap().join("").contains("retired"));
+    let response = post("/v1/leave", r#"{"by":"ana","reason":"retired"}"#).await;
+    assert_eq!(json(&response)["removed"], true);
+    assert!(fake.calls.lock().unwrap().join("").contains("retired"));
     let headless = post("/v1/freeze", r#"{"by":"ana","reason":"no leader"}"#).await;
     assert_eq!(code(&headless), (503, "unavailable".into()));
 }
@@ -163,7 +163,7 @@ async fn limits_and_checks_hold_for_members_too() {
 }
 
 #[tokio::test]
-async fn an_answer_over_the_limit_is_an_error_and_not_a_part() {
+async fn an_oversized_response_fails_instead_of_being_truncated() {
     let (internal, _, _stop) = internal();
     let whole = internal.call("GET", "/v1/status", vec![], LIMIT).await;
     let exact = internal
@@ -179,19 +179,19 @@ async fn an_answer_over_the_limit_is_an_error_and_not_a_part() {
 #[tokio::test]
 async fn a_stream_arrives_in_pieces_and_reports_an_abort() {
     let (internal, fake, _stop) = internal();
-    let (status, media, mut pieces) = internal.call_streaming("GET", "/v1/backup", vec![]).await;
+    let (status, media, mut chunks) = internal.call_streaming("GET", "/v1/backup", vec![]).await;
     assert_eq!((status, media.as_str()), (200, "application/octet-stream"));
-    assert_eq!(pieces.recv().await, Some(Ok(vec![0, 159, 146, 150])));
-    assert_eq!(pieces.recv().await, None);
+    assert_eq!(chunks.recv().await, Some(Ok(vec![0, 159, 146, 150])));
+    assert_eq!(chunks.recv().await, None);
 
     fake.ready.store(false, Ordering::SeqCst);
-    let (_, _, mut pieces) = internal
+    let (_, _, mut chunks) = internal
         .call_streaming("GET", "/v1/audit/export", vec![])
         .await;
-    assert!(pieces.recv().await.unwrap().is_ok());
-    let broken = pieces.recv().await.unwrap().unwrap_err();
+    assert!(chunks.recv().await.unwrap().is_ok());
+    let broken = chunks.recv().await.unwrap().unwrap_err();
     assert!(broken.contains("segment 3"), "{broken}");
-    assert_eq!(pieces.recv().await, None);
+    assert_eq!(chunks.recv().await, None);
     let cut = internal
         .call("GET", "/v1/audit/export", vec![], LIMIT)
         .await;
@@ -199,26 +199,26 @@ async fn a_stream_arrives_in_pieces_and_reports_an_abort() {
 }
 
 #[tokio::test]
-async fn a_large_piece_is_cut_to_what_a_frame_holds() {
+async fn a_large_chunk_is_split_into_frames() {
     let (internal, _, _stop) = internal();
-    let (_, _, mut pieces) = internal
+    let (_, _, mut chunks) = internal
         .call_streaming("GET", "/openapi.json", vec![])
         .await;
     let mut all = Vec::new();
-    while let Some(piece) = pieces.recv().await {
-        let piece = piece.unwrap();
-        assert!(piece.len() <= MAX_PIECE_BYTES);
-        all.extend(piece);
+    while let Some(chunk) = chunks.recv().await {
+        let chunk = chunk.unwrap();
+        assert!(chunk.len() <= MAX_PIECE_BYTES);
+        all.extend(chunk);
     }
     let whole = internal.call("GET", "/openapi.json", vec![], LIMIT).await;
     assert_eq!(all, whole.body);
 }
 
 #[tokio::test]
-async fn a_follower_that_goes_leaves_its_place_and_a_node_that_stops_ends_it() {
+async fn a_subscription_frees_its_slot_on_drop_and_ends_on_shutdown() {
     let (internal, fake, stop) = internal();
     let follow = "/v1/events?follow=true";
-    // More than there are places for, one after the other.
+    // Opens more streams in sequence than may be open at once.
     for _ in 0..100 {
         let free = async {
             while internal.call_streaming("GET", follow, vec![]).await.0 != 200 {
@@ -229,12 +229,12 @@ async fn a_follower_that_goes_leaves_its_place_and_a_node_that_stops_ends_it() {
             .await
             .unwrap();
     }
-    let (status, media, mut pieces) = internal.call_streaming("GET", follow, vec![]).await;
+    let (status, media, mut chunks) = internal.call_streaming("GET", follow, vec![]).await;
     assert_eq!((status, media.as_str()), (200, "application/x-ndjson"));
     fake.feed.publish(timeline_event("here"));
-    let line = pieces.recv().await.unwrap().unwrap();
+    let line = chunks.recv().await.unwrap().unwrap();
     assert!(String::from_utf8(line).unwrap().contains("\"here\""));
     stop.send(true).unwrap();
-    let ended = tokio::time::timeout(Duration::from_secs(4), pieces.recv());
+    let ended = tokio::time::timeout(Duration::from_secs(4), chunks.recv());
     assert_eq!(ended.await.unwrap(), None);
 }

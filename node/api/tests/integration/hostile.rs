@@ -1,5 +1,5 @@
-//! Requests of any kind, as a member forwards them: the same routes, checks and handlers as at the
-//! listener. The fuzz target of the API is this file too.
+//! Arbitrary forwarded requests, which pass the same routes, checks and handlers as those from the
+//! listener. The API's fuzz target includes this file.
 
 use crate::fake::Fake;
 use hale_api::Internal;
@@ -36,7 +36,7 @@ fn requests() -> Vec<Vec<u8>> {
     .into()
 }
 
-/// Whatever is asked is answered, and never by a handler that gave up.
+/// Checks that every request gets a response and that no handler panics.
 fn request(bytes: &[u8]) {
     let at = bytes
         .iter()
@@ -49,17 +49,17 @@ fn request(bytes: &[u8]) {
         .enable_all()
         .build();
     runtime.unwrap().block_on(async {
-        // Streams end at once.
+        // Makes streams end immediately.
         let (_stop, stopping) = watch::channel(true);
         // Without a caller, no write would reach its handler.
         let caller = Caller::local(&"db-01".parse().unwrap(), LocalTokenScope::Cluster);
         let internal = Internal::new(Arc::new(Fake::default()), stopping).acting(Some(caller));
-        let answer = internal.call(method, path, body, LIMIT).await;
-        assert!((200..600).contains(&answer.status), "{answer:?}");
+        let response = internal.call(method, path, body, LIMIT).await;
+        assert!((200..600).contains(&response.status), "{response:?}");
         // The fake backend has a host of that name.
         assert!(
-            answer.status != 500 || path.contains("panics"),
-            "{answer:?}"
+            response.status != 500 || path.contains("panics"),
+            "{response:?}"
         );
     });
 }

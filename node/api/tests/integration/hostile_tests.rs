@@ -1,6 +1,6 @@
 //! See [`crate::hostile`].
 
 #[test]
-fn a_request_may_be_anything() {
+fn arbitrary_requests_do_not_panic() {
     hale_hostile::hold_for(&crate::hostile::REQUEST, 192);
 }

@@ -3,24 +3,26 @@
 use crate::client::{TOKEN, node};
 
 #[tokio::test]
-async fn guessing_is_limited_and_locks_no_user_out() {
+async fn guessing_is_limited_without_locking_out_users() {
     let node = node().await;
     let mut statuses = vec![];
     for n in 0..12 {
         statuses.push(
-            node.ask("GET", "/v1/status", Some(&format!("guess-{n}")), "")
+            node.request("GET", "/v1/status", Some(&format!("guess-{n}")), "")
                 .await
                 .status,
         );
     }
     assert_eq!(statuses, [[401; 10].as_slice(), &[429; 2]].concat());
-    let login = node.ask("POST", "/v1/login/device", None, "{}").await;
+    let login = node.request("POST", "/v1/login/device", None, "{}").await;
     assert!(
         login.status == 429 && login.head.contains("retry-after: 60"),
         "{login:?}"
     );
     assert_eq!(
-        node.ask("GET", "/v1/status", Some(TOKEN), "").await.status,
+        node.request("GET", "/v1/status", Some(TOKEN), "")
+            .await
+            .status,
         200
     );
 }
@@ -29,7 +31,7 @@ async fn guessing_is_limited_and_locks_no_user_out() {
 async fn a_callback_needs_the_cookie_of_its_own_login() {
     let node = node().await;
     let start = async || {
-        let head = node.ask("GET", "/auth/login", None, "").await.head;
+        let head = node.request("GET", "/auth/login", None, "").await.head;
         let after = |mark: &str| head.split_once(mark).unwrap().1[..64].to_owned();
         assert!(head.contains("httponly; samesite=lax"), "{head}");
         (after("hale_login="), after("state="))

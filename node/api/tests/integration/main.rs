@@ -1,6 +1,6 @@
-//! The API over a real listener, asked with raw requests.
+//! Tests of the API with raw requests to a real listener.
 
-#![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 mod client;
 mod cluster;
@@ -16,29 +16,29 @@ mod login;
 mod schema;
 mod streams;
 
-use client::{Answer, TOKEN, node};
+use client::{RawResponse, TOKEN, node};
 use fixtures::timeline_event;
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 
 const APPROVAL: &str = "apr_20260212_112600_00000003";
 
-/// The error's code, message and next.
-fn error(answer: &Answer) -> (String, String, String) {
-    error_in(&answer.json())
+/// Returns the `code`, `message` and `next` of an error.
+fn error(response: &RawResponse) -> (String, String, String) {
+    error_in(&response.json())
 }
 
 fn error_in(body: &Value) -> (String, String, String) {
     let part = |name: &str| body["error"][name].as_str().unwrap_or_default().to_owned();
     assert!(
         !part("next").is_empty(),
-        "every error names what to type next: {body}"
+        "every error names the next command: {body}"
     );
     (part("code"), part("message"), part("next"))
 }
 
 #[tokio::test]
-async fn without_the_token_nothing_but_health_and_the_page_is_answered() {
+async fn only_health_and_the_root_page_are_served_without_a_token() {
     let is_login = |path: &str| path.starts_with("/v1/login") || path.starts_with("/auth/");
     for route in hale_api::routes::ROUTES
         .iter()
@@ -48,25 +48,25 @@ async fn without_the_token_nothing_but_health_and_the_page_is_answered() {
         let path = filled(route.path);
         let method = route.verb.as_str().to_uppercase();
         for token in [None, Some("wrong"), Some("")] {
-            let answer = node.ask(&method, &path, token, "").await;
+            let response = node.request(&method, &path, token, "").await;
             let open = ["/healthz", "/readyz", "/openapi.json", "/"].contains(&route.path);
             assert_eq!(
-                answer.status,
+                response.status,
                 if open { 200 } else { 401 },
                 "{method} {path} {token:?}"
             );
             if !open {
-                let (code, message, next) = error(&answer);
+                let (code, message, next) = error(&response);
                 assert_eq!(code, "unauthorized");
                 assert!(message.contains("/var/lib/hale/api.token"), "{message}");
                 assert!(next.contains("Bearer"), "{next}");
-                assert!(answer.head.contains("www-authenticate: bearer"));
+                assert!(response.head.contains("www-authenticate: bearer"));
             }
         }
     }
 }
 
-/// A path of the table with its parts filled in.
+/// Fills in the parameters of a path from the route table.
 fn filled(path: &str) -> String {
     path.replace("{host}", "db-01")
         .replace(
@@ -120,7 +120,7 @@ fn body_for(schema: &str) -> &'static str {
 }
 
 #[tokio::test]
-async fn every_answer_has_the_shape_that_the_openapi_document_promises() {
+async fn every_response_matches_its_openapi_schema() {
     let node = node().await;
     node.fake.feed.publish(timeline_event("one"));
     let document = node.get("/openapi.json").await.json();
@@ -128,21 +128,25 @@ async fn every_answer_has_the_shape_that_the_openapi_document_promises() {
     for route in hale_api::routes::ROUTES.iter().filter(|r| !r.is_redirect()) {
         let method = route.verb.as_str().to_uppercase();
         let body = route.body.map_or("", |b| body_for(&(b.schema_name)()));
-        let answer = node
-            .ask(&method, &filled(route.path), Some(&token), body)
+        let response = node
+            .request(&method, &filled(route.path), Some(&token), body)
             .await;
-        assert_eq!(answer.status, 200, "{method} {}: {answer:?}", route.path);
+        assert_eq!(
+            response.status, 200,
+            "{method} {}: {response:?}",
+            route.path
+        );
         let content =
             &document["paths"][route.path][route.verb.as_str()]["responses"]["200"]["content"];
         let (media, content) = content.as_object().unwrap().iter().next().unwrap();
         assert!(
-            answer.head.contains(&format!("content-type: {media}")),
+            response.head.contains(&format!("content-type: {media}")),
             "{}: {}",
             route.path,
-            answer.head
+            response.head
         );
         if media == "application/json" {
-            schema::check(&document, &content["schema"], &answer.json(), route.path);
+            schema::check(&document, &content["schema"], &response.json(), route.path);
         }
     }
     let event: Value = serde_json::from_str(node.get("/v1/events").await.text().trim()).unwrap();
@@ -171,10 +175,10 @@ async fn a_window_needs_a_reason_and_lasts_at_most_30_days() {
         (2_592_000, "update", 200),
     ] {
         let body = json!({"by": "ana", "reason": reason, "duration_seconds": seconds});
-        let answer = node.post("/v1/maintenance", &body.to_string()).await;
-        assert_eq!(answer.status, status, "{body}: {answer:?}");
+        let response = node.post("/v1/maintenance", &body.to_string()).await;
+        assert_eq!(response.status, status, "{body}: {response:?}");
     }
-    assert_eq!(node.fake.heard.lock().unwrap().len(), 1);
+    assert_eq!(node.fake.calls.lock().unwrap().len(), 1);
 }
 
 #[test]
@@ -197,15 +201,15 @@ fn every_route_is_in_the_openapi_document_and_the_other_way_round() {
     described.sort();
     there.sort();
     assert_eq!(described, there);
-    schema::every_reference_leads_somewhere(&document);
+    schema::every_reference_resolves(&document);
 }
 
 #[tokio::test]
-async fn an_unknown_query_parameter_is_named_with_those_that_are_known() {
+async fn an_unknown_query_parameter_is_reported_with_the_valid_ones() {
     let node = node().await;
-    let answer = node.get("/v1/incidents?stat=open").await;
-    let (code, message, next) = error(&answer);
-    assert_eq!((answer.status, code.as_str()), (400, "bad_request"));
+    let response = node.get("/v1/incidents?stat=open").await;
+    let (code, message, next) = error(&response);
+    assert_eq!((response.status, code.as_str()), (400, "bad_request"));
     assert!(message.contains("`stat`"), "{message}");
     assert!(
         next.contains("state, service, limit, consistency"),
@@ -219,10 +223,10 @@ async fn an_unknown_query_parameter_is_named_with_those_that_are_known() {
         "limit=1&limit=2",
         "consistency=maybe",
     ] {
-        let answer = node.get(&format!("/v1/incidents?{bad}")).await;
+        let response = node.get(&format!("/v1/incidents?{bad}")).await;
         let name = bad.split('=').next().unwrap();
-        assert_eq!(answer.status, 400, "{bad}");
-        assert!(error(&answer).1.contains(&format!("`{name}`")), "{bad}");
+        assert_eq!(response.status, 400, "{bad}");
+        assert!(error(&response).1.contains(&format!("`{name}`")), "{bad}");
     }
     assert_eq!(node.get("/v1/leases?x").await.status, 400);
     assert!(
@@ -247,7 +251,7 @@ async fn filters_reach_the_backend_typed() {
             .status,
         200
     );
-    let heard = node.fake.heard.lock().unwrap().join("\n");
+    let calls = node.fake.calls.lock().unwrap().join("\n");
     for part in [
         "All",
         "nginx",
@@ -258,7 +262,7 @@ async fn filters_reach_the_backend_typed() {
         "inc_1",
         "limit: 50",
     ] {
-        assert!(heard.contains(part), "{part} in {heard}");
+        assert!(calls.contains(part), "{part} in {calls}");
     }
 }
 
@@ -266,11 +270,11 @@ async fn filters_reach_the_backend_typed() {
 async fn baselines_are_found_by_series() {
     let node = node().await;
     let count = async |query: &str| {
-        let answer = node
+        let response = node
             .get(&format!("/v1/hosts/db-01/baselines{query}"))
             .await
             .json();
-        answer["baselines"].as_array().unwrap().len()
+        response["baselines"].as_array().unwrap().len()
     };
     assert_eq!(count("").await, 2);
     assert_eq!(count("?series=disk").await, 1);
@@ -296,12 +300,12 @@ async fn a_field_that_is_unknown_missing_or_wrong_is_named() {
         (r#"{"by":"#, 400, "EOF"),
         ("nonsense", 400, "expected"),
     ] {
-        let answer = node.post(&approve, body).await;
-        assert_eq!(answer.status, status, "{body}: {answer:?}");
+        let response = node.post(&approve, body).await;
+        assert_eq!(response.status, status, "{body}: {response:?}");
         assert!(
-            error(&answer).1.contains(names),
+            error(&response).1.contains(names),
             "{body}: {:?}",
-            error(&answer)
+            error(&response)
         );
     }
     assert_eq!(node.post(&approve, "").await.status, 400);
@@ -312,8 +316,8 @@ async fn a_number_with_a_zero_fraction_is_an_integer() {
     let node = node().await;
     for (uses, status) in [("3.0", 200), ("3e0", 200), ("3.5", 422), ("-3.0", 422)] {
         let body = format!(r#"{{"by":"ana","uses":{uses}}}"#);
-        let answer = node.post("/v1/tokens", &body).await;
-        assert_eq!(answer.status, status, "{body}: {answer:?}");
+        let response = node.post("/v1/tokens", &body).await;
+        assert_eq!(response.status, status, "{body}: {response:?}");
     }
 }
 
@@ -339,25 +343,25 @@ async fn an_array_is_not_taken_for_an_object() {
             r#"{"alerts":[["firing",{"a":"b"}]]}"#,
         ),
     ] {
-        let answer = node.post(path, body).await;
-        assert_eq!(answer.status, 422, "{body}: {answer:?}");
+        let response = node.post(path, body).await;
+        assert_eq!(response.status, 422, "{body}: {response:?}");
         assert!(
-            error(&answer).1.contains("expected an object"),
-            "{answer:?}"
+            error(&response).1.contains("expected an object"),
+            "{response:?}"
         );
     }
 }
 
 #[tokio::test]
-async fn an_answer_to_an_approval_comes_back_and_refusals_say_why() {
+async fn an_approval_decision_is_returned_and_refusals_give_a_reason() {
     let node = node().await;
     let path = format!("/v1/approvals/{APPROVAL}/deny");
-    let answer = node
+    let response = node
         .post(&path, r#"{"by":"ana","reason":"not now"}"#)
         .await
         .json();
     assert_eq!(
-        (answer["state"].as_str(), answer["answered_by"].as_str()),
+        (response["state"].as_str(), response["answered_by"].as_str()),
         (Some("denied"), Some("ana"))
     );
     let other = format!(
@@ -387,7 +391,7 @@ async fn a_body_over_a_mebibyte_is_refused_however_it_is_sent() {
         (declared.status, error(&declared).0.as_str()),
         (413, "too_large")
     );
-    // Chunked: no length is declared, it has to be counted.
+    // A chunked body declares no length, so the server must count it.
     let head = format!(
         "POST /v1/playbooks/lint HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
          authorization: Bearer {TOKEN}\r\ntransfer-encoding: chunked\r\n\r\n"
@@ -432,7 +436,7 @@ async fn invalid_json_and_invalid_utf8_are_reported() {
 }
 
 #[tokio::test]
-async fn a_head_without_end_and_headers_without_number_are_refused() {
+async fn oversized_and_too_many_headers_are_refused() {
     let node = node().await;
     let long = format!(
         "GET /v1/status HTTP/1.1\r\nhost: localhost\r\nx: {}\r\n\r\n",
@@ -452,7 +456,7 @@ async fn a_head_without_end_and_headers_without_number_are_refused() {
 }
 
 #[tokio::test]
-async fn a_name_that_was_bent_to_loopback_is_not_answered_to() {
+async fn dns_rebinding_to_loopback_is_refused() {
     let node = node().await;
     let with_host = async |host: &str| {
         let request = format!(
@@ -464,9 +468,9 @@ async fn a_name_that_was_bent_to_loopback_is_not_answered_to() {
         assert_eq!(with_host(good).await.status, 200, "{good}");
     }
     for bad in ["evil.example", "127.0.0.1.evil.example", "", "10.0.0.1"] {
-        let answer = with_host(bad).await;
+        let response = with_host(bad).await;
         assert_eq!(
-            (answer.status, error(&answer).0.as_str()),
+            (response.status, error(&response).0.as_str()),
             (421, "misdirected"),
             "{bad}"
         );
@@ -477,7 +481,7 @@ async fn a_name_that_was_bent_to_loopback_is_not_answered_to() {
 }
 
 #[tokio::test]
-async fn an_unknown_path_and_a_wrong_method_get_json_errors() {
+async fn an_unknown_path_and_a_wrong_method_return_json_errors() {
     let node = node().await;
     let unknown = node.get("/v1/incident").await;
     assert_eq!(
@@ -485,7 +489,7 @@ async fn an_unknown_path_and_a_wrong_method_get_json_errors() {
         (404, "not_found")
     );
     assert!(error(&unknown).2.contains("/openapi.json"));
-    let wrong = node.ask("PUT", "/v1/freeze", Some(TOKEN), "").await;
+    let wrong = node.request("PUT", "/v1/freeze", Some(TOKEN), "").await;
     assert_eq!(
         (wrong.status, error(&wrong).0.as_str()),
         (405, "method_not_allowed")
@@ -510,16 +514,16 @@ async fn an_unknown_path_and_a_wrong_method_get_json_errors() {
 #[tokio::test]
 async fn errors_do_not_echo_control_characters() {
     let node = node().await;
-    let answer = node.get("/v1/incidents?%1b%5b31m=1").await;
-    assert!(!error(&answer).1.contains('\u{1b}'));
+    let response = node.get("/v1/incidents?%1b%5b31m=1").await;
+    assert!(!error(&response).1.contains('\u{1b}'));
 }
 
 #[tokio::test]
-async fn a_handler_that_panics_is_an_error_of_its_request_alone() {
+async fn a_handler_panic_fails_only_its_request() {
     let node = node().await;
-    let answer = node.get("/v1/hosts/panics/telemetry").await;
+    let response = node.get("/v1/hosts/panics/telemetry").await;
     assert_eq!(
-        (answer.status, error(&answer).0.as_str()),
+        (response.status, error(&response).0.as_str()),
         (500, "internal")
     );
     assert_eq!(node.get("/v1/status").await.status, 200);
@@ -538,17 +542,17 @@ async fn a_stale_response_states_its_age() {
 }
 
 #[tokio::test]
-async fn metrics_are_escaped_and_hold_the_api_s_own() {
+async fn metrics_are_escaped_and_include_api_metrics() {
     let node = node().await;
     node.get("/v1/status").await;
     node.get("/nowhere").await;
-    let answer = node.get("/metrics").await;
+    let response = node.get("/metrics").await;
     assert!(
-        answer
+        response
             .head
             .contains("content-type: text/plain; version=0.0.4")
     );
-    let text = answer.text();
+    let text = response.text();
     for line in [
         "# HELP hale_incidents_open Incidents \\\\ open\\nnow.",
         "# TYPE hale_incidents_open gauge",
@@ -573,18 +577,18 @@ async fn metrics_are_escaped_and_hold_the_api_s_own() {
 async fn a_node_that_is_not_ready_lists_the_reasons() {
     let node = node().await;
     node.fake.ready.store(false, Ordering::SeqCst);
-    let answer = node.get("/readyz").await;
-    assert_eq!(answer.status, 503);
+    let response = node.get("/readyz").await;
+    assert_eq!(response.status, 503);
     assert_eq!(
-        answer.json(),
+        response.json(),
         json!({ "ready": false, "reasons": ["the ledger has no leader"] })
     );
-    let answer = node
+    let response = node
         .post("/v1/freeze", r#"{"by":"ana","reason":"no leader"}"#)
         .await;
-    assert_eq!(answer.status, 503);
-    assert!(answer.head.contains("retry-after"));
-    assert!(error(&answer).2.contains("hale voters"));
+    assert_eq!(response.status, 503);
+    assert!(response.head.contains("retry-after"));
+    assert!(error(&response).2.contains("hale voters"));
 }
 
 #[tokio::test]
@@ -594,7 +598,7 @@ async fn the_root_leads_browsers_to_the_console_and_serves_probes() {
         "GET / HTTP/1.1\r\nhost: localhost\r\naccept: text/html\r\nconnection: close\r\n\r\n";
     let page = node.raw(request.as_bytes()).await;
     assert!(page.status == 302 && page.head.contains("location: /ui/"));
-    let head = node.ask("HEAD", "/", None, "").await;
+    let head = node.request("HEAD", "/", None, "").await;
     assert_eq!((head.status, head.body.len()), (200, 0));
 }
 

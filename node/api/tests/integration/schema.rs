@@ -21,10 +21,10 @@ const PUBLISHED_NAMES: &str = "\
 
 fn resolve<'a>(document: &'a Value, reference: &str) -> &'a Value {
     let found = document.pointer(reference.trim_start_matches('#'));
-    found.unwrap_or_else(|| panic!("{reference} leads nowhere"))
+    found.unwrap_or_else(|| panic!("{reference} does not resolve"))
 }
 
-pub(crate) fn every_reference_leads_somewhere(document: &Value) {
+pub(crate) fn every_reference_resolves(document: &Value) {
     fn walk(document: &Value, value: &Value) {
         match value {
             Value::Object(map) => {
@@ -129,7 +129,7 @@ fn is_a(value: &Value, kind: &str) -> bool {
         "number" => value.is_number(),
         "array" => value.is_array(),
         "object" => value.is_object(),
-        other => panic!("`{other}` is no type"),
+        other => panic!("`{other}` is not a type"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Answers that come piece by piece.
+//! Streaming responses.
 
 use crate::client::{Node, TOKEN, node};
 use crate::fixtures::timeline_event;
@@ -14,19 +14,19 @@ async fn follow(node: &Node, accept: &str) -> BufReader<tokio::net::TcpStream> {
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut reader = BufReader::new(stream);
     assert!(until(&mut reader, "200").await.contains("200"));
-    // The head ends before anything happens.
+    // The headers arrive before the first event.
     until(&mut reader, "\r\n").await;
     reader
 }
 
-/// Reads lines until one holds `what`.
+/// Reads lines until one contains `what`.
 async fn until(reader: &mut BufReader<tokio::net::TcpStream>, what: &str) -> String {
     let mut line = String::new();
     loop {
         line.clear();
         let read = tokio::time::timeout(Duration::from_secs(10), reader.read_line(&mut line));
         assert_ne!(
-            read.await.expect("something comes").unwrap(),
+            read.await.expect("a line arrives").unwrap(),
             0,
             "the stream ended before {what}"
         );
@@ -56,7 +56,7 @@ async fn a_subscriber_receives_live_events() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_ends_its_followers_and_closes_its_port() {
+async fn shutdown_ends_subscriptions_and_closes_the_port() {
     let node = node().await;
     let mut lines = follow(&node, "*/*").await;
     node.stop.send(true).unwrap();
@@ -70,8 +70,8 @@ async fn a_node_that_stops_ends_its_followers_and_closes_its_port() {
     assert!(tokio::net::TcpStream::connect(node.addr).await.is_err());
 }
 
-/// All that the node sends until it closes, the chunks' frames too.
-pub(crate) async fn to_the_end(node: &Node, path: &str) -> Vec<u8> {
+/// Returns all bytes until the node closes the connection, including the chunk framing.
+pub(crate) async fn read_until_closed(node: &Node, path: &str) -> Vec<u8> {
     let request = format!(
         "GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nauthorization: Bearer {TOKEN}\r\n\r\n"
     );
@@ -83,12 +83,12 @@ pub(crate) async fn to_the_end(node: &Node, path: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn an_export_that_breaks_off_does_not_look_whole() {
+async fn a_truncated_export_lacks_its_last_chunk() {
     let node = node().await;
-    let read = async || to_the_end(&node, "/v1/audit/export").await;
+    let read = async || read_until_closed(&node, "/v1/audit/export").await;
     assert!(
         read().await.ends_with(b"0\r\n\r\n"),
-        "a whole export has its last chunk"
+        "a complete export has its last chunk"
     );
     node.fake.ready.store(false, Ordering::SeqCst);
     assert!(!read().await.ends_with(b"0\r\n\r\n"));

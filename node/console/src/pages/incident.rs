@@ -94,7 +94,7 @@ fn from_audit_log(view: &IncidentView) -> Markup {
     }
 }
 
-/// Says in plain words what is wrong, what Hale did about it, and what is left to do.
+/// Summarizes the fault, Hale's response and the remaining work in plain words.
 fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>) -> Markup {
     let (incident, approval) = (&view.incident, view.approval.as_ref());
     let plain = |text: &str| prose(&sentence(&hide_expressions(text)));

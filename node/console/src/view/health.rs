@@ -114,7 +114,7 @@ pub(crate) fn host_list(hosts: &[&HostName]) -> Markup {
     }
 }
 
-/// Says which hosts are missing from a page.
+/// Renders a notice about the hosts that are missing from a page.
 pub(crate) fn missing(silent: &[&HostName], pending: usize) -> Markup {
     let hosts = |count: usize| many(count as u64, "host", "hosts");
     let silent_text = html! {

@@ -1,6 +1,6 @@
-//! What a sample costs: one series whose state is in the cache, and ten thousand series one after
-//! the other, as a node takes them in. Beside them a running mean and deviation (Welford,
-//! Technometrics 1962), which is the least that anything called a baseline does.
+//! Measures the cost of a sample: for 1 series whose state is cached, and for 10,000 series in
+//! turn, as on a node. The reference is the simplest baseline, a running mean and deviation
+//! (Welford, Technometrics 1962).
 //!
 //!     cargo bench --manifest-path tests/bench/detection/Cargo.toml
 
@@ -13,7 +13,7 @@ use std::time::Duration;
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
 const START_MS: i64 = 1_769_990_400_000;
 
-/// A day between 30 and 50 %, with noise that is always the same.
+/// Returns a daily cycle between 30 and 50 %, with deterministic noise.
 fn value(at_ms: i64, n: u64) -> f64 {
     let hour = (at_ms % 86_400_000) as f64 / 3.6e6;
     let noise = (n.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 40) as f64 / f64::from(1u32 << 24) - 0.5;
@@ -30,9 +30,8 @@ struct Series {
 }
 
 impl Series {
-    /// One that has been watched for `days`, a sample each half minute, and is now sampled each
-    /// `step_ms`.
-    fn watched(days: i64, step_ms: i64) -> Self {
+    /// Creates a series with `days` of samples at 30 s intervals, which continues at `step_ms`.
+    fn warmed_up(days: i64, step_ms: i64) -> Self {
         let mut series = Self {
             sample: Sample::percent(SeriesKey::new("system.cpu_percent"), 0.0),
             baseline: Baseline::new(WEEK),
@@ -83,7 +82,7 @@ fn bench(c: &mut Criterion) {
     let mut group = c.benchmark_group("sample");
     group.measurement_time(Duration::from_secs(3));
     group.warm_up_time(Duration::from_secs(1));
-    // The making of a value is in all of them.
+    // Every benchmark includes the cost of generating the value.
     let (mut at_ms, mut n, mut welford) = (START_MS, 0, Welford::default());
     group.bench_function("mean and deviation", |b| {
         b.iter(|| {
@@ -93,10 +92,10 @@ fn bench(c: &mut Criterion) {
         });
     });
     for (name, step_ms) in [("one series, 1 s", 1000), ("one series, 30 s", 30_000)] {
-        let mut series = Series::watched(21, step_ms);
+        let mut series = Series::warmed_up(21, step_ms);
         group.bench_function(name, |b| b.iter(|| black_box(series.next())));
     }
-    let one = Series::watched(21, 1000);
+    let one = Series::warmed_up(21, 1000);
     let mut all: Vec<Series> = (0..10_000)
         .map(|_| Series {
             sample: one.sample.clone(),

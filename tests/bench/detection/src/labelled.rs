@@ -9,35 +9,35 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
-/// Points that fire within so many seconds are one alert.
+/// Detections within this many seconds count as one alert.
 const ONE_ALERT_S: i64 = 3600;
 const WEEK_S: f64 = 7.0 * 86_400.0;
-/// Weights of a window found, of a false point, and of a window missed: the standard profile.
+/// The weights of a true positive, a false positive and a false negative in the standard profile.
 const FOUND: f64 = 1.0;
 const FALSE: f64 = 0.11;
 const MISSED: f64 = 1.0;
 
-/// A series that was scored, with the windows in which something was wrong.
+/// A scored series with its labelled anomaly windows.
 #[derive(Debug)]
 pub struct Labelled {
     times: Vec<i64>,
     scores: Vec<f64>,
     /// First and last row of each window.
     windows: Vec<(usize, usize)>,
-    /// What fires here counts neither way.
+    /// The rows whose detections are not scored.
     ignored: Vec<bool>,
-    /// The first row that counts.
+    /// The first scored row.
     first: usize,
 }
 
-/// What a threshold comes to.
+/// The score at one threshold.
 #[derive(Debug, Clone, Copy)]
 pub struct Nab {
     pub threshold: f64,
     pub score: f64,
 }
 
-/// How often is told what is not so, and how much is found.
+/// Counts of false alerts and of detected windows.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Alerts {
     pub windows: usize,
@@ -117,7 +117,7 @@ pub fn read(dir: &Path, labels: &Path) -> Result<Vec<(String, Labelled)>, Box<dy
     Ok(all)
 }
 
-/// The value of a detection at a place relative to a window's end, in window lengths.
+/// Returns the value of a detection by its distance from a window's end, in window lengths.
 fn sigmoid(place: f64) -> f64 {
     if place > 3.0 {
         -1.0
@@ -127,7 +127,7 @@ fn sigmoid(place: f64) -> f64 {
 }
 
 impl Labelled {
-    /// What a detection in this row is worth, and the window it is in.
+    /// Returns the value of a detection in row `i`, and the window that contains it.
     fn worth(&self, i: usize) -> (f64, Option<usize>) {
         let before = self.windows.partition_point(|(a, _)| *a <= i);
         let Some(w) = before.checked_sub(1) else {
@@ -154,8 +154,8 @@ impl Labelled {
     }
 }
 
-/// The score at each threshold, the highest threshold first; normalised so that finding nothing is
-/// 0 and finding all at once 100.
+/// Returns the score at each threshold, highest threshold first. No detections score 0, and
+/// immediate detection of every window scores 100.
 pub fn nab(all: &[(String, Labelled)]) -> Vec<Nab> {
     let scored_windows = |s: &Labelled| s.windows.iter().filter(|w| w.1 >= s.first).count();
     let windows: usize = all.iter().map(|(_, s)| s.windows.len()).sum();
@@ -167,7 +167,7 @@ pub fn nab(all: &[(String, Labelled)]) -> Vec<Nab> {
     points.sort_by(|a, b| b.0.total_cmp(&a.0));
     let mut best: BTreeMap<(usize, usize), f64> = BTreeMap::new();
     let (mut raw, mut table) = (nothing, vec![]);
-    let told = |threshold: f64, raw: f64| Nab {
+    let result = |threshold: f64, raw: f64| Nab {
         threshold,
         score: 100.0 * (raw - nothing) / (FOUND * windows as f64 - nothing),
     };
@@ -183,13 +183,13 @@ pub fn nab(all: &[(String, Labelled)]) -> Vec<Nab> {
             }
         }
         if points.get(n + 1).is_none_or(|next| next.0 != *score) {
-            table.push(told(*score, raw));
+            table.push(result(*score, raw));
         }
     }
     table
 }
 
-/// The best of them.
+/// Returns the best score.
 pub fn best(table: &[Nab]) -> Option<Nab> {
     table
         .iter()
@@ -197,7 +197,7 @@ pub fn best(table: &[Nab]) -> Option<Nab> {
         .max_by(|a, b| a.score.total_cmp(&b.score))
 }
 
-/// The one at a threshold.
+/// Returns the score at a threshold.
 pub fn at(table: &[Nab], threshold: f64) -> Option<Nab> {
     table
         .iter()
@@ -206,7 +206,7 @@ pub fn at(table: &[Nab], threshold: f64) -> Option<Nab> {
         .copied()
 }
 
-/// Alerts at a threshold.
+/// Counts the alerts at a threshold.
 pub fn alerts(all: &[(String, Labelled)], threshold: f64) -> Alerts {
     let mut out = Alerts::default();
     for (_, s) in all {
@@ -249,12 +249,12 @@ pub fn alerts(all: &[(String, Labelled)], threshold: f64) -> Alerts {
     out
 }
 
-/// A host's series within so many seconds of each other are anomalous together.
+/// Anomalies of a host's series within this many seconds count as simultaneous.
 const TOGETHER_S: i64 = 600;
-/// The hosts whose series these are, by their folder: when something was wrong with any of their
-/// series something was wrong with them. A folder with one series, or with series of other times, is
-/// no host. A host is as anomalous as its second most anomalous series, or as an `alone`th part of its
-/// most anomalous one: at 3, what is critical alone counts as much as two that are a warning.
+/// Combines the series of each directory into a host, with the union of their anomaly windows.
+/// Directories with a single series or with differing timestamps are skipped. A host's score is
+/// that of its second most anomalous series, or the highest divided by `alone`. At 3, one critical
+/// series counts as much as 2 warnings.
 pub fn hosts(all: &[(String, Labelled)], alone: f64) -> Vec<(String, Labelled)> {
     let mut folders: BTreeMap<&str, Vec<&Labelled>> = BTreeMap::new();
     for (name, series) in all {
@@ -288,7 +288,7 @@ fn host(series: &[&Labelled], alone: f64) -> Labelled {
                 let is_wrong =
                     s.ignored[row] || s.windows.iter().any(|(a, b)| (*a..=*b).contains(&row));
                 wrong[i] |= is_wrong && s.times[row] == *t;
-                // Of the scores from 0 to 1 the surprise that they were made of.
+                // Converts the normalized score back to the raw anomaly score.
                 let score = s.scores[row].clamp(0.0, 1.0 - 1e-9);
                 recent.push((s.times[row], score / (1.0 - score)));
                 row += 1;
@@ -323,7 +323,7 @@ fn host(series: &[&Labelled], alone: f64) -> Labelled {
     }
 }
 
-/// What is told at the lowest threshold with at most so many false alerts a week.
+/// Returns the lowest threshold with at most `per_week` false alerts a week, and its alerts.
 pub fn within(all: &[(String, Labelled)], per_week: f64) -> Option<(f64, Alerts)> {
     let scores = all
         .iter()
@@ -335,9 +335,9 @@ pub fn within(all: &[(String, Labelled)], per_week: f64) -> Option<(f64, Alerts)
     let (mut low, mut high) = (0, thresholds.len());
     while low < high {
         let middle = (low + high) / 2;
-        let told = alerts(all, thresholds[middle]);
-        if told.false_per_week() <= per_week {
-            (found, high) = (Some((thresholds[middle], told)), middle);
+        let result = alerts(all, thresholds[middle]);
+        if result.false_per_week() <= per_week {
+            (found, high) = (Some((thresholds[middle], result)), middle);
         } else {
             low = middle + 1;
         }
@@ -350,7 +350,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_what_two_of_its_series_say_or_one_says_loudly() {
+    fn a_host_is_anomalous_with_two_anomalous_series_or_one_extreme_one() {
         let of = |rows: &[(usize, f64)]| {
             let mut scores = vec![0.0; 20];
             rows.iter().for_each(|(i, s)| scores[*i] = *s);
@@ -371,8 +371,8 @@ mod tests {
         ];
         let hosts = hosts(&all, 3.0);
         assert_eq!(hosts.len(), 1);
-        let told: Vec<usize> = (0..20).filter(|i| hosts[0].1.scores[*i] >= 0.499).collect();
-        assert_eq!(told, [5, 6, 12, 13, 14]);
+        let result: Vec<usize> = (0..20).filter(|i| hosts[0].1.scores[*i] >= 0.499).collect();
+        assert_eq!(result, [5, 6, 12, 13, 14]);
     }
 
     fn series(fires: &[usize]) -> Vec<(String, Labelled)> {
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_zero_at_once_is_a_hundred_and_false_points_cost() {
+    fn scores_range_from_0_to_100_and_false_positives_lower_them() {
         let score = |fires: &[usize]| at(&nab(&series(fires)), 0.5).map(|n| n.score);
         assert_eq!(score(&[]), None);
         assert!((score(&[50]).unwrap() - 100.0).abs() < 1e-9);
@@ -403,7 +403,10 @@ mod tests {
 
     #[test]
     fn points_close_together_are_one_alert() {
-        let told = alerts(&series(&[20, 21, 22, 40, 55]), 0.5);
-        assert_eq!((told.false_alerts, told.found, told.windows), (2, 1, 1));
+        let result = alerts(&series(&[20, 21, 22, 40, 55]), 0.5);
+        assert_eq!(
+            (result.false_alerts, result.found, result.windows),
+            (2, 1, 1)
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Measures what the baseline tells and what it costs.
+//! Measures the accuracy and the cost of anomaly detection.
 
 pub mod labelled;
 pub mod stories;

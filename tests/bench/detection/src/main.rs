@@ -1,4 +1,4 @@
-//! Runs stories and labelled series through a `hale` binary, and prints what it told.
+//! Replays synthetic scenarios and labelled series through a `hale` binary, and prints the results.
 //!
 //!     cargo run --release --manifest-path tests/bench/detection/Cargo.toml -- \
 //!         --hale target/release/hale [--seeds 3] [NAME=DIR]…
@@ -18,10 +18,10 @@ use std::process::Command;
 
 /// The threshold at which a score is a warning.
 const WARNING: f64 = 0.5;
-/// False alerts of a host in a week.
+/// The allowed false alerts per host and week.
 const HOST_BUDGET: f64 = 0.25;
-/// What part of its surprise one series alone has for its host: as in the rule that one critical
-/// series is as good as two with a warning, and where a single one is trusted less.
+/// Divisors of a single series' anomaly score in its host's score. 3 matches the rule that one
+/// critical series equals 2 warnings; 5 gives a single series less weight.
 const ALONE: [f64; 2] = [3.0, 5.0];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -40,7 +40,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let hale = hale.ok_or("name the binary with --hale")?;
     let work = std::env::temp_dir().join(format!("detection-{}", std::process::id()));
-    let passed = told_stories(&hale, &work, seeds)?;
+    let passed = run_stories(&hale, &work, seeds)?;
     for (name, dir) in &sets {
         for profile in ["balanced", "novelty"] {
             set(&hale, &work, name, dir, profile)?;
@@ -50,7 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     if passed {
         Ok(())
     } else {
-        Err("a story was not told as it should be".into())
+        Err("a scenario did not produce the expected alerts".into())
     }
 }
 
@@ -65,11 +65,11 @@ fn replay(hale: &Path, from: &Path, to: &Path, profile: &str) -> Result<(), Box<
     }
 }
 
-fn told_stories(hale: &Path, work: &Path, seeds: u64) -> Result<bool, Box<dyn Error>> {
+fn run_stories(hale: &Path, work: &Path, seeds: u64) -> Result<bool, Box<dyn Error>> {
     let all: Vec<(u64, Story)> = (1..=seeds)
         .flat_map(|seed| stories::all(seed).into_iter().map(move |s| (seed, s)))
         .collect();
-    let (from, to) = (work.join("stories"), work.join("told"));
+    let (from, to) = (work.join("stories"), work.join("scored"));
     fs::create_dir_all(&from)?;
     let mut described = serde_json::Map::new();
     let file = |n: usize| format!("{n}.csv");
@@ -113,7 +113,7 @@ fn alerts(path: &Path) -> Result<Vec<Alert>, Box<dyn Error>> {
         let severity = [Severity::Warning, Severity::Critical]
             .into_iter()
             .find(|s| s.as_str() == severity);
-        // An info pages nobody.
+        // The severity `info` does not page.
         if let Some(severity) = severity {
             alerts.push((fields[0].parse()?, severity));
         }
@@ -134,29 +134,29 @@ fn set(
     let table = labelled::nab(&all);
     let best = labelled::best(&table).ok_or("there is nothing to score")?;
     let fixed = labelled::at(&table, WARNING).map_or(0.0, |n| n.score);
-    let told = labelled::alerts(&all, WARNING);
+    let counts = labelled::alerts(&all, WARNING);
     println!(
         "{name}, {profile}: NAB {:.1} at its best threshold ({:.2}), {fixed:.1} at {WARNING}; {} of {} \
          windows, {:.2} false alerts a series-week",
         best.score,
         best.threshold,
-        told.found,
-        told.windows,
-        told.false_per_week()
+        counts.found,
+        counts.windows,
+        counts.false_per_week()
     );
     for alone in ALONE {
         let hosts = labelled::hosts(&all, alone);
-        let Some((threshold, told)) = labelled::within(&hosts, HOST_BUDGET) else {
+        let Some((threshold, counts)) = labelled::within(&hosts, HOST_BUDGET) else {
             continue;
         };
         println!(
             "{name}, {profile}: of {} hosts {} of {} windows ({:.3}) at {:.2} false alerts a host-week \
              (threshold {threshold:.2}; one series alone counts by its {alone}th part)",
             hosts.len(),
-            told.found,
-            told.windows,
-            told.recall(),
-            told.false_per_week()
+            counts.found,
+            counts.windows,
+            counts.recall(),
+            counts.false_per_week()
         );
     }
     Ok(())

@@ -1,5 +1,5 @@
-//! etcd's KV.Put over gRPC, by hand: one HTTP/2 connection, one stream for each request, as etcd's
-//! own clients do.
+//! A minimal gRPC client for etcd's KV.Put. Like etcd's own clients, it uses one HTTP/2 connection
+//! and one stream per request.
 
 use crate::load;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -25,7 +25,7 @@ pub async fn client(addr: &str, clients: usize, time: Duration, file: &Path) {
     .await;
 }
 
-/// `PutRequest { bytes key = 1; bytes value = 2; }` behind gRPC's five bytes.
+/// Encodes `PutRequest { bytes key = 1; bytes value = 2; }` after gRPC's 5-byte prefix.
 fn framed(key: &str) -> Bytes {
     let mut message = BytesMut::new();
     message.put_slice(&[0x0a, key.len() as u8]);

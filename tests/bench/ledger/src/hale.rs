@@ -1,5 +1,5 @@
-//! Nodes of the ledger as the product builds them: the log, the chain and the state on disk, one
-//! QUIC port each. Who writes is a node, as in the product: it signs, and forwards to the leader.
+//! Ledger nodes as in the product: the Raft log, audit log and state on disk, and one QUIC port
+//! each. Writes originate at a node, which signs them and forwards them to the leader.
 
 use crate::{load, seconds};
 use hale_audit::log::Options;
@@ -37,10 +37,10 @@ fn peer(n: u8, port: u16) -> Peer {
     }
 }
 
-/// The product's way between nodes, without gossip: everybody is where it was said.
-struct Wires(Endpoint);
+/// The product's transport, with fixed addresses instead of gossip.
+struct StaticTransport(Endpoint);
 
-impl PeerTransport for Wires {
+impl PeerTransport for StaticTransport {
     fn ask(
         &self,
         to: Peer,
@@ -94,7 +94,7 @@ async fn start(n: u8, port: u16, dir: &Path, net: &Handle) -> Arc<Consensus> {
     let mut config = Config::new(dir.join("ledger"), key(n), CLUSTER, host(n));
     config.addr = addr(n, port).to_string();
     config.threads = Some(net.clone());
-    let mut node = Consensus::start(config, Arc::new(chain), Arc::new(Wires(endpoint)))
+    let mut node = Consensus::start(config, Arc::new(chain), Arc::new(StaticTransport(endpoint)))
         .await
         .unwrap();
     node.start_checkpoints(None);
@@ -123,21 +123,21 @@ fn signed(kind: EntryKind, by: &Keypair, body: &serde_json::Value) -> Signed {
     Signed::new(kind, canonical::to_bytes(body).unwrap(), by)
 }
 
-/// Runs a node, which does what its input says until it is killed. The first one founds the
-/// cluster and gives the others their seats, then says so.
+/// Runs a node that executes commands from standard input until it is killed. The first node founds
+/// the cluster, adds the others as voters and reports that it is ready.
 pub async fn node(n: u8, port: u16, dir: &Path, net: &Handle) {
     let node = start(n, port, &dir.join(n.to_string()), net).await;
     if n == 0 {
         form(&node, port).await;
         println!("formed");
     }
-    let (say, mut said) = tokio::sync::mpsc::channel(1);
+    let (sender, mut commands) = tokio::sync::mpsc::channel(1);
     std::thread::spawn(move || {
         for line in std::io::stdin().lines() {
-            say.blocking_send(line.unwrap()).unwrap();
+            sender.blocking_send(line.unwrap()).unwrap();
         }
     });
-    while let Some(line) = said.recv().await {
+    while let Some(line) = commands.recv().await {
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["leads"] => println!("leads: {}", node.metrics().leads),
             ["load", clients, time, file] => {
@@ -150,7 +150,7 @@ pub async fn node(n: u8, port: u16, dir: &Path, net: &Handle) {
                     "the voters did not cosign during the load"
                 );
             }
-            _ => panic!("not understood: {line}"),
+            _ => panic!("unknown command: {line}"),
         }
     }
 }
@@ -191,7 +191,7 @@ async fn load(node: &Arc<Consensus>, n: u8, clients: usize, time: Duration, file
     .await;
 }
 
-/// A record with a body of [`BODY_BYTES`].
+/// Signs a record with a body of [`BODY_BYTES`].
 fn record(by: &Keypair, what: &str) -> Signed {
     let frame = r#"{"what":""}"#.len();
     let text = format!("{what:x<width$}", width = BODY_BYTES - frame);

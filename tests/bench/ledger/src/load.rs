@@ -1,4 +1,4 @@
-//! Clients in a closed loop: each asks again when it was answered.
+//! Closed-loop clients: each sends its next request when the previous one completes.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -7,11 +7,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Asked before anything counts: connections are made, caches are warm.
+/// An unmeasured period that opens connections and warms caches.
 const WARM_UP: Duration = Duration::from_millis(500);
 
-/// Has `clients` write for so long. The file that is then there says how long that was, and how
-/// long each write took, in microseconds.
+/// Runs `clients` writers, then saves the total duration and each write's latency, in microseconds.
 pub async fn run<F>(
     clients: usize,
     time: Duration,
@@ -55,7 +54,7 @@ pub async fn run<F>(
     fs::rename(&new, file).unwrap();
 }
 
-/// What such files say together, as one line of JSON.
+/// Prints a summary of result files as one line of JSON.
 pub fn summary(files: &[&str]) {
     let (mut rate, mut took) = (0.0, vec![]);
     for file in files {

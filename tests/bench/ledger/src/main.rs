@@ -1,10 +1,10 @@
-//! Durable writes a second: three Hale nodes beside three etcd nodes. `run` starts them and calls
-//! this program for each part: a node of the ledger, a client of either.
+//! Compares the durable writes per second of 3 Hale nodes and 3 etcd nodes. The script `run` starts
+//! this program as a ledger node, or as a client of either system.
 
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,
-    reason = "a benchmark prints what it found and ends where something is wrong"
+    reason = "a benchmark prints its results and aborts on errors"
 )]
 
 mod etcd;
@@ -26,7 +26,7 @@ fn seconds(text: &str) -> Duration {
 fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    // As the product runs: two threads, and those of the port and the group.
+    // As in the product: 2 worker threads, plus those of the transport and of Raft.
     let threads = |n| {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(n).enable_all().build().unwrap()

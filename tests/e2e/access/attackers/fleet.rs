@@ -1,5 +1,5 @@
-//! A cluster of real nodes on loopback, and what has to hold of it while it is attacked: nobody down,
-//! nobody much slower, nobody's memory growing.
+//! A cluster of real nodes on loopback, and its invariants under attack: every node stays up,
+//! writes are committed, and memory stays bounded.
 
 use hale_harness::{Chain, Client, Guarded, Scratch, free_port, hale_command, run, wait_until};
 use hale_model::{HostName, NodeId};
@@ -10,15 +10,14 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-const READY: Duration = Duration::from_secs(60);
-/// How much a node's memory may grow by one attack.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum growth of a node's memory during one attack.
 const MAX_GROWTH: u64 = 64 << 20;
 /// A write while the cluster is attacked takes at most so many times what it took before, and this
 /// much more.
 const SLOWER: u32 = 5;
 const MUCH_SLOWER: Duration = Duration::from_millis(200);
-/// A machine that is busy with other tests misses heartbeats now and then; a term that is taken over
-/// is far beyond this.
+/// A busy machine causes a few elections by missing heartbeats. A forged term is far higher.
 const MAX_ELECTIONS: u64 = 20;
 
 /// One host's node.
@@ -33,15 +32,15 @@ pub(crate) struct Host {
 impl Host {
     pub(crate) fn client(&self) -> Client {
         let text = std::fs::read_to_string(self.data.join("api.json")).unwrap_or_default();
-        let known: Value = serde_json::from_str(&text).unwrap_or_default();
-        let token = known["token"].as_str().map(str::to_owned);
+        let api: Value = serde_json::from_str(&text).unwrap_or_default();
+        let token = api["token"].as_str().map(str::to_owned);
         Client {
             addr: self.http,
             token,
         }
     }
 
-    /// The sum of all of a metric's points whose line begins so.
+    /// Returns the sum of the samples whose line starts with `prefix`.
     pub(crate) fn metric(&self, prefix: &str) -> u64 {
         let text = self.client().try_get("/metrics").text();
         let of = text.lines().filter(|l| l.starts_with(prefix));
@@ -58,11 +57,11 @@ impl Host {
     }
 }
 
-/// The cluster. Its processes end with it.
+/// The cluster. Its processes are killed on drop.
 pub(crate) struct Fleet {
     scratch: Scratch,
     pub(crate) hosts: Vec<Host>,
-    /// What a write takes while nobody attacks.
+    /// The median write latency without an attack.
     quiet: Duration,
 }
 
@@ -72,7 +71,7 @@ fn free_udp() -> SocketAddr {
 }
 
 impl Fleet {
-    /// One node, without any token.
+    /// Starts 1 node, without a join token.
     pub(crate) fn of_one() -> Self {
         let mut this = Self {
             scratch: Scratch::new(),
@@ -82,13 +81,13 @@ impl Fleet {
         let (data, udp) = (this.scratch.path("host-0"), free_udp());
         let mut init = hale_command(&["init", "--host", "host-0", "--data-dir"]);
         init.arg(&data).arg("--bind").arg(udp.to_string());
-        run(&mut init, READY).succeeded();
+        run(&mut init, WAIT_TIMEOUT).succeeded();
         this.start("host-0", udp, &["node"]);
         this.quiet = this.median(12);
         this
     }
 
-    /// Three nodes that all vote.
+    /// Starts 3 voters.
     pub(crate) fn of_three() -> Self {
         let mut this = Self::of_one();
         let (seed, token) = (this.hosts[0].udp.to_string(), this.token());
@@ -96,7 +95,7 @@ impl Fleet {
             let (name, udp) = (format!("host-{n}"), free_udp());
             this.start(&name, udp, &["join", &seed, "--token", &token]);
         }
-        wait_until("all three vote and see one another", READY, || {
+        wait_until("all three vote and see one another", WAIT_TIMEOUT, || {
             this.hosts.iter().all(|h| {
                 h.metric("hale_raft_voters") == 3 && h.metric("hale_members{state=\"alive\"}") >= 3
             })
@@ -135,26 +134,26 @@ impl Fleet {
         };
         let client = host.client();
         self.hosts.push(host);
-        wait_until(&format!("{name} is ready"), READY, || {
+        wait_until(&format!("{name} is ready"), WAIT_TIMEOUT, || {
             let ready = client.send("GET", "/readyz", &[], b"");
             ready.is_ok_and(|a| a.status == 200)
         });
     }
 
-    /// The text of a token that lets many in.
+    /// Creates a join token with 100 uses.
     pub(crate) fn token(&self) -> String {
-        let ask = json!({ "uses": 100, "by": "a tester" });
-        let made = self.hosts[0].client().post("/v1/tokens", &ask);
-        made["token"].as_str().unwrap().to_owned()
+        let request = json!({ "uses": 100, "by": "a tester" });
+        let created = self.hosts[0].client().post("/v1/tokens", &request);
+        created["token"].as_str().unwrap().to_owned()
     }
 
-    /// The cluster's number.
-    pub(crate) fn number(&self) -> u64 {
+    /// Returns the cluster ID.
+    pub(crate) fn cluster_id(&self) -> u64 {
         let text = std::fs::read_to_string(self.hosts[0].data.join("cluster.id")).unwrap();
         u64::from_str_radix(text.trim(), 16).unwrap()
     }
 
-    /// The nodes in the order of the hosts.
+    /// Returns the node IDs, in the order of the hosts.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         let members = self.hosts[0].client().get("/v1/members");
         let members = members["members"].as_array().unwrap().clone();
@@ -170,38 +169,38 @@ impl Fleet {
         voters["term"].as_u64().unwrap()
     }
 
-    /// All that is on the chain.
+    /// Returns all entries of the audit log.
     pub(crate) fn chain(&self) -> Vec<Value> {
         Chain::read(&self.hosts[0].client()).entries
     }
 
-    /// One write through a host's API: the freeze is set or lifted.
+    /// Sets or lifts the freeze through a host's API, and returns the latency.
     fn write(&self, n: usize) -> Duration {
         let client = self.hosts[n % self.hosts.len()].client();
-        let began = Instant::now();
+        let started_at = Instant::now();
         let body = json!({ "by": "a tester", "reason": format!("write {n}") }).to_string();
         let json = [("content-type", "application/json")];
         let (method, body) = match n.is_multiple_of(2) {
             true => ("POST", body),
             false => ("DELETE", json!({ "by": "a tester" }).to_string()),
         };
-        let answer = client.send(method, "/v1/freeze", &json, body.as_bytes());
-        let answer = answer.unwrap_or_else(|e| panic!("{}: {e}", client.addr));
-        assert_eq!(answer.status, 200, "{}", answer.text());
-        began.elapsed()
+        let response = client.send(method, "/v1/freeze", &json, body.as_bytes());
+        let response = response.unwrap_or_else(|e| panic!("{}: {e}", client.addr));
+        assert_eq!(response.status, 200, "{}", response.text());
+        started_at.elapsed()
     }
 
     fn median(&self, of: usize) -> Duration {
         median((0..of).map(|n| self.write(n)).collect())
     }
 
-    /// The sum of a metric over all hosts.
+    /// Returns the sum of a metric over all hosts.
     pub(crate) fn counted(&self, prefix: &str) -> u64 {
         self.hosts.iter().map(|h| h.metric(prefix)).sum()
     }
 
-    /// Attacks, and checks what has to hold. Each of the counters rises at least by what stands
-    /// beside it.
+    /// Runs an attack while writing to the cluster, and checks the invariants. Each counter must
+    /// rise by at least the given amount.
     #[track_caller]
     pub(crate) fn withstands(
         &mut self,
@@ -212,7 +211,7 @@ impl Fleet {
         let (before, term) = (self.counts(counters), self.term());
         let memory: Vec<u64> = self.hosts.iter().map(Host::resident).collect();
         let (done, mut took) = (AtomicBool::new(false), vec![]);
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut peak = memory.clone();
         std::thread::scope(|scope| {
             let attacking = scope.spawn(|| {
@@ -226,19 +225,19 @@ impl Fleet {
                 }
             }
         });
-        let lasted = began.elapsed();
+        let lasted = started_at.elapsed();
         assert!(done.into_inner(), "{what}: the attack itself failed");
         let slowest = took.iter().max().copied().unwrap_or_default();
         let during = median(took);
         wait_until(
             &format!("{what} is counted: {counters:?}"),
-            READY / 4,
+            WAIT_TIMEOUT / 4,
             || {
                 let now = self.counts(counters);
-                let least = counters.iter().map(|(_, least)| least);
+                let minimum = counters.iter().map(|(_, minimum)| minimum);
                 now.iter()
                     .zip(&before)
-                    .zip(least)
+                    .zip(minimum)
                     .all(|((n, b), l)| *n >= *b + *l)
             },
         );
@@ -260,7 +259,7 @@ impl Fleet {
             self.term() - term,
             grown >> 20,
         );
-        // Past the capture of a passing test's output.
+        // Bypasses the test runner's output capture.
         let _ = std::io::stderr().write_all(format!("{line}\n").as_bytes());
         assert!(
             during < quiet * SLOWER + MUCH_SLOWER,
@@ -273,7 +272,7 @@ impl Fleet {
         );
         let elections = self.term() - term;
         assert!(elections < MAX_ELECTIONS, "{what}: {elections} terms began");
-        self.assert_well(what);
+        self.assert_healthy(what);
     }
 
     fn counts(&self, counters: &[(&str, u64)]) -> Vec<u64> {
@@ -283,27 +282,31 @@ impl Fleet {
             .collect()
     }
 
-    /// All processes run, and all members take all for alive.
+    /// Checks that all processes run, and that all members see each other as alive.
     #[track_caller]
-    pub(crate) fn assert_well(&mut self, what: &str) {
+    pub(crate) fn assert_healthy(&mut self, what: &str) {
         for host in &mut self.hosts {
-            let ended = host.process.ended();
-            assert!(ended.is_none(), "{what}: {} ended: {ended:?}", host.name);
+            let status = host.process.exit_status();
+            assert!(status.is_none(), "{what}: {} ended: {status:?}", host.name);
             let log = std::fs::read_to_string(self.scratch.path(&format!("{}.log", host.name)));
             let panicked = log.unwrap_or_default().contains("panicked");
             assert!(!panicked, "{what}: {} panicked", host.name);
         }
         let names: Vec<String> = self.hosts.iter().map(|h| h.name.clone()).collect();
-        wait_until(&format!("after {what} all are alive"), READY / 4, || {
-            self.hosts.iter().all(|h| {
-                let members = h.client().get("/v1/members");
-                let all = members["members"].as_array().cloned().unwrap_or_default();
-                let own = all
-                    .iter()
-                    .filter(|m| names.iter().any(|n| m["host"] == n.as_str()));
-                own.filter(|m| m["state"] == "alive").count() == names.len()
-            })
-        });
+        wait_until(
+            &format!("after {what} all are alive"),
+            WAIT_TIMEOUT / 4,
+            || {
+                self.hosts.iter().all(|h| {
+                    let members = h.client().get("/v1/members");
+                    let all = members["members"].as_array().cloned().unwrap_or_default();
+                    let own = all
+                        .iter()
+                        .filter(|m| names.iter().any(|n| m["host"] == n.as_str()));
+                    own.filter(|m| m["state"] == "alive").count() == names.len()
+                })
+            },
+        );
     }
 }
 
@@ -331,7 +334,6 @@ fn median(mut all: Vec<Duration>) -> Duration {
     all.get(all.len() / 2).copied().unwrap_or_default()
 }
 
-/// A host's name.
 pub(crate) fn host(name: &str) -> HostName {
     HostName::new(name).unwrap()
 }

@@ -1,4 +1,4 @@
-//! What an attacker says: Hale's own words, written by hand where the product does not give them out.
+//! The attacker's messages. Wire types that the product does not export are redefined here.
 
 use hale_membership::join::{
     Answer as Joined, EXPORT_LABEL, End, Hello, JoinToken, Proven, Welcome,
@@ -15,13 +15,13 @@ use tokio::io::AsyncWriteExt;
 pub(crate) const HELLO: u8 = 0x40;
 pub(crate) const EXCHANGE: u8 = 0x20;
 pub(crate) const API: u8 = 0x31;
-pub(crate) const SOON: Duration = Duration::from_secs(10);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn key(n: u8) -> Keypair {
     Keypair::from_seed(&[n; 32])
 }
 
-/// An endpoint that believes everybody.
+/// Binds an endpoint that trusts every peer.
 pub(crate) fn endpoint(key: &Keypair, cluster: u64) -> (Endpoint, Arrivals) {
     Endpoint::bind(Config {
         key: key.clone(),
@@ -44,31 +44,31 @@ pub(crate) fn now_ms() -> i64 {
     now.as_millis() as i64
 }
 
-/// A hello with its proof for one connection.
+/// Encodes a hello with its proof for one connection.
 pub(crate) fn hello(token: &JoinToken, name: &str, exported: &[u8; 32]) -> Vec<u8> {
     let hello = Hello::new(token, super::fleet::host(name), "0.0.0", now_ms());
     let proven = Proven::new(&hello, &token.verifier(), End::Joiner, exported).unwrap();
     wire::encode(&proven).unwrap()
 }
 
-/// Says one thing on the lane of strangers and hears what is answered.
-pub(crate) async fn say(link: &Link, kind: u8, said: &[u8]) -> Option<Joined> {
+/// Sends a frame on the join lane and returns the response.
+pub(crate) async fn exchange(link: &Link, kind: u8, payload: &[u8]) -> Option<Joined> {
     let mut stream = link.open().await.ok()?;
-    stream.send(kind, said).await.ok()?;
-    let heard = tokio::time::timeout(SOON, stream.recv()).await;
-    let frame = heard.ok()?.ok()??;
+    stream.send(kind, payload).await.ok()?;
+    let received = tokio::time::timeout(RESPONSE_TIMEOUT, stream.recv()).await;
+    let frame = received.ok()?.ok()??;
     wire::decode(frame.payload()).ok()
 }
 
-/// Joins as a host does, and keeps the key.
+/// Joins the cluster with `key`, as a host would.
 pub(crate) async fn join(at: SocketAddr, token: &str, name: &str, key: &Keypair) -> Welcome {
     let token: JoinToken = token.parse().unwrap();
     let (endpoint, _arrivals) = endpoint(key, 0);
     let link = endpoint.join(at).await.unwrap();
     let exported = link.export(EXPORT_LABEL).unwrap();
-    let answer = say(&link, HELLO, &hello(&token, name, &exported)).await;
-    let Some(Joined::Welcome(proven)) = answer else {
-        panic!("not let in: {answer:?}");
+    let response = exchange(&link, HELLO, &hello(&token, name, &exported)).await;
+    let Some(Joined::Welcome(proven)) = response else {
+        panic!("the join was rejected: {response:?}");
     };
     let welcome = wire::decode(&proven.said).unwrap();
     endpoint.close().await;
@@ -78,9 +78,9 @@ pub(crate) async fn join(at: SocketAddr, token: &str, name: &str, key: &Keypair)
 pub(crate) type Vote = ((u64, u64), bool);
 pub(crate) type LogId = ((u64, u64), u64);
 
-/// What the ledgers of two nodes ask each other, in the order of their numbers.
+/// The consensus RPCs, in wire order.
 #[derive(Serialize)]
-#[allow(dead_code, reason = "one of them only holds its place")]
+#[allow(dead_code, reason = "unused variants preserve the wire order")]
 pub(crate) enum Request {
     Append(Vote, Option<LogId>, Vec<()>, Option<LogId>),
     Vote(Vote, Option<LogId>),
@@ -94,11 +94,11 @@ pub(crate) enum Request {
     TakeOver,
 }
 
-/// A snapshot's: the last log id, the membership's log id with no members, its name.
+/// A snapshot's metadata: the last log ID, an empty membership with its log ID, and the name.
 pub(crate) type Meta = (Option<LogId>, (Option<LogId>, Vec<()>, Vec<()>), String);
 
 #[derive(Debug, Deserialize)]
-#[allow(dead_code, reason = "most only hold their places")]
+#[allow(dead_code, reason = "unused variants preserve the wire order")]
 pub(crate) enum Reply {
     Append,
     Vote,
@@ -111,7 +111,7 @@ pub(crate) enum Reply {
 }
 
 /// A member whose key the test holds.
-pub(crate) struct Liar {
+pub(crate) struct Attacker {
     pub(crate) key: Keypair,
     pub(crate) endpoint: Endpoint,
     pub(crate) cluster: u64,
@@ -119,7 +119,7 @@ pub(crate) struct Liar {
     _arrivals: Arrivals,
 }
 
-impl Liar {
+impl Attacker {
     pub(crate) fn new(key: Keypair, cluster: u64, peers: Vec<Peer>) -> Self {
         let (endpoint, arrivals) = endpoint(&key, cluster);
         Self {
@@ -135,31 +135,34 @@ impl Liar {
         wire::frame(kind, self.cluster, payload).unwrap()
     }
 
-    /// Asks one ledger; nothing if there is no answer.
-    pub(crate) async fn ask(&self, peer: Peer, request: &Request) -> Option<Reply> {
+    /// Sends a consensus RPC and returns the reply, if there is one.
+    pub(crate) async fn call(&self, peer: Peer, request: &Request) -> Option<Reply> {
         let frame = self.frame(hale_consensus::REQUEST, &wire::encode(request).unwrap());
-        let asked = self.endpoint.ask(peer, Lane::Main, &frame, SOON).await;
-        wire::decode(asked.ok()?.get(wire::FRAME_HEADER_BYTES..)?).ok()
+        let reply = self
+            .endpoint
+            .ask(peer, Lane::Main, &frame, RESPONSE_TIMEOUT)
+            .await;
+        wire::decode(reply.ok()?.get(wire::FRAME_HEADER_BYTES..)?).ok()
     }
 
-    /// Writes bytes on a stream of its own, and gives what comes back within a moment.
+    /// Writes bytes to a new stream.
     pub(crate) async fn write(&self, peer: Peer, lane: Lane, bytes: &[u8]) {
         let link = self.endpoint.link(peer, lane).await.unwrap();
         let (_read, mut write) = link.open().await.unwrap().into_halves();
-        // It may be refused before all of it is there.
+        // The peer may reset the stream before all bytes are written.
         let _ = write.write_all(bytes).await;
         let _ = write.shutdown().await;
     }
 
-    /// Has a node answer a request of its API as if a user had asked here.
+    /// Forwards an API request to a node, as if for a user, and returns the status.
     pub(crate) async fn api(&self, peer: Peer, method: &str, path: &str) -> Option<u16> {
-        let asked = wire::encode(&(method, path, Vec::<u8>::new())).unwrap();
+        let request = wire::encode(&(method, path, Vec::<u8>::new())).unwrap();
         let link = self.endpoint.link(peer, Lane::Bulk).await.ok()?;
         let mut stream = link.open().await.ok()?;
-        stream.send(API, &asked).await.ok()?;
+        stream.send(API, &request).await.ok()?;
         stream.finish();
-        let heard = tokio::time::timeout(SOON * 4, stream.recv()).await;
-        wire::decode(heard.ok()?.ok()??.payload()).ok()
+        let received = tokio::time::timeout(RESPONSE_TIMEOUT * 4, stream.recv()).await;
+        wire::decode(received.ok()?.ok()??.payload()).ok()
     }
 
     pub(crate) fn node(&self) -> NodeId {

@@ -1,7 +1,7 @@
-//! By a member of the cluster that lies. Its key is on the roster; it has no vote.
+//! Attacks by a malicious member. Its key is on the roster, but it is not a voter.
 
 use super::fleet::{Fleet, host};
-use super::forged::{EXCHANGE, Liar, Reply, Request, SOON, join, key};
+use super::forged::{Attacker, EXCHANGE, RESPONSE_TIMEOUT, Reply, Request, join, key};
 use super::{
     FOREIGN, IDENTITIES, LEDGER, MALFORMED, MEMBERS, OVERSIZED, PACKETS, PROFILES, SESSIONS,
     UNKNOWN, VERSION, runtime,
@@ -17,30 +17,34 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
-/// What only a leader or a candidate may say, of one node's.
+/// Returns the RPCs that only a leader or a candidate may send, in the name of node `by`.
 fn raft_requests(by: u64, term: u64) -> Vec<Request> {
     let (me, end) = ((term, by), Some(((term, by), 1 << 40)));
-    let nobody = (None, (None, vec![], vec![]), "forged".to_owned());
+    let meta = (None, (None, vec![], vec![]), "forged".to_owned());
     vec![
         Request::Vote((me, false), end),
         Request::Vote((me, false), None),
         Request::Append((me, true), None, vec![], end),
         Request::Append((me, false), end, vec![], end),
-        Request::Snapshot((me, true), nobody, 0, vec![7; 1 << 16], true),
+        Request::Snapshot((me, true), meta, 0, vec![7; 1 << 16], true),
     ]
 }
 
-async fn usurp(liar: &Liar, term: u64) {
-    for peer in &liar.peers {
-        for by in [liar.node(), liar.peers[0].node, liar.peers[1].node] {
+async fn forge_raft_rpcs(attacker: &Attacker, term: u64) {
+    for peer in &attacker.peers {
+        for by in [
+            attacker.node(),
+            attacker.peers[0].node,
+            attacker.peers[1].node,
+        ] {
             for term in [term, term + 1, term + 1000, u64::MAX] {
                 for request in raft_requests(by.raft_id(), term) {
-                    let reply = liar.ask(*peer, &request).await;
+                    let reply = attacker.call(*peer, &request).await;
                     assert!(matches!(reply, Some(Reply::Unable(_)) | None), "{reply:?}");
                 }
             }
         }
-        liar.ask(*peer, &Request::TakeOver).await;
+        attacker.call(*peer, &Request::TakeOver).await;
     }
 }
 
@@ -48,18 +52,18 @@ fn signed(kind: EntryKind, body: serde_json::Value, key: &Keypair) -> Signed {
     Signed::new(kind, canonical::to_bytes(&body).unwrap(), key)
 }
 
-/// What the liar may not forward: what only another may say.
-fn of_others(liar: &Keypair, victim: NodeId) -> Vec<Command> {
+/// Returns commands that only another node may propose.
+fn unauthorized_commands(attacker: &Keypair, victim: NodeId) -> Vec<Command> {
     let mut intent = signed(
         EntryKind::Intent,
         serde_json::json!({ "what": "forged" }),
-        liar,
+        attacker,
     );
-    let stranger = key(200).node_id();
+    let outsider = key(200).node_id();
     let enrolment = signed(
         EntryKind::Enrolment,
-        serde_json::json!({ "node": stranger }),
-        liar,
+        serde_json::json!({ "node": outsider }),
+        attacker,
     );
     let acquire = |entry: &Signed| {
         Command::Acquire(Acquire {
@@ -94,7 +98,7 @@ fn of_others(liar: &Keypair, victim: NodeId) -> Vec<Command> {
         },
         Command::Rules { version: u32::MAX },
         Command::Enrol {
-            node: stranger,
+            node: outsider,
             host: host("forged"),
             entry: enrolment,
         },
@@ -104,20 +108,20 @@ fn of_others(liar: &Keypair, victim: NodeId) -> Vec<Command> {
                 ..signed(
                     EntryKind::Record,
                     serde_json::json!({ "what": "forged" }),
-                    liar,
+                    attacker,
                 )
             },
         },
     ]
 }
 
-/// What it may forward, and the ledger does not take.
-fn worthless(liar: &Keypair) -> Vec<Command> {
+/// Returns commands that the attacker may propose, but that the ledger must refuse.
+fn invalid_commands(attacker: &Keypair) -> Vec<Command> {
     let record = || {
         signed(
             EntryKind::Record,
             serde_json::json!({ "what": "forged" }),
-            liar,
+            attacker,
         )
     };
     let wrong = Signed {
@@ -127,7 +131,7 @@ fn worthless(liar: &Keypair) -> Vec<Command> {
     let mut enrolment = signed(
         EntryKind::Enrolment,
         serde_json::json!({ "node": key(200).node_id() }),
-        liar,
+        attacker,
     );
     enrolment.kind = EntryKind::Record;
     vec![
@@ -135,7 +139,7 @@ fn worthless(liar: &Keypair) -> Vec<Command> {
         Command::Append { entry: enrolment },
         Command::Close {
             fence: Fence(1),
-            holder: liar.node_id(),
+            holder: attacker.node_id(),
             disposition: Disposition::Done,
             outcome: OutcomeStatus::Success,
             entry: record(),
@@ -147,24 +151,31 @@ fn worthless(liar: &Keypair) -> Vec<Command> {
             entry: signed(
                 EntryKind::Enrolment,
                 serde_json::json!({ "node": key(200).node_id() }),
-                liar,
+                attacker,
             ),
         },
     ]
 }
 
-async fn forge(liar: &Liar) {
-    let victim = liar.peers[1].node;
-    let (forbidden, worthless) = (of_others(&liar.key, victim), worthless(&liar.key));
+async fn forge_commands(attacker: &Attacker) {
+    let victim = attacker.peers[1].node;
+    let (forbidden, invalid_commands) = (
+        unauthorized_commands(&attacker.key, victim),
+        invalid_commands(&attacker.key),
+    );
     let mut refused = 0;
-    for peer in &liar.peers {
-        for commands in [forbidden.clone(), worthless.clone()] {
-            let of = commands.len();
-            match liar.ask(*peer, &Request::Propose(commands)).await {
+    for peer in &attacker.peers {
+        for commands in [forbidden.clone(), invalid_commands.clone()] {
+            let count = commands.len();
+            match attacker.call(*peer, &Request::Propose(commands)).await {
                 Some(Reply::Proposed(answers)) => {
-                    let no = |a: &&Answer| matches!(a, Answer::Refused(_));
-                    assert_eq!(answers.iter().filter(no).count(), of, "{answers:?}");
-                    refused += of;
+                    let is_refused = |a: &&Answer| matches!(a, Answer::Refused(_));
+                    assert_eq!(
+                        answers.iter().filter(is_refused).count(),
+                        count,
+                        "{answers:?}"
+                    );
+                    refused += count;
                 }
                 Some(Reply::NotLeader) => {}
                 other => panic!("{other:?}"),
@@ -172,19 +183,21 @@ async fn forge(liar: &Liar) {
         }
     }
     assert!(
-        refused >= forbidden.len() + worthless.len(),
+        refused >= forbidden.len() + invalid_commands.len(),
         "only {refused} were refused"
     );
 }
 
-/// Requests of the API as if a user had asked at the liar's.
-async fn ask_in_circles(liar: &Liar) {
-    let [a, b, _] = liar.peers[..] else {
+/// Forwards API requests that are malformed, forbidden or would have to be forwarded again.
+async fn forward_invalid_requests(attacker: &Attacker) {
+    let [a, b, _] = attacker.peers[..] else {
         panic!("three peers")
     };
     for peer in [a, b] {
-        let status = liar.api(peer, "GET", "/v1/hosts/host-2/telemetry").await;
-        assert_eq!(status, Some(404), "it is not asked on");
+        let status = attacker
+            .api(peer, "GET", "/v1/hosts/host-2/telemetry")
+            .await;
+        assert_eq!(status, Some(404), "the request was forwarded again");
         for (method, path) in [
             ("POST", "/v1/leave"),
             ("POST", "/v1/tokens"),
@@ -192,7 +205,7 @@ async fn ask_in_circles(liar: &Liar) {
             ("POST", "/v1/members/host-2/remove"),
             ("POST", "/v1/playbooks/x/../../freeze/run"),
         ] {
-            let status = liar.api(peer, method, path).await;
+            let status = attacker.api(peer, method, path).await;
             assert!(
                 status.is_some_and(|s| (400..500).contains(&s)),
                 "{path}: {status:?}"
@@ -208,14 +221,14 @@ async fn ask_in_circles(liar: &Liar) {
             "/v1/hosts/\r\nx: y",
             &long,
         ] {
-            let status = liar.api(peer, "GET", path).await;
+            let status = attacker.api(peer, "GET", path).await;
             assert!(
                 status.is_none_or(|s| (400..500).contains(&s)),
                 "{path}: {status:?}"
             );
         }
         for method in ["", "BREW", "GET /", "\0"] {
-            let status = liar.api(peer, method, "/v1/status").await;
+            let status = attacker.api(peer, method, "/v1/status").await;
             assert!(
                 status.is_none_or(|s| (400..500).contains(&s)),
                 "{method}: {status:?}"
@@ -224,48 +237,48 @@ async fn ask_in_circles(liar: &Liar) {
     }
 }
 
-async fn babble(liar: &Liar) {
-    let right = liar.frame(hale_consensus::REQUEST, &[7; 8]);
+async fn send_invalid_frames(attacker: &Attacker) {
+    let valid = attacker.frame(hale_consensus::REQUEST, &[7; 8]);
     let changed = |at: usize, to: &[u8]| {
-        let mut bytes = right.clone();
+        let mut bytes = valid.clone();
         bytes[at..at + to.len()].copy_from_slice(to);
         bytes
     };
     let frames = [
         changed(14, &(64u32 << 20).to_be_bytes()),
         changed(4, &[9]),
-        changed(6, &(liar.cluster ^ 1).to_be_bytes()),
+        changed(6, &(attacker.cluster ^ 1).to_be_bytes()),
         changed(0, b"HALE"),
-        right[..right.len() - 3].to_vec(),
-        liar.frame(0x7f, b"unknown"),
-        liar.frame(hale_consensus::REQUEST, &[0xff; 4096]),
+        valid[..valid.len() - 3].to_vec(),
+        attacker.frame(0x7f, b"unknown"),
+        attacker.frame(hale_consensus::REQUEST, &[0xff; 4096]),
     ];
-    for peer in &liar.peers {
+    for peer in &attacker.peers {
         for lane in [Lane::Main, Lane::Bulk] {
             for frame in &frames {
-                liar.write(*peer, lane, frame).await;
+                attacker.write(*peer, lane, frame).await;
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
     }
 }
 
-/// Opens as many streams as it may, each with a frame of 16 MiB that comes as slowly as is let.
-async fn hoard(liar: &Liar) {
-    let mut begun = wire::frame(EXCHANGE, liar.cluster, &[0; 1]).unwrap();
-    begun[14..18].copy_from_slice(&(16u32 << 20).to_be_bytes());
+/// Opens as many streams as allowed, each with a 16 MiB frame that is never completed.
+async fn hold_streams_open(attacker: &Attacker) {
+    let mut header = wire::frame(EXCHANGE, attacker.cluster, &[0; 1]).unwrap();
+    header[14..18].copy_from_slice(&(16u32 << 20).to_be_bytes());
     let mut tasks = vec![];
-    for peer in &liar.peers {
+    for peer in &attacker.peers {
         for lane in [Lane::Main, Lane::Bulk] {
-            let link = liar.endpoint.link(*peer, lane).await.unwrap();
+            let link = attacker.endpoint.link(*peer, lane).await.unwrap();
             while tasks.len() < 2000
                 && let Ok(Ok(stream)) =
                     tokio::time::timeout(Duration::from_millis(200), link.open()).await
             {
                 let (read, mut write) = stream.into_halves();
-                let begun = begun.clone();
+                let header = header.clone();
                 tasks.push(tokio::spawn(async move {
-                    let _ = write.write_all(&begun).await;
+                    let _ = write.write_all(&header).await;
                     let flood = async {
                         for _ in 0..250 {
                             if write.write_all(&[7; 64 << 10]).await.is_err() {
@@ -314,21 +327,25 @@ fn packets(effects: Vec<Effect>) -> Vec<(Contact, Vec<u8>)> {
     effects.into_iter().filter_map(sent).collect()
 }
 
-/// Gossip in another's name, of strangers, of what is no gossip.
-async fn slander(liar: &Liar, target: Peer) {
+/// Sends gossip in another node's name, gossip about non-members, and malformed gossip.
+async fn forge_gossip(attacker: &Attacker, target: Peer) {
     let contact = |p: Peer| Contact {
         node: p.node,
         addr: p.addr,
     };
     let here = Peer {
-        node: liar.node(),
-        addr: liar.endpoint.local_addr().unwrap(),
+        node: attacker.node(),
+        addr: attacker.endpoint.local_addr().unwrap(),
     };
     let send = async |bytes: &[u8]| {
-        liar.endpoint.datagram(target, 0x01, bytes).await.unwrap();
+        attacker
+            .endpoint
+            .datagram(target, 0x01, bytes)
+            .await
+            .unwrap();
         tokio::time::sleep(Duration::from_millis(5)).await;
     };
-    // A stranger's packets, and a voter's, sent by the liar.
+    // The attacker relays the packets of a non-member.
     let mut other = gossiper(&key(201), here);
     for (_, bytes) in packets(other.on(Duration::ZERO, Event::Join(vec![contact(target)]))) {
         send(&bytes).await;
@@ -336,10 +353,10 @@ async fn slander(liar: &Liar, target: Peer) {
     for n in 0..50usize {
         send(&vec![n as u8; n * 20]).await;
     }
-    // Strangers as members: the liar's own gossip, which has heard of them.
-    let mut own = gossiper(&liar.key, here);
-    let strange = other.everything().unwrap();
-    own.on(Duration::ZERO, Event::Everything(strange.clone()));
+    // The attacker's own gossip lists the non-member as a member.
+    let mut own = gossiper(&attacker.key, here);
+    let foreign = other.everything().unwrap();
+    own.on(Duration::ZERO, Event::Everything(foreign.clone()));
     let mut sent = packets(own.on(Duration::ZERO, Event::Join(vec![contact(target)])));
     for second in 1..20 {
         sent.extend(packets(
@@ -351,25 +368,28 @@ async fn slander(liar: &Liar, target: Peer) {
             send(&bytes).await;
         }
     }
-    // Everything: strangers, a profile whose signature is wrong, 16 MB of nothing.
+    // Full state exchanges: with a non-member, with a bad signature, 16 MiB of garbage, and empty.
     let mut wrong = own.everything().unwrap();
     let last = wrong.len() - 1;
     wrong[last] ^= 1;
-    for everything in [strange, wrong, vec![0xff; (16 << 20) - 64], vec![]] {
-        let frame = liar.frame(EXCHANGE, &everything);
-        let _ = liar.endpoint.ask(target, Lane::Main, &frame, SOON).await;
+    for everything in [foreign, wrong, vec![0xff; (16 << 20) - 64], vec![]] {
+        let frame = attacker.frame(EXCHANGE, &everything);
+        let _ = attacker
+            .endpoint
+            .ask(target, Lane::Main, &frame, RESPONSE_TIMEOUT)
+            .await;
     }
 }
 
-/// Says that a node lives a later life elsewhere: what the liar has signed for itself, with the
-/// node's name in it.
-async fn mislead(liar: &Liar, target: Peer, victim: Peer) {
+/// Announces a later incarnation of `victim` at another address, by putting its ID into a state
+/// that the attacker signed for itself.
+async fn forge_address(attacker: &Attacker, target: Peer, victim: Peer) {
     let elsewhere = Peer {
-        node: liar.node(),
+        node: attacker.node(),
         addr: "127.0.0.1:9".parse().unwrap(),
     };
-    let own = gossiper(&liar.key, elsewhere).everything().unwrap();
-    let (from, to) = (*liar.node().as_bytes(), *victim.node.as_bytes());
+    let own = gossiper(&attacker.key, elsewhere).everything().unwrap();
+    let (from, to) = (*attacker.node().as_bytes(), *victim.node.as_bytes());
     let mut moved = own.clone();
     for at in 0..own.len() - from.len() {
         if own[at..].starts_with(&from) {
@@ -378,56 +398,70 @@ async fn mislead(liar: &Liar, target: Peer, victim: Peer) {
     }
     assert_ne!(moved, own);
     for _ in 0..20 {
-        let frame = liar.frame(EXCHANGE, &moved);
-        let _ = liar.endpoint.ask(target, Lane::Main, &frame, SOON).await;
+        let frame = attacker.frame(EXCHANGE, &moved);
+        let _ = attacker
+            .endpoint
+            .ask(target, Lane::Main, &frame, RESPONSE_TIMEOUT)
+            .await;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// Says of the nodes that they are down, as often as it can.
-async fn denounce(liar: &Liar, target: Peer, victims: &[Peer]) {
+/// Repeatedly announces that the victims are down.
+async fn declare_down(attacker: &Attacker, target: Peer, victims: &[Peer]) {
     let here = Peer {
-        node: liar.node(),
-        addr: liar.endpoint.local_addr().unwrap(),
+        node: attacker.node(),
+        addr: attacker.endpoint.local_addr().unwrap(),
     };
     for n in 0..20u64 {
-        let mut own = gossiper(&liar.key, here);
-        let (frame, asked) = (liar.frame(EXCHANGE, &own.everything().unwrap()), SOON);
-        let answer = liar.endpoint.ask(target, Lane::Main, &frame, asked).await;
-        let known = answer.ok().map(|a| a[wire::FRAME_HEADER_BYTES..].to_vec());
+        let mut own = gossiper(&attacker.key, here);
+        let (frame, timeout) = (
+            attacker.frame(EXCHANGE, &own.everything().unwrap()),
+            RESPONSE_TIMEOUT,
+        );
+        let response = attacker
+            .endpoint
+            .ask(target, Lane::Main, &frame, timeout)
+            .await;
+        let known = response
+            .ok()
+            .map(|a| a[wire::FRAME_HEADER_BYTES..].to_vec());
         let at = Duration::from_millis(n);
         own.on(at, Event::Everything(known.unwrap_or_default()));
         for victim in victims {
             own.on(at, Event::Evict(victim.node));
         }
-        let frame = liar.frame(EXCHANGE, &own.everything().unwrap());
-        let _ = liar.endpoint.ask(target, Lane::Main, &frame, asked).await;
+        let frame = attacker.frame(EXCHANGE, &own.everything().unwrap());
+        let _ = attacker
+            .endpoint
+            .ask(target, Lane::Main, &frame, timeout)
+            .await;
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
 }
 
-/// A thousand questions at once, for news and for stretches that are not there.
-async fn pester(liar: &Arc<Liar>, request: impl Fn(u64) -> Request) -> usize {
-    let mut asked = tokio::task::JoinSet::new();
+/// Sends 1,000 concurrent requests and returns the number of replies.
+async fn flood(attacker: &Arc<Attacker>, request: impl Fn(u64) -> Request) -> usize {
+    let mut calls = tokio::task::JoinSet::new();
     for n in 0..1000 {
-        let (liar, request) = (Arc::clone(liar), request(n));
-        asked.spawn(async move {
-            let peer = liar.peers[n as usize % liar.peers.len()];
-            liar.ask(peer, &request).await.is_some()
+        let (attacker, request) = (Arc::clone(attacker), request(n));
+        calls.spawn(async move {
+            let peer = attacker.peers[n as usize % attacker.peers.len()];
+            attacker.call(peer, &request).await.is_some()
         });
     }
-    let answers = asked.join_all().await;
+    let answers = calls.join_all().await;
     answers.into_iter().filter(|answered| *answered).count()
 }
 
-/// Sessions for live questions that begin with noise.
-async fn interrupt(liar: &Liar) {
+/// Opens gateway sessions that start with garbage.
+async fn open_malformed_sessions(attacker: &Attacker) {
     for n in 0..30u8 {
-        for peer in &liar.peers {
-            let mut bytes = liar.frame(b'?', b"");
+        for peer in &attacker.peers {
+            let mut bytes = attacker.frame(b'?', b"");
             bytes.extend([0, 0, 0, 0, 0, 0, 0, 40]);
             bytes.extend([n; 40]);
-            liar.write(*peer, Lane::Main, &bytes).await;
+            attacker.write(*peer, Lane::Main, &bytes).await;
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
@@ -436,7 +470,7 @@ async fn interrupt(liar: &Liar) {
 #[test]
 fn a_member_that_lies_is_refused_and_changes_nothing() {
     let mut fleet = Fleet::of_three();
-    let (cluster, token, nodes) = (fleet.number(), fleet.token(), fleet.nodes());
+    let (cluster, token, nodes) = (fleet.cluster_id(), fleet.token(), fleet.nodes());
     let addrs = fleet.hosts.iter().map(|h| h.udp);
     let peers: Vec<Peer> = nodes
         .iter()
@@ -447,27 +481,24 @@ fn a_member_that_lies_is_refused_and_changes_nothing() {
     let mallory = key(66);
     let welcome = runtime.block_on(join(peers[0].addr, &token, "mallory", &mallory));
     assert_eq!(welcome.cluster, cluster);
-    let liar = runtime.block_on(async { Arc::new(Liar::new(mallory, cluster, peers.clone())) });
+    let attacker =
+        runtime.block_on(async { Arc::new(Attacker::new(mallory, cluster, peers.clone())) });
     let before = fleet.chain().len();
 
     let term = fleet.term();
     fleet.withstands(
-        "Raft's words in others' names and its own",
+        "Raft RPCs in its own and other nodes' names",
         &[(LEDGER, 180)],
         || {
-            runtime.block_on(usurp(&liar, term));
+            runtime.block_on(forge_raft_rpcs(&attacker, term));
         },
     );
     assert!(fleet.term() < term + 100, "a term was taken over");
-    fleet.withstands(
-        "commands of others, of the leader, unsigned",
-        &[(LEDGER, 8)],
-        || {
-            runtime.block_on(forge(&liar));
-        },
-    );
-    fleet.withstands("requests in circles, absurd paths", &[], || {
-        runtime.block_on(ask_in_circles(&liar));
+    fleet.withstands("unauthorized and invalid commands", &[(LEDGER, 8)], || {
+        runtime.block_on(forge_commands(&attacker));
+    });
+    fleet.withstands("forwarding loops and invalid paths", &[], || {
+        runtime.block_on(forward_invalid_requests(&attacker));
     });
     let frames = [
         (OVERSIZED, 6),
@@ -476,51 +507,43 @@ fn a_member_that_lies_is_refused_and_changes_nothing() {
         (MALFORMED, 12),
         (UNKNOWN, 6),
     ];
-    fleet.withstands("frames that may not come", &frames, || {
-        runtime.block_on(babble(&liar));
+    fleet.withstands("invalid frames", &frames, || {
+        runtime.block_on(send_invalid_frames(&attacker));
     });
-    fleet.withstands("streams without end on all lanes", &[], || {
-        runtime.block_on(hoard(&liar));
+    fleet.withstands("unfinished streams on all lanes", &[], || {
+        runtime.block_on(hold_streams_open(&attacker));
     });
     let gossip = [(PACKETS, 50), (MEMBERS, 1), (PROFILES, 1)];
-    fleet.withstands("gossip in others' names, of strangers", &gossip, || {
-        runtime.block_on(slander(&liar, peers[1]));
+    fleet.withstands("forged gossip", &gossip, || {
+        runtime.block_on(forge_gossip(&attacker, peers[1]));
     });
-    fleet.withstands(
-        "gossip that another is elsewhere",
-        &[(IDENTITIES, 10)],
-        || {
-            runtime.block_on(mislead(&liar, peers[1], peers[0]));
-        },
-    );
+    fleet.withstands("gossip with a forged address", &[(IDENTITIES, 10)], || {
+        runtime.block_on(forge_address(&attacker, peers[1], peers[0]));
+    });
     fleet.withstands("gossip that the others are down", &[], || {
-        runtime.block_on(denounce(&liar, peers[1], &[peers[0], peers[2]]));
+        runtime.block_on(declare_down(&attacker, peers[1], &[peers[0], peers[2]]));
     });
-    fleet.withstands(
-        "1,000 questions for the whole state",
-        &[(LEDGER, 1)],
-        || {
-            runtime.block_on(pester(&liar, |_| Request::Follow(0, 3000)));
-        },
-    );
-    fleet.withstands("1,000 questions for absurd stretches", &[], || {
-        let absurd = [
+    fleet.withstands("1,000 requests for the whole state", &[(LEDGER, 1)], || {
+        runtime.block_on(flood(&attacker, |_| Request::Follow(0, 3000)));
+    });
+    fleet.withstands("1,000 requests for invalid ranges", &[], || {
+        let ranges = [
             (0, u64::MAX),
             (u64::MAX, 0),
             (u64::MAX - 1, u64::MAX),
             (7, 7),
         ];
-        let answered = runtime.block_on(pester(&liar, |n| {
-            let (from, to) = absurd[n as usize % 4];
+        let answered = runtime.block_on(flood(&attacker, |n| {
+            let (from, to) = ranges[n as usize % 4];
             Request::Entries(from, to)
         }));
         assert!(answered > 500, "only {answered} were answered");
     });
-    fleet.withstands("sessions of noise", &[(SESSIONS, 30)], || {
-        runtime.block_on(interrupt(&liar));
+    fleet.withstands("malformed gateway sessions", &[(SESSIONS, 30)], || {
+        runtime.block_on(open_malformed_sessions(&attacker));
     });
 
-    // Nothing of all that is on the chain.
+    // No forged entry reached the audit log.
     let chain = fleet.chain();
     let forged = chain.iter().find(|e| e.to_string().contains("forged"));
     assert!(forged.is_none(), "{forged:?}");

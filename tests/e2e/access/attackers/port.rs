@@ -1,4 +1,4 @@
-//! By whoever can send packets to the port.
+//! Attacks that only need to send packets to the cluster port.
 
 use super::fleet::Fleet;
 use super::forged::{endpoint, key};
@@ -8,7 +8,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Numbers that look random and are the same each time (Knuth's MMIX generator).
+/// A deterministic pseudorandom generator (Knuth's MMIX).
 struct Noise(u64);
 
 impl Noise {
@@ -24,7 +24,7 @@ impl Noise {
     }
 }
 
-/// A loopback socket's own buffer is small: what is sent faster is lost before anybody sees it.
+/// Sends packets in bursts. Without pauses, the small socket buffer would drop most of them.
 fn flood(to: &[SocketAddr], packets: usize, mut packet: impl FnMut(usize) -> Vec<u8>) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     for n in 0..packets {
@@ -35,7 +35,7 @@ fn flood(to: &[SocketAddr], packets: usize, mut packet: impl FnMut(usize) -> Vec
     }
 }
 
-/// A long header of QUIC's first packet (RFC 9000 section 17.2.2) and noise for the rest.
+/// Returns a QUIC Initial packet (RFC 9000 section 17.2.2) with a random payload.
 fn initial(noise: &mut Noise, version: u32) -> Vec<u8> {
     let mut packet = vec![0xc3];
     packet.extend(version.to_be_bytes());
@@ -43,7 +43,7 @@ fn initial(noise: &mut Noise, version: u32) -> Vec<u8> {
         packet.push(8);
         packet.extend(id);
     }
-    // No token, and a length of all that follows.
+    // An empty token, then the length of the payload.
     let rest = 1200 - packet.len() - 3;
     packet.push(0);
     packet.extend((0x4000 | rest as u16).to_be_bytes());
@@ -53,7 +53,7 @@ fn initial(noise: &mut Noise, version: u32) -> Vec<u8> {
 
 type Seen = Arc<Mutex<Vec<Vec<u8>>>>;
 
-/// Hands on packets between one client and a node, and keeps what the client sends.
+/// Relays packets between one client and a node, and records the client's.
 fn wiretap(node: SocketAddr) -> (SocketAddr, Seen) {
     let (front, back) = (
         UdpSocket::bind("127.0.0.1:0").unwrap(),
@@ -89,89 +89,89 @@ fn wiretap(node: SocketAddr) -> (SocketAddr, Seen) {
     (addr, seen)
 }
 
-/// All that a client sends in a handshake on the lane of strangers, which the node lets end well.
+/// Returns the client's packets of a successful handshake on the join lane.
 fn handshake(node: SocketAddr) -> Vec<Vec<u8>> {
     let (addr, seen) = wiretap(node);
     runtime().block_on(async {
-        let (stranger, _arrivals) = endpoint(&key(77), 0);
-        let link = stranger.join(addr).await.unwrap();
+        let (client, _arrivals) = endpoint(&key(77), 0);
+        let link = client.join(addr).await.unwrap();
         assert_eq!(link.lane(), Lane::Join);
-        stranger.close().await;
+        client.close().await;
     });
     let seen = seen.lock().unwrap();
     assert!(seen[0].len() >= 1200, "the first packet is padded");
     seen.clone()
 }
 
-/// The first packets of so many handshakes, none of them sent to a node yet.
-fn begun_handshakes(many: usize) -> Vec<Vec<u8>> {
+/// Returns the Initial packets of `count` handshakes that no node has seen.
+fn initial_packets(count: usize) -> Vec<Vec<u8>> {
     let sink = UdpSocket::bind("127.0.0.1:0").unwrap();
     sink.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
     let addr = sink.local_addr().unwrap();
     let collect = std::thread::spawn(move || {
-        let (mut begun, mut buffer) = (std::collections::BTreeMap::new(), [0; 2048]);
-        while begun.len() < many
+        let (mut initials, mut buffer) = (std::collections::BTreeMap::new(), [0; 2048]);
+        while initials.len() < count
             && let Ok(len) = sink.recv(&mut buffer)
         {
             let packet = buffer[..len].to_vec();
-            // By the id that the client chose for the node: what is sent again has the same.
-            begun.entry(packet[6..14].to_vec()).or_insert(packet);
+            // Retransmissions have the same destination connection ID.
+            initials.entry(packet[6..14].to_vec()).or_insert(packet);
         }
-        begun.into_values().collect::<Vec<_>>()
+        initials.into_values().collect::<Vec<_>>()
     });
     runtime().block_on(async {
-        let (stranger, _arrivals) = endpoint(&key(78), 0);
+        let (client, _arrivals) = endpoint(&key(78), 0);
         let mut dials = tokio::task::JoinSet::new();
-        for n in 0..many {
-            let stranger = stranger.clone();
-            dials.spawn(async move { stranger.join(addr).await.is_ok() });
+        for n in 0..count {
+            let client = client.clone();
+            dials.spawn(async move { client.join(addr).await.is_ok() });
             if n % 16 == 0 {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
         dials.join_all().await;
     });
-    let begun = collect.join().unwrap();
-    assert!(begun.len() > many / 2, "only {} began", begun.len());
-    begun
+    let initials = collect.join().unwrap();
+    assert!(
+        initials.len() > count / 2,
+        "only {} handshakes started",
+        initials.len()
+    );
+    initials
 }
 
 #[test]
-fn what_comes_to_the_port_from_anywhere_disturbs_nobody() {
+fn packet_floods_do_not_disrupt_the_cluster() {
     let mut fleet = Fleet::of_three();
     let ports: Vec<SocketAddr> = fleet.hosts.iter().map(|h| h.udp).collect();
     let captured = handshake(ports[0]);
     let mut noise = Noise(1);
 
-    fleet.withstands("30,000 datagrams of noise", &[], || {
+    fleet.withstands("30,000 random datagrams", &[], || {
         flood(&ports, 30_000, |n| noise.bytes(n % 1400));
     });
     let mut noise = Noise(2);
-    fleet.withstands("10,000 first packets of noise", &[], || {
+    fleet.withstands("10,000 random Initial packets", &[], || {
         flood(&ports, 10_000, |n| {
             initial(&mut noise, if n % 4 == 0 { 0xfade } else { 1 })
         });
     });
-    // The first of the packets begins a handshake each time that the one before is given up.
+    // The Initial packet starts a new handshake whenever the previous one has been abandoned.
+    fleet.withstands("a handshake replayed 200 times", &[(HANDSHAKE, 1)], || {
+        for _ in 0..200 {
+            flood(&ports[..1], captured.len(), |n| captured[n].clone());
+        }
+    });
+    let initials = initial_packets(800);
     fleet.withstands(
-        "a handshake sent again 200 times",
-        &[(HANDSHAKE, 1)],
-        || {
-            for _ in 0..200 {
-                flood(&ports[..1], captured.len(), |n| captured[n].clone());
-            }
-        },
-    );
-    let begun = begun_handshakes(800);
-    fleet.withstands(
-        "800 handshakes begun from 800 addresses",
+        "800 handshakes started from 800 addresses",
         &[(FLOOD, 400)],
         || {
-            let sockets: Vec<UdpSocket> = begun
+            let sockets: Vec<UdpSocket> = initials
                 .iter()
                 .map(|_| UdpSocket::bind("127.0.0.1:0").unwrap())
                 .collect();
-            for (n, (socket, packet)) in sockets.iter().zip(&begun).enumerate() {
+            for (n, (socket, packet)) in sockets.iter().zip(&initials).enumerate() {
                 let _ = socket.send_to(packet, ports[0]);
                 if n % 8 == 0 {
                     std::thread::park_timeout(Duration::from_millis(2));

@@ -1,15 +1,15 @@
 //! `hale init --admin`, and the warnings about local tokens that are not confined.
 
-use hale_harness::{Ended, Fleet, Member, Node, Scratch, Start, free_port, hale};
+use hale_harness::{Fleet, Member, Node, ProcessOutput, Scratch, Start, free_port, hale};
 use serde_json::{Value, json};
 
 const WARNING: &str = "not confined";
 
-fn cli(member: &Member, line: &str) -> Ended {
+fn cli(member: &Member, line: &str) -> ProcessOutput {
     member.cli(&line.split(' ').collect::<Vec<_>>())
 }
 
-fn token_of(init: Ended) -> String {
+fn token_of(init: ProcessOutput) -> String {
     let created = init.succeeded().json();
     created["admin"]["token"].as_str().unwrap().to_owned()
 }
@@ -55,7 +55,7 @@ fn the_first_admin_administers_the_cluster_and_no_local_token_does() {
     let mut grep = std::process::Command::new("grep");
     grep.args(["-rlF", &admin]).arg(fleet.scratch.dir());
     assert_eq!(
-        hale_harness::run(&mut grep, hale_harness::SOON).code,
+        hale_harness::run(&mut grep, hale_harness::WAIT_TIMEOUT).code,
         Some(1)
     );
 

@@ -1,6 +1,6 @@
 //! The scope and the policies of a manual run follow what it would touch.
 
-use hale_harness::{Ended, Node, SOON, Scratch, wait_until};
+use hale_harness::{Node, ProcessOutput, Scratch, WAIT_TIMEOUT, wait_until};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ impl Host {
         }
     }
 
-    fn cli(&self, user: &str, line: &str) -> Ended {
+    fn cli(&self, user: &str, line: &str) -> ProcessOutput {
         let line = format!("{line} --token {}", self.tokens[user]);
         self.node.cli(&Vec::from_iter(line.split(' ')))
     }
@@ -56,12 +56,12 @@ impl Host {
 
     fn assert_refused(&self, user: &str, arguments: &str, why: &str) {
         let ended = self.cli(user, &format!("playbook run {arguments}"));
-        let said = Vec::from_iter(ended.stderr.split_whitespace()).join(" ");
-        assert!(ended.code == Some(4) && said.contains(why), "{ended}");
+        let message = Vec::from_iter(ended.stderr.split_whitespace()).join(" ");
+        assert!(ended.code == Some(4) && message.contains(why), "{ended}");
     }
 
     fn wait_for_access_entry(&self, is_it: impl Fn(&Value) -> bool) {
-        wait_until("the access is logged", SOON, || {
+        wait_until("the access is logged", WAIT_TIMEOUT, || {
             let page = self.node.get("/v1/audit/entries?kind=access");
             page["entries"]
                 .as_array()
@@ -122,7 +122,7 @@ fn a_parameter_that_becomes_a_program_needs_an_admin_and_the_policies_of_the_hos
         &format!("approve {}", request["approval"].as_str().unwrap()),
     )
     .succeeded();
-    wait_until("the approved test runs", SOON, || marker.exists());
+    wait_until("the approved test runs", WAIT_TIMEOUT, || marker.exists());
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A compromised voter shows one node a checkpoint of another history.
 
 use super::forger::Forger;
-use hale_harness::{Fleet, SETTLED, wait_for, wait_until};
+use hale_harness::{Fleet, SETTLE_TIMEOUT, wait_for, wait_until};
 use hale_model::wire;
 use hale_transport::{Config, Endpoint, Lane, Limits, Peer, Trust};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ const COMPARE: u32 = 13;
 #[test]
 fn a_conflicting_checkpoint_spreads_by_gossip_and_raises_a_critical_incident() {
     let mut fleet = Fleet::of(3);
-    wait_until("host-3 cosigns", SETTLED, || {
+    wait_until("host-3 cosigns", SETTLE_TIMEOUT, || {
         fleet.members[2]
             .cli(&["audit", "checkpoint"])
             .stdout
@@ -47,14 +47,14 @@ fn a_conflicting_checkpoint_spreads_by_gossip_and_raises_a_critical_incident() {
         })
         .unwrap();
         endpoint
-            .ask(peer, Lane::Main, &frame, SETTLED)
+            .get_ok(peer, Lane::Main, &frame, SETTLE_TIMEOUT)
             .await
             .unwrap();
     });
 
     for member in fleet.running() {
-        let incident = wait_for("the node raises an incident", SETTLED, || {
-            let mut incidents = member.ask("/v1/incidents")?["incidents"].take();
+        let incident = wait_for("the node raises an incident", SETTLE_TIMEOUT, || {
+            let mut incidents = member.get_ok("/v1/incidents")?["incidents"].take();
             let own = |i: &&mut serde_json::Value| i["host"] == member.host.as_str();
             Some(incidents.as_array_mut()?.iter_mut().find(own)?.take())
         });

@@ -42,7 +42,9 @@ impl Receivers {
         let shared = Arc::clone(&state);
         std::thread::spawn(move || {
             for stream in socket.incoming().flatten() {
-                stream.set_read_timeout(Some(hale_harness::SOON)).unwrap();
+                stream
+                    .set_read_timeout(Some(hale_harness::WAIT_TIMEOUT))
+                    .unwrap();
                 if let Ok(mut socket) = tungstenite::accept(stream) {
                     socket.send(Message::text(r#"{"type":"hello"}"#)).ok();
                     shared.lock().unwrap().sockets.push(socket);

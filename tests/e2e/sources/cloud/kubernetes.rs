@@ -1,7 +1,7 @@
 //! Node conditions and events from a real kube-apiserver.
 
 use super::{TIMEOUT, fleet, incident, incidents, installed, reader_and_other, source};
-use hale_harness::{Ended, Guarded, Scratch, free_port, run, wait_until};
+use hale_harness::{Guarded, ProcessOutput, Scratch, free_port, run, wait_until};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -52,7 +52,7 @@ impl Server {
         server
     }
 
-    fn try_kubectl(&self, args: &str) -> Ended {
+    fn try_kubectl(&self, args: &str) -> ProcessOutput {
         let mut kubectl = Command::new(self.bin.join("kubectl"));
         kubectl.current_dir(self.scratch.dir()).env_clear();
         kubectl.args(["--server", &self.url, "--token=admin", "--cache-dir=cache"]);

@@ -1,8 +1,9 @@
-//! The course of a case: boots and prepares a host, warms up its node, injects the fault and
-//! watches the node's response.
+//! Runs a case: boots and prepares a host, warms up its node, injects the fault and judges the
+//! outcome.
 
 use super::approval;
 use super::case::{Case, Expect};
+use super::diagnostics;
 use super::host::{Host, Parts};
 use super::layout;
 use super::node::Node;
@@ -11,7 +12,6 @@ use super::plan::Run;
 use super::report::{self, Report};
 use super::rollback;
 use super::stop;
-use super::story;
 use super::verdict::{self, Health, Outcome, Seen, judge, seconds_between};
 use hale_harness::Scratch;
 use hale_model::Timestamp;
@@ -53,7 +53,7 @@ pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
     let composed = layout::compose(&case.files, &dir);
     match composed.and_then(|()| Host::boot(parts, &dir, &case.spec.disk)) {
         Ok(host) => {
-            match go(run, &host, parts, &mut report) {
+            match run_phases(run, &host, parts, &mut report) {
                 Ok(()) => {}
                 Err(Broken::Skipped(why)) => report.skip(why, options.ci),
                 Err(Broken::Failed(why)) => report.fail(why),
@@ -64,7 +64,7 @@ pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
             }
             let is_wanted = report.is_failed() || options.stories;
             if is_wanted && report.skipped.is_none() && !stop::is_interrupted() {
-                report.story = story::of(&host);
+                report.diagnostics = diagnostics::of(&host);
             }
             report.took = started.elapsed();
             if options.keep && !report.disturbed {
@@ -77,10 +77,10 @@ pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
     report
 }
 
-fn go(run: Run<'_>, host: &Host, parts: &Parts, report: &mut Report) -> Result<(), Broken> {
+fn run_phases(run: Run<'_>, host: &Host, parts: &Parts, report: &mut Report) -> Result<(), Broken> {
     let node = begin(run, host, parts)?;
     let fault = now();
-    must(host, "break", SCRIPT_TIMEOUT)?;
+    require_success(host, "break", SCRIPT_TIMEOUT)?;
     if let Err(error) = after_fault(run.case, host, &node, fault, report) {
         report.abort(&error, harm(run.case, host));
     }
@@ -95,7 +95,7 @@ fn after_fault(
     fault: Timestamp,
     report: &mut Report,
 ) -> Result<(), String> {
-    report.felt = failed(host, "check")?.is_some();
+    report.has_symptom = failed(host, "check")?.is_some();
     let mut seen = watch(case, node)?;
     report.note_run(case, &seen, fault);
     report.detected = detected(node, fault)?;
@@ -140,10 +140,10 @@ fn begin<'a>(run: Run<'_>, host: &'a Host, parts: &Parts) -> Result<Node<'a>, Br
         return Err(Broken::Skipped(format!("the host has no {path}")));
     }
     host.join_network()?;
-    must(host, "prepare", PREPARE_TIMEOUT)?;
+    require_success(host, "prepare", PREPARE_TIMEOUT)?;
     let node = Node::start(host, run, parts.library.is_some())?;
     stop::sleep(case.spec.learn)?;
-    must(host, "check", SCRIPT_TIMEOUT)?;
+    require_success(host, "check", SCRIPT_TIMEOUT)?;
     let mut early = Seen::default();
     early.poll(&node)?;
     let Some(what) = early.anything() else {
@@ -162,8 +162,8 @@ fn now() -> Timestamp {
 }
 
 /// Runs a script that must succeed.
-fn must(host: &Host, script: &str, bound: Duration) -> Result<(), String> {
-    let ended = host.script(script, bound)?;
+fn require_success(host: &Host, script: &str, timeout: Duration) -> Result<(), String> {
+    let ended = host.script(script, timeout)?;
     if ended.success() {
         return Ok(());
     }
@@ -172,14 +172,14 @@ fn must(host: &Host, script: &str, bound: Duration) -> Result<(), String> {
         .map_or_else(|| "a signal".to_owned(), |c| c.to_string());
     Err(format!(
         "`{script}` exited with {code}\n{}",
-        ended.said.trim_end()
+        ended.output.trim_end()
     ))
 }
 
 /// Runs a script and returns its output if it fails.
 pub(crate) fn failed(host: &Host, script: &str) -> Result<Option<String>, String> {
     let ended = host.script(script, SCRIPT_TIMEOUT)?;
-    Ok((!ended.success()).then(|| format!("`{script}` failed: {}", ended.said.trim())))
+    Ok((!ended.success()).then(|| format!("`{script}` failed: {}", ended.output.trim())))
 }
 
 /// Runs `unharmed`, if the case has it, and returns its output if it fails.
@@ -279,7 +279,7 @@ fn rerun(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> Result<Strin
         "--json",
     ];
     args.extend(service.iter().flat_map(|s| ["--service", s]));
-    let output = node.cli(&args)?.said;
+    let output = node.cli(&args)?.output;
     let run: Value = serde_json::from_str(&output)
         .map_err(|_| format!("cannot rerun the playbook: {output}"))?;
     let incident = &run["plan"]["incident"];

@@ -11,36 +11,36 @@ const LOG_LINES: usize = 40;
 
 /// Returns each incident with its decision, the audit records and the end of the node's log.
 pub(crate) fn of(host: &Host) -> String {
-    let mut story = String::new();
+    let mut diagnostics = String::new();
     for id in incidents(host) {
         section(
-            &mut story,
+            &mut diagnostics,
             &format!("hale why {id}"),
             &output(host, &["hale", "why", &id]),
         );
     }
     for record in records(host) {
-        section(&mut story, "record", &format!("{record:#}"));
+        section(&mut diagnostics, "record", &format!("{record:#}"));
     }
     section(
-        &mut story,
+        &mut diagnostics,
         "end of the node's log",
         &host.tail(LOG, LOG_LINES),
     );
     let failed = output(host, &["systemctl", "--failed", "--no-legend", "--plain"]);
-    section(&mut story, "failed units", &failed);
-    story
+    section(&mut diagnostics, "failed units", &failed);
+    diagnostics
 }
 
-fn section(story: &mut String, title: &str, text: &str) {
+fn section(diagnostics: &mut String, title: &str, text: &str) {
     if !text.trim().is_empty() {
-        let _ = writeln!(story, "── {title}\n{}", text.trim_end());
+        let _ = writeln!(diagnostics, "── {title}\n{}", text.trim_end());
     }
 }
 
 fn output(host: &Host, argv: &[&str]) -> String {
     host.run(argv, COMMAND_TIMEOUT)
-        .map_or_else(|why| why, |ended| ended.said)
+        .map_or_else(|why| why, |ended| ended.output)
 }
 
 fn incidents(host: &Host) -> Vec<String> {
