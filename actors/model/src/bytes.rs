@@ -1,21 +1,21 @@
-//! Bytes in serde's own form for them. Without it a `Vec<u8>` is written and read one element at
-//! a time. The binary encoding is the same; a text format writes a list of numbers either way.
+//! Serializes bytes with serde's byte type instead of one element at a time. The binary encoding is
+//! the same, and text formats write a list of numbers either way.
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserializer, Serializer};
 use std::fmt;
 
-/// For `#[serde(with = "…")]` on a field of type `Vec<u8>`.
+/// Serializes a `Vec<u8>` field, for `#[serde(with = "…")]`.
 pub fn serialize<S: Serializer>(bytes: &[u8], s: S) -> Result<S::Ok, S::Error> {
     s.serialize_bytes(bytes)
 }
 
-/// For `#[serde(with = "…")]` on a field of type `Vec<u8>`.
+/// Deserializes a `Vec<u8>` field, for `#[serde(with = "…")]`.
 pub fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<u8>, D::Error> {
     d.deserialize_byte_buf(Any)
 }
 
-/// Exactly `N` bytes.
+/// Deserializes exactly `N` bytes.
 pub(crate) fn array<'de, D: Deserializer<'de>, const N: usize>(d: D) -> Result<[u8; N], D::Error> {
     d.deserialize_bytes(Exactly::<N>)
 }
@@ -38,7 +38,7 @@ impl<'de> Visitor<'de> for Any {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Vec<u8>, A::Error> {
-        // What a sequence says of its own length is no reason to make room for it.
+        // The declared length is untrusted, so nothing is preallocated.
         let mut bytes = vec![];
         while let Some(byte) = seq.next_element()? {
             bytes.push(byte);
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn both_ways_of_writing_bytes_give_the_same() {
+    fn bytes_and_sequences_have_the_same_encoding() {
         for len in [0, 1, 250, 251, 70_000] {
             let bytes: Vec<u8> = (0..len).map(|n| n as u8).collect();
             let (quick, slow) = (
@@ -105,10 +105,10 @@ mod tests {
     }
 
     #[test]
-    fn a_length_that_no_bytes_follow_makes_no_room() {
-        // A varint that says 2^24 - 1 bytes come.
-        let lie = [252, 0xff, 0xff, 0xff, 0];
-        assert!(wire::decode::<Quick>(&lie).is_err());
+    fn a_declared_length_does_not_allocate() {
+        // A varint that declares 2^24 - 1 bytes.
+        let forged = [252, 0xff, 0xff, 0xff, 0];
+        assert!(wire::decode::<Quick>(&forged).is_err());
     }
 
     #[test]

@@ -1,23 +1,22 @@
-//! One value, one text: JSON canonicalised by RFC 8785 (JCS). What is signed and hashed are
-//! these bytes as they are stored, never a re-encoding.
+//! Canonical JSON (RFC 8785). Signatures and hashes cover the stored bytes, never a re-encoding.
 
 use crate::crypto::Digest;
 use serde::Serialize;
 
-/// Why a value has no canonical form: a map key that is no text, or a float that is not finite.
+/// A value has no canonical form: a map key is not a string, or a float is not finite.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to encode the value as canonical JSON")]
 pub struct NotCanonical(#[source] serde_json::Error);
 
-/// The canonical bytes of a value.
+/// Returns the canonical bytes of a value.
 ///
 /// # Errors
-/// If it holds what JSON can't say: a NaN, an infinity, a map with keys that are no texts.
+/// If JSON cannot represent it: a NaN, an infinity, or a map key that is not a string.
 pub fn to_bytes<T: Serialize>(value: &T) -> Result<Vec<u8>, NotCanonical> {
     serde_json_canonicalizer::to_vec(value).map_err(NotCanonical)
 }
 
-/// The SHA-256 of a value's canonical bytes.
+/// Returns the SHA-256 of a value's canonical bytes.
 ///
 /// # Errors
 /// As [`to_bytes`].
@@ -25,10 +24,10 @@ pub fn digest<T: Serialize>(value: &T) -> Result<Digest, NotCanonical> {
     to_bytes(value).map(|bytes| Digest::of(&bytes))
 }
 
-/// Whether bytes are the canonical form of the JSON they hold.
+/// Returns whether a JSON document is in canonical form.
 ///
 /// # Errors
-/// If they hold no JSON.
+/// If the bytes are not JSON.
 pub fn is_canonical(bytes: &[u8]) -> Result<bool, serde_json::Error> {
     if (Plain { bytes, at: 0 }).recognises() {
         return Ok(true);
@@ -37,12 +36,12 @@ pub fn is_canonical(bytes: &[u8]) -> Result<bool, serde_json::Error> {
     Ok(to_bytes(&value).is_ok_and(|again| again == bytes))
 }
 
-/// Deeper values are read the long way.
+/// Deeper values take the slow path.
 const MAX_PLAIN_DEPTH: usize = 32;
 
-/// Recognises canonical JSON of the kind that records are mostly made of: keys in ASCII, texts
-/// without escapes, whole numbers of at most 15 digits (RFC 8785 §3.2.2.3 writes them as they are).
-/// Of anything else it says no, canonical or not.
+/// A fast path that recognizes the canonical JSON typical of records: ASCII keys, strings without
+/// escapes, and integers of at most 15 digits (which RFC 8785 §3.2.2.3 leaves unchanged). It
+/// rejects everything else, whether canonical or not.
 struct Plain<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -60,9 +59,9 @@ impl<'a> Plain<'a> {
     }
 
     fn eat(&mut self, text: &[u8]) -> Option<()> {
-        let is_there = self.bytes.get(self.at..)?.starts_with(text);
+        let is_present = self.bytes.get(self.at..)?.starts_with(text);
         self.at += text.len();
-        is_there.then_some(())
+        is_present.then_some(())
     }
 
     fn value(&mut self, depth: usize) -> Option<()> {
@@ -74,7 +73,7 @@ impl<'a> Plain<'a> {
                 let mut before: Option<&[u8]> = None;
                 self.items(b'}', |json| {
                     let key = json.text()?;
-                    // Of ASCII, the order of bytes is that of UTF-16 code units (§3.2.3).
+                    // For ASCII, byte order equals the order of UTF-16 code units (§3.2.3).
                     if !key.is_ascii() || before.is_some_and(|before| before >= key) {
                         return None;
                     }
@@ -141,7 +140,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn the_long_way(bytes: &[u8]) -> bool {
+    fn slow_path(bytes: &[u8]) -> bool {
         serde_json::from_slice::<serde_json::Value>(bytes)
             .is_ok_and(|value| to_bytes(&value).unwrap() == bytes)
     }
@@ -167,7 +166,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_plain_is_canonical(
+        fn the_fast_path_accepts_only_canonical_json(
             value in json(),
             spoilt in prop::option::of((any::<prop::sample::Index>(), any::<u8>())),
             pretty: bool,
@@ -181,18 +180,18 @@ mod tests {
                 bytes[at] = byte;
             }
             let plain = Plain { bytes: &bytes, at: 0 }.recognises();
-            prop_assert!(!plain || the_long_way(&bytes));
-            prop_assert_eq!(is_canonical(&bytes).unwrap_or(false), the_long_way(&bytes));
+            prop_assert!(!plain || slow_path(&bytes));
+            prop_assert_eq!(is_canonical(&bytes).unwrap_or(false), slow_path(&bytes));
         }
 
         #[test]
-        fn text_of_json_signs_is_judged_as_the_long_way_does(text in r#"[{}\[\]",:a0-9.eE+\- tfn\\]{0,24}"#) {
-            prop_assert_eq!(is_canonical(text.as_bytes()).unwrap_or(false), the_long_way(text.as_bytes()));
+        fn both_paths_agree_on_arbitrary_json_tokens(text in r#"[{}\[\]",:a0-9.eE+\- tfn\\]{0,24}"#) {
+            prop_assert_eq!(is_canonical(text.as_bytes()).unwrap_or(false), slow_path(text.as_bytes()));
         }
     }
 
     #[test]
-    fn records_are_plain() {
+    fn records_take_the_fast_path() {
         for (text, plain) in [
             (r#"{"a":[1,-20,true,null],"b":{"c":"é"}}"#, true),
             ("[]", true),
@@ -219,7 +218,7 @@ mod tests {
 
     #[test]
     fn keys_are_sorted_and_numbers_are_shortest() {
-        // RFC 8785 section 3.2.2, in short.
+        // Abridged from RFC 8785 section 3.2.2.
         let v = serde_json::json!({"b": [1.0, 4.50, 2e-3, 1e27], "a": "\u{20ac}$\u{f}\nA'B\"\\"});
         let text = String::from_utf8(to_bytes(&v).unwrap()).unwrap();
         assert_eq!(
@@ -234,7 +233,7 @@ mod tests {
         struct V {
             x: f64,
         }
-        // JSON says null for it; the point is that it is stable and not a panic.
+        // NaN may be written as null. The result must be stable, and not a panic.
         assert!(
             to_bytes(&V { x: f64::NAN }).is_ok_and(|b| b == b"{\"x\":null}")
                 || to_bytes(&V { x: f64::NAN }).is_err()

@@ -1,4 +1,4 @@
-//! The hash chain: entries, their bytes, and what makes the next one follow the last.
+//! The audit log's hash chain: entries, their encoding and their links.
 //!
 //! An entry's bytes are fixed, big-endian and versioned:
 //! `"HALE" 0x01 kind(1) index(8) fence(8) previous(32) signer(32) signature(64) len(4) body(len)`.
@@ -11,75 +11,75 @@ use crate::ledger::{EntryKind, MAX_BODY_BYTES, Signed};
 use std::collections::{HashSet, VecDeque};
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 
-/// The bytes before an entry's body.
+/// The size of an entry without its body.
 pub const HEADER_BYTES: usize = 4 + 1 + 1 + 8 + 8 + 32 + 32 + 64 + 4;
 const MAGIC: [u8; 5] = *b"HALE\x01";
 
-/// One link of the chain.
+/// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its number, from 0, without a gap.
+    /// The index. Entries are numbered consecutively from 0.
     pub index: u64,
-    /// What it tells.
+    /// The type of the body.
     pub kind: EntryKind,
-    /// The grant it belongs to; zero if none.
+    /// The fencing token of the entry's grant, or zero.
     pub fence: Fence,
-    /// The hash of the entry before it; [`Digest::ZERO`] for the first.
+    /// The hash of the previous entry, or [`Digest::ZERO`] for the first.
     pub previous: Digest,
-    /// Who says it.
+    /// The signing node.
     pub signer: NodeId,
-    /// Over [`signing_bytes`].
+    /// The signature over [`signing_bytes`].
     pub signature: Signature,
     /// Canonical JSON.
     pub body: Vec<u8>,
 }
 
-/// Why bytes are not an entry, or an entry does not follow.
+/// An entry is malformed or does not link to its predecessor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChainError {
-    /// Fewer bytes than an entry has, or more.
+    /// The input is too short or too long.
     #[error("invalid entry length: expected {expected} bytes, found {found}")]
     Length {
-        /// How many there should be.
+        /// The expected length.
         expected: usize,
-        /// How many there are.
+        /// The actual length.
         found: usize,
     },
-    /// It does not begin with the magic, or has an unknown version or kind.
+    /// The magic number, version or kind is unknown.
     #[error("not an audit log entry, or an unsupported entry version or type")]
     NotAnEntry,
-    /// A body over the limit.
+    /// The body exceeds the size limit.
     #[error("the entry body of {0} bytes exceeds the limit of {MAX_BODY_BYTES}")]
     TooLarge(usize),
-    /// It does not carry the number that comes next.
+    /// The index is out of sequence.
     #[error("expected entry {expected}, found entry {found}")]
     Index {
-        /// The number that comes next.
+        /// The expected index.
         expected: u64,
-        /// The number it has.
+        /// The entry's index.
         found: u64,
     },
-    /// It does not point at the entry before it.
+    /// The entry does not link to its predecessor.
     #[error("entry {index} links to {found}, but the previous entry's hash is {expected}")]
     Broken {
-        /// Which.
+        /// The entry's index.
         index: u64,
-        /// The hash of the entry before it.
+        /// The hash of the previous entry.
         expected: Digest,
-        /// What it points at.
+        /// The hash that the entry links to.
         found: Digest,
     },
-    /// Its signature does not hold.
+    /// The signature is invalid.
     #[error("entry {index}: {source}")]
     Signature {
-        /// Which.
+        /// The entry's index.
         index: u64,
-        /// Why.
+        /// The cause.
         source: CryptoError,
     },
 }
 
-/// What a node signs: a domain, the kind, and the body as it is stored.
+/// Returns the signed message: a domain separator, the kind and the stored body.
 pub fn signing_bytes(kind: EntryKind, body: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(body.len() + 16);
     out.extend_from_slice(b"hale-entry-v1\0");
@@ -88,31 +88,30 @@ pub fn signing_bytes(kind: EntryKind, body: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Fewer signatures than this are verified as quickly one by one, and more than the other not much
-/// quicker.
-const MIN_TOGETHER: usize = 3;
-const MAX_TOGETHER: usize = 128;
+/// Smaller batches are no faster than individual verification, and larger ones gain little.
+const MIN_BATCH: usize = 3;
+const MAX_BATCH: usize = 128;
 
-/// How many signatures are remembered to hold.
-const MAX_PROVEN: usize = 1024;
+/// The capacity of the cache of valid signatures.
+const MAX_CACHED: usize = 1024;
 
-/// The signatures that were made or verified here last, each by the digest of all that it was made
-/// of: a node does not verify what it has just signed, nor the same thing twice.
-static PROVEN: LazyLock<Mutex<Proven>> = LazyLock::new(Mutex::default);
+/// Recently created or verified signatures, by the digest of key, message and signature. A node
+/// thus verifies neither its own signatures nor the same one twice.
+static VERIFIED: LazyLock<Mutex<SignatureCache>> = LazyLock::new(Mutex::default);
 
 #[derive(Default)]
-struct Proven {
+struct SignatureCache {
     known: HashSet<Digest>,
     order: VecDeque<Digest>,
 }
 
-impl Proven {
-    fn insert(&mut self, proof: Digest) {
-        if !self.known.insert(proof) {
+impl SignatureCache {
+    fn insert(&mut self, cache_key: Digest) {
+        if !self.known.insert(cache_key) {
             return;
         }
-        self.order.push_back(proof);
-        if self.order.len() > MAX_PROVEN
+        self.order.push_back(cache_key);
+        if self.order.len() > MAX_CACHED
             && let Some(oldest) = self.order.pop_front()
         {
             self.known.remove(&oldest);
@@ -130,23 +129,22 @@ impl Signed {
             signer: key.node_id(),
             signature: key.sign(&bytes),
         };
-        proven().insert(signed.proof(&bytes));
+        cache().insert(signed.cache_key(&bytes));
         signed
     }
 
-    /// Whether the signature is the signer's over these bytes. Quick for the last ones that were
-    /// signed or verified in this process.
+    /// Verifies the signature, unless this process recently created or verified it.
     ///
     /// # Errors
-    /// If it is not.
+    /// If it is invalid.
     pub fn verify(&self) -> Result<(), CryptoError> {
         let bytes = signing_bytes(self.kind, &self.body);
-        let proof = self.proof(&bytes);
-        if proven().known.contains(&proof) {
+        let cache_key = self.cache_key(&bytes);
+        if cache().known.contains(&cache_key) {
             return Ok(());
         }
         self.signer.verify(&bytes, &self.signature)?;
-        proven().insert(proof);
+        cache().insert(cache_key);
         Ok(())
     }
 
@@ -154,30 +152,30 @@ impl Signed {
     /// for [`Signed::verify`].
     ///
     /// # Errors
-    /// If it is not.
+    /// If the signature is invalid.
     pub fn verify_strictly(&self) -> Result<(), CryptoError> {
         let bytes = signing_bytes(self.kind, &self.body);
         self.signer.verify_strictly(&bytes, &self.signature)?;
-        proven().insert(self.proof(&bytes));
+        cache().insert(self.cache_key(&bytes));
         Ok(())
     }
 
-    /// Verifies many at once, so that [`Signed::verify`] of each is quick. Where one does not hold,
-    /// little is gained.
+    /// Verifies signatures in batches and caches them for [`Signed::verify`]. An invalid signature
+    /// cancels most of the gain.
     pub fn verify_batch<'a>(signed: impl Iterator<Item = &'a Self>) {
         let mut new = vec![];
         for signed in signed {
             let bytes = signing_bytes(signed.kind, &signed.body);
-            let proof = signed.proof(&bytes);
-            if !proven().known.contains(&proof) {
-                new.push((signed, bytes, proof));
+            let cache_key = signed.cache_key(&bytes);
+            if !cache().known.contains(&cache_key) {
+                new.push((signed, bytes, cache_key));
             }
         }
-        for some in new.chunks(MAX_TOGETHER) {
-            if some.len() < MIN_TOGETHER {
-                for (signed, bytes, proof) in some {
+        for some in new.chunks(MAX_BATCH) {
+            if some.len() < MIN_BATCH {
+                for (signed, bytes, cache_key) in some {
                     if signed.signer.verify(bytes, &signed.signature).is_ok() {
-                        proven().insert(*proof);
+                        cache().insert(*cache_key);
                     }
                 }
                 continue;
@@ -187,26 +185,26 @@ impl Signed {
                 .map(|(s, bytes, _)| (s.signer, &bytes[..], &s.signature))
                 .collect();
             if verify_batch(&claims) {
-                let mut proven = proven();
-                for (_, _, proof) in some {
-                    proven.insert(*proof);
+                let mut cache = cache();
+                for (_, _, cache_key) in some {
+                    cache.insert(*cache_key);
                 }
             }
         }
     }
 
-    /// Stands for the key, the bytes and the signature together.
-    fn proof(&self, bytes: &[u8]) -> Digest {
+    /// Returns the cache key: a digest of the signer, the message and the signature.
+    fn cache_key(&self, bytes: &[u8]) -> Digest {
         Digest::of_parts(&[self.signer.as_bytes(), self.signature.as_bytes(), bytes])
     }
 }
 
-fn proven() -> MutexGuard<'static, Proven> {
-    PROVEN.lock().unwrap_or_else(PoisonError::into_inner)
+fn cache() -> MutexGuard<'static, SignatureCache> {
+    VERIFIED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Entry {
-    /// The entry that comes after `previous` at `index`.
+    /// Creates the entry at `index`, linked to `previous`.
     pub fn after(index: u64, previous: Digest, fence: Fence, signed: Signed) -> Self {
         let Signed {
             kind,
@@ -225,7 +223,7 @@ impl Entry {
         }
     }
 
-    /// Its bytes: what is stored, hashed and exported.
+    /// Returns the encoding that is stored, hashed and exported.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(HEADER_BYTES + self.body.len());
         out.extend_from_slice(&MAGIC);
@@ -240,10 +238,10 @@ impl Entry {
         out
     }
 
-    /// Reads what [`Entry::to_bytes`] wrote, exactly.
+    /// Parses the output of [`Entry::to_bytes`].
     ///
     /// # Errors
-    /// If the bytes are short, long, of an unknown version, or over the limit.
+    /// If the length is wrong, the version is unknown or the body exceeds the limit.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, ChainError> {
         let short = ChainError::Length {
             expected: HEADER_BYTES,
@@ -290,16 +288,15 @@ impl Entry {
         })
     }
 
-    /// SHA-256 over [`Entry::to_bytes`].
+    /// Returns the SHA-256 of [`Entry::to_bytes`].
     pub fn hash(&self) -> Digest {
         Digest::of(&self.to_bytes())
     }
 
-    /// Whether it follows an entry with hash `previous` as number `index`, and its signature
-    /// holds.
+    /// Checks the entry's index, its link to `previous` and its signature.
     ///
     /// # Errors
-    /// The first thing that does not hold.
+    /// Returns the first check that fails.
     pub fn follows(&self, index: u64, previous: Digest) -> Result<(), ChainError> {
         if self.index != index {
             return Err(ChainError::Index {
@@ -334,7 +331,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_entry_is_read_back_as_it_was_written(body in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn an_entry_round_trips(body in proptest::collection::vec(any::<u8>(), 0..300)) {
             let e = entry(&body);
             prop_assert_eq!(Entry::from_bytes(&e.to_bytes()), Ok(e));
         }
@@ -345,18 +342,18 @@ mod tests {
             let mut bytes = e.to_bytes();
             let next = Digest::of(&bytes);
             bytes[at] ^= 1 << bit;
-            // Either it is no entry any more, or its hash is not what the next one points at.
+            // Either parsing fails, or the hash no longer matches the next entry's link.
             prop_assert!(Entry::from_bytes(&bytes).map_or(true, |f| f.hash() != next));
         }
 
         #[test]
-        fn no_bytes_make_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
             let _ = Entry::from_bytes(&bytes);
         }
     }
 
     #[test]
-    fn what_was_proven_proves_nothing_else() {
+    fn a_cached_signature_validates_no_other_message() {
         let (key, other) = (Keypair::from_seed(&[7; 32]), Keypair::from_seed(&[8; 32]));
         let signed = Signed::new(EntryKind::Record, b"{}".to_vec(), &key);
         assert_eq!((signed.verify(), signed.verify()), (Ok(()), Ok(())));
@@ -372,7 +369,7 @@ mod tests {
             with(|s, other| s.signature = other.sign(&signing_bytes(s.kind, &s.body))),
         ];
         for forged in forged {
-            // Asked twice: that it does not hold must not be taken for proven either.
+            // Verifies twice, to check that a failure is not cached as a success.
             assert!(
                 forged.verify().is_err() && forged.verify().is_err(),
                 "{forged:?}"
@@ -381,19 +378,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_verified_together_proves_each_and_no_other() {
+    fn batch_verification_caches_only_valid_signatures() {
         let keys = [1, 2].map(|n| crate::Keypair::from_seed(&[n; 32]));
         let mut all: Vec<Signed> = (0..9u8)
             .map(|n| Signed::new(EntryKind::Record, vec![n; 4], &keys[usize::from(n % 2)]))
             .collect();
         let known = |signed: &Signed| {
             let bytes = signing_bytes(signed.kind, &signed.body);
-            proven().known.contains(&signed.proof(&bytes))
+            cache().known.contains(&signed.cache_key(&bytes))
         };
         let forget = |all: &[Signed]| {
             for signed in all {
                 let bytes = signing_bytes(signed.kind, &signed.body);
-                proven().known.remove(&signed.proof(&bytes));
+                cache().known.remove(&signed.cache_key(&bytes));
             }
         };
         forget(&all);
@@ -412,17 +409,17 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_that_was_forgotten_is_verified_again() {
-        let mut proven = Proven::default();
-        for n in 0..2 * MAX_PROVEN as u64 {
-            proven.insert(Digest::of(&n.to_be_bytes()));
-            proven.insert(Digest::of(&n.to_be_bytes()));
+    fn an_evicted_signature_is_verified_again() {
+        let mut cache = SignatureCache::default();
+        for n in 0..2 * MAX_CACHED as u64 {
+            cache.insert(Digest::of(&n.to_be_bytes()));
+            cache.insert(Digest::of(&n.to_be_bytes()));
         }
         assert_eq!(
-            (proven.known.len(), proven.order.len()),
-            (MAX_PROVEN, MAX_PROVEN)
+            (cache.known.len(), cache.order.len()),
+            (MAX_CACHED, MAX_CACHED)
         );
-        assert!(!proven.known.contains(&Digest::of(&0u64.to_be_bytes())));
+        assert!(!cache.known.contains(&Digest::of(&0u64.to_be_bytes())));
     }
 
     #[test]

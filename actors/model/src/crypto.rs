@@ -13,24 +13,24 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::str::FromStr;
 
-/// Why bytes are not a key, a digest or a signature.
+/// An invalid key, digest or signature.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CryptoError {
     /// The text is not lower-case hexadecimal of the right length.
     #[error("`{text}` is not {bytes} bytes of lowercase hexadecimal")]
     NotHex {
-        /// The text, cut to 80 characters.
+        /// The text, truncated to 80 characters.
         text: String,
-        /// How many bytes were wanted.
+        /// The expected number of bytes.
         bytes: usize,
     },
     /// The 32 bytes are not a point of the curve.
     #[error("invalid Ed25519 public key")]
     NotAKey,
-    /// The signature is not the key's over these bytes.
+    /// The signature does not match the key and the data.
     #[error("the signature does not match the key and the data")]
     BadSignature,
-    /// The system has no randomness to give.
+    /// The system's random number generator failed.
     #[error("failed to get random bytes from the system: {0}")]
     NoEntropy(String),
 }
@@ -45,7 +45,7 @@ fn to_hex(bytes: &[u8]) -> String {
     s
 }
 
-/// Strict: lower case only, so that one value has one text.
+/// Parses lowercase hexadecimal only, so that each value has one representation.
 fn from_hex<const N: usize>(text: &str) -> Result<[u8; N], CryptoError> {
     let err = || CryptoError::NotHex {
         text: text.chars().take(80).collect(),
@@ -73,12 +73,12 @@ fn from_hex<const N: usize>(text: &str) -> Result<[u8; N], CryptoError> {
 macro_rules! bytes_type {
     ($type:ident, $n:literal, $prefix:literal) => {
         impl $type {
-            /// From its bytes.
+            /// Wraps raw bytes.
             pub const fn from_bytes(bytes: [u8; $n]) -> Self {
                 Self(bytes)
             }
 
-            /// Its bytes.
+            /// Returns the raw bytes.
             pub const fn as_bytes(&self) -> &[u8; $n] {
                 &self.0
             }
@@ -140,15 +140,15 @@ pub struct Digest([u8; 32]);
 bytes_type!(Digest, 32, "sha256:");
 
 impl Digest {
-    /// The digest before the first: what the first entry of a chain points at.
+    /// The digest that the first entry of a chain links to.
     pub const ZERO: Self = Self([0; 32]);
 
-    /// SHA-256 of `bytes`.
+    /// Returns the SHA-256 of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
 
-    /// SHA-256 of several parts, one after the other.
+    /// Returns the SHA-256 of the concatenated parts.
     pub fn of_parts(parts: &[&[u8]]) -> Self {
         let mut h = Sha256::new();
         for p in parts {
@@ -157,7 +157,7 @@ impl Digest {
         Self(h.finalize().into())
     }
 
-    /// HMAC-SHA-256 (RFC 2104) of several parts, one after the other, under a key of 32 bytes.
+    /// Returns the HMAC-SHA-256 (RFC 2104) of the concatenated parts.
     pub fn keyed(key: &[u8; 32], parts: &[&[u8]]) -> Self {
         let (mut inner, mut outer) = ([0x36; 64], [0x5c; 64]);
         for (i, k) in key.iter().enumerate() {
@@ -172,29 +172,29 @@ impl Digest {
         Self::of_parts(&[&outer, inner.as_bytes()])
     }
 
-    /// Whether both are the same, in a time that does not depend on where they differ.
+    /// Compares digests in constant time.
     pub fn same_as(&self, other: &Self) -> bool {
         let pairs = self.0.iter().zip(&other.0);
         pairs.fold(0, |d, (a, b)| d | (a ^ b)) == 0
     }
 
-    /// The first eight digits, for people.
+    /// Returns the first 8 digits, for display.
     pub fn short(&self) -> String {
         to_hex(&self.0[..4])
     }
 }
 
-/// A SHA-256 over bytes that come in pieces.
+/// An incremental SHA-256.
 #[derive(Debug, Clone, Default)]
 pub struct Hasher(Sha256);
 
 impl Hasher {
-    /// The next bytes.
+    /// Adds bytes to the input.
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
 
-    /// The digest of all of them.
+    /// Returns the digest of the input.
     pub fn finish(self) -> Digest {
         Digest(self.0.finalize().into())
     }
@@ -208,7 +208,7 @@ bytes_type!(NodeId, 32, "");
 /// The canonical encodings of the eight points whose order divides the cofactor (Ed25519's curve
 /// has no others of small order).
 const SMALL_ORDER: [[u8; 32]; 8] = {
-    /// Of order 8; the other three are its negatives, in `x`, in `y` and in both.
+    /// A point of order 8. The other 3 are its negations in `x`, in `y` and in both.
     const Y: [u8; 32] = [
         0xc7, 0x17, 0x6a, 0x70, 0x3d, 0x4d, 0xd8, 0x4f, 0xba, 0x3c, 0x0b, 0x76, 0x0d, 0x10, 0x67,
         0x0f, 0x2a, 0x20, 0x53, 0xfa, 0x2c, 0x39, 0xcc, 0xc6, 0x4e, 0xc7, 0xfd, 0x77, 0x92, 0xac,
@@ -243,7 +243,7 @@ const SMALL_ORDER: [[u8; 32]; 8] = {
     ]
 };
 
-/// Each thread keeps so many points, a good 200 bytes each.
+/// The capacity of each thread's cache of decompressed keys, at about 200 bytes each.
 const MAX_KNOWN_POINTS: usize = 64;
 
 thread_local! {
@@ -252,26 +252,26 @@ thread_local! {
 }
 
 impl NodeId {
-    /// Checks that `signature` is this node's over `bytes` (RFC 8032 §5.1.7, with the cofactor): no
-    /// malleable signature, no key and no `R` of small order. [`verify_batch`] gives the same answer
-    /// for many at once.
+    /// Verifies this node's signature over `bytes` (RFC 8032 §5.1.7, with the cofactor). Rejects
+    /// malleable signatures, and a key or `R` of small order. [`verify_batch`] gives the same
+    /// result.
     ///
     /// # Errors
-    /// If this id is no valid key or the signature does not hold.
+    /// If the key or the signature is invalid.
     pub fn verify(&self, bytes: &[u8], signature: &Signature) -> Result<(), CryptoError> {
         match self.verify_strictly(bytes, signature) {
-            // What holds without the cofactor holds with it.
+            // A signature that is valid without the cofactor is also valid with it.
             Err(CryptoError::BadSignature) if verify_batch(&[(*self, bytes, signature)]) => Ok(()),
             result => result,
         }
     }
 
-    /// As [`NodeId::verify`], without the cofactor: what `verify_strict` of ed25519-dalek accepts.
-    /// It need not decompress `R`: the plain check compares `R` with the canonical encoding of a
-    /// point, so that it is of small order only if it is one of eight encodings.
+    /// Like [`NodeId::verify`], but without the cofactor, as `verify_strict` of ed25519-dalek. `R`
+    /// need not be decompressed: the plain check compares it with a canonical encoding, so it has
+    /// small order only if it is one of 8 known encodings.
     ///
     /// # Errors
-    /// If this id is no valid key or the signature does not hold.
+    /// If the key or the signature is invalid.
     pub fn verify_strictly(&self, bytes: &[u8], signature: &Signature) -> Result<(), CryptoError> {
         let key = self.point().ok_or(CryptoError::NotAKey)?;
         let (r, _) = signature.0.split_at(32);
@@ -304,8 +304,8 @@ impl NodeId {
         self.point().is_some()
     }
 
-    /// The point of the curve that the key stands for, if it is not of small order. The last ones
-    /// are kept: the same few nodes sign most of what there is to verify.
+    /// Returns the decompressed key, unless it has small order. Recent keys are cached, because a
+    /// few nodes sign most entries.
     fn point(&self) -> Option<VerifyingKey> {
         KNOWN_POINTS.with_borrow_mut(|known| {
             if let Some(at) = known.iter().position(|(node, _)| node == self) {
@@ -323,12 +323,12 @@ impl NodeId {
         })
     }
 
-    /// The first eight digits, for people.
+    /// Returns the first 8 digits, for display.
     pub fn short(&self) -> String {
         to_hex(&self.0[..4])
     }
 
-    /// The node's number in the Raft group: the first eight bytes of its key.
+    /// Returns the node's Raft ID: the first 8 bytes of its key.
     pub fn raft_id(&self) -> u64 {
         let mut b = [0; 8];
         b.copy_from_slice(&self.0[..8]);
@@ -341,32 +341,32 @@ impl NodeId {
 pub struct Signature([u8; 64]);
 bytes_type!(Signature, 64, "");
 
-/// A node's secret: it signs its records and proves its identity in TLS.
+/// A node's private key, which signs its records and authenticates it in TLS.
 #[derive(Clone)]
 pub struct Keypair(SigningKey);
 
 impl Keypair {
-    /// A new key from the system's randomness.
+    /// Generates a random key.
     ///
     /// # Errors
-    /// If the system has none.
+    /// If the system's random number generator fails.
     pub fn generate() -> Result<Self, CryptoError> {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed).map_err(|e| CryptoError::NoEntropy(e.to_string()))?;
         Ok(Self::from_seed(&seed))
     }
 
-    /// The key that a 32-byte seed stands for (RFC 8032 section 5.1.5).
+    /// Derives the key from a 32-byte seed (RFC 8032 section 5.1.5).
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(seed))
     }
 
-    /// The seed, to be stored where only this node can read it.
+    /// Returns the seed, which must be stored where only this node can read it.
     pub fn seed(&self) -> [u8; 32] {
         self.0.to_bytes()
     }
 
-    /// The public half: who this node is.
+    /// Returns the public key, which identifies the node.
     pub fn node_id(&self) -> NodeId {
         NodeId(self.0.verifying_key().to_bytes())
     }
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn a_keyed_digest_is_the_hmac_of_the_rfc() {
-        // RFC 4231 test case 1, its 20-byte key filled up with zeros as HMAC itself does.
+        // RFC 4231 test case 1, with its 20-byte key padded with zeros as in HMAC itself.
         let mut key = [0; 32];
         key[..20].fill(0x0b);
         let mac = Digest::keyed(&key, &[b"Hi ", b"There"]);
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_holds_for_its_bytes_and_key_alone() {
+    fn a_signature_is_valid_only_for_its_message_and_key() {
         let (a, b) = (Keypair::from_seed(&[1; 32]), Keypair::from_seed(&[2; 32]));
         let sig = a.sign(b"grant 7");
         assert_eq!(a.node_id().verify(b"grant 7", &sig), Ok(()));
@@ -408,14 +408,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_of_small_order_is_refused_as_the_strict_check_does() {
+    fn small_order_points_are_rejected_as_by_verify_strict() {
         let distinct: std::collections::BTreeSet<_> = SMALL_ORDER.into_iter().collect();
         assert_eq!(distinct.len(), 8);
         for small in SMALL_ORDER {
             let weak = VerifyingKey::from_bytes(&small).unwrap();
             assert!(weak.is_weak());
             // With a key of small order, `R` = identity and `s` = 0, half of all messages verify
-            // where nobody looks at the order.
+            // unless the order is checked.
             for r in SMALL_ORDER {
                 let mut forged = [0; 64];
                 forged[..32].copy_from_slice(&r);
@@ -431,7 +431,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn it_accepts_what_the_strict_check_accepts(
+        fn verification_agrees_with_verify_strict(
             seed: [u8; 32],
             message: Vec<u8>,
             flip in proptest::option::of((0usize..64, 0u8..8)),
@@ -454,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn more_keys_than_are_kept_verify_as_well() {
+    fn verification_works_with_more_keys_than_the_cache_holds() {
         let keys: Vec<_> = (0..=2 * MAX_KNOWN_POINTS as u8)
             .map(|n| Keypair::from_seed(&[n; 32]))
             .collect();
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn one_digest_has_one_text() {
+    fn a_digest_has_only_one_text_form() {
         let d = Digest::of(b"abc");
         let text = d.to_string();
         // FIPS 180-4, example "abc".

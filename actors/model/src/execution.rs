@@ -59,8 +59,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// What an approval agrees to: playbook, parameters, targets. The run's id is left out, so
-    /// that the same plan made again after a restart is still the same plan.
+    /// Returns the digest that an approval covers: playbook, parameters and targets. It excludes
+    /// the run's ID, so that a plan that is rebuilt after a restart has the same digest.
     ///
     /// # Errors
     /// If a parameter has no canonical form.
@@ -83,21 +83,21 @@ impl Plan {
     }
 }
 
-/// How one check or step ended.
+/// The result of a check or step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StepStatus {
-    /// It did what it should.
+    /// The step succeeded.
     Success,
-    /// It did not.
+    /// The step failed.
     Failed,
-    /// It took longer than it may.
+    /// The step exceeded its timeout.
     TimedOut,
-    /// It did not apply.
+    /// The step did not apply.
     Skipped,
-    /// It failed, and the playbook only wants a warning.
+    /// The step failed, but the playbook treats that as a warning.
     Warned,
-    /// The lease ran out or the run was stopped while it ran.
+    /// The lease expired or the run was stopped during the step.
     Interrupted,
 }
 
@@ -106,19 +106,19 @@ pub enum StepStatus {
 pub struct LogLine {
     /// The step's or check's name.
     pub step: String,
-    /// Its type: `sql_query`, `command`, …
+    /// The step type, such as `sql_query` or `command`.
     pub kind: String,
-    /// When it started.
+    /// The start time.
     pub at: Timestamp,
-    /// How long it took, in milliseconds.
+    /// The duration in milliseconds.
     pub duration_ms: u64,
-    /// How it ended.
+    /// The step's status.
     pub status: StepStatus,
-    /// What it returned; secrets masked, bounded in size.
+    /// The step's output, redacted and limited in size.
     pub result: serde_json::Value,
-    /// Why it failed, or what it says.
+    /// The cause of a failure, or the step's message.
     pub message: String,
-    /// How many attempts it took.
+    /// The number of attempts.
     pub attempts: u32,
 }
 
@@ -159,7 +159,7 @@ pub enum OutcomeStatus {
 }
 
 impl OutcomeStatus {
-    /// As text, as it stands in records.
+    /// Returns the name used in records.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Success => "success",
@@ -193,22 +193,22 @@ pub struct Outcome {
     pub reason: String,
 }
 
-/// All that is told of one incident when it ends: what the record is made of.
+/// The final report of an incident, from which its record is built.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ExecutionReport {
-    /// The incident as it was decided on.
+    /// The incident at the time of the decision.
     pub incident: Incident,
-    /// The decision; none for a run started by hand.
+    /// The decision, or `None` for a manual run.
     pub decision: Option<Decision>,
-    /// The plan; none if nothing was to be run.
+    /// The plan, or `None` if no playbook was selected.
     pub plan: Option<Plan>,
-    /// Who started it.
+    /// How the run was started.
     pub mode: Mode,
-    /// The fence of the lease it ran under; none if nothing was run.
+    /// The fencing token of the run's lease, or `None` if nothing ran.
     pub fence: Option<Fence>,
-    /// When the run began.
+    /// The start time.
     pub started_at: Timestamp,
-    /// When it ended.
+    /// The end time.
     pub ended_at: Timestamp,
     /// The pre-execution checks.
     pub pre_check_log: Vec<LogLine>,
@@ -216,9 +216,9 @@ pub struct ExecutionReport {
     pub execution_log: Vec<LogLine>,
     /// The verifications.
     pub verification_log: Vec<LogLine>,
-    /// The undoing, in the order it was done.
+    /// The rollback steps, in execution order.
     pub rollback_log: Vec<LogLine>,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
 }
 

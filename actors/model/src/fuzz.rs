@@ -1,4 +1,4 @@
-//! What reads bytes from outside here, to be held against hostile ones.
+//! Fuzz targets for frames, entries, canonical JSON and identifiers.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
@@ -9,7 +9,7 @@ use crate::wire::{self, FRAME_HEADER_BYTES};
 use crate::{Digest, Fence, HostName, Keypair, NodeId, SeriesKey, Timestamp, canonical};
 use hale_hostile::Parser;
 
-/// All of them.
+/// The crate's parsers of untrusted input.
 pub const PARSERS: &[Parser] = &[
     Parser {
         name: "frame",
@@ -34,7 +34,7 @@ pub const PARSERS: &[Parser] = &[
 ];
 
 const CLUSTER: u64 = 7;
-/// The most a frame may have here, in bytes.
+/// The maximum frame size in these targets, in bytes.
 const FRAME_LIMIT: usize = 1024;
 
 fn frame(bytes: &[u8]) {
@@ -63,7 +63,7 @@ fn entry(bytes: &[u8]) {
     }
 }
 
-/// One value has one text.
+/// Checks that a value has only one canonical form.
 fn canonical_json(bytes: &[u8]) {
     let Ok(value) = serde_json::from_slice::<serde_json::Value>(bytes) else {
         return;
@@ -86,14 +86,14 @@ fn words() -> Vec<Vec<u8>> {
     texts.map(String::into_bytes).into()
 }
 
-/// What is read is written as it is read again.
+/// Checks that a value that parses also round-trips.
 fn word(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return;
     };
     if let Some(key) = SeriesKey::parse(text) {
         let _ = key.is_within_limits();
-        // A name that holds what a series is written with is refused where it comes in.
+        // Names that contain the delimiters of a series key are rejected at ingestion.
         let is_plain = |s: &str| !s.contains(['{', '"', ',', '=']);
         if is_plain(&key.metric) && key.labels.keys().all(|k| is_plain(k)) {
             let again = SeriesKey::parse(&key.to_string());
@@ -119,7 +119,7 @@ mod tests {
     use hale_hostile::hold;
 
     #[test]
-    fn frames_entries_json_and_words_may_be_anything() {
+    fn arbitrary_input_does_not_panic() {
         PARSERS.iter().for_each(hold);
     }
 }

@@ -1,11 +1,11 @@
-//! Identifiers, each a type of its own, so that a host can't be passed for a service.
+//! Identifiers. Each has its own type, so that a host cannot be passed as a service.
 
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// Why a text is not a valid identifier.
+/// A string is not a valid identifier.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a valid {what}: {why}")]
 pub struct InvalidId {
@@ -14,7 +14,7 @@ pub struct InvalidId {
     why: &'static str,
 }
 
-/// The longest name accepted, in bytes. DNS names end at 253; systemd units at 255.
+/// The maximum length of a name in bytes. DNS allows 253, and systemd units 255.
 pub const MAX_NAME_BYTES: usize = 255;
 
 fn check_name(what: &'static str, text: &str) -> Result<(), InvalidId> {
@@ -53,7 +53,7 @@ macro_rules! name {
                 Ok(Self(text))
             }
 
-            /// The name as text.
+            /// Returns the name as a string.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -88,12 +88,12 @@ macro_rules! name {
 }
 
 name!(
-    /// A machine's name, as its operators say it: `prod-db-01.internal`.
+    /// A host's name: `prod-db-01.internal`.
     HostName,
     "host name"
 );
 name!(
-    /// What a host serves: `postgresql`, `nginx`, `checkout-api`.
+    /// A service's name: `postgresql`, `nginx`, `checkout-api`.
     ServiceName,
     "service name"
 );
@@ -113,12 +113,12 @@ name!(
     "execution id"
 );
 name!(
-    /// One question put to a human: `apr_20260212_112604_77c0a1ee`.
+    /// An approval request: `apr_20260212_112604_77c0a1ee`.
     ApprovalId,
     "approval id"
 );
 name!(
-    /// A join token: `tok_5b1e9d20f3`. It names the token and opens nothing.
+    /// The public ID of a join token: `tok_5b1e9d20f3`. It grants no access.
     TokenId,
     "token id"
 );
@@ -128,37 +128,36 @@ fn stamped(prefix: &str, at: Timestamp, entropy: u32) -> String {
 }
 
 impl IncidentId {
-    /// The id of an incident that opened `at`; `entropy` tells apart those of one second.
+    /// Creates the ID of an incident. `entropy` distinguishes those opened in the same second.
     pub fn at(at: Timestamp, entropy: u32) -> Self {
         Self(stamped("inc", at, entropy))
     }
 }
 
 impl ExecutionId {
-    /// The id of an execution that was planned `at`.
+    /// Creates the ID of an execution that was planned `at`.
     pub fn at(at: Timestamp, entropy: u32) -> Self {
         Self(stamped("exe", at, entropy))
     }
 }
 
 impl ApprovalId {
-    /// The id of an approval that was asked for `at`.
+    /// Creates the ID of an approval that was requested `at`.
     pub fn at(at: Timestamp, entropy: u32) -> Self {
         Self(stamped("apr", at, entropy))
     }
 }
 
 impl TokenId {
-    /// The id made of these random bytes, `tok_` and ten hexadecimal digits.
+    /// Creates an ID from random bytes: `tok_` and 10 hexadecimal digits.
     pub fn of(entropy: [u8; 5]) -> Self {
         let digits: String = entropy.iter().map(|b| format!("{b:02x}")).collect();
         Self(format!("tok_{digits}"))
     }
 }
 
-/// The number a lease is known by: the Raft log index of its grant, or the next free number where
-/// several grants share one log entry. It only ever rises, so a later holder always has the larger
-/// fence.
+/// A lease's fencing token: the Raft log index of its grant, or the next free number if several
+/// grants share a log entry. A later holder always has a larger token.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Default,
 )]
@@ -176,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_incident_id_tells_when_it_opened() {
+    fn an_incident_id_contains_its_opening_time() {
         let at: Timestamp = "2026-02-12T11:26:00Z".parse().unwrap();
         assert_eq!(
             IncidentId::at(at, 0xa8f3_b2c1).as_str(),
@@ -185,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn names_with_spaces_or_shell_signs_are_refused() {
+    fn names_with_spaces_or_shell_metacharacters_are_refused() {
         for bad in ["", "a b", "a;rm", "$(x)", "ä", &"x".repeat(256)] {
             assert!(HostName::new(bad).is_err(), "{bad}");
         }

@@ -223,7 +223,7 @@ pub struct Signed {
     pub signature: Signature,
 }
 
-/// The largest body of an entry, in bytes.
+/// The maximum size of an entry's body, in bytes.
 pub const MAX_BODY_BYTES: usize = 1 << 20;
 
 /// The way in which a grant is closed.

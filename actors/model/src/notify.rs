@@ -101,7 +101,7 @@ impl NoticeKind {
 pub struct Notice {
     /// The idempotency key.
     pub id: Digest,
-    /// What is reported.
+    /// The kind of notice.
     pub kind: NoticeKind,
     /// Identifies the fault on any host.
     pub key: String,
@@ -121,7 +121,7 @@ pub struct Notice {
     pub incident: Option<IncidentId>,
     /// A one-line summary.
     pub title: String,
-    /// What happened.
+    /// A description of the event.
     pub text: String,
     /// Preformatted text, such as the commands of a plan.
     pub details: String,
@@ -180,7 +180,7 @@ impl Alert {
         self.open_hosts().next().is_some()
     }
 
-    /// Returns the receivers that were told that a person is needed.
+    /// Returns the receivers that have been paged.
     pub fn paged(&self) -> BTreeSet<Receiver> {
         let pages = self.sent.iter().filter(|sent| sent.is_page);
         pages.map(|sent| sent.receiver.clone()).collect()
@@ -207,7 +207,7 @@ pub struct Sent {
     pub receiver: Receiver,
     /// The [`NoticeKind::outcome`].
     pub outcome: String,
-    /// Whether it said that a person is needed.
+    /// Whether the notification was a page.
     pub is_page: bool,
     /// The host that it was about.
     pub host: HostName,
@@ -241,7 +241,7 @@ pub struct Message {
     pub other_hosts: BTreeSet<HostName>,
     /// The number of hosts that it is about.
     pub host_count: u32,
-    /// Whether it is the first to tell this receiver that the alert needs a person.
+    /// Whether this is the receiver's first page for the alert.
     pub is_first_page: bool,
     /// When a sweep found it undelivered. It expires counted from then, so that a reporting node's
     /// wrong clock cannot shorten its life.

@@ -1,25 +1,24 @@
-//! Classic mistakes that a test can plant, to prove that it would find them. Without the feature
-//! `planted`, which no product build has, none can be: [`is`] is a constant then, and what hangs on
-//! it is compiled away.
+//! Known bugs that a test can inject, to prove that it detects them. Product builds lack the
+//! feature `planted`: [`is`] is then constant, and the injected code is compiled out.
 
-/// A mistake.
+/// An injectable bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mistake {
     /// A write is acknowledged before it is on the disk.
     AckBeforeSync,
-    /// A holder that hears that its fence is stale goes on.
+    /// A holder continues after learning that its fencing token is stale.
     FenceNotChecked,
     /// A holder takes its deadline from the wall clock.
     WallClockExpiry,
-    /// A snapshot leaves out grants that ran out and are not closed.
+    /// A snapshot omits grants that have expired but are not closed.
     PartialSnapshot,
     /// A lease that has expired can be renewed.
     RenewedAfterExpiry,
     /// A grant stays after it was closed.
     ClosedTwice,
-    /// A leader says what may be read without asking whether it still leads.
+    /// A leader serves a read index without confirming its leadership.
     ReadUnconfirmed,
-    /// The right to act is granted where somebody looks.
+    /// An exclusive lease is granted despite a conflicting shared lease.
     LookIgnored,
     /// The audit log keeps its origin after a recovery that lost entries.
     OriginKept,
@@ -28,7 +27,7 @@ pub enum Mistake {
 }
 
 impl Mistake {
-    /// All of them.
+    /// All injectable bugs.
     pub const ALL: [Self; 10] = [
         Self::AckBeforeSync,
         Self::FenceNotChecked,
@@ -48,19 +47,19 @@ thread_local! {
     static PLANTED: std::cell::Cell<Option<Mistake>> = const { std::cell::Cell::new(None) };
 }
 
-/// Plants a mistake on this thread, or none.
+/// Sets or clears the injected bug for this thread.
 #[cfg(feature = "planted")]
 pub fn plant(mistake: Option<Mistake>) {
     PLANTED.set(mistake);
 }
 
-/// Whether this mistake is planted.
+/// Returns whether this bug is injected.
 #[cfg(feature = "planted")]
 pub fn is(mistake: Mistake) -> bool {
     PLANTED.get() == Some(mistake)
 }
 
-/// Whether this mistake is planted.
+/// Returns whether this bug is injected.
 #[cfg(not(feature = "planted"))]
 pub const fn is(_: Mistake) -> bool {
     false

@@ -1,17 +1,17 @@
-//! How one actor hands on to the next without knowing it: a port takes a question and answers
-//! in the future. Whoever asks through a port waits for the answer, so no mailbox is flooded.
+//! Ports decouple actors: each is an asynchronous function from a request to a response. Callers
+//! await the response, which provides backpressure.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-/// An answer that comes later.
+/// A boxed future.
 pub type Later<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// A way to ask `Q` of somebody unknown and get `R`.
+/// An asynchronous function from a request `Q` to a response `R`.
 pub type Port<Q, R = ()> = Arc<dyn Fn(Q) -> Later<R> + Send + Sync>;
 
-/// Makes a port of an async closure.
+/// Wraps an async closure as a port.
 pub fn port<Q, R, F, Fut>(f: F) -> Port<Q, R>
 where
     F: Fn(Q) -> Fut + Send + Sync + 'static,

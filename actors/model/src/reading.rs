@@ -29,7 +29,7 @@ pub struct BaselineStats {
     pub age_seconds: u64,
 }
 
-/// Above or below what is expected.
+/// The direction of a deviation from the baseline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {

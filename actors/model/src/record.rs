@@ -1,7 +1,7 @@
-//! What is told of one incident, in the shape that operators and auditors know.
+//! The audit record of an incident.
 //!
-//! A record's signed bytes end before its place in the chain is known, so `hash_chain` and
-//! `signature` are no part of them: [`Record::with_proof`] adds both for reading.
+//! A record is signed before its position in the log is known, so the signed bytes exclude
+//! `hash_chain` and `signature`. [`Record::with_proof`] adds both for display.
 
 use crate::chain::Entry;
 use crate::execution::LogLine;
@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The version of the record's shape.
+/// The schema of a [`Record`].
 pub const RECORD_SCHEMA: &str = "hale.record.v1";
 
-/// What is told of one incident.
+/// The audit record of an incident.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Record {
     /// Always [`RECORD_SCHEMA`].
@@ -30,52 +30,52 @@ pub struct Record {
     pub timestamp_start: Timestamp,
     /// When it ended.
     pub timestamp_end: Timestamp,
-    /// From one to the other.
+    /// The time from start to end.
     pub duration_seconds: f64,
-    /// What was wrong.
+    /// The incident's details.
     pub incident_context: IncidentContext,
-    /// What was decided.
+    /// The decision.
     pub decision: DecisionSummary,
-    /// The checks before anything was touched.
+    /// The pre-execution checks.
     pub pre_check_log: Vec<LogLine>,
-    /// What was done.
+    /// The steps.
     pub execution_log: Vec<LogLine>,
-    /// Whether it helped.
+    /// The verifications.
     pub verification_log: Vec<LogLine>,
-    /// What was undone.
+    /// The rollback steps.
     pub rollback_log: Vec<LogLine>,
-    /// How it ended.
+    /// The outcome.
     pub outcome: crate::execution::Outcome,
-    /// Who says so, under which lease, for which controls.
+    /// The signer, lease and compliance controls.
     pub audit_metadata: AuditMetadata,
 }
 
-/// What was wrong.
+/// The details of a recorded incident.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct IncidentContext {
-    /// On which host.
+    /// The host.
     pub host: String,
-    /// In which environment.
+    /// The environment.
     pub environment: String,
     /// The host's tags, and the service as `service`.
     pub tags: BTreeMap<String, String>,
-    /// In a line.
+    /// A one-line summary.
     pub title: String,
     /// The incident's severity. Older records lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<crate::reading::Severity>,
-    /// The gravest anomaly; none if events alone opened the incident.
+    /// The most severe anomaly, or none if only events opened the incident.
     pub anomaly: Option<AnomalySummary>,
-    /// All of them.
+    /// All anomalies.
     pub anomalies: Vec<AnomalySummary>,
     /// The events, as `count × message`.
     pub events: Vec<String>,
-    /// What took the most.
+    /// The largest consumers of resources.
     pub top_consumers: Vec<String>,
     /// Example traces and the failing downstream, if the incident has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<crate::TraceEvidence>,
-    /// How often the like happened in the 30 days before.
+    /// The number of similar incidents in the previous 30 days.
     pub recurrence_30d: u32,
 }
 
@@ -90,49 +90,49 @@ pub struct AnomalySummary {
     pub baseline_mean: f64,
     /// The baseline's standard deviation.
     pub baseline_stddev: f64,
-    /// How far out.
+    /// The deviation from the baseline, in standard deviations.
     pub sigma: f64,
-    /// How grave.
+    /// The severity.
     pub severity: crate::reading::Severity,
     /// The slope per hour.
     pub trend_per_hour: f64,
 }
 
-/// What was decided.
+/// The decision in a record.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct DecisionSummary {
     /// The playbook, if any.
     pub playbook_selected: Option<String>,
     /// Its version.
     pub playbook_version: Option<String>,
-    /// The confidence in it.
+    /// The decision's confidence.
     pub confidence: f64,
-    /// Why.
+    /// The reason for the decision.
     pub decision_rationale: String,
     /// `autonomous`, `approved`, `manual`, or `none`.
     pub execution_mode: String,
-    /// Whether a human had to agree.
+    /// Whether the run needed approval.
     pub approval_required: bool,
-    /// Who agreed, or started it.
+    /// The operator who approved or started the run.
     pub approved_by: Option<String>,
     /// The digest of the plan that was run.
     pub plan_digest: Option<String>,
 }
 
-/// Who says so, under which lease, for which controls.
+/// The signer, lease and compliance controls of a record.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct AuditMetadata {
-    /// The node that ran it and signs.
+    /// The node that ran the playbook and signed the record.
     pub node_id: String,
-    /// The lease's fence.
+    /// The lease's fencing token.
     pub fence: Option<u64>,
     /// The controls that this record is evidence for: `soc2_cc7.4`, `hipaa_164.312.b`, …
     pub compliance_tags: Vec<String>,
 }
 
 impl Record {
-    /// The record as JSON with its proof: the hash chain and the signature of its entry.
-    /// For reading; what is signed are the entry's stored bytes.
+    /// Returns the record as JSON, with its entry's hash chain and signature. This form is for
+    /// display: the signature covers the entry's stored bytes.
     pub fn with_proof(entry: &Entry) -> Option<Value> {
         let mut record: Value = serde_json::from_slice(&entry.body).ok()?;
         let meta = record.get_mut("audit_metadata")?.as_object_mut()?;

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The most labels one series may have.
+/// The maximum number of labels of a series.
 pub const MAX_LABELS: usize = 16;
-/// The longest metric name, label name or label value, in bytes.
+/// The maximum length of a metric name, label name or label value, in bytes.
 pub const MAX_LABEL_BYTES: usize = 256;
 
 /// The first segments of the names of Hale's own series. No outside sender may use them.
@@ -37,7 +37,7 @@ pub struct SeriesKey {
 }
 
 impl SeriesKey {
-    /// A series without labels.
+    /// Creates a key without labels.
     pub fn new(metric: impl Into<String>) -> Self {
         Self {
             metric: metric.into(),
@@ -45,14 +45,14 @@ impl SeriesKey {
         }
     }
 
-    /// The same series with one more label.
+    /// Adds a label.
     #[must_use]
     pub fn with(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(name.into(), value.into());
         self
     }
 
-    /// Whether it keeps within [`MAX_LABELS`] and [`MAX_LABEL_BYTES`] and has a name.
+    /// Returns whether the key has a name and respects [`MAX_LABELS`] and [`MAX_LABEL_BYTES`].
     pub fn is_within_limits(&self) -> bool {
         !self.metric.is_empty()
             && self.metric.len() <= MAX_LABEL_BYTES
@@ -95,7 +95,7 @@ impl SeriesKey {
         }
     }
 
-    /// Reads what [`fmt::Display`] writes. `None` if it is malformed.
+    /// Parses the [`fmt::Display`] form. Returns `None` if it is malformed.
     pub fn parse(text: &str) -> Option<Self> {
         let Some((metric, rest)) = text.split_once('{') else {
             return (!text.is_empty()).then(|| Self::new(text));
@@ -136,14 +136,14 @@ impl fmt::Display for SeriesKey {
     }
 }
 
-/// How a series' values are to be read.
+/// The metric type of a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "snake_case")]
 pub enum SeriesKind {
-    /// A value as it is.
+    /// An instantaneous value.
     #[default]
     Gauge,
-    /// A count that only rises; a fall is a restart. What is judged is its rate per second.
+    /// A monotonic count, evaluated as a rate per second. A decrease indicates a restart.
     Counter,
 }
 
@@ -158,8 +158,8 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// Whether a value is at the end where it hurts, within a hundredth of the range: full, or down. A
-    /// range without an end or an inside has none.
+    /// Returns whether a value is within 1 % of the unhealthy end of the range, such as full or
+    /// down. Always false for an unbounded or empty range.
     pub fn is_at_worst(&self, value: f64, harm: Harm) -> bool {
         let range = self.max - self.min;
         let near = 0.01 * range;
@@ -190,24 +190,23 @@ pub enum Harm {
 /// One value of one series.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
-    /// Which series.
+    /// The series.
     pub series: SeriesKey,
-    /// The value, in the metric's own unit (percent, bytes, seconds: the name says which).
+    /// The value, in the unit that the metric's name specifies.
     pub value: f64,
-    /// How to read it.
+    /// The metric type.
     pub kind: SeriesKind,
-    /// Its natural range, where there is one.
+    /// The range of possible values, if known.
     pub bounds: Option<Bounds>,
-    /// Which way trouble lies.
+    /// The direction in which the metric is unhealthy.
     pub harm: Harm,
-    /// The least change that can matter, in the metric's unit; zero where that is not known.
+    /// The smallest significant change in the metric's unit, or zero if unknown.
     #[serde(default)]
     pub grain: f64,
-    /// For how many seconds it has to be out of the ordinary before that matters; zero where it
-    /// matters at once.
+    /// The number of seconds that an anomaly must last to count. With zero, it counts immediately.
     #[serde(default)]
     pub lasts_seconds: u32,
-    /// Whether it was zero while it was not told: what a program takes before it is started.
+    /// Whether the series was zero while it was absent, like a program's usage before it starts.
     #[serde(default)]
     pub from_zero: bool,
     /// A counter's increase per second, measured on its sender's clock.
@@ -219,12 +218,12 @@ pub struct Sample {
     /// Who contributed to the value. It is known only on the node that received it.
     #[serde(skip)]
     pub sender: Sender,
-    /// The service it belongs to, where it belongs to one.
+    /// The service that the series belongs to, if any.
     pub service: Option<ServiceName>,
 }
 
 impl Sample {
-    /// A gauge without bounds that hurts either way.
+    /// Creates an unbounded gauge that is unhealthy in both directions.
     pub fn gauge(series: SeriesKey, value: f64) -> Self {
         Self {
             series,
@@ -242,7 +241,7 @@ impl Sample {
         }
     }
 
-    /// A percentage that hurts when high.
+    /// Creates a percentage that is unhealthy when high.
     pub fn percent(series: SeriesKey, value: f64) -> Self {
         let bounds = Some(Bounds {
             min: 0.0,
@@ -255,7 +254,7 @@ impl Sample {
         }
     }
 
-    /// A count that only rises and hurts when it rises fast.
+    /// Creates a counter that is unhealthy when its rate is high.
     pub fn counter(series: SeriesKey, value: f64) -> Self {
         Self {
             kind: SeriesKind::Counter,
@@ -272,13 +271,13 @@ impl Sample {
         }
     }
 
-    /// The same with trouble the given way.
+    /// Sets the direction in which the metric is unhealthy.
     #[must_use]
     pub fn harm(self, harm: Harm) -> Self {
         Self { harm, ..self }
     }
 
-    /// The same within `0..=max`.
+    /// Sets the bounds to `0..=max`.
     #[must_use]
     pub fn up_to(self, max: f64) -> Self {
         Self {
@@ -287,13 +286,13 @@ impl Sample {
         }
     }
 
-    /// The same, where less than `grain` is no change.
+    /// Sets the smallest significant change.
     #[must_use]
     pub fn grained(self, grain: f64) -> Self {
         Self { grain, ..self }
     }
 
-    /// The same, where it has to last for so many seconds before it matters.
+    /// Sets how long an anomaly must last to count.
     #[must_use]
     pub fn lasting(self, lasts_seconds: u32) -> Self {
         Self {
@@ -302,7 +301,7 @@ impl Sample {
         }
     }
 
-    /// The same, belonging to a service.
+    /// Sets the service.
     #[must_use]
     pub fn of(self, service: &ServiceName) -> Self {
         Self {
@@ -404,18 +403,18 @@ pub struct Event {
     pub origin: String,
 }
 
-/// All that one round of the sensors found on a host.
+/// The result of one collection cycle on a host.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
     /// The host.
     pub host: HostName,
-    /// When the round was taken.
+    /// The collection time.
     pub at: Timestamp,
     /// The values.
     pub samples: Vec<Sample>,
-    /// What happened since the last round.
+    /// The events since the previous cycle.
     pub events: Vec<Event>,
-    /// The host in the shape operators know: `{host, environment, tags, metrics: {…}}`.
+    /// The host's state for display: `{host, environment, tags, metrics: {…}}`.
     pub snapshot: serde_json::Value,
     /// Samples and events dropped by limits since the node started.
     pub dropped: u64,
@@ -431,7 +430,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_series_is_read_back_as_it_was_written(
+        fn a_series_key_round_trips(
             metric in "[a-z_.]{1,20}",
             labels in proptest::collection::btree_map("[a-z_]{1,8}", "[ -~]{0,12}", 0..4),
         ) {

@@ -22,7 +22,7 @@ pub enum SourceState {
 pub struct SourceStatus {
     /// The kind of source, such as `prometheus` or `syslog`.
     pub name: String,
-    /// The address, file or instance. Empty if the kind says it all.
+    /// The address, file or instance. Empty if the kind alone identifies the source.
     pub target: String,
     /// Whether the source works.
     pub state: SourceState,

@@ -1,17 +1,16 @@
-//! Wall-clock time as data. It labels what happened; it never decides who holds a lease.
+//! Wall-clock timestamps. They label events and never determine who holds a lease.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Milliseconds since 1970-01-01T00:00:00Z, without leap seconds. Shown and serialised for
-/// people as RFC 3339 with milliseconds, `2026-02-12T11:26:00.000Z`; as a plain integer in
-/// binary formats.
+/// Milliseconds since 1970-01-01T00:00:00Z, without leap seconds. Text formats use RFC 3339 with
+/// milliseconds (`2026-02-12T11:26:00.000Z`), and binary formats an integer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(i64);
 
-/// Why a text is not a point in time.
+/// A string is not a valid timestamp.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` is not a valid timestamp; use RFC 3339, such as 2026-02-12T11:26:00Z")]
 pub struct InvalidTimestamp {
@@ -19,32 +18,32 @@ pub struct InvalidTimestamp {
 }
 
 impl Timestamp {
-    /// From milliseconds since the epoch.
+    /// Creates a timestamp from Unix milliseconds.
     pub const fn from_millis(ms: i64) -> Self {
         Self(ms)
     }
 
-    /// From whole seconds since the epoch.
+    /// Creates a timestamp from Unix seconds.
     pub const fn from_secs(s: i64) -> Self {
         Self(s.saturating_mul(1000))
     }
 
-    /// Milliseconds since the epoch.
+    /// Returns the Unix time in milliseconds.
     pub const fn as_millis(self) -> i64 {
         self.0
     }
 
-    /// Seconds since the epoch.
+    /// Returns the Unix time in seconds.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1000.0
     }
 
-    /// The time since `earlier`, zero if `earlier` is later (clocks jump).
+    /// Returns the time since `earlier`, or zero if the clock has jumped back.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0).max(0) as u64)
     }
 
-    /// This time plus `d`.
+    /// Returns this time plus `d`.
     pub fn plus(self, d: Duration) -> Self {
         Self(
             self.0
@@ -52,7 +51,7 @@ impl Timestamp {
         )
     }
 
-    /// This time minus `d`.
+    /// Returns this time minus `d`.
     pub fn minus(self, d: Duration) -> Self {
         Self(
             self.0
@@ -60,7 +59,7 @@ impl Timestamp {
         )
     }
 
-    /// `YYYYMMDD_HHMMSS` in UTC, as ids carry it.
+    /// Formats the time as `YYYYMMDD_HHMMSS` in UTC, for IDs.
     pub fn compact(self) -> String {
         self.civil().map_or_else(
             || "00000000_000000".into(),

@@ -1,8 +1,8 @@
-//! The one home of bincode: what Hale's own bytes look like on the wire and in its stores.
+//! The binary encoding for the network and for storage. Only this module uses bincode.
 //!
-//! A frame is `"hale" version(1) kind(1) cluster(8) len(4) payload(len)`. Decoding has a limit,
-//! rejects trailing bytes, never makes room for what is only said to come, and never makes more of
-//! a few bytes than [`memory_limit`] says.
+//! A frame is `"hale" version(1) kind(1) cluster(8) len(4) payload(len)`. Decoding limits the input
+//! size, rejects trailing bytes, never allocates for a merely declared length, and stays within
+//! [`memory_limit`].
 
 mod metered;
 
@@ -10,27 +10,27 @@ use metered::Meter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The most bytes one value may take, encoded or decoded.
+/// The maximum size of a value, encoded or decoded.
 pub const MAX_VALUE_BYTES: usize = 16 << 20;
-/// The version of the frame.
+/// The version of the frame format.
 pub const VERSION: u8 = 1;
-/// The bytes before a frame's payload.
+/// The size of a frame's header.
 pub const FRAME_HEADER_BYTES: usize = 18;
 const MAGIC: [u8; 4] = *b"hale";
 
-/// Why bytes are not the value they should be.
+/// An encoding, decoding or framing error.
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
     /// The value can't be encoded, or is over the limit.
     #[error("failed to encode the value")]
     Encode(#[source] bincode::error::EncodeError),
-    /// The bytes are not such a value, or are over the limit.
+    /// The input is malformed or exceeds the limit.
     #[error("failed to decode the value")]
     Decode(#[source] bincode::error::DecodeError),
-    /// Bytes were left over.
+    /// The input has trailing bytes.
     #[error("{0} trailing bytes after the value")]
     Trailing(usize),
-    /// It does not begin with the magic.
+    /// The magic number is wrong.
     #[error("not a Hale frame")]
     NotAFrame,
     /// A frame of another version.
@@ -42,18 +42,18 @@ pub enum WireError {
     /// A frame over the limit.
     #[error("the frame of {len} bytes exceeds the limit of {limit}")]
     TooLarge {
-        /// What it says.
+        /// The declared length.
         len: usize,
-        /// What is allowed.
+        /// The maximum length.
         limit: usize,
     },
-    /// A frame cut short.
+    /// A truncated frame.
     #[error("truncated frame")]
     Short,
 }
 
-/// The most bytes of memory that the items of a value of so many bytes may take. Commands and
-/// answers of everyday take some ten times what they take encoded; a few may take more.
+/// Returns the memory that a value's items may occupy, given its encoded size. Typical commands and
+/// responses expand about 10 times, and a few expand more.
 pub const fn memory_limit(encoded_bytes: usize) -> usize {
     (64 << 20) + 16 * encoded_bytes
 }
@@ -73,8 +73,8 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, WireError> {
 /// Decodes a value from exactly these bytes.
 ///
 /// # Errors
-/// If they are not such a value, over the limit, too many, or if the value would take more memory
-/// than [`memory_limit`].
+/// If the input is malformed, oversized or has trailing bytes, or if the value would exceed
+/// [`memory_limit`].
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
     let meter = Meter::new(memory_limit(bytes.len().min(MAX_VALUE_BYTES)));
     let (value, used) = bincode::serde::seed_decode_from_slice(meter.seed(), bytes, config())
@@ -85,12 +85,12 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
     }
 }
 
-/// A frame's header, checked.
+/// A validated frame header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// What the payload is.
+    /// The payload's type.
     pub kind: u8,
-    /// How many bytes follow.
+    /// The payload's length in bytes.
     pub len: usize,
 }
 
@@ -161,7 +161,7 @@ mod tests {
         assert!(decode::<Vec<Scope>>(&bytes).is_err());
     }
 
-    /// Two bytes each encoded; some four hundred in memory.
+    /// Each item takes 2 bytes encoded and about 400 in memory.
     #[test]
     fn a_value_that_takes_far_more_memory_than_bytes_is_refused() {
         let small = Command::Rules { version: 1 };

@@ -5,9 +5,9 @@ use crate::{Digest, HostName, IncidentId, PlaybookName, Route, ServiceName, Time
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The version of a [`LevelChange`]'s shape.
+/// The schema of a [`LevelChange`].
 pub const LEVEL_SCHEMA: &str = "hale.level.v1";
-/// The version of a [`Note`]'s shape.
+/// The schema of a [`Note`].
 pub const NOTE_SCHEMA: &str = "hale.note.v1";
 
 /// A playbook's track record on a service since its definition last changed.
@@ -31,7 +31,7 @@ pub struct History {
 }
 
 impl History {
-    /// The sum of both.
+    /// Adds the counts of `other`.
     pub fn plus(self, other: Self) -> Self {
         Self {
             succeeded: self.succeeded.saturating_add(other.succeeded),
@@ -43,7 +43,7 @@ impl History {
         }
     }
 
-    /// What is left without a part of it.
+    /// Subtracts the counts of `part`.
     pub fn minus(self, part: Self) -> Self {
         Self {
             succeeded: self.succeeded.saturating_sub(part.succeeded),
@@ -72,7 +72,7 @@ pub enum Level {
 }
 
 impl Level {
-    /// Its name in the configuration and in answers.
+    /// Returns the name used in the configuration and the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Shadow => "shadow",
@@ -81,7 +81,7 @@ impl Level {
         }
     }
 
-    /// The most it may do.
+    /// Returns the highest automation that this level allows.
     pub const fn max_route(self) -> Route {
         match self {
             Self::Shadow => Route::Escalate,
@@ -97,25 +97,25 @@ impl Level {
 pub struct LevelChange {
     /// Always [`LEVEL_SCHEMA`].
     pub schema: String,
-    /// Of which playbook.
+    /// The playbook.
     pub playbook: PlaybookName,
-    /// The digest of its text.
+    /// The playbook's digest.
     pub digest: Digest,
-    /// On which service; none for hosts themselves.
+    /// The service, or none for incidents of a host itself.
     pub service: Option<ServiceName>,
-    /// In which environment.
+    /// The environment.
     pub environment: String,
-    /// What it might do until now.
+    /// The previous level.
     pub from: Level,
-    /// What it may do from now on.
+    /// The new level.
     pub to: Level,
-    /// How it did there. The ledger takes the entry only if it has counted the same.
+    /// The run history in this scope. The ledger accepts the entry only if its own counts match.
     pub evidence: History,
-    /// The policy that was applied to the evidence, in the words of the configuration.
+    /// The policy that was applied to the evidence, in configuration syntax.
     pub policy: String,
-    /// Why, for people.
+    /// A human-readable reason.
     pub reason: String,
-    /// When, by the signing node's clock.
+    /// The time, by the signing node's clock.
     pub at: Timestamp,
 }
 

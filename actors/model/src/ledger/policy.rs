@@ -1,4 +1,4 @@
-//! What the ledger keeps beside leases: join tokens, budgets, and who waits for a lease.
+//! The ledger's join tokens, budgets and lease queue.
 
 use super::Scope;
 use crate::crypto::{Digest, NodeId};
@@ -6,45 +6,45 @@ use crate::id::{ExecutionId, ServiceName, TokenId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A join token as the ledger knows it. Its secret is nowhere but with whoever made it.
+/// A join token in the ledger. Only its creator has the secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     /// Its id.
     pub id: TokenId,
     /// The hash of its secret.
     pub verifier: Digest,
-    /// How many nodes may still join with it.
+    /// The number of remaining uses.
     pub uses_left: u32,
-    /// How many could in all.
+    /// The total number of uses.
     pub uses: u32,
-    /// For how long, in milliseconds, by the leader's clock.
+    /// The lifetime in milliseconds, by the leader's clock.
     pub ttl_ms: u64,
-    /// Who made it.
+    /// The creator.
     pub by: String,
-    /// When it ends by its maker's wall clock, in milliseconds since the epoch: shown, and checked
-    /// outside the ledger.
+    /// The expiry time by the creator's wall clock, in Unix milliseconds. It is displayed, and
+    /// checked outside the ledger.
     pub expires_at_ms: i64,
-    /// Whether it may be used. False once expired or revoked; one that is used up stays live, so
-    /// that a replay is told apart.
+    /// False once the token has expired or was revoked. An exhausted token stays live, so that a
+    /// replay can be recognized.
     pub live: bool,
 }
 
 /// The budget named by a refusal when too many of a service's hosts are being changed at once.
 pub const HOST_SHARE_BREAKER: &str = "breakers.hosts_percent";
 
-/// A bound on how much is done at once or within an hour, over the whole cluster.
+/// A cluster-wide limit on concurrent or hourly executions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Budget {
-    /// What it is called.
+    /// The budget's name.
     pub name: String,
-    /// Which executions count: those for this service, or every one.
+    /// The service whose executions count, or none for all executions.
     pub service: Option<ServiceName>,
-    /// How much.
+    /// The limit.
     pub limit: BudgetLimit,
 }
 
 impl Budget {
-    /// Whether an execution for this service counts.
+    /// Returns whether an execution for this service counts against the budget.
     pub fn covers(&self, service: Option<&ServiceName>) -> bool {
         self.service.is_none() || self.service.as_ref() == service
     }
@@ -64,38 +64,38 @@ impl fmt::Display for Budget {
     }
 }
 
-/// How much a budget allows.
+/// The limit of a budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BudgetLimit {
-    /// So many at once.
+    /// The maximum number of concurrent executions.
     AtMost(u32),
-    /// This share of the hosts that run the service at once, in percent; at least one.
+    /// The maximum percentage of the service's hosts that may execute at once. At least 1 host may.
     Percent(u8),
-    /// So many within an hour.
+    /// The maximum number of executions per hour.
     PerHour(u32),
 }
 
-/// An execution that asked for a lease and waits for its turn.
+/// An execution that is queued for a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waiting {
-    /// Its number in the line: whoever asked first has the smaller one.
+    /// The position in the queue. Earlier requests have smaller numbers.
     pub place: u64,
-    /// Which execution.
+    /// The execution.
     pub execution: ExecutionId,
-    /// Whose.
+    /// The requesting node.
     pub holder: NodeId,
-    /// What it asks for.
+    /// The requested scope.
     pub scope: Scope,
-    /// For which service.
+    /// The service.
     pub service: Option<ServiceName>,
-    /// The log index of its last question.
+    /// The log index of its latest request.
     pub generation: u64,
-    /// What keeps it.
+    /// The resource that blocks it.
     pub waits_for: WaitsFor,
 }
 
-/// What an execution waits for, and so whom it goes before.
+/// The resource that an execution waits for, and on which it has priority over later requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WaitsFor {

@@ -75,7 +75,7 @@ pub enum NotificationAction {
 pub struct NotificationEntry {
     /// Always [`NOTIFICATION_SCHEMA`].
     pub schema: String,
-    /// What was done.
+    /// The action.
     pub action: NotificationAction,
     /// The ID of the silence or the alert.
     pub id: String,

@@ -1,8 +1,8 @@
-//! A bound on what a value takes in memory once it is decoded. Some take two bytes encoded and some
-//! hundred decoded: of those, a frame within its own limit could hold gigabytes.
+//! Limits the memory of a decoded value. Some items expand from 2 bytes to hundreds, so a frame
+//! within the size limit could otherwise decode to gigabytes.
 //!
-//! It stands between a type's `Deserialize` and the decoder, and counts what the items of sequences
-//! and maps take as they come. Texts and bytes take no more than they did encoded.
+//! The meter sits between a type's `Deserialize` and the decoder, and charges for each item of a
+//! sequence or map. Strings and bytes do not expand.
 
 use serde::Deserialize;
 use serde::de::{
@@ -12,7 +12,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::marker::PhantomData;
 
-/// The bytes in memory that items may still take.
+/// The remaining memory budget, in bytes.
 pub(super) struct Meter(Cell<usize>);
 
 impl Meter {
@@ -20,7 +20,7 @@ impl Meter {
         Self(Cell::new(bytes))
     }
 
-    /// The seed of a value that is metered.
+    /// Returns a seed that deserializes a value against this budget.
     pub(super) fn seed<'de, T: Deserialize<'de>>(
         &self,
     ) -> impl DeserializeSeed<'de, Value = T> + use<'_, 'de, T> {
@@ -41,7 +41,7 @@ impl Meter {
     }
 }
 
-/// Serde's part with the meter beside it, handed on to every part within.
+/// Wraps a serde deserializer, visitor or accessor, and passes the meter to nested ones.
 struct Metered<'m, T> {
     inner: T,
     meter: &'m Meter,
