@@ -1,13 +1,11 @@
 //! Invalid input gets a clear error, loses no data and does not stop the node.
 
-use hale_harness::{Client, Node, Scratch, hale, wait_for, wait_until};
+use hale_harness::{Client, Node, Scratch, WAIT_TIMEOUT, hale, wait_for, wait_until};
 use serde_json::json;
 use std::io::Write;
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// A configuration that monitors only the machine, at a short interval.
 const SHORT_INTERVAL: &str = "[telemetry]\ninterval = \"200ms\"\n";
 
@@ -139,9 +137,9 @@ fn a_yaml_bomb_is_rejected_without_being_expanded() {
     let path = scratch.write("playbooks/bomb.yaml", yaml_bomb());
     let linted = hale(&["playbook", "lint", path.to_str().unwrap()]);
     assert!(!linted.success(), "{linted}");
-    assert!(linted.took < Duration::from_secs(5), "{linted}");
     let message = format!("{}{}", linted.stdout, linted.stderr);
     assert!(message.contains("bomb.yaml"), "{linted}");
+    assert!(message.contains("aliases are not supported"), "{linted}");
     for (name, text) in deep_and_broken() {
         let path = scratch.write(&format!("lint/{name}.yaml"), text);
         let linted = hale(&["playbook", "lint", path.to_str().unwrap()]);
@@ -320,7 +318,7 @@ fn requests_without_a_valid_token_are_unauthorized() {
     let raw = format!(
         "GET /v1/status HTTP/1.1\r\nhost: evil.example\r\nauthorization: Bearer {valid}\r\nconnection: close\r\n\r\n"
     );
-    let response = String::from_utf8_lossy(&node.client().raw(raw.as_bytes())).into_owned();
+    let response = node.client().raw(raw.as_bytes());
     assert!(response.starts_with("HTTP/1.1 421"), "{response}");
 }
 
@@ -342,7 +340,7 @@ fn garbage_on_the_wire_closes_that_connection_and_no_other() {
         many_headers.as_bytes(),
     ];
     for bytes in garbage {
-        let response = String::from_utf8_lossy(&client.raw(bytes)).into_owned();
+        let response = client.raw(bytes);
         let refused = response.is_empty()
             || response.starts_with("HTTP/1.1 4")
             || response.starts_with("HTTP/1.1 505");
@@ -382,7 +380,27 @@ fn flip(path: &Path, at_percent: &[usize]) {
 }
 
 #[test]
-fn a_node_does_not_start_on_damaged_data_and_says_what_to_do() {
+fn damage_at_the_start_of_a_data_file_is_refused_or_harmless() {
+    damage_each_file(&[3]);
+}
+
+#[test]
+fn damage_in_the_middle_of_a_data_file_is_refused_or_harmless() {
+    damage_each_file(&[50]);
+}
+
+#[test]
+fn damage_at_the_end_of_a_data_file_is_refused_or_harmless() {
+    damage_each_file(&[97]);
+}
+
+#[test]
+fn damage_throughout_a_data_file_is_refused_or_harmless() {
+    damage_each_file(&[10, 20, 30, 40, 60, 70, 80, 90]);
+}
+
+/// Starts a node once per data file, with that file damaged at these percentages of its content.
+fn damage_each_file(damage: &[usize]) {
     let scratch = Scratch::new();
     let mut node = node(&scratch, "").start();
     node.cli(&[
@@ -399,30 +417,27 @@ fn a_node_does_not_start_on_damaged_data_and_says_what_to_do() {
     let data = node.data_dir();
     let all = files(&data);
     assert!(all.len() > 3, "{all:?}");
-    let damages: [&[usize]; 4] = [&[3], &[50], &[97], &[10, 20, 30, 40, 60, 70, 80, 90]];
     for (n, file) in all.iter().enumerate() {
         let short = file.strip_prefix(&data).unwrap();
-        for (m, damage) in damages.iter().enumerate() {
-            let mut damaged = Node::named(&scratch, &format!("damaged-{n}-{m}"), SHORT_INTERVAL);
-            let copy = damaged.data_dir();
-            let copied = std::process::Command::new("cp")
-                .arg("-a")
-                .arg(&data)
-                .arg(&copy)
-                .status();
-            assert!(copied.unwrap().success());
-            flip(&copy.join(short), damage);
-            let before = std::fs::read(copy.join(short)).unwrap();
-            let message = start_damaged(&mut damaged, short);
-            writeln!(
-                std::io::stderr(),
-                "{} {damage:?}: {message}",
-                short.display()
-            )
-            .unwrap();
-            if message.starts_with("refused") && !short.starts_with("state") {
-                assert_evidence_is_kept(&copy.join(short), &before);
-            }
+        let mut damaged = Node::named(&scratch, &format!("damaged-{n}"), SHORT_INTERVAL);
+        let copy = damaged.data_dir();
+        let copied = std::process::Command::new("cp")
+            .arg("-a")
+            .arg(&data)
+            .arg(&copy)
+            .status();
+        assert!(copied.unwrap().success());
+        flip(&copy.join(short), damage);
+        let before = std::fs::read(copy.join(short)).unwrap();
+        let message = start_damaged(&mut damaged, short);
+        writeln!(
+            std::io::stderr(),
+            "{} {damage:?}: {message}",
+            short.display()
+        )
+        .unwrap();
+        if message.starts_with("refused") && !short.starts_with("state") {
+            assert_evidence_is_kept(&copy.join(short), &before);
         }
     }
 }

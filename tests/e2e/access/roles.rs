@@ -456,7 +456,7 @@ impl Site {
         let head = format!("host: localhost\r\nconnection: close\r\nauthorization: Bearer {token}");
         write!(stream, "GET /v1/events?follow HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
         stream
-            .set_read_timeout(Some(std::time::Duration::from_secs(10)))
+            .set_read_timeout(Some(hale_harness::WAIT_TIMEOUT))
             .unwrap();
         stream.read_exact(&mut [0; 12]).unwrap();
         self.cli("admin", 1, &["user", "rm", "temp"]).succeeded();

@@ -7,8 +7,7 @@ use hale_harness::{
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The time within which an entry must be locked.
-const LOCKED: Duration = Duration::from_secs(60);
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Starts a cluster whose nodes have further configuration.
 fn cluster(count: usize, sections: &str) -> Fleet {
@@ -40,7 +39,7 @@ fn log_size(member: &Member) -> u64 {
 
 /// Waits until the archive has the whole log, and returns its size.
 fn archived(member: &Member) -> u64 {
-    wait_for("the archive has every entry", LOCKED, || {
+    wait_for("the archive has every entry", ARCHIVE_TIMEOUT, || {
         let size = log_size(member);
         (archive_status(member)["entries"] == size).then_some(size)
     })
@@ -51,7 +50,7 @@ fn hale_s3(minio: &Minio, args: &[&str]) -> ProcessOutput {
     command
         .args(["--endpoint", &format!("http://{}", minio.addr)])
         .envs(Minio::environment());
-    run(&mut command, LOCKED)
+    run(&mut command, ARCHIVE_TIMEOUT)
 }
 
 #[test]
@@ -79,22 +78,28 @@ fn the_bucket_alone_proves_the_log_after_outages_and_the_loss_of_every_node() {
     let leader = fleet.leader();
     for (mode, cause) in [(ProxyMode::Throttled, "SlowDown"), (ProxyMode::Down, "")] {
         proxy.set(mode);
-        wait_until("the leader reports the failure and its lag", LOCKED, || {
-            let status = archive_status(&fleet.members[leader]);
-            let is_reported = status["error"].as_str().is_some_and(|e| e.contains(cause));
-            proxy.faults() > 0 && is_reported && status["lag_entries"].as_u64() > Some(0)
-        });
+        wait_until(
+            "the leader reports the failure and its lag",
+            ARCHIVE_TIMEOUT,
+            || {
+                let status = archive_status(&fleet.members[leader]);
+                let is_reported = status["error"].as_str().is_some_and(|e| e.contains(cause));
+                proxy.faults() > 0 && is_reported && status["lag_entries"].as_u64() > Some(0)
+            },
+        );
     }
     // The leader dies after the store has accepted a segment, and before it learns so.
     let stored = minio.segments().len();
     proxy.set(ProxyMode::LosesResponses);
-    wait_until("an upload is in flight", LOCKED, || {
+    wait_until("an upload is in flight", ARCHIVE_TIMEOUT, || {
         minio.segments().len() > stored
     });
     fleet.members[leader].kill9();
     proxy.set(ProxyMode::Healthy);
     let written = writers.count();
-    wait_until("writes continue", LOCKED, || writers.count() > written + 10);
+    wait_until("writes continue", ARCHIVE_TIMEOUT, || {
+        writers.count() > written + 10
+    });
     writers.end();
     fleet.wait_until_idle();
     let survivor = &fleet.members[fleet.leader()];
@@ -231,11 +236,11 @@ fn a_pruned_log_is_still_exported_joined_and_restored_whole() {
         fleet.members[0].cli(&["audit", "trust"]).succeeded().stdout,
     );
     fleet.hold(0, "a").unwrap();
-    wait_until("the run is recorded", LOCKED, || {
+    wait_until("the run is recorded", ARCHIVE_TIMEOUT, || {
         !fleet.members[0].chain().records().is_empty()
     });
     let size = archived(&fleet.members[0]);
-    wait_until("the log is pruned", LOCKED, || {
+    wait_until("the log is pruned", ARCHIVE_TIMEOUT, || {
         fleet.members[0].get("/v1/status")["audit"]["pruned_entries"] == size
     });
 
@@ -280,7 +285,7 @@ fn a_pruned_log_is_still_exported_joined_and_restored_whole() {
         ])
         .succeeded();
     member.run();
-    let renewed = wait_for("a new origin starts", LOCKED, || {
+    let renewed = wait_for("a new origin starts", ARCHIVE_TIMEOUT, || {
         Some(member.cli(&["audit", "trust"])).filter(ProcessOutput::success)
     });
     archive.write("renewed", renewed.stdout);

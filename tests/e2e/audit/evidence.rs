@@ -119,18 +119,18 @@ impl History {
         assert_eq!(note.lines().nth(1), Some(size.to_string().as_str()));
     }
 
-    fn no_single_voter_can_forge_an_export(&self) {
+    fn a_single_voter_cannot_forge_an_export(&self, voter: usize) {
+        self.checkpoints_follow_the_log_unrequested();
         let export = self.output(&["audit", "export"]);
         self.expect(0, "the honest export", &export);
-        for member in &self.fleet.members {
-            let forger = Forger::new(member, &export);
-            self.expect(0, "the forger's unchanged copy", forger.copy());
-            for (edit, name) in EDITS {
-                for (disguise, file) in forger.forge(edit) {
-                    let what = format!("{} tries to {name}, {disguise}", member.host);
-                    let output = self.expect(1, &what, file);
-                    assert!(output.contains("FAIL"), "{what}: {output}");
-                }
+        let member = &self.fleet.members[voter];
+        let forger = Forger::new(member, &export);
+        self.expect(0, "the forger's unchanged copy", forger.copy());
+        for (edit, name) in EDITS {
+            for (disguise, file) in forger.forge(edit) {
+                let what = format!("{} tries to {name}, {disguise}", member.host);
+                let output = self.expect(1, &what, file);
+                assert!(output.contains("FAIL"), "{what}: {output}");
             }
         }
         let crlf = self.expect(1, "CRLF", export.replace('\n', "\r\n"));
@@ -222,12 +222,11 @@ impl History {
 }
 
 #[test]
-fn an_auditor_can_verify_what_a_cluster_did_and_detects_forgeries() {
+fn an_auditor_can_verify_what_a_cluster_did() {
     let Some(history) = History::new() else {
         return;
     };
     history.checkpoints_follow_the_log_unrequested();
-    history.no_single_voter_can_forge_an_export();
     history.a_record_signed_by_another_host_is_refused_even_without_a_trust_file();
     history.a_proof_shows_one_incident();
     history.filters_select_provable_entries();
@@ -253,6 +252,27 @@ fn an_auditor_can_verify_what_a_cluster_did_and_detects_forgeries() {
                 fs::write(dir.join(format!("{framework}.{format}")), report).unwrap();
             }
         }
+    }
+}
+
+#[test]
+fn the_key_of_the_founder_cannot_forge_an_export() {
+    if let Some(history) = History::new() {
+        history.a_single_voter_cannot_forge_an_export(0);
+    }
+}
+
+#[test]
+fn the_key_of_the_repaired_host_cannot_forge_an_export() {
+    if let Some(history) = History::new() {
+        history.a_single_voter_cannot_forge_an_export(1);
+    }
+}
+
+#[test]
+fn the_key_of_the_newest_voter_cannot_forge_an_export() {
+    if let Some(history) = History::new() {
+        history.a_single_voter_cannot_forge_an_export(2);
     }
 }
 

@@ -16,7 +16,7 @@ fn reload(node: &Node, text: &str) -> Value {
     fs::write(node.config_path(), text).unwrap();
     let pid = Pid::from_raw(node.pid().try_into().unwrap()).unwrap();
     kill_process(pid, Signal::HUP).unwrap();
-    wait_for("the node reloads", 2 * WAIT_TIMEOUT, || {
+    wait_for("the node reloads", WAIT_TIMEOUT, || {
         Some(status()).filter(|after| *after != before)
     })
 }

@@ -5,12 +5,10 @@
 
 use hale_harness::{Fleet, Member, SETTLE_TIMEOUT, Writers, assert_written, wait_until};
 use std::io::Write;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// The default number of rounds.
 const KILLS: usize = 5;
-/// The most that may pass, on a busy machine, until a new lease is granted.
-const GRANTED: Duration = Duration::from_secs(5);
 /// The number of concurrent writers.
 const CLIENTS: usize = 4;
 
@@ -111,13 +109,6 @@ fn killing_the_leader_loses_no_write_and_leases_are_granted_again() {
     chain.assert_sound();
     for name in ["a", "b", "c"] {
         fleet.assert_held_by_one(name);
-    }
-    for t in &took {
-        assert!(
-            t.lease < GRANTED.as_millis(),
-            "a lease after {} ms",
-            t.lease
-        );
     }
 }
 

@@ -1,14 +1,12 @@
 //! Joining a cluster, and the errors of a failed join.
 
 use hale_harness::{
-    Fleet, Member, Node, ProcessOutput, Scratch, Start, free_port, hale, skipped, wait_until,
+    Fleet, Member, Node, ProcessOutput, Scratch, Start, WAIT_TIMEOUT, free_port, hale, skipped,
+    wait_until,
 };
 use serde_json::json;
 use std::net::{Ipv6Addr, TcpListener, UdpSocket};
 use std::path::Path;
-use std::time::Duration;
-
-const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn hosts_join_by_any_seed_in_any_order_and_restart_with_the_same_command_line() {
@@ -62,7 +60,8 @@ fn a_host_joins_over_ipv6_unless_it_listens_on_ipv4_only() {
     assert!(created.stdout.contains(&line), "{created}");
 
     let token = fleet.token(1);
-    let on_ipv4 = joining_node(&fleet, "v4", std::slice::from_ref(&seed), Some(&token));
+    let mut on_ipv4 = joining_node(&fleet, "v4", std::slice::from_ref(&seed), Some(&token));
+    on_ipv4.join_timeout = "3s";
     assert_rejected(&on_ipv4, &["only IPv6 addresses", "--bind '[::]:"]);
 
     let joiner = fleet.add(Start::Join(vec![seed], Some(token)));
@@ -136,9 +135,7 @@ fn assert_error(result: &ProcessOutput, words: &[&str]) {
 /// Returns a host that is not a member yet, with its own data directory.
 fn joining_node(fleet: &Fleet, n: &str, seeds: &[String], token: Option<&str>) -> Member {
     let start = Start::Join(seeds.to_vec(), token.map(str::to_owned));
-    let mut member = Member::new(fleet.scratch.dir(), &format!("joiner-{n}"), start, "");
-    member.join_timeout = "3s";
-    member
+    Member::new(fleet.scratch.dir(), &format!("joiner-{n}"), start, "")
 }
 
 #[test]
@@ -169,21 +166,19 @@ fn a_rejected_join_names_the_cause_and_the_next_command() {
         &joining_node(&fleet, "no-token", &seeds, None),
         &["no join token was given", "hale token create"],
     );
-    let unreachable = [format!("127.0.0.1:{}", free_port())];
-    let result = assert_rejected(
-        &joining_node(&fleet, "no-seed", &unreachable, Some(&good)),
-        &["no seed could be reached", &unreachable[0], "hale members"],
-    );
-    assert!(result.took < Duration::from_secs(20), "{result}");
-    assert_rejected(
-        &joining_node(
-            &fleet,
-            "no-name",
-            &["nobody.invalid:7118".into()],
-            Some(&good),
+    let closed_port = format!("127.0.0.1:{}", free_port());
+    let cases: [(&str, &[&str]); 2] = [
+        (
+            &closed_port,
+            &["no seed could be reached", &closed_port, "hale members"],
         ),
-        &["nobody.invalid", "hale members"],
-    );
+        ("seed.invalid:7118", &["seed.invalid", "hale members"]),
+    ];
+    for (seed, words) in cases {
+        let mut joiner = joining_node(&fleet, "no-seed", &[seed.to_owned()], Some(&good));
+        joiner.join_timeout = "3s";
+        assert_rejected(&joiner, words);
+    }
 
     // The valid token still admits exactly 1 host.
     let mut first = joining_node(&fleet, "first", &seeds, Some(&good));

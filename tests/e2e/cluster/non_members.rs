@@ -1,9 +1,8 @@
 //! A cluster of 8 nodes has 5 voters, 2 learners and 1 node outside the Raft group. That node must
 //! serve every request like the others.
 
-use hale_harness::{Fleet, SETTLE_TIMEOUT, Service, pause, wait_for, wait_until};
+use hale_harness::{Fleet, SETTLE_TIMEOUT, Service, wait_for, wait_until};
 use serde_json::{Value, json};
-use std::time::Duration;
 
 #[test]
 fn a_node_outside_the_raft_group_serves_every_request() {
@@ -171,11 +170,12 @@ fn a_node_outside_the_raft_group_serves_every_request() {
     assert!(explained.stdout.contains(&other.host), "{explained}");
 
     // Its local copy of the ledger keeps being refreshed.
-    for _ in 0..5 {
-        let stale = member.client().try_get("/v1/leases?consistency=stale");
-        let age: u64 = stale.headers["hale-age-ms"].parse().unwrap();
-        assert!(age < 9_000, "what it knows is {age} ms old");
-        pause(Duration::from_millis(500));
-    }
+    let mut previous = None;
+    wait_until("the age of the copy is reset", SETTLE_TIMEOUT, || {
+        let age = member.ledger_age_ms();
+        previous
+            .replace(age)
+            .is_some_and(|previous| age <= previous)
+    });
     fleet.converged_chain().assert_sound();
 }

@@ -1,9 +1,9 @@
 //! Network partitions of 5 nodes: only a majority acts, and the audit logs converge afterwards.
 
-use hale_harness::{Fleet, Network, SETTLE_TIMEOUT, pause, wait_until};
+use hale_harness::{Fleet, Network, SETTLE_TIMEOUT, wait_until};
 use serde_json::json;
 use std::io::Write;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 fn report(text: &str) {
     std::io::stderr()
@@ -59,13 +59,11 @@ fn a_minority_grants_nothing(fleet: &Fleet, network: &Network) {
         assert!(ran.is_none(), "{}: {ran:?}", fleet.members[n].host);
         assert!(!write(fleet, n, "the minority", 11));
     }
+    wait_until("the old leader reports stale state", SETTLE_TIMEOUT, || {
+        fleet.members[leader].ledger_age_ms() > 5_000
+    });
     let readiness = fleet.members[leader].anonymous_client().try_get("/readyz");
     assert_eq!(readiness.status, 503, "{}", readiness.text());
-    let stale = fleet.members[leader]
-        .client()
-        .try_get("/v1/leases?consistency=stale");
-    let age: u64 = stale.headers["hale-age-ms"].parse().unwrap();
-    assert!(age > 5_000, "the old leader's state is {age} ms old");
     assert!(write(fleet, majority[1], "the majority", 12));
     assert!(fleet.ticks("b").is_empty(), "the minority never acts");
     network.heal();
@@ -193,7 +191,12 @@ fn a_leader_with_a_full_disk_steps_down_until_space_is_freed() {
     });
     let log = fleet.members[0].log();
     assert!(log.contains("stepping down as leader"), "{log}");
-    pause(Duration::from_secs(1));
+    // It stays a follower while the cluster keeps committing.
+    for at_most in 1..=10 {
+        wait_until("a later write is committed", SETTLE_TIMEOUT, || {
+            write(&fleet, 1, "while the disk is full", at_most)
+        });
+    }
     assert_ne!(fleet.leader(), 0, "the full node leads again");
     disk.empty();
     let host = fleet.members[0].host.clone();

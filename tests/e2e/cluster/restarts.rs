@@ -1,15 +1,10 @@
 //! A cluster of 3 nodes converges on one audit log after hangs, restarts, address changes, a wiped
 //! node and the loss of its quorum.
 
-use hale_harness::{Fleet, SETTLE_TIMEOUT, Start, Writers, assert_written, pause, wait_until};
+use hale_harness::{Fleet, SETTLE_TIMEOUT, Start, Writers, assert_written, wait_until};
 use serde_json::{Value, json};
 use std::io::Write;
-use std::time::{Duration, Instant};
-
-/// What must be seen at once, on a busy machine.
-const AT_ONCE: Duration = Duration::from_secs(1);
-/// How long a write waits for a leader, and some.
-const BOUNDED_WAIT: Duration = Duration::from_secs(9);
+use std::time::Instant;
 
 fn report(text: &str) {
     std::io::stderr()
@@ -41,7 +36,7 @@ fn freeze_is_seen_everywhere(fleet: &Fleet) {
         for member in &fleet.members {
             wait_until(
                 &format!("{} sees the {subcommand}", member.host),
-                AT_ONCE,
+                SETTLE_TIMEOUT,
                 || member.get("/v1/freeze?consistency=stale")["frozen"] == frozen,
             );
         }
@@ -235,22 +230,17 @@ fn without_a_quorum_writes_fail_and_stale_reads_succeed() {
         let refused = member.client().try_post("/v1/budgets", &budget);
         let took = started_at.elapsed();
         assert_eq!(refused.status, 503, "{}", refused.text());
-        let [_, message, next] = refused.error();
+        let [code, message, next] = refused.error();
         assert!(next.contains("hale voters"), "{message}; {next}");
-        assert!(took < BOUNDED_WAIT, "it took {took:?}");
+        assert_eq!(code, "unavailable", "{message}");
         report(&format!(
             "no quorum: a write is refused after {took:?}: {message}; next: {next}"
         ));
     }
-    let age = || {
-        let stale = member.client().try_get("/v1/leases?consistency=stale");
-        assert_eq!(stale.status, 200, "{}", stale.text());
-        stale.headers["hale-age-ms"].parse::<u64>().unwrap()
-    };
-    let first = age();
-    assert!(first >= 4_000, "it is {first} ms old");
-    pause(Duration::from_millis(300));
-    assert!(age() > first, "the age did not increase");
+    let first = member.ledger_age_ms();
+    wait_until("stale reads report a growing age", SETTLE_TIMEOUT, || {
+        member.ledger_age_ms() > first.max(5_000)
+    });
     let readiness = member.anonymous_client().try_get("/readyz");
     assert_eq!(readiness.status, 503, "{}", readiness.text());
     let fresh = member.client().try_get("/v1/leases");

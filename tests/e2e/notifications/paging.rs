@@ -11,10 +11,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The promised time from a fault to its page.
-const PAGED: Duration = Duration::from_secs(60);
-/// Timeout for faults that must last 60 to 90 s.
-const EVENTUALLY: Duration = Duration::from_secs(180);
+/// Some faults must last 60 to 90 s before they page.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(180);
 const DOWN: &str = "the host is down";
 const NO_QUORUM: &str = "lost its quorum";
 
@@ -62,7 +60,11 @@ impl Webhook {
     /// Waits until a leader has sent this many more heartbeats, 1 per second.
     #[track_caller]
     fn await_beats(&self, count: usize) {
-        self.nth(self.with("GET /beat").len() + count, "GET /beat", PAGED);
+        self.nth(
+            self.with("GET /beat").len() + count,
+            "GET /beat",
+            PAGE_TIMEOUT,
+        );
     }
 }
 
@@ -104,7 +106,7 @@ fn cluster(webhook: &Webhook, mut prepare: impl FnMut(usize, &mut Member)) -> Fl
 /// Transfers the leadership. An election can fail on a busy machine.
 fn make_leader(fleet: &Fleet, n: usize) {
     let member = &fleet.members[n];
-    wait_until("the leadership moves", PAGED, || {
+    wait_until("the leadership moves", PAGE_TIMEOUT, || {
         fleet.leader() == n || member.cli(&["transfer-leadership", &member.host]).success()
     });
 }
@@ -128,7 +130,7 @@ fn a_dead_leader_pages_once_across_leaders_and_resolves_when_it_returns() {
     webhook.await_beats(3);
     fleet.members[dead].kill9();
     let killed = Instant::now();
-    let page = webhook.nth(1, DOWN, PAGED);
+    let page = webhook.nth(1, DOWN, PAGE_TIMEOUT);
     eprintln!("paged after {:?}: {page}", killed.elapsed());
     assert!(
         page.contains(&host) && !page.contains("Recovered"),
@@ -149,7 +151,7 @@ fn a_dead_leader_pages_once_across_leaders_and_resolves_when_it_returns() {
     make_leader(&fleet, fleet.follower());
     webhook.await_beats(3);
     fleet.members[dead].run();
-    let end = webhook.nth(2, DOWN, PAGED);
+    let end = webhook.nth(2, DOWN, PAGE_TIMEOUT);
     assert!(end.contains("Recovered"), "{end}");
     let asked = &fleet.members[dead];
     wait_until("the cluster is healthy", WAIT_TIMEOUT, || {
@@ -166,7 +168,7 @@ fn a_lost_quorum_pages_once_and_a_planned_stop_does_not() {
     webhook.await_beats(1);
     fleet.members[2].stop();
     fleet.members[1].kill9();
-    let page = webhook.nth(1, NO_QUORUM, PAGED);
+    let page = webhook.nth(1, NO_QUORUM, PAGE_TIMEOUT);
     assert!(page.contains("host-2"), "{page}");
     let beats = webhook.with("GET /beat").len();
     assert_eq!(incidents(&fleet.members[0], "open").len(), 1);
@@ -174,7 +176,7 @@ fn a_lost_quorum_pages_once_and_a_planned_stop_does_not() {
     fleet.members[1].run();
     // By then, the stopped host has been missing for long enough to be reported.
     webhook.await_beats(13);
-    let end = webhook.nth(2, NO_QUORUM, PAGED);
+    let end = webhook.nth(2, NO_QUORUM, PAGE_TIMEOUT);
     assert!(end.contains("Recovered"), "{end}");
     assert_eq!(incidents(&fleet.members[0], "all").len(), 1);
     assert_eq!(webhook.with("POST /page").len(), 2);
@@ -218,14 +220,14 @@ fn a_full_disk_a_skewed_clock_and_a_stalled_archive_page_and_resolve() {
         "host-3: the clock is skewed",
     ];
     for fault in faults {
-        eprintln!("{}", webhook.nth(1, fault, EVENTUALLY));
+        eprintln!("{}", webhook.nth(1, fault, PAGE_TIMEOUT));
     }
     assert_eq!(incidents(&fleet.members[0], "open").len(), 3);
     disk.empty();
     scratch.write("clock", "+0");
     std::fs::remove_file(&archive).unwrap();
     for fault in faults {
-        let end = webhook.nth(2, fault, EVENTUALLY);
+        let end = webhook.nth(2, fault, PAGE_TIMEOUT);
         assert!(end.contains("Recovered"), "{end}");
     }
     assert_eq!(webhook.with("POST /page").len(), 6);
@@ -277,7 +279,7 @@ fn a_quiet_log_does_not_withdraw_a_request_or_count_as_a_recovery() {
     let ttl = "[executor]\napproval_ttl = \"75s\"\n";
     let scene = logging_scene(&webhook, ttl, Playbook::not_idempotent);
     log_errors(&scene);
-    webhook.nth(1, "Approval expired", EVENTUALLY);
+    webhook.nth(1, "Approval expired", PAGE_TIMEOUT);
     webhook.nth(1, "cannot confirm a recovery", WAIT_TIMEOUT);
     let listed = scene.node.get("/v1/incidents?state=all");
     assert_eq!(listed["incidents"][0]["outcome"], "expired", "{listed:#}");

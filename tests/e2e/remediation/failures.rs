@@ -4,7 +4,6 @@ use hale_harness::{Node, Playbook, Scene, Scratch, WAIT_TIMEOUT, check, command}
 use hale_model::Stage;
 use serde_json::{Value, json};
 use std::io::Write;
-use std::time::Duration;
 
 /// Returns a playbook that logs a line and then repairs the service.
 fn repairing(scratch: &Scratch, service: &str) -> Playbook {
@@ -59,7 +58,7 @@ fn an_escalated_incident_is_remediated_once_a_rechecked_probe_passes() {
     });
     let mut events = scene.break_it();
     let incident = events
-        .recorded("tango", 3 * WAIT_TIMEOUT)
+        .recorded("tango", WAIT_TIMEOUT)
         .incident
         .unwrap()
         .to_string();
@@ -215,7 +214,8 @@ fn an_unanswered_approval_request_expires() {
     let extra = "[executor]\napproval_ttl = \"2s\"\n";
     let scene = scene("golf", extra, |s| repairing(s, "golf").not_idempotent());
     let mut events = scene.break_it();
-    let id = scene.pending_approval()["id"].as_str().unwrap().to_owned();
+    let expiry = events.wait("the expiry", WAIT_TIMEOUT, |e| e.stage == Stage::Answered);
+    let id = expiry.detail["approval"].as_str().unwrap();
     let record = scene.record(&mut events, "golf");
     assert_eq!(status(&record), "expired", "{record:#}");
     let late = json!({ "by": "ana" });
@@ -325,9 +325,12 @@ fn a_frozen_node_starts_nothing_until_it_is_thawed() {
         .cli(&["freeze", "--by", "ana", "--reason", "audit week"])
         .succeeded();
     let mut events = scene.break_it();
-    events.stage("kilo", Stage::Confident, WAIT_TIMEOUT);
-    // However long it is broken: several rounds of the sensors.
-    hale_harness::pause(Duration::from_secs(2));
+    let is_refusal = |gate: &Value| gate["name"] == "frozen" && gate["passed"] == false;
+    let decision = events.wait("a decision that the freeze blocks", WAIT_TIMEOUT, |event| {
+        let mut gates = event.detail["gates"].as_array().into_iter().flatten();
+        event.stage == Stage::Confident && gates.any(is_refusal)
+    });
+    assert_eq!(decision.detail["route"], "ask", "{}", decision.detail);
     assert_eq!(scene.step_log(), [""; 0], "{}", events.timeline());
     assert!(scene.service.is_broken());
     scene.node.cli(&["thaw", "--by", "ana"]).succeeded();

@@ -7,26 +7,15 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Where a run of three steps can be killed: as soon as `step_log` has this line.
-const MOMENTS: [&str; 8] = [
-    "begin pre",
-    "end pre",
-    "begin first",
-    "end first",
-    "begin second",
-    "end third",
-    "begin verify",
-    "end verify",
-];
-
 /// Returns a playbook whose slow steps log their start and end. The second repairs the service.
+/// A step does not end while a file is named after its `begin` line, so a kill cannot miss it.
 fn slow(scratch: &Scratch, verifies: bool) -> Playbook {
     let (did, broken) = (scratch.text_path("did"), scratch.text_path("victim.broken"));
     let slowly = scratch.script(
         "slowly",
         &format!(
             "echo \"begin $1\" >> '{did}'\n[ \"$1\" = second ] && rm -f '{broken}'\nsleep 0.4\n\
+             while [ -e \"${{0%/*}}/begin $1\" ]; do sleep 0.05; done\n\
              echo \"end $1\" >> '{did}'\nexit \"${{2:-0}}\""
         ),
     );
@@ -52,7 +41,7 @@ fn scene(playbook: impl FnOnce(&Scratch) -> Playbook) -> Scene {
     scene
 }
 
-/// Kills and restarts the node once the playbook has logged `line`.
+/// Kills and restarts the node once the playbook has logged `line`, and unblocks that step.
 fn kill_at(scene: &mut Scene, line: &str, events: &mut Events) {
     wait_until(
         &format!("the run reaches `{line}`\n{}", events.timeline()),
@@ -60,12 +49,13 @@ fn kill_at(scene: &mut Scene, line: &str, events: &mut Events) {
         || scene.step_log().iter().any(|l| l == line),
     );
     scene.node.kill9();
+    std::fs::remove_file(scene.scratch.path(line)).unwrap();
     scene.node.start_again();
 }
 
 /// Waits until all runs have ended, checks the invariants and returns the outcomes.
 fn settled(scene: &Scene) -> Vec<String> {
-    wait_until("every grant is closed", SETTLE_TIMEOUT, || {
+    wait_until("every grant is closed", WAIT_TIMEOUT, || {
         let chain = scene.node.chain();
         scene.node.get("/v1/leases")["leases"] == json!([])
             && scene.node.get("/v1/executions")["executions"] == json!([])
@@ -99,85 +89,90 @@ fn print_outcome(
     std::io::stderr().write_all(text.as_bytes()).unwrap();
 }
 
-#[test]
-fn a_run_that_must_not_be_repeated_runs_no_step_twice_wherever_its_node_is_killed() {
-    for kill_point in MOMENTS {
-        let mut scene = scene(|s| slow(s, true).not_idempotent());
-        let mut events = scene.break_it();
-        let approval = scene.pending_approval();
-        let id = approval["id"].as_str().unwrap();
-        scene.node.post(
-            &format!("/v1/approvals/{id}/approve"),
-            &json!({ "by": "ana" }),
+/// Approves a non-idempotent run, kills its node at `line` and checks that no step ran twice.
+/// Returns the outcomes.
+fn kill_non_idempotent_run(line: &str, verifies: bool) -> Vec<String> {
+    let mut scene = scene(|s| slow(s, verifies).not_idempotent());
+    scene.scratch.write(line, "");
+    let mut events = scene.break_it();
+    let approval = scene.pending_approval();
+    let id = approval["id"].as_str().unwrap();
+    scene.node.post(
+        &format!("/v1/approvals/{id}/approve"),
+        &json!({ "by": "ana" }),
+    );
+    kill_at(&mut scene, line, &mut events);
+    let (outcomes, counts) = (settled(&scene), start_counts(&scene));
+    print_outcome("a non-idempotent run", line, &outcomes, &counts);
+    for step in ["first", "second", "third"] {
+        assert!(
+            counts.get(step).is_none_or(|n| *n <= 1),
+            "{:?}",
+            scene.step_log()
         );
-        kill_at(&mut scene, kill_point, &mut events);
-        let outcomes = settled(&scene);
-        let counts = start_counts(&scene);
-        print_outcome(
-            "a run that must not be repeated",
-            kill_point,
-            &outcomes,
-            &counts,
+    }
+    outcomes
+}
+
+fn a_non_idempotent_run_repeats_no_step(line: &str) {
+    kill_non_idempotent_run(line, true);
+}
+
+fn a_rollback_is_closed_without_success(line: &str) {
+    let outcomes = kill_non_idempotent_run(line, false);
+    assert!(!outcomes.contains(&"success".to_owned()), "{outcomes:?}");
+}
+
+fn an_idempotent_run_is_settled(line: &str) {
+    let mut scene = scene(|s| slow(s, true));
+    scene.scratch.write(line, "");
+    let mut events = scene.break_it();
+    kill_at(&mut scene, line, &mut events);
+    let (outcomes, counts) = (settled(&scene), start_counts(&scene));
+    print_outcome("an idempotent run", line, &outcomes, &counts);
+    let entries = scene.node.chain().entries;
+    let grants = entries.iter().filter(|e| e["kind"] == "intent").count();
+    for (step, n) in &counts {
+        assert!(
+            *n <= grants + 1,
+            "{step} started {n} times under {grants} grants"
         );
-        for step in ["first", "second", "third"] {
-            assert!(
-                counts.get(step).is_none_or(|n| *n <= 1),
-                "{kill_point}: {counts:?} {:?}",
-                scene.step_log()
-            );
-        }
     }
 }
 
-#[test]
-fn a_run_that_may_be_repeated_is_settled_wherever_its_node_is_killed() {
-    for kill_point in MOMENTS {
-        let mut scene = scene(|s| slow(s, true));
-        let mut events = scene.break_it();
-        kill_at(&mut scene, kill_point, &mut events);
-        let outcomes = settled(&scene);
-        let counts = start_counts(&scene);
-        print_outcome("a run that may be repeated", kill_point, &outcomes, &counts);
-        let grants = scene
-            .node
-            .chain()
-            .entries
-            .iter()
-            .filter(|e| e["kind"] == "intent")
-            .count();
-        for (part, n) in &counts {
-            assert!(
-                *n <= grants + 1,
-                "{kill_point}: {part} began {n} times under {grants} grants"
-            );
+/// Defines a test of `$check` for each kill point, by default those of a successful run.
+macro_rules! at_kill_points {
+    ($check:ident) => {
+        at_kill_points!(
+            $check,
+            during_the_pre_check: "begin pre",
+            after_the_pre_check: "end pre",
+            during_the_first_step: "begin first",
+            after_the_first_step: "end first",
+            during_the_second_step: "begin second",
+            after_the_last_step: "end third",
+            during_the_verification: "begin verify",
+            after_the_verification: "end verify",
+        );
+    };
+    ($check:ident, $($name:ident: $line:literal,)+) => {
+        mod $check {
+            $(#[test]
+            fn $name() {
+                super::$check($line);
+            })+
         }
-    }
+    };
 }
 
-#[test]
-fn a_node_killed_while_it_undoes_leaves_no_grant_open() {
-    for kill_point in ["begin undo_second", "end undo_second", "begin undo_first"] {
-        let mut scene = scene(|s| slow(s, false).not_idempotent());
-        let mut events = scene.break_it();
-        let approval = scene.pending_approval();
-        let id = approval["id"].as_str().unwrap();
-        scene.node.post(
-            &format!("/v1/approvals/{id}/approve"),
-            &json!({ "by": "ana" }),
-        );
-        kill_at(&mut scene, kill_point, &mut events);
-        let outcomes = settled(&scene);
-        let counts = start_counts(&scene);
-        print_outcome("a run that is undone", kill_point, &outcomes, &counts);
-        assert!(!outcomes.contains(&"success".to_owned()), "{outcomes:?}");
-        for step in ["first", "second", "third"] {
-            assert!(
-                counts.get(step).is_none_or(|n| *n <= 1),
-                "{kill_point}: {counts:?}"
-            );
-        }
-    }
-}
+at_kill_points!(a_non_idempotent_run_repeats_no_step);
+at_kill_points!(an_idempotent_run_is_settled);
+at_kill_points!(
+    a_rollback_is_closed_without_success,
+    during_its_first_step: "begin undo_second",
+    after_its_first_step: "end undo_second",
+    during_its_last_step: "begin undo_first",
+);
 
 #[test]
 fn an_approval_request_survives_a_kill() {
@@ -214,6 +209,9 @@ fn repeated_kills_lose_no_audit_entries() {
     let mut entries = 0;
     for round in 0..6 {
         std::fs::write(&scene.service.broken, "broken\n").unwrap();
+        wait_until("the first run starts", WAIT_TIMEOUT, || {
+            !scene.step_log().is_empty()
+        });
         // Varies the time of the kill. The invariants must hold at any time.
         hale_harness::pause(Duration::from_millis(300 + 370 * round));
         scene.node.kill9();

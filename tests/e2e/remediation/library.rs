@@ -1,13 +1,9 @@
 //! Manual runs of library playbooks against real servers, checked by their effect and their record.
 
-use hale_harness::{Client, Cluster, Nginx, Node, Redis, Scratch, wait_for};
+use hale_harness::{Client, Cluster, Nginx, Node, Redis, Scratch, WAIT_TIMEOUT, wait_for};
 use hale_model::Stage;
 use serde_json::Value;
 use std::fmt::Write;
-use std::time::Duration;
-
-/// The timeout of a run, including the period for which its verification must keep passing.
-const RUN_TIMEOUT: Duration = Duration::from_secs(40);
 
 fn node(scratch: &Scratch, services: &str) -> Node {
     Node::new(
@@ -34,7 +30,7 @@ fn run(node: &Node, playbook: &str, service: &str, params: &[&str]) -> Value {
     let started = node.cli(&args).succeeded().json();
     assert!(started["execution"].is_string(), "{started:#}");
     let incident = started["plan"]["incident"].as_str().unwrap();
-    events.wait("its record", RUN_TIMEOUT, |h| {
+    events.wait("its record", WAIT_TIMEOUT, |h| {
         h.stage == Stage::Recorded
             && h.incident
                 .as_ref()
@@ -129,14 +125,14 @@ fn idle_transactions_are_terminated_and_release_their_locks() {
         .query("BEGIN; UPDATE stock SET n = 2 WHERE id = 1")
         .unwrap();
     let mut working = cluster.session("app", "report").unwrap();
-    working.begin("SELECT pg_sleep(60)").unwrap();
+    working.begin("SELECT pg_sleep(600)").unwrap();
     let mut waiting = cluster.session("app", "checkout").unwrap();
     waiting
         .begin("UPDATE stock SET n = 3 WHERE id = 1")
         .unwrap();
     wait_for(
         "the transaction has been idle for a second",
-        RUN_TIMEOUT,
+        WAIT_TIMEOUT,
         || {
             let old = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'forgetful' \
                    AND state_change < clock_timestamp() - interval '1.1 seconds'";

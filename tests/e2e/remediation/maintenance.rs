@@ -121,12 +121,12 @@ fn a_held_incident_is_repaired_when_the_window_expires() {
     );
     let started = run(
         node,
-        "maintenance start --service echo --for 12s --reason x",
+        "maintenance start --service echo --for 30s --reason x",
     );
     assert_eq!(started["warnings"], json!([]));
     scene.service.break_it();
     let incident = held(&scene, &started["window"]);
-    wait_for("the window expires", 2 * WAIT_TIMEOUT, || {
+    wait_for("the window expires", WAIT_TIMEOUT, || {
         let active = node.get("/v1/maintenance");
         active["windows"].get(1).is_none().then_some(())
     });

@@ -1,11 +1,9 @@
 //! The playbooks that end MySQL sessions, run manually against MySQL 8.4.
 
-use hale_harness::{Mysql, MysqlSession, Node, Scratch, wait_until};
+use hale_harness::{Mysql, MysqlSession, Node, Scratch, WAIT_TIMEOUT, wait_until};
 use hale_model::Stage;
 use serde_json::{Value, json};
-use std::time::Duration;
 
-const RUN_TIMEOUT: Duration = Duration::from_secs(20);
 const POOL_RESET: &str = "mysql_connection_pool_reset";
 const TABLES: &str = "USE shop; CREATE TABLE stock (id int PRIMARY KEY, n int); \
                       INSERT INTO stock VALUES (1, 0), (2, 0); CREATE TABLE prices (id int)";
@@ -16,7 +14,7 @@ fn run(node: &Node, playbook: &str, service: &str, params: &Value) -> Value {
     let body = json!({ "service": service, "by": "a tester", "params": params });
     let started = node.post(&format!("/v1/playbooks/{playbook}/run"), &body);
     let incident = started["plan"]["incident"].as_str().unwrap();
-    events.wait("the record", RUN_TIMEOUT, |h| {
+    events.wait("the record", WAIT_TIMEOUT, |h| {
         h.stage == Stage::Recorded
             && h.incident
                 .as_ref()
@@ -28,7 +26,7 @@ fn run(node: &Node, playbook: &str, service: &str, params: &Value) -> Value {
 /// Waits until every session of `app` has passed an `idle_seconds` of 1.
 fn wait_until_idle(mysql: &Mysql) {
     let young = "SELECT id FROM information_schema.processlist WHERE user = 'app' AND time < 2";
-    wait_until("all sessions are idle", RUN_TIMEOUT, || {
+    wait_until("all sessions are idle", WAIT_TIMEOUT, || {
         mysql.sql(young).is_empty()
     });
 }

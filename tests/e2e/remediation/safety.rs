@@ -3,15 +3,11 @@
 
 use hale_harness::{
     Guarded, Node, Playbook, Scene, Scratch, Service, WAIT_TIMEOUT, check, command, wait_for,
-    wait_until,
+    wait_until, webhook,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use std::io::Read;
-use std::net::TcpListener;
 use std::process::Command;
-use std::sync::mpsc;
-use std::time::Duration;
 
 fn repair(scratch: &Scratch) -> String {
     command(
@@ -246,26 +242,6 @@ fn a_new_process_is_starting_only_until_it_passes_a_check_between_two_cycles() {
         assert_eq!(is_waiting(), !has_passed, "{}", scene.node.log());
         assert_eq!(scene.step_log().is_empty(), !has_passed);
     }
-}
-
-/// Starts a webhook, and returns its URL and the requests that it receives.
-fn webhook() -> (String, mpsc::Receiver<String>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}/", listener.local_addr().unwrap());
-    let (sender, received) = mpsc::channel();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let mut request = String::new();
-            stream
-                .set_read_timeout(Some(Duration::from_millis(300)))
-                .unwrap();
-            stream.read_to_string(&mut request).ok();
-            std::io::Write::write_all(&mut stream, b"HTTP/1.1 204 OK\r\nconnection: close\r\n\r\n")
-                .ok();
-            sender.send(request).ok();
-        }
-    });
-    (url, received)
 }
 
 #[test]

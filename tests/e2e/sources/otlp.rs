@@ -78,14 +78,14 @@ impl Receiver {
         let (address, file) = (self.grpc.to_string(), self.scratch.text_path("message"));
         let ended = run(
             &mut self.sender(&["call", &address, token, &file]),
-            3 * WAIT_TIMEOUT,
+            WAIT_TIMEOUT,
         );
         ended.succeeded().stdout.trim().to_owned()
     }
 
     /// Waits for a series of a service, and returns its value.
     fn value(&self, service: &str, metric: &str) -> f64 {
-        wait_for(&format!("{service} has {metric}"), 3 * WAIT_TIMEOUT, || {
+        wait_for(&format!("{service} has {metric}"), WAIT_TIMEOUT, || {
             let all = self
                 .node
                 .get(&format!("/v1/hosts/test-host/baselines?series={metric}"));

@@ -57,7 +57,7 @@ fn basic_auth() -> String {
 
 /// Waits for a metric and returns the readings of its series.
 fn readings(node: &Node, metric: &str) -> Vec<Value> {
-    wait_for(metric, 3 * WAIT_TIMEOUT, || {
+    wait_for(metric, WAIT_TIMEOUT, || {
         let all = node.get(&format!("/v1/hosts/test-host/baselines?series={metric}"));
         all["baselines"]
             .as_array()
@@ -68,7 +68,7 @@ fn readings(node: &Node, metric: &str) -> Vec<Value> {
 
 /// Waits for a source whose detail contains `text`, and returns its state.
 fn state_of_source(node: &Node, text: &str) -> Value {
-    wait_for(text, 3 * WAIT_TIMEOUT, || {
+    wait_for(text, WAIT_TIMEOUT, || {
         let status = node.get("/v1/status");
         let mut sources = status["sources"].as_array()?.iter();
         let source = sources.find(|source| source["detail"].to_string().contains(text))?;

@@ -3,11 +3,10 @@
 
 use hale_harness::{
     Guarded, Node, Playbook, Scratch, WAIT_TIMEOUT, check, command, free_port, library_names,
-    skipped, wait_for, wait_until,
+    skipped, wait_for, wait_until, webhook,
 };
 use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::Command;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -108,27 +107,6 @@ fn configure(scratch: &Scratch, url: &str, otlp: u16, webhook: &str) -> String {
          [playbooks]\ndirectory = {playbooks:?}\ndisabled = {disabled:?}\n\
          [notify]\nwebhook_url = {webhook:?}\n"
     )
-}
-
-/// Starts a webhook, and returns its URL and the requests that it receives.
-fn webhook() -> (String, mpsc::Receiver<String>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}/", listener.local_addr().unwrap());
-    let (sender, received) = mpsc::channel();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let mut request = String::new();
-            stream
-                .set_read_timeout(Some(Duration::from_millis(300)))
-                .unwrap();
-            stream.read_to_string(&mut request).ok();
-            stream
-                .write_all(b"HTTP/1.1 204 OK\r\nconnection: close\r\n\r\n")
-                .ok();
-            sender.send(request).ok();
-        }
-    });
-    (url, received)
 }
 
 #[test]

@@ -204,21 +204,15 @@ impl Client {
         response.json()
     }
 
-    /// Sends raw bytes and reads until the node closes the connection.
-    pub fn raw(&self, bytes: &[u8]) -> Vec<u8> {
-        let mut received = vec![];
-        let Ok(mut stream) = TcpStream::connect_timeout(&self.addr, TIMEOUT) else {
-            return received;
-        };
-        stream
-            .set_read_timeout(Some(Duration::from_secs(1)))
-            .unwrap();
-        stream
-            .set_write_timeout(Some(Duration::from_secs(1)))
-            .unwrap();
+    /// Sends raw bytes and returns the status line, which is empty if the node just disconnects.
+    pub fn raw(&self, bytes: &[u8]) -> String {
+        let mut stream = TcpStream::connect_timeout(&self.addr, TIMEOUT).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(bytes).ok();
-        stream.read_to_end(&mut received).ok();
-        received
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line).ok();
+        line
     }
 }
 

@@ -28,6 +28,7 @@ mod scratch;
 mod servers;
 mod service;
 mod wait;
+mod webhook;
 mod writers;
 
 pub use auditor::Auditor;
@@ -51,4 +52,5 @@ pub use scratch::{Scratch, free_port};
 pub use servers::{Nginx, Redis};
 pub use service::Service;
 pub use wait::{pause, skipped, wait_for, wait_until};
+pub use webhook::webhook;
 pub use writers::{Writers, assert_written};

@@ -5,6 +5,7 @@ use super::chain::Chain;
 use super::http::Client;
 use super::process::{Guarded, ProcessOutput, run};
 use super::program::hale_command;
+use super::scene::WAIT_TIMEOUT;
 use super::scratch::free_port;
 use serde_json::Value;
 use std::fs;
@@ -12,9 +13,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
-
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How the process is started.
 #[derive(Debug, Clone)]
@@ -146,7 +144,7 @@ impl Member {
     #[track_caller]
     pub fn init(&self) -> ProcessOutput {
         let mut command = self.command(&["init", "--config"]);
-        run(command.arg(self.write_config()), Duration::from_secs(30))
+        run(command.arg(self.write_config()), WAIT_TIMEOUT)
     }
 
     fn start_command(&self) -> Command {
@@ -190,7 +188,7 @@ impl Member {
     /// If it keeps running.
     #[track_caller]
     pub fn refuses_to_start(&self) -> ProcessOutput {
-        run(&mut self.start_command(), READY_TIMEOUT)
+        run(&mut self.start_command(), WAIT_TIMEOUT)
     }
 
     /// Waits until the node is ready.
@@ -213,8 +211,8 @@ impl Member {
                 panic!("{host} exited with {status} before it was ready\n{log}");
             }
             assert!(
-                started_at.elapsed() < READY_TIMEOUT,
-                "{host} was not ready in {READY_TIMEOUT:?}: {last}\n{log}"
+                started_at.elapsed() < WAIT_TIMEOUT,
+                "{host} was not ready in {WAIT_TIMEOUT:?}: {last}\n{log}"
             );
             std::thread::park_timeout(Duration::from_millis(20));
         }
@@ -246,7 +244,7 @@ impl Member {
     /// If it is not running, or does not exit with 0 in time.
     #[track_caller]
     pub fn stop(&mut self) {
-        let status = self.process.take().unwrap().stop(STOP_TIMEOUT);
+        let status = self.process.take().unwrap().stop(WAIT_TIMEOUT);
         assert!(
             status.is_some_and(|s| s.success()),
             "{} exited with {status:?}\n{}",
@@ -269,7 +267,7 @@ impl Member {
     /// Suspends the process, to simulate a hung machine.
     pub fn freeze(&self) {
         let process = self.process.as_ref().unwrap();
-        process.signal(rustix::process::Signal::STOP_TIMEOUT);
+        process.signal(rustix::process::Signal::WAIT_TIMEOUT);
     }
 
     /// Resumes the suspended process.
@@ -326,6 +324,14 @@ impl Member {
         self.client().post(path, body)
     }
 
+    /// Returns the age of the node's copy of the ledger, in milliseconds.
+    #[track_caller]
+    pub fn ledger_age_ms(&self) -> u64 {
+        let stale = self.client().try_get("/v1/leases?consistency=stale");
+        assert_eq!(stale.status, 200, "{}", stale.text());
+        stale.headers["hale-age-ms"].parse().unwrap()
+    }
+
     /// Returns the node's local copy of the audit log, which may be stale.
     #[track_caller]
     pub fn chain(&self) -> Chain {
@@ -337,7 +343,7 @@ impl Member {
     pub fn cli(&self, args: &[&str]) -> ProcessOutput {
         let mut command = self.command(args);
         command.arg("--data-dir").arg(&self.data);
-        run(&mut command, Duration::from_secs(40))
+        run(&mut command, WAIT_TIMEOUT)
     }
 
     /// Returns the path of the node's log.

@@ -5,6 +5,7 @@ use super::events::Events;
 use super::http::Client;
 use super::process::{Guarded, ProcessOutput, run};
 use super::program::hale_command;
+use super::scene::WAIT_TIMEOUT;
 use super::scratch::{Scratch, free_port};
 use serde_json::{Value, json};
 use std::fs;
@@ -12,9 +13,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
-
-const READY_TIMEOUT: Duration = Duration::from_secs(20);
-const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node that can be started, stopped, killed and started again on the same data.
 #[derive(Debug)]
@@ -126,10 +124,10 @@ impl Node {
                     took,
                 });
             }
-            if started_at.elapsed() > READY_TIMEOUT {
+            if started_at.elapsed() > WAIT_TIMEOUT {
                 let last = client.send("GET", "/readyz", &[], b"").map(|a| a.text());
                 panic!(
-                    "the node was not ready in {READY_TIMEOUT:?}: {last:?}\n{}",
+                    "the node was not ready in {WAIT_TIMEOUT:?}: {last:?}\n{}",
                     self.log_tail()
                 );
             }
@@ -210,7 +208,7 @@ impl Node {
     /// # Panics
     /// If it is not running.
     pub fn stop(&mut self) -> Option<ExitStatus> {
-        self.process.take().unwrap().stop(STOP_TIMEOUT)
+        self.process.take().unwrap().stop(WAIT_TIMEOUT)
     }
 
     /// Returns a client with the node's token.
@@ -278,7 +276,7 @@ impl Node {
     pub fn cli(&self, args: &[&str]) -> ProcessOutput {
         let mut command = hale_command(args);
         command.arg("--data-dir").arg(self.data_dir());
-        run(&mut command, Duration::from_secs(30))
+        run(&mut command, WAIT_TIMEOUT)
     }
 
     /// Returns the path of the node's log.

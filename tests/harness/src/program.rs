@@ -1,9 +1,9 @@
 //! The program under test.
 
 use super::process::{ProcessOutput, run};
+use super::scene::WAIT_TIMEOUT;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 /// Returns the root directory of the repository.
 pub fn repository() -> &'static Path {
@@ -42,5 +42,5 @@ pub fn hale_command(args: &[&str]) -> Command {
 /// Runs `hale` to completion.
 #[track_caller]
 pub fn hale(args: &[&str]) -> ProcessOutput {
-    run(&mut hale_command(args), Duration::from_secs(30))
+    run(&mut hale_command(args), WAIT_TIMEOUT)
 }

@@ -10,7 +10,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 /// The default timeout of a wait. It only detects hangs, so it allows for a very busy machine.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node and its service. The node is dropped, and therefore killed, first.
 #[derive(Debug)]

@@ -1,13 +1,13 @@
 //! Private nginx and Redis servers, each with its own directory and port.
 
 use super::process::Guarded;
+use super::scene::WAIT_TIMEOUT;
 use super::scratch::{Scratch, free_port};
 use super::wait::{skipped, wait_until};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 fn program(name: &str) -> Option<PathBuf> {
     let places = ["/usr/sbin", "/usr/bin", "/usr/local/sbin", "/usr/local/bin"];
@@ -59,9 +59,7 @@ impl Nginx {
             .arg(nginx.scratch.dir());
         command.stdout(Stdio::null()).stderr(Stdio::null());
         nginx.process = Some(Guarded::spawn(&mut command));
-        wait_until("nginx listens", Duration::from_secs(10), || {
-            listens(nginx.port)
-        });
+        wait_until("nginx listens", WAIT_TIMEOUT, || listens(nginx.port));
         Some(nginx)
     }
 
@@ -92,7 +90,7 @@ impl Drop for Nginx {
     fn drop(&mut self) {
         // SIGKILL would leave the workers running.
         if let Some(process) = &mut self.process {
-            process.stop(Duration::from_secs(5));
+            process.stop(WAIT_TIMEOUT);
         }
     }
 }
@@ -138,7 +136,7 @@ impl Redis {
             process: Guarded::spawn(&mut command),
             scratch,
         };
-        wait_until("Redis listens", Duration::from_secs(10), || listens(port));
+        wait_until("Redis listens", WAIT_TIMEOUT, || listens(port));
         Some(redis)
     }
 
@@ -148,9 +146,7 @@ impl Redis {
     /// If there is no reply.
     pub fn command(&self, args: &[&str]) -> String {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
-        stream
-            .set_read_timeout(Some(Duration::from_secs(5)))
-            .unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let mut text = format!("*{}\r\n", args.len());
         for arg in args {
             text.push_str(&format!("${}\r\n{arg}\r\n", arg.len()));

@@ -15,7 +15,7 @@ use tokio::io::AsyncWriteExt;
 pub(crate) const HELLO: u8 = 0x40;
 pub(crate) const EXCHANGE: u8 = 0x20;
 pub(crate) const API: u8 = 0x31;
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) fn key(n: u8) -> Keypair {
     Keypair::from_seed(&[n; 32])
@@ -161,7 +161,7 @@ impl Attacker {
         let mut stream = link.open().await.ok()?;
         stream.send(API, &request).await.ok()?;
         stream.finish();
-        let received = tokio::time::timeout(RESPONSE_TIMEOUT * 4, stream.recv()).await;
+        let received = tokio::time::timeout(RESPONSE_TIMEOUT * 2, stream.recv()).await;
         wire::decode(received.ok()?.ok()??.payload()).ok()
     }
 

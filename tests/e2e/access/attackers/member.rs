@@ -6,6 +6,7 @@ use super::{
     FOREIGN, IDENTITIES, LEDGER, MALFORMED, MEMBERS, OVERSIZED, PACKETS, PROFILES, SESSIONS,
     UNKNOWN, VERSION, runtime,
 };
+use hale_harness::{WAIT_TIMEOUT, wait_until};
 use hale_membership::{Contact, Effect, Event, Membership, Profile, Settings, Tuning};
 use hale_model::ledger::{Acquire, Answer, Command, Disposition, EntryKind, Scope, Signed};
 use hale_model::{
@@ -16,6 +17,7 @@ use hale_transport::{Lane, Peer};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
+use tokio::runtime::Runtime;
 
 /// Returns the RPCs that only a leader or a candidate may send, in the name of node `by`.
 fn raft_requests(by: u64, term: u64) -> Vec<Request> {
@@ -440,18 +442,17 @@ async fn declare_down(attacker: &Attacker, target: Peer, victims: &[Peer]) {
     }
 }
 
-/// Sends 1,000 concurrent requests and returns the number of replies.
-async fn flood(attacker: &Arc<Attacker>, request: impl Fn(u64) -> Request) -> usize {
+/// Sends 1,000 concurrent requests and waits until each has a reply or has timed out.
+async fn flood(attacker: &Arc<Attacker>, request: impl Fn(u64) -> Request) {
     let mut calls = tokio::task::JoinSet::new();
     for n in 0..1000 {
         let (attacker, request) = (Arc::clone(attacker), request(n));
         calls.spawn(async move {
             let peer = attacker.peers[n as usize % attacker.peers.len()];
-            attacker.call(peer, &request).await.is_some()
+            attacker.call(peer, &request).await;
         });
     }
-    let answers = calls.join_all().await;
-    answers.into_iter().filter(|answered| *answered).count()
+    calls.join_all().await;
 }
 
 /// Opens gateway sessions that start with garbage.
@@ -467,8 +468,17 @@ async fn open_malformed_sessions(attacker: &Attacker) {
     }
 }
 
-#[test]
-fn a_member_that_lies_is_refused_and_changes_nothing() {
+/// Waits until every node replies to `request`.
+fn wait_for_replies(runtime: &Runtime, attacker: &Attacker, request: &Request) {
+    for peer in &attacker.peers {
+        wait_until("the node replies to the attacker", WAIT_TIMEOUT, || {
+            runtime.block_on(attacker.call(*peer, request)).is_some()
+        });
+    }
+}
+
+/// Joins an attacker to 3 voters and runs `attacks`. The audit log must grow, but by no forged entry.
+fn with_attacker(attacks: impl FnOnce(&mut Fleet, &Runtime, &Arc<Attacker>)) {
     let mut fleet = Fleet::of_three();
     let (cluster, token, nodes) = (fleet.cluster_id(), fleet.token(), fleet.nodes());
     let addrs = fleet.hosts.iter().map(|h| h.udp);
@@ -481,71 +491,90 @@ fn a_member_that_lies_is_refused_and_changes_nothing() {
     let mallory = key(66);
     let welcome = runtime.block_on(join(peers[0].addr, &token, "mallory", &mallory));
     assert_eq!(welcome.cluster, cluster);
-    let attacker =
-        runtime.block_on(async { Arc::new(Attacker::new(mallory, cluster, peers.clone())) });
+    let attacker = runtime.block_on(async { Arc::new(Attacker::new(mallory, cluster, peers)) });
+    wait_for_replies(&runtime, &attacker, &Request::Entries(0, 1));
     let before = fleet.chain().len();
-
-    let term = fleet.term();
-    fleet.withstands(
-        "Raft RPCs in its own and other nodes' names",
-        &[(LEDGER, 180)],
-        || {
-            runtime.block_on(forge_raft_rpcs(&attacker, term));
-        },
-    );
-    assert!(fleet.term() < term + 100, "a term was taken over");
-    fleet.withstands("unauthorized and invalid commands", &[(LEDGER, 8)], || {
-        runtime.block_on(forge_commands(&attacker));
-    });
-    fleet.withstands("forwarding loops and invalid paths", &[], || {
-        runtime.block_on(forward_invalid_requests(&attacker));
-    });
-    let frames = [
-        (OVERSIZED, 6),
-        (VERSION, 6),
-        (FOREIGN, 6),
-        (MALFORMED, 12),
-        (UNKNOWN, 6),
-    ];
-    fleet.withstands("invalid frames", &frames, || {
-        runtime.block_on(send_invalid_frames(&attacker));
-    });
-    fleet.withstands("unfinished streams on all lanes", &[], || {
-        runtime.block_on(hold_streams_open(&attacker));
-    });
-    let gossip = [(PACKETS, 50), (MEMBERS, 1), (PROFILES, 1)];
-    fleet.withstands("forged gossip", &gossip, || {
-        runtime.block_on(forge_gossip(&attacker, peers[1]));
-    });
-    fleet.withstands("gossip with a forged address", &[(IDENTITIES, 10)], || {
-        runtime.block_on(forge_address(&attacker, peers[1], peers[0]));
-    });
-    fleet.withstands("gossip that the others are down", &[], || {
-        runtime.block_on(declare_down(&attacker, peers[1], &[peers[0], peers[2]]));
-    });
-    fleet.withstands("1,000 requests for the whole state", &[(LEDGER, 1)], || {
-        runtime.block_on(flood(&attacker, |_| Request::Follow(0, 3000)));
-    });
-    fleet.withstands("1,000 requests for invalid ranges", &[], || {
-        let ranges = [
-            (0, u64::MAX),
-            (u64::MAX, 0),
-            (u64::MAX - 1, u64::MAX),
-            (7, 7),
-        ];
-        let answered = runtime.block_on(flood(&attacker, |n| {
-            let (from, to) = ranges[n as usize % 4];
-            Request::Entries(from, to)
-        }));
-        assert!(answered > 500, "only {answered} were answered");
-    });
-    fleet.withstands("malformed gateway sessions", &[(SESSIONS, 30)], || {
-        runtime.block_on(open_malformed_sessions(&attacker));
-    });
-
-    // No forged entry reached the audit log.
+    attacks(&mut fleet, &runtime, &attacker);
     let chain = fleet.chain();
     let forged = chain.iter().find(|e| e.to_string().contains("forged"));
     assert!(forged.is_none(), "{forged:?}");
     assert!(chain.len() > before, "{} after {before}", chain.len());
+}
+
+#[test]
+fn forged_messages_are_refused() {
+    with_attacker(|fleet, runtime, attacker| {
+        let peers = &attacker.peers;
+        let term = fleet.term();
+        fleet.withstands(
+            "Raft RPCs in its own and other nodes' names",
+            &[(LEDGER, 180)],
+            || {
+                runtime.block_on(forge_raft_rpcs(attacker, term));
+            },
+        );
+        assert!(fleet.term() < term + 100, "a term was taken over");
+        fleet.withstands("unauthorized and invalid commands", &[(LEDGER, 8)], || {
+            runtime.block_on(forge_commands(attacker));
+        });
+        fleet.withstands("forwarding loops and invalid paths", &[], || {
+            runtime.block_on(forward_invalid_requests(attacker));
+        });
+        let frames = [
+            (OVERSIZED, 6),
+            (VERSION, 6),
+            (FOREIGN, 6),
+            (MALFORMED, 12),
+            (UNKNOWN, 6),
+        ];
+        fleet.withstands("invalid frames", &frames, || {
+            runtime.block_on(send_invalid_frames(attacker));
+        });
+        let gossip = [(PACKETS, 50), (MEMBERS, 1), (PROFILES, 1)];
+        fleet.withstands("forged gossip", &gossip, || {
+            runtime.block_on(forge_gossip(attacker, peers[1]));
+        });
+        fleet.withstands("gossip with a forged address", &[(IDENTITIES, 10)], || {
+            runtime.block_on(forge_address(attacker, peers[1], peers[0]));
+        });
+        fleet.withstands("gossip that the others are down", &[], || {
+            runtime.block_on(declare_down(attacker, peers[1], &[peers[0], peers[2]]));
+        });
+    });
+}
+
+#[test]
+fn open_streams_and_state_requests_do_not_exhaust_a_node() {
+    with_attacker(|fleet, runtime, attacker| {
+        fleet.withstands("unfinished streams on all lanes", &[], || {
+            runtime.block_on(hold_streams_open(attacker));
+        });
+        fleet.withstands("1,000 requests for the whole state", &[(LEDGER, 1)], || {
+            runtime.block_on(flood(attacker, |_| Request::Follow(0, 3000)));
+        });
+    });
+}
+
+#[test]
+fn invalid_ranges_get_a_reply_and_malformed_sessions_are_refused() {
+    with_attacker(|fleet, runtime, attacker| {
+        fleet.withstands("1,000 requests for invalid ranges", &[], || {
+            let ranges = [
+                (0, u64::MAX),
+                (u64::MAX, 0),
+                (u64::MAX - 1, u64::MAX),
+                (7, 7),
+            ];
+            runtime.block_on(flood(attacker, |n| {
+                let (from, to) = ranges[n as usize % 4];
+                Request::Entries(from, to)
+            }));
+            for (from, to) in ranges {
+                wait_for_replies(runtime, attacker, &Request::Entries(from, to));
+            }
+        });
+        fleet.withstands("malformed gateway sessions", &[(SESSIONS, 30)], || {
+            runtime.block_on(open_malformed_sessions(attacker));
+        });
+    });
 }

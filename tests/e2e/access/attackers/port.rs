@@ -1,7 +1,7 @@
 //! Attacks that only need to send packets to the cluster port.
 
 use super::fleet::Fleet;
-use super::forged::{endpoint, key};
+use super::forged::{RESPONSE_TIMEOUT, endpoint, key};
 use super::{FLOOD, HANDSHAKE, runtime};
 use hale_transport::Lane;
 use std::net::{SocketAddr, UdpSocket};
@@ -65,9 +65,7 @@ fn wiretap(node: SocketAddr) -> (SocketAddr, Seen) {
     let client = Arc::new(Mutex::new(None));
     let (front, back) = (Arc::new(front), Arc::new(back));
     for socket in [&front, &back] {
-        socket
-            .set_read_timeout(Some(Duration::from_secs(5)))
-            .unwrap();
+        socket.set_read_timeout(Some(RESPONSE_TIMEOUT)).unwrap();
     }
     let (f, b, c, s) = (front.clone(), back.clone(), client.clone(), seen.clone());
     std::thread::spawn(move || {
@@ -106,7 +104,8 @@ fn handshake(node: SocketAddr) -> Vec<Vec<u8>> {
 /// Returns the Initial packets of `count` handshakes that no node has seen.
 fn initial_packets(count: usize) -> Vec<Vec<u8>> {
     let sink = UdpSocket::bind("127.0.0.1:0").unwrap();
-    sink.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
+    sink.set_read_timeout(Some(Duration::from_secs(10)))
+        .unwrap();
     let addr = sink.local_addr().unwrap();
     let collect = std::thread::spawn(move || {
         let (mut initials, mut buffer) = (std::collections::BTreeMap::new(), [0; 2048]);

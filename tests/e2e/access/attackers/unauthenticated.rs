@@ -1,7 +1,7 @@
 //! Attacks by TLS peers whose key is not on the roster, with and without a join token.
 
 use super::fleet::Fleet;
-use super::forged::{HELLO, endpoint, exchange, hello, join, key};
+use super::forged::{HELLO, RESPONSE_TIMEOUT, endpoint, exchange, hello, join, key};
 use super::{HANDSHAKE, JOIN, KEY, MALFORMED, OVERSIZED, runtime};
 use hale_membership::join::{Answer, EXPORT_LABEL, JoinToken, Rejection};
 use hale_model::wire;
@@ -17,9 +17,7 @@ async fn try_member_lanes(cluster: u64, peer: Peer) -> bool {
         let (outsider, _arrivals) = endpoint(&key(100 + n), cluster);
         for lane in [Lane::Main, Lane::Bulk] {
             let frame = wire::frame(hale_consensus::REQUEST, cluster, &[7]).unwrap();
-            let reply = outsider
-                .ask(peer, lane, &frame, Duration::from_secs(2))
-                .await;
+            let reply = outsider.ask(peer, lane, &frame, RESPONSE_TIMEOUT).await;
             answered |= reply.is_ok();
         }
     }
