@@ -267,7 +267,7 @@ impl Member {
     /// Suspends the process, to simulate a hung machine.
     pub fn freeze(&self) {
         let process = self.process.as_ref().unwrap();
-        process.signal(rustix::process::Signal::WAIT_TIMEOUT);
+        process.signal(rustix::process::Signal::STOP);
     }
 
     /// Resumes the suspended process.

@@ -329,7 +329,7 @@ const STORIES: &[(&str, Write)] = &[
     ("a pool that jumps", pool),
     ("a deploy that moves the level", deploy),
     ("missing data", missing),
-    ("a counter that resets", counter),
+    ("a counter that starts anew", counter),
     ("a constant", constant),
     ("values that are none", bad_values),
     ("hardly any variance", tiny),
