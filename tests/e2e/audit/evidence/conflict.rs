@@ -47,7 +47,7 @@ fn a_conflicting_checkpoint_spreads_by_gossip_and_raises_a_critical_incident() {
         })
         .unwrap();
         endpoint
-            .get_ok(peer, Lane::Main, &frame, SETTLE_TIMEOUT)
+            .ask(peer, Lane::Main, &frame, SETTLE_TIMEOUT)
             .await
             .unwrap();
     });
