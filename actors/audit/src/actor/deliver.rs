@@ -36,7 +36,7 @@ pub(super) async fn deliver(to: Arc<Arguments>, mut waiting: Waiting) -> Deliver
             Step::Never(why) => return Delivery::Refused(why),
             Step::Append => waiting.command = appended(waiting.command),
             Step::Again(why) => {
-                tracing::warn!(%why, ?delay, "the ledger has not accepted a record yet; will retry");
+                tracing::warn!(%why, pause = ?delay, "the ledger has not accepted a record yet; will retry");
                 tokio::time::sleep(jittered(delay)).await;
                 delay = backoff(delay, &to.retry);
             }
