@@ -5,9 +5,6 @@ use hale_model::ledger::{EntryKind, Signed};
 use hale_model::{HostName, Keypair, NodeId, Timestamp, canonical};
 use serde::{Deserialize, Serialize};
 
-/// The schema of the entry's body.
-pub const ENROLMENT_SCHEMA: &str = "hale.enrolment.v1";
-
 /// The body of an enrolment entry.
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "schema", rename = "hale.enrolment.v1")]
@@ -92,7 +89,7 @@ mod tests {
         for (signed, fields) in [(sign(node, &host, &key), 3), (whole.sign(&key), 7)] {
             let value: serde_json::Value = serde_json::from_slice(&signed.body).unwrap();
             assert_eq!(canonical::to_bytes(&value).unwrap(), signed.body);
-            assert_eq!(value["schema"], ENROLMENT_SCHEMA);
+            assert_eq!(value["schema"], "hale.enrolment.v1");
             assert_eq!(value.as_object().unwrap().len(), fields);
             assert_eq!(node_of(&signed.body), Some(node));
         }

@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, header};
 use hale_api::Problem;
 use hale_api::console::{Credentials, Secrets, new_secret};
 use hale_model::{Digest, HostName};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 const LIFETIME: Duration = Duration::from_secs(12 * 3600);
@@ -22,7 +22,7 @@ pub(crate) struct Session {
 impl Session {
     /// Stores a notice, or with `None` removes it. Returns the previous one.
     pub(crate) fn replace_notice(&self, notice: Option<String>) -> Option<String> {
-        let mut stored = self.notice.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stored = hale_model::sync::lock(&self.notice);
         std::mem::replace(&mut stored, notice)
     }
 }

@@ -12,7 +12,6 @@ use hale_model::{HostName, IncidentId, Timestamp};
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::ops::ControlFlow;
-use std::sync::PoisonError;
 
 /// A selection of entries. All given conditions must hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -156,10 +155,7 @@ impl Segments {
 
     /// Extends the cached summary of the active segment up to `end`.
     fn active_summary(&self, start: Frontier, end: u64) -> Result<Summary, AuditError> {
-        let mut cached = self
-            .active_summary
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut cached = hale_model::sync::lock(&self.active_summary);
         let mut summary = cached
             .take()
             .filter(|s| s.start == start)
@@ -178,7 +174,7 @@ impl Segments {
             return stored;
         }
         // Concurrent searches would build the same file.
-        let _building = self.building.lock().unwrap_or_else(PoisonError::into_inner);
+        let _building = hale_model::sync::lock(&self.building);
         if let Ok(built) = segment.stored_summary() {
             return Ok(built);
         }

@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// The maximum size of a batch's entries, which are read back together.
 const MAX_BATCH_BYTES: usize = 8 << 20;
@@ -356,15 +356,15 @@ impl Segments {
     }
 
     pub(super) fn writer(&self) -> MutexGuard<'_, Writer> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::lock(&self.writer)
     }
 
     pub(super) fn view(&self) -> RwLockReadGuard<'_, View> {
-        self.view.read().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::read(&self.view)
     }
 
     pub(super) fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
-        self.view.write().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::write(&self.view)
     }
 }
 
