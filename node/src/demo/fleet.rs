@@ -133,9 +133,7 @@ impl Member {
     /// Returns the resident memory in bytes.
     pub(super) fn resident_bytes(&self) -> Option<u64> {
         let pid = self.process.as_ref()?.id();
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"))?;
-        let kib: u64 = line.trim().strip_suffix(" kB")?.trim().parse().ok()?;
+        let kib = hale_host::proc::of(pid as i32).status().ok()?.vmrss?;
         Some(kib * 1024)
     }
 

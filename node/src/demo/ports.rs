@@ -20,7 +20,7 @@ pub(super) struct FreePorts {
 impl FreePorts {
     /// Starts at a random block below the ephemeral range.
     pub(super) fn new() -> Self {
-        let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
+        let range = hale_host::proc::sysctl::read("net.ipv4.ip_local_port_range");
         let end = range.ok().and_then(|t| ephemeral_start(&t));
         let end = end.unwrap_or(DEFAULT_EPHEMERAL_START);
         let blocks = end.saturating_sub(MIN_PORT) / BLOCK_SIZE;

@@ -1,6 +1,7 @@
 //! A small real service for the demo to break and fix: one process, one port, one health check.
 
 use crate::demo::{DemoError, cannot};
+use hale_host::proc;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -95,8 +96,8 @@ pub(super) fn pid(dir: &Path) -> Option<rustix::process::Pid> {
         .trim()
         .parse()
         .ok()?;
-    let command = fs::read(format!("/proc/{raw}/cmdline")).ok()?;
-    let ours = String::from_utf8_lossy(&command).contains("demo-service");
+    let command = proc::of(raw).cmdline().ok()?;
+    let ours = command.contains("demo-service");
     rustix::process::Pid::from_raw(raw).filter(|_| ours)
 }
 
@@ -112,12 +113,14 @@ pub(super) fn stop(dir: &Path) {
 pub(super) fn sweep(dir: &Path) {
     let ours = dir.to_string_lossy();
     let is_ours = |pid: &rustix::process::Pid| {
-        let command = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let args = String::from_utf8_lossy(&command);
-        let mut args = args.split('\0').skip(1);
+        let args = proc::of(pid.as_raw_pid()).arguments().unwrap_or_default();
+        let mut args = args.iter().map(String::as_str).skip(1);
         args.next() == Some("demo-service") && args.any(|a| a == ours)
     };
-    let all = || hale_host::proc::pids().filter_map(rustix::process::Pid::from_raw);
+    let all = || {
+        let pids = proc::list().unwrap_or_default().into_iter();
+        pids.filter_map(rustix::process::Pid::from_raw)
+    };
     // The second pass finds a process that started during the first.
     for _ in 0..2 {
         for pid in all().filter(is_ours) {

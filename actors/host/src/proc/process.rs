@@ -173,6 +173,11 @@ impl ProcessDir {
         self.unless_exited(file::parsed(&self.path("io")))
     }
 
+    /// Reads its memory mappings as text (proc_pid_smaps(5)).
+    pub fn smaps(self) -> Result<String, ReadError> {
+        file::text(&self.path("smaps"))
+    }
+
     /// Reads its soft limits.
     pub fn limits(self) -> Result<Limits, ReadError> {
         let limits: procfs::process::Limits = file::parsed(&self.path("limits"))?;

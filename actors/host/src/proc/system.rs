@@ -58,3 +58,14 @@ pub fn disks() -> Result<impl Iterator<Item = DiskStat>, ReadError> {
 pub fn file_system(path: &Path) -> Result<StatVfs, ReadError> {
     rustix::fs::statvfs(path).map_err(|e| ReadError::io(path.display(), &e.into()))
 }
+
+/// Reads the magic number that identifies the type of a file system (statfs(2)).
+pub fn file_system_type(path: &Path) -> Result<u32, ReadError> {
+    let found = rustix::fs::statfs(path).map_err(|e| ReadError::io(path.display(), &e.into()))?;
+    Ok(found.f_type as u32)
+}
+
+/// Reads the asset tag of the main board from the firmware.
+pub fn asset_tag() -> Result<String, ReadError> {
+    file::text("/sys/devices/virtual/dmi/id/board_asset_tag")
+}

@@ -2,6 +2,7 @@
 //! and a cache of peer addresses that may be out of date.
 
 use crate::storage::data_dir::{DataDirError, io_error, write_private};
+use hale_host::proc::net;
 use hale_model::NodeId;
 use hale_model::sync::lock;
 use serde::{Deserialize, Serialize};
@@ -157,23 +158,17 @@ pub fn default_bind(seeds: &[SocketAddr]) -> SocketAddr {
 
 /// Returns the lowest IPv6 address with global scope, for hosts without a default route.
 fn global_ipv6() -> Option<IpAddr> {
-    let table = std::fs::read_to_string("/proc/net/if_inet6").ok()?;
-    let global = table
-        .lines()
-        .filter(|line| line.split_whitespace().nth(3) == Some("00"));
-    let bits = global.filter_map(|line| u128::from_str_radix(line.get(..32)?, 16).ok());
-    bits.min().map(|bits| Ipv6Addr::from(bits).into())
+    // `fe80::/9` contains the link-local and site-local addresses.
+    let is_global =
+        |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.segments()[0] & 0xff80 != 0xfe80);
+    let own = net::own_addresses().ok()?;
+    own.into_iter().filter(is_global).min()
 }
 
 /// Returns the lowest non-loopback address, for hosts without a default route.
 fn local_ip() -> Option<IpAddr> {
-    let table = std::fs::read_to_string("/proc/net/fib_trie").ok()?;
-    let lines: Vec<&str> = table.lines().map(str::trim).collect();
-    let own = lines.windows(2).filter_map(|pair| {
-        let ip: Ipv4Addr = pair[0].strip_prefix("|-- ")?.parse().ok()?;
-        (pair[1] == "/32 host LOCAL" && !ip.is_loopback()).then_some(IpAddr::V4(ip))
-    });
-    own.min()
+    let own = net::own_addresses().ok()?;
+    own.into_iter().filter(IpAddr::is_ipv4).min()
 }
 
 #[cfg(test)]

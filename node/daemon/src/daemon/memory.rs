@@ -3,6 +3,7 @@
 //! This is the only module with `unsafe` code: no crate offers its calls safely.
 
 use crate::support::next_tick;
+use hale_host::proc;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -42,10 +43,8 @@ pub(super) async fn release_when_idle() {
 }
 
 fn resident_bytes() -> Option<usize> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"))?;
-    let kib: usize = line.split_whitespace().next()?.parse().ok()?;
-    Some(kib << 10)
+    let kib = proc::own().status().ok()?.vmrss?;
+    usize::try_from(kib << 10).ok()
 }
 
 /// Frees the heap's unused pages.
@@ -63,7 +62,7 @@ fn trim_heap() {
 #[allow(unsafe_code, reason = "see the module's documentation")]
 fn release() {
     trim_heap();
-    let smaps = std::fs::read_to_string("/proc/self/smaps").unwrap_or_default();
+    let smaps = proc::own().smaps().unwrap_or_default();
     for range in unmodified_ranges(&smaps, (release as *const ()).addr()) {
         let start = std::ptr::without_provenance_mut(range.start);
         // SAFETY: the range is a read-only mapping of the running binary, which cannot be written

@@ -49,31 +49,16 @@ pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
 
 /// Adds the process's CPU time and resident memory, as `top` shows them.
 fn process(out: &mut Vec<Family>) {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // Skip past the command name, which may contain spaces. See proc_pid_stat(5).
-    let fields: Vec<&str> = stat
-        .rsplit(')')
-        .next()
-        .unwrap_or_default()
-        .split_whitespace()
-        .collect();
-    let number = |i: usize| {
-        fields
-            .get(i)
-            .and_then(|f| f.parse::<f64>().ok())
-            .unwrap_or(0.0)
-    };
-    let ticks = rustix::param::clock_ticks_per_second() as f64;
-    let page = rustix::param::page_size() as f64;
+    let own = hale_host::proc::own().stat().unwrap_or_default();
     out.push(Family::counter(
         "process_cpu_seconds_total",
         "Total user and system CPU time, in seconds.",
-        (number(11) + number(12)) / ticks,
+        own.cpu_ms() as f64 / 1000.0,
     ));
     out.push(Family::gauge(
         "process_resident_memory_bytes",
         "Resident memory size, in bytes.",
-        number(21) * page,
+        own.rss_bytes as f64,
     ));
 }
 

@@ -1,7 +1,8 @@
 //! Reserved disk space that the node releases when its disk is full. A run that frees space must
 //! first take a lease and write its journal, and both need space on that same disk.
 
-use rustix::fs::{FallocateFlags, StatVfs, fallocate, statvfs};
+use hale_host::proc::system::file_system;
+use rustix::fs::{FallocateFlags, StatVfs, fallocate};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -66,7 +67,7 @@ struct DiskState {
 /// Releases or creates one ballast file, depending on the free space.
 fn adjust(dir: &Path, previous: DiskState) -> DiskState {
     let unavailable = DiskState::default();
-    let Ok(disk) = statvfs(dir) else {
+    let Ok(disk) = file_system(dir) else {
         return unavailable;
     };
     let free = free_bytes(&disk);
@@ -105,7 +106,7 @@ fn should_release(free: u64, previous: DiskState) -> bool {
 
 /// Returns the free bytes on the disk of a directory.
 pub(crate) fn free_space(dir: &Path) -> Option<u64> {
-    statvfs(dir).ok().map(|disk| free_bytes(&disk))
+    file_system(dir).ok().map(|disk| free_bytes(&disk))
 }
 
 fn free_bytes(disk: &StatVfs) -> u64 {
@@ -132,7 +133,7 @@ mod tests {
         };
         let mut state = adjust(dir.path(), DiskState::default());
         state = adjust(dir.path(), state);
-        let disk = statvfs(dir.path()).unwrap();
+        let disk = file_system(dir.path()).unwrap();
         let has_plenty = free_bytes(&disk) + 2 * FILE_BYTES > RESERVE_ABOVE_BYTES + FILE_BYTES;
         assert_eq!(files().count() == 2, state.free.is_some() && has_plenty);
         for name in files() {

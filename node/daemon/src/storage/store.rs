@@ -178,7 +178,7 @@ impl HostStore {
     }
 
     fn has_free_space(&self) -> bool {
-        let found = rustix::fs::statvfs(&*self.path);
+        let found = hale_host::proc::system::file_system(&self.path);
         found.is_ok_and(|f| f.f_bavail * f.f_frsize >= MIN_FREE_BYTES)
     }
 }

@@ -2,12 +2,13 @@
 
 use super::{Finding, Verdict};
 use crate::cli::out::size;
+use hale_host::proc::system;
 use hale_node::storage::ballast::{RELEASE_BELOW_BYTES, RESERVE_ABOVE_BYTES};
-use rustix::fs::{Access, access, statfs, statvfs};
+use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use std::path::Path;
 
-/// File system types from statfs(2).
+/// File system types from `linux/magic.h`.
 const TMPFS: u32 = 0x0102_1994;
 const RAMFS: u32 = 0x8584_58f6;
 const NFS: u32 = 0x6969;
@@ -43,7 +44,7 @@ fn not_writable(dir: &Path) -> Option<Finding> {
 }
 
 fn not_durable(dir: &Path) -> Option<Finding> {
-    let risk = match statfs(dir).ok()?.f_type as u32 {
+    let risk = match system::file_system_type(dir).ok()? {
         TMPFS | RAMFS => "in memory, so a reboot loses the node's key and audit log",
         NFS => "on NFS, so a network fault stops the node from remediating",
         _ => return None,
@@ -57,10 +58,10 @@ fn not_durable(dir: &Path) -> Option<Finding> {
 
 fn space(dir: &Path) -> Finding {
     let shown = dir.display();
-    let disk = match statvfs(dir) {
+    let disk = match system::file_system(dir) {
         Ok(disk) => disk,
         Err(error) => {
-            let message = format!("cannot read the free space of {shown}: {error}");
+            let message = format!("the free space is unknown: {error}");
             return Finding::new(
                 Verdict::Skipped,
                 message,

@@ -5,6 +5,7 @@ use crate::cli::CliError;
 use crate::cli::args::Globals;
 use crate::cli::client::Client;
 use hale_api::{MemberView, Status};
+use hale_host::proc;
 use hale_model::error::with_causes;
 use std::path::Path;
 use std::time::Duration;
@@ -87,13 +88,9 @@ async fn query(local: &Globals) -> Result<Api, CliError> {
 /// Searches the open files of all processes. Trying the lock could keep a node from starting.
 fn lock_holder(data_dir: &Path) -> Option<i32> {
     let lock = data_dir.join("lock").canonicalize().ok()?;
-    hale_host::proc::pids().find(|pid| {
-        let files = std::fs::read_dir(format!("/proc/{pid}/fd"))
-            .into_iter()
-            .flatten();
-        files
-            .flatten()
-            .any(|fd| fd.path().read_link().is_ok_and(|path| path == lock))
+    proc::list().ok()?.into_iter().find(|pid| {
+        let open = proc::of(*pid).descriptors();
+        open.is_ok_and(|open| open.iter().any(|fd| fd.target == lock))
     })
 }
 

@@ -76,7 +76,7 @@ fn path(line: &str, evidence: &Evidence, target: &Target) -> Option<PathBuf> {
 
 /// Returns why the file may still be in use.
 fn objection(path: &Path, found: &Metadata, evidence: &Evidence) -> Option<String> {
-    let is_shared = |fs: rustix::fs::StatFs| SHARED_FILE_SYSTEMS.contains(&(fs.f_type as u32));
+    let is_local = |kind| !SHARED_FILE_SYSTEMS.contains(&kind);
     let is_plain = found.is_file() && found.len() <= MAX_BYTES;
     let Some(text) = is_plain
         .then(|| crate::path::read_to_string(path).ok())
@@ -99,7 +99,7 @@ fn objection(path: &Path, found: &Metadata, evidence: &Evidence) -> Option<Strin
         "was created by another user"
     } else if !own.is_root() && own.as_raw() != found.uid() {
         "can be examined only by root"
-    } else if rustix::fs::statfs(path).is_ok_and(is_shared) {
+    } else if !proc::system::file_system_type(path).is_ok_and(is_local) {
         "is on a file system that other hosts share"
     } else {
         let unknown = |error| Some(format!("may be in use: {error}"));

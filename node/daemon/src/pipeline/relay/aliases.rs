@@ -7,11 +7,7 @@ use hale_model::ledger::Command;
 use hale_model::signal::SignalChange;
 use std::net::IpAddr;
 
-/// Files that hold an EC2 instance's ID: the firmware's on Nitro, and cloud-init's.
-const INSTANCE_ID_FILES: &[&str] = &[
-    "/sys/devices/virtual/dmi/id/board_asset_tag",
-    "/var/lib/cloud/data/instance-id",
-];
+const CLOUD_INIT_ID_FILE: &str = "/var/lib/cloud/data/instance-id";
 
 /// Runs until it is aborted.
 pub(super) async fn register(deps: Dependencies, address: Option<IpAddr>) {
@@ -43,9 +39,11 @@ pub(super) async fn register(deps: Dependencies, address: Option<IpAddr>) {
     }
 }
 
+/// Returns an EC2 instance's ID: the firmware's on Nitro, or else cloud-init's.
 fn instance_id() -> Option<String> {
-    INSTANCE_ID_FILES.iter().find_map(|path| {
-        let text = std::fs::read_to_string(path).ok()?;
+    let firmware = hale_host::proc::system::asset_tag();
+    let cloud_init = std::fs::read_to_string(CLOUD_INIT_ID_FILE);
+    firmware.into_iter().chain(cloud_init).find_map(|text| {
         let digits = text.trim().strip_prefix("i-")?;
         let is_id =
             (8..=17).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_hexdigit());
