@@ -32,7 +32,10 @@ pub enum ReadError {
 impl ReadError {
     /// Classifies a failure to read `object`.
     pub fn io(object: impl Display, error: &io::Error) -> Self {
-        let message = format!("failed to read {object}: {error}");
+        Self::classify(error, format!("failed to read {object}: {error}"))
+    }
+
+    pub(crate) fn classify(error: &io::Error, message: String) -> Self {
         match error.kind() {
             ErrorKind::NotFound | ErrorKind::NotADirectory => Self::Absent(message),
             // The process exited after its file in `/proc` was opened.

@@ -2,11 +2,12 @@
 
 pub(crate) mod x509;
 
+use crate::ReadError;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::crypto::{self, WebPkiSupportedAlgorithms};
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
@@ -47,7 +48,7 @@ impl Settings {
     ///
     /// # Errors
     /// If a file cannot be read or does not have what it should.
-    pub fn load(&self) -> Result<ClientConfig, String> {
+    pub fn load(&self) -> Result<ClientConfig, ReadError> {
         let provider = default_provider();
         let (verify, roots) = match (self.verify, &self.ca_file) {
             (Verify::Nothing, _) => (Verify::Nothing, Vec::new()),
@@ -61,14 +62,16 @@ impl Settings {
         };
         let builder = ClientConfig::builder_with_provider(Arc::new(provider));
         let builder = builder.with_safe_default_protocol_versions();
-        let builder = builder.map_err(|e| e.to_string())?.dangerous();
+        let builder = builder
+            .map_err(|e| ReadError::Unreadable(e.to_string()))?
+            .dangerous();
         let builder = builder.with_custom_certificate_verifier(Arc::new(verifier));
         let Some(cert_file) = &self.cert_file else {
             return Ok(builder.with_no_client_auth());
         };
         let key_file = self.key_file.as_ref().unwrap_or(cert_file);
         let key = open_pem(key_file).and_then(PrivateKeyDer::from_pem_reader);
-        let key = key.map_err(|e| format!("cannot read a key from {}: {e}", key_file.display()))?;
+        let key = key.map_err(|e| pem_error("a key", key_file, &e))?;
         let key = provider_key(key, key_file)?;
         // `with_client_auth_cert` refuses a certificate of version 1, which the server may accept.
         let own = rustls::sign::CertifiedKey::new(certificates(cert_file)?, key);
@@ -77,29 +80,32 @@ impl Settings {
     }
 }
 
-fn open_pem(file: &Path) -> Result<std::fs::File, rustls::pki_types::pem::Error> {
-    crate::path::open(file).map_err(rustls::pki_types::pem::Error::Io)
+fn open_pem(file: &Path) -> Result<std::fs::File, pem::Error> {
+    crate::path::open(file).map_err(pem::Error::Io)
 }
 
 fn provider_key(
     key: PrivateKeyDer<'static>,
     file: &Path,
-) -> Result<Arc<dyn rustls::sign::SigningKey>, String> {
+) -> Result<Arc<dyn rustls::sign::SigningKey>, ReadError> {
     let key = default_provider().key_provider.load_private_key(key);
-    key.map_err(|e| format!("cannot use the key in {}: {e}", file.display()))
+    key.map_err(|e| ReadError::Malformed(format!("cannot use the key in {}: {e}", file.display())))
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, ReadError> {
     let all = open_pem(file)
         .map(CertificateDer::pem_reader_iter)
         .and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match all {
-        Ok(all) if all.is_empty() => Err(format!("{} has no PEM certificate", file.display())),
-        Ok(all) => Ok(all),
-        Err(e) => Err(format!(
-            "cannot read a certificate from {}: {e}",
-            file.display()
-        )),
+    let all = all.map_err(|e| pem_error("a certificate", file, &e))?;
+    let none = || ReadError::Malformed(format!("{} has no PEM certificate", file.display()));
+    (!all.is_empty()).then_some(all).ok_or_else(none)
+}
+
+fn pem_error(object: &str, file: &Path, error: &pem::Error) -> ReadError {
+    let message = format!("cannot read {object} from {}: {error}", file.display());
+    match error {
+        pem::Error::Io(error) => ReadError::classify(error, message),
+        _ => ReadError::Malformed(message),
     }
 }
 

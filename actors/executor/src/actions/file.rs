@@ -374,10 +374,12 @@ fn truncate(file: &Found, keep_bytes: u64, record_bytes: Option<u64>) -> io::Res
 async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     let mut done = Done::default();
     // What is written after it was compressed would be lost.
-    let written = tokio::task::spawn_blocking(hale_host::proc::written_files);
-    let Ok(Ok(written)) = tokio::time::timeout(OPEN_FILES_TIMEOUT, written).await else {
-        let why = "timed out listing the open files; a file system may be hung";
-        done.failed.push(why.to_owned());
+    let written = tokio::task::spawn_blocking(hale_host::files::open::written);
+    let written = match tokio::time::timeout(OPEN_FILES_TIMEOUT, written).await {
+        Ok(Ok(written)) => written.map_err(String::from),
+        _ => Err("timed out listing the open files; a file system may be hung".to_owned()),
+    };
+    let Ok(written) = written.map_err(|why| done.failed.push(why)) else {
         return done;
     };
     for file in files {

@@ -9,7 +9,8 @@ use crate::proc::{self, ProcessDir};
 use std::sync::LazyLock;
 
 /// The system manager's root. It is empty unless this host is a container without a cgroup namespace.
-static ROOT: LazyLock<String> = LazyLock::new(|| root_of(&proc::groups(1)).to_owned());
+static ROOT: LazyLock<String> =
+    LazyLock::new(|| root_of(&proc::of(1).cgroup_table().unwrap_or_default()).to_owned());
 
 impl ProcessDir {
     /// Returns whether it is in a unit. As in systemd, a name without a type is a service.
@@ -30,16 +31,6 @@ impl ProcessDir {
         let service = units(&groups, &ROOT).find(|name| name.ends_with(".service"));
         Ok(service.map(str::to_owned))
     }
-}
-
-/// Returns whether a process is known to be in a unit.
-pub fn is_in_unit(pid: i32, unit: &str) -> bool {
-    proc::of(pid).is_in_unit(unit) == Ok(true)
-}
-
-/// Returns whether a process is known to be in an instance of a template.
-pub fn is_instance_of(pid: i32, template: &str) -> bool {
-    proc::of(pid).is_instance_of(template) == Ok(true)
 }
 
 /// Returns the service that is known to contain a process.

@@ -1,6 +1,6 @@
 //! Reads a PID file, and decides which processes it may name. Everything here blocks.
 
-use super::{account_of, is_in_unit};
+use super::account_of;
 use crate::path::{self, Control, Last};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -94,7 +94,7 @@ impl PidFile {
         let is_own = |uid| account_of(pid) == Some(uid);
         if self.authors.is_root_alone()
             || self.authors.sole_user().is_some_and(is_own)
-            || unit.is_some_and(|unit| is_in_unit(pid, unit))
+            || unit.is_some_and(|unit| crate::proc::of(pid).is_in_unit(unit) == Ok(true))
         {
             return Ok(());
         }

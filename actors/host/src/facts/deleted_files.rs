@@ -85,6 +85,6 @@ fn describe(handle: &Handle) -> DeletedLog {
         path: handle.path.clone(),
         descriptor: handle.link.clone(),
         process: process.name().unwrap_or_default(),
-        unit: crate::proc::unit_of(handle.pid).unwrap_or_default(),
+        unit: crate::belonging::unit_of(handle.pid).unwrap_or_default(),
     }
 }

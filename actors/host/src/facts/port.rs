@@ -125,7 +125,7 @@ impl Port {
             is_own,
             holder: holder.map(|process| Holder {
                 pid: process.pid,
-                unit: proc::unit_of(process.pid),
+                unit: crate::belonging::unit_of(process.pid),
                 name: process.name,
             }),
         })

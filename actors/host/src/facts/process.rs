@@ -215,8 +215,9 @@ impl Process {
         let local = all.iter().filter(|c| ends.contains(&(&c.local, &c.peer)));
         let stopped = local
             .flat_map(Connection::pids)
-            .filter(|pid| !pids.contains(pid) && proc::is_suspended(*pid));
-        let units: BTreeSet<_> = stopped.filter_map(proc::unit_of).collect();
+            .filter(|pid| !pids.contains(pid))
+            .filter(|pid| proc::of(*pid).stat().is_ok_and(|p| p.is_suspended()));
+        let units: BTreeSet<_> = stopped.filter_map(crate::belonging::unit_of).collect();
         self.stopped_clients = units.into_iter().take(MAX_ITEMS).collect();
     }
 }

@@ -4,7 +4,7 @@ use super::database::{PING_TIMEOUT, Reachability, within};
 use super::{Facts, Read, blocking};
 use crate::clients::redis::{self, Server};
 use crate::clients::{Clients, Error};
-use crate::proc;
+use crate::{Optional, ReadError, proc};
 use hale_model::products;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -66,7 +66,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Redis> {
     let target = facts.target();
     let packaged = target.text("unit").map(|_| PACKAGED_DATA_DIRECTORY);
     let directory = target.text("data_dir").or(packaged).map(PathBuf::from);
-    let others = blocking(move || directory.map_or(0, |d| unmanaged_servers(&d))).await?;
+    let others = blocking(move || directory.map_or(Ok(0), |d| unmanaged_servers(&d))).await??;
     Ok(Some(Redis {
         server,
         info,
@@ -74,16 +74,17 @@ pub(super) async fn read(facts: &Facts) -> Read<Redis> {
     }))
 }
 
-fn unmanaged_servers(directory: &Path) -> usize {
+fn unmanaged_servers(directory: &Path) -> Result<usize, ReadError> {
     let is_redis = |name: &str| products::of_service(name).is_some_and(|p| p.name() == "redis");
-    let servers = proc::all().into_iter().filter(|process| {
-        let cwd = || proc::of(process.pid).cwd();
-        process.name.ends_with("-server")
-            && is_redis(&process.name)
-            && cwd().is_ok_and(|cwd| cwd == directory)
-            && !proc::unit_of(process.pid).is_some_and(|unit| is_redis(&unit))
+    let servers = proc::select(|pid| {
+        let process = proc::of(pid);
+        let name = process.name().if_visible()?.unwrap_or_default();
+        Ok(name.ends_with("-server")
+            && is_redis(&name)
+            && process.cwd().if_visible()?.as_deref() == Some(directory)
+            && !process.unit()?.is_some_and(|unit| is_redis(&unit)))
     });
-    servers.count()
+    Ok(servers?.len())
 }
 
 /// Sends `INFO` first, because a server that is loading its data rejects only the `PING`.

@@ -121,12 +121,10 @@ fn pids_without_unit(
     pid_file: Option<String>,
     listeners: &[net::TcpSocket],
 ) -> Result<Vec<i32>, ReadError> {
+    let file = pid_file.and_then(|path| PidFile::read(path).ok());
+    let named = proc::existing(file.as_ref().map(PidFile::pid).as_slice())?.pop();
     // A process that started after the file was written only reuses the ID.
-    let is_current =
-        |file: &PidFile| proc::age(file.pid()).is_some_and(|age| age + CLOCK_MARGIN >= file.age());
-    let file = pid_file
-        .and_then(|path| PidFile::read(path).ok())
-        .filter(is_current);
+    let file = file.filter(|file| named.is_some_and(|p| p.elapsed() + CLOCK_MARGIN >= file.age()));
     let holder = port::oldest_holder(listeners)?.map(|p| p.pid);
     belonging::without_unit(file.as_ref(), Vec::from_iter(holder))
 }

@@ -188,7 +188,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Unit> {
         return Ok(None);
     };
     let mut shown = show_own(name).await?;
-    if let Some(delay) = settle_delay(&shown, proc::age) {
+    if let Some(delay) = settle_delay(&shown, |pid| Some(proc::of(pid).stat().ok()?.elapsed())) {
         tokio::time::sleep(delay).await;
         shown = show_own(name).await?;
     }

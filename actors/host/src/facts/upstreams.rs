@@ -103,7 +103,7 @@ async fn server(facts: &Facts, port: u16, all: &[Connection]) -> Result<Server, 
         return Ok(Server { port, unit, state });
     };
     let owners = listener.processes.clone();
-    let unit_of = |(name, pid): (String, i32)| Some((proc::unit_of(pid)?, name));
+    let unit_of = |(name, pid): (String, i32)| Some((crate::belonging::unit_of(pid)?, name));
     let owner = blocking(move || owners.into_iter().find_map(unit_of)).await?;
     let state = match &owner {
         Some((unit, name)) if roles::is_application(unit, name) => match probe(listener).await {
@@ -154,9 +154,11 @@ async fn why_silent(facts: &Facts, unit: &str) -> Result<State, ReadError> {
         process.pids.iter().copied().collect(),
         tool::sockets().await?,
     );
+    // A backend whose title is unreadable counts as working.
+    let title = |pid| proc::of(pid).cmdline().unwrap_or_default();
     let waits_for_server = blocking(move || {
         !requests::unresponsive_peers(&pids, &all).is_empty()
-            || requests::requests(&pids, &all, proc::cmdline).is_waiting
+            || requests::requests(&pids, &all, title).is_waiting
     });
     let is_blocked = process.is_traced || process.waits_for_file_lock || waits_for_server.await?;
     Ok(match (activity.is_working, is_blocked) {

@@ -168,8 +168,9 @@ impl View {
     /// Returns whether the server of a connection started after the worker.
     fn is_younger(&self, connection: &Connection) -> bool {
         let server = self.server(connection).into_iter().flat_map(|c| c.pids());
-        let worker = self.pids.iter().copied().filter_map(proc::start_time).min();
-        let started = server.filter_map(proc::start_time).min().zip(worker);
+        let start_time = |pid| Some(proc::of(pid).stat().ok()?.start_time());
+        let worker = self.pids.iter().copied().filter_map(start_time).min();
+        let started = server.filter_map(start_time).min().zip(worker);
         started.is_some_and(|(server, worker)| server > worker)
     }
 
@@ -197,7 +198,8 @@ impl View {
         let is_outstanding = c.sent_ago >= MIN_WAIT_MS
             && (c.bytes_received == 0 || c.received_ago > c.sent_ago)
             && requests::is_dialogue(c);
-        let is_stalled = |s: &Connection| s.unread > 0 || s.pids().any(proc::is_suspended);
+        let is_suspended = |pid| proc::of(pid).stat().is_ok_and(|p| p.is_suspended());
+        let is_stalled = |s: &Connection| s.unread > 0 || s.pids().any(is_suspended);
         (is_outbound && is_outstanding && !may_take_long).then(|| Request {
             peer: c.peer.clone(),
             seconds: c.sent_ago / 1000,

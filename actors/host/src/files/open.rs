@@ -5,6 +5,7 @@ use super::{FileId, log_name, protection};
 use crate::proc::{self, Descriptor};
 use crate::{Optional, ReadError};
 use rustix::fs::OFlags;
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -112,6 +113,18 @@ pub fn of(pids: impl IntoIterator<Item = i32>) -> Result<Vec<Handle>, ReadError>
 pub fn all() -> Result<Vec<Handle>, ReadError> {
     let pids = proc::list()?.into_iter();
     of(pids.filter(|pid| u32::try_from(*pid) != Ok(std::process::id())))
+}
+
+/// Returns the files that any process has open for writing.
+pub fn written() -> Result<BTreeSet<FileId>, ReadError> {
+    let mut files = BTreeSet::new();
+    for pid in proc::list()? {
+        let open = proc::of(pid).descriptors().if_visible()?;
+        for fd in open.iter().flatten().filter(|fd| fd.is_writable()) {
+            files.extend(fd.regular_file()?.map(|found| (found.dev(), found.ino())));
+        }
+    }
+    Ok(files)
 }
 
 #[cfg(test)]

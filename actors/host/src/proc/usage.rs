@@ -6,16 +6,6 @@ use crate::{Optional, ReadError};
 /// The most threads of one process that are read.
 const MAX_THREADS: usize = 4096;
 
-/// Reads `name: 123` from a file in `/proc`; 0 if it is absent.
-pub fn field(text: &str, name: &str) -> u64 {
-    let value = text
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    value
-        .and_then(|v| v.split_whitespace().next()?.parse().ok())
-        .unwrap_or(0)
-}
-
 /// Returns `part` as a whole percentage of a limit; 0 without a limit.
 pub fn percent(part: u64, limit: Option<u64>) -> u64 {
     let share = part.saturating_mul(100).checked_div(limit.unwrap_or(0));

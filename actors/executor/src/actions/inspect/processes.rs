@@ -71,6 +71,6 @@ fn identity(pid: i32, users: &Names) -> Option<Value> {
         "name": proc::of(pid).stat().ok()?.name,
         "uid": uid,
         "owner": users.get(uid),
-        "unit": proc::unit_of(pid).unwrap_or_default(),
+        "unit": hale_host::belonging::unit_of(pid).unwrap_or_default(),
     }))
 }

@@ -212,7 +212,12 @@ async fn a_process_that_was_not_shown_gets_no_signal() {
             .arg(dir.path("job"))
             .spawn()
             .unwrap());
-        let has_started = || hale_host::proc::cmdline(job.0.id() as i32).starts_with("tail");
+        let has_started = || {
+            hale_host::proc::of(job.0.id() as i32)
+                .cmdline()
+                .unwrap()
+                .starts_with("tail")
+        };
         until("the job has its command line", has_started).await;
         job
     };

@@ -219,7 +219,8 @@ impl Server {
         let Some(tls) = &self.tls else {
             return Ok(Box::new(TcpStream::connect(&self.address).await?));
         };
-        let connector = tokio_rustls::TlsConnector::from(Arc::new(tls.load().map_err(invalid)?));
+        let config = tls.load().map_err(|e| invalid(e.to_string()))?;
+        let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
         let (host, _) = address::split(&self.address).unwrap_or_default();
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.map_err(|e| invalid(e.to_string()))?;
