@@ -8,9 +8,8 @@ pub use config::PostgresConfig;
 
 use super::{Info, Source, Spec};
 use crate::config::{MAX_SOURCES, at_most};
-use crate::sensors::{Found, Sensor};
 use crate::{Error, TelemetryConfig};
-use hale_model::{HostName, Timestamp};
+use hale_model::HostName;
 
 pub(super) struct Definition;
 
@@ -28,12 +27,5 @@ impl Source for Definition {
     fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
         at_most("postgres", config.postgres.len(), MAX_SOURCES)?;
         config::validate(config)
-    }
-}
-
-#[async_trait::async_trait]
-impl Sensor for sensor::Postgres {
-    async fn read(&mut self, at: Timestamp) -> Found {
-        Self::read(self, at).await
     }
 }

@@ -5,7 +5,7 @@ use hale_host::clients::postgres::{DatabaseConfig, Query};
 use hale_host::clients::{Clients, Settings};
 use hale_model::{SourceState, Timestamp};
 use hale_telemetry::config::{PostgresConfig, RedisConfig};
-use hale_telemetry::sensors::Found;
+use hale_telemetry::sensors::{Found, Sensor};
 use hale_telemetry::sources::mysql::sensor::Mysql;
 use hale_telemetry::sources::postgres::sensor::Postgres;
 use hale_telemetry::sources::redis::sensor::Redis;

@@ -2,11 +2,10 @@
 //! slots are taken and when the server is gone.
 
 use hale_harness::Cluster;
-use hale_model::ConfigDuration;
-use hale_model::{EventSource, Level, ServiceName, Timestamp};
+use hale_model::{ConfigDuration, EventSource, Level, ServiceName, Timestamp};
 use hale_telemetry::config::{PostgresConfig, Secret};
 use hale_telemetry::consumers::ConsumersQuery;
-use hale_telemetry::sensors::{Evidence, Found, top};
+use hale_telemetry::sensors::{Evidence, Found, Sensor, top};
 use hale_telemetry::sources::postgres::sensor::Postgres;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

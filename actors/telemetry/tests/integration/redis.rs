@@ -2,7 +2,7 @@
 
 use hale_model::Timestamp;
 use hale_telemetry::config::{RedisConfig, Secret};
-use hale_telemetry::sensors::Found;
+use hale_telemetry::sensors::{Found, Sensor};
 use hale_telemetry::sources::redis::sensor::Redis;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};

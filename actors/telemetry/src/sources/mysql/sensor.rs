@@ -3,7 +3,7 @@
 use crate::config::MysqlConfig;
 use crate::sensors::program::event_text;
 use crate::sensors::status::Status;
-use crate::sensors::{Found, event};
+use crate::sensors::{Found, Sensor, attributed, event};
 use hale_host::clients::mysql;
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
 use serde_json::Value;
@@ -71,6 +71,21 @@ pub struct Mysql {
     has_worked: bool,
 }
 
+#[async_trait::async_trait]
+impl Sensor for Mysql {
+    /// Polls the server on a new connection, if a poll is due.
+    async fn read(&mut self, at: Timestamp) -> Found {
+        let mut found = Found::default();
+        let now = Instant::now();
+        if now >= self.due {
+            self.due = now + self.poll_interval;
+            found = self.poll(at).await;
+        }
+        found.status.push(self.status.get());
+        found
+    }
+}
+
 impl Mysql {
     /// Creates the sensor for a host with this collection interval.
     pub fn new(config: MysqlConfig, interval: Duration) -> Self {
@@ -88,18 +103,6 @@ impl Mysql {
             due: Instant::now(),
             config,
         }
-    }
-
-    /// Polls the server on a new connection, if a poll is due.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
-        let mut found = Found::default();
-        let now = Instant::now();
-        if now >= self.due {
-            self.due = now + self.poll_interval;
-            found = self.poll(at).await;
-        }
-        found.status.push(self.status.get());
-        found
     }
 
     async fn poll(&mut self, at: Timestamp) -> Found {
@@ -261,10 +264,7 @@ impl Mysql {
             None => series,
         };
         let sample = Sample::gauge(series, value);
-        match &self.config.service {
-            Some(service) => sample.of(service),
-            None => sample,
-        }
+        attributed(sample, self.config.service.as_ref())
     }
 }
 

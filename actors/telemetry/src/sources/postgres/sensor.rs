@@ -6,7 +6,7 @@ mod queries;
 use crate::config::PostgresConfig;
 use crate::consumers;
 use crate::sensors::status::Status;
-use crate::sensors::{Evidence, Found, Holders, event, lock, password};
+use crate::sensors::{Evidence, Found, Holders, Sensor, attributed, event, lock, password};
 use hale_host::clients::Refusal;
 use hale_host::clients::postgres::{Address, DEFAULT_NAME, Failure, Session};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
@@ -68,34 +68,10 @@ impl Open {
     }
 }
 
-impl Postgres {
-    /// Creates the sensor, which connects when it is first read.
-    pub fn new(config: PostgresConfig, evidence: Arc<Evidence>) -> Self {
-        let at = format!("postgresql at {}:{}", config.host, config.port);
-        let origin = config.name.clone().unwrap_or(match &config.url {
-            Some(url) => hale_model::redact::text(url.reveal()).into_owned(),
-            None => at,
-        });
-        let address = format!("{}:{}", config.host, config.port);
-        let target = config.url.as_ref().map_or(&address, |_| &origin);
-        Self {
-            status: Status::new("postgres", target),
-            has_worked: false,
-            denied: None,
-            password_changed: None,
-            config,
-            origin,
-            evidence,
-            client: None,
-            last_server: Server::default(),
-            last_blocks: None,
-            waits: BTreeMap::new(),
-            hit_ratio: None,
-        }
-    }
-
+#[async_trait::async_trait]
+impl Sensor for Postgres {
     /// Reads the server once. The timeout applies to the login and to the queries separately.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let mut found = Found::default();
         let file = self.config.password_file.as_ref();
         let changed = file.and_then(|file| hale_host::path::metadata(file).ok()?.modified().ok());
@@ -124,6 +100,33 @@ impl Postgres {
             .warn(self.last_server.hides_sessions.then_some(LACKS_MONITOR));
         found.status.push(self.status.get());
         found
+    }
+}
+
+impl Postgres {
+    /// Creates the sensor, which connects when it is first read.
+    pub fn new(config: PostgresConfig, evidence: Arc<Evidence>) -> Self {
+        let at = format!("postgresql at {}:{}", config.host, config.port);
+        let origin = config.name.clone().unwrap_or(match &config.url {
+            Some(url) => hale_model::redact::text(url.reveal()).into_owned(),
+            None => at,
+        });
+        let address = format!("{}:{}", config.host, config.port);
+        let target = config.url.as_ref().map_or(&address, |_| &origin);
+        Self {
+            status: Status::new("postgres", target),
+            has_worked: false,
+            denied: None,
+            password_changed: None,
+            config,
+            origin,
+            evidence,
+            client: None,
+            last_server: Server::default(),
+            last_blocks: None,
+            waits: BTreeMap::new(),
+            hit_ratio: None,
+        }
     }
 
     /// Reports a failure as an outage, unless Hale's settings are at fault. Returns its cause.
@@ -272,10 +275,7 @@ impl Postgres {
             },
             value,
         );
-        match &self.config.service {
-            Some(service) => sample.of(service),
-            None => sample,
-        }
+        attributed(sample, self.config.service.as_ref())
     }
 
     fn up(&self, up: bool, refused: bool) -> [Sample; 2] {

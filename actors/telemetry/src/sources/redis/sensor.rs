@@ -2,7 +2,7 @@
 
 use crate::config::RedisConfig;
 use crate::sensors::status::Status;
-use crate::sensors::{Found, event};
+use crate::sensors::{Found, Sensor, attributed, event};
 use hale_host::clients::redis::classify;
 use hale_host::clients::{Error, Refusal};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
@@ -25,23 +25,10 @@ pub struct Redis {
     has_worked: bool,
 }
 
-impl Redis {
-    /// Creates the sensor.
-    pub fn new(config: RedisConfig) -> Self {
-        let address = config.server().map(|server| server.address().to_owned());
-        let address = address.unwrap_or_default();
-        let origin = (config.name.clone()).unwrap_or_else(|| format!("redis at {address}"));
-        Self {
-            status: Status::new("redis", &address),
-            has_worked: false,
-            config,
-            origin,
-            unlinked_since: None,
-        }
-    }
-
+#[async_trait::async_trait]
+impl Sensor for Redis {
     /// Polls the server on a new connection.
-    pub async fn read(&mut self, at: Timestamp) -> Found {
+    async fn read(&mut self, at: Timestamp) -> Found {
         let result = timeout(self.config.timeout.0, Box::pin(info(&self.config))).await;
         let (mut found, failure) = match result {
             Ok(Ok(info)) => {
@@ -72,6 +59,22 @@ impl Redis {
         self.status.set(failure);
         found.status.push(self.status.get());
         found
+    }
+}
+
+impl Redis {
+    /// Creates the sensor.
+    pub fn new(config: RedisConfig) -> Self {
+        let address = config.server().map(|server| server.address().to_owned());
+        let address = address.unwrap_or_default();
+        let origin = (config.name.clone()).unwrap_or_else(|| format!("redis at {address}"));
+        Self {
+            status: Status::new("redis", &address),
+            has_worked: false,
+            config,
+            origin,
+            unlinked_since: None,
+        }
     }
 
     /// Returns what to do if the sensor's settings are at fault. A login that used to work and no
@@ -163,10 +166,7 @@ impl Redis {
             },
             value,
         );
-        match &self.config.service {
-            Some(service) => sample.of(service),
-            None => sample,
-        }
+        attributed(sample, self.config.service.as_ref())
     }
 
     fn samples(&self, info: &Value) -> Found {
