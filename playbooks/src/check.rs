@@ -2,9 +2,9 @@
 //! expressions parse and read only available variables.
 
 use crate::expr::{EvalError, Expr, Template, aliases};
-use crate::finding::{Findings, Place, nearest};
+use crate::fields::FromNode;
+use crate::finding::{Findings, Place, nearest, suggest};
 use crate::node::{Kind, Node};
-use crate::quantity;
 use crate::shape::{self, Field, Want};
 use crate::steps::{DEFINITIONS, TYPES};
 use std::collections::BTreeMap;
@@ -335,11 +335,7 @@ impl Checked {
             self.unreplaced_alias(at, path);
             let known = || NAMES.iter().chain(also).copied();
             if !known().any(|n| n == path[0]) && !is_type_name(&path[0]) {
-                let all: Vec<_> = known().collect();
-                let instead = match nearest(&path[0], known()) {
-                    Some(near) => format!("did you mean `{near}`?"),
-                    None => format!("available variables: {}", all.join(", ")),
-                };
+                let instead = suggest(&path[0], known(), "available variables");
                 self.findings
                     .error(at, format!("unknown variable `{}`", path[0]), instead);
             }
@@ -398,7 +394,7 @@ impl Checked {
                 "use an unquoted number".to_owned(),
             ),
             Want::Bytes => (
-                bytes_of(node).is_some(),
+                u64::from_node(node, want).is_some(),
                 "a size in bytes".to_owned(),
                 "use a number of bytes, or a size such as `64KiB` or `10MiB`".to_owned(),
             ),
@@ -473,14 +469,6 @@ fn seconds(field: &Field) -> Want {
     match field.want {
         Want::Duration(max) => Want::Decimal(0.0, max as f64),
         other => other,
-    }
-}
-
-pub(crate) fn bytes_of(node: &Node) -> Option<u64> {
-    match &node.kind {
-        Kind::Number(n) => n.as_u64(),
-        Kind::Text(t) => quantity::bytes(t),
-        _ => None,
     }
 }
 

@@ -1,7 +1,6 @@
 //! Reads typed values from a document, and derives the shape and parser of a map from one
 //! declaration. An invalid value is read as absent, because `check` reports it.
 
-use crate::check::bytes_of;
 use crate::expr::{Expr, Template};
 use crate::language::ScopeKind;
 use crate::node::{Kind, Node};
@@ -139,7 +138,7 @@ from_node! {
     i32 => |node| node.json().as_i64()?.try_into().ok(),
     u16 => |node| node.json().as_u64()?.try_into().ok(),
     u32 => |node| node.json().as_u64()?.try_into().ok(),
-    u64 => |node| bytes_of(node),
+    u64 => |node| node.json().as_u64().or_else(|| crate::quantity::bytes(node.text()?)),
     Duration => |node| match node.text() {
         Some(text) => hale_model::duration::parse(text),
         None => Self::try_from_secs_f64(node.json().as_f64()?).ok(),

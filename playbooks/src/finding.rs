@@ -165,3 +165,16 @@ pub(crate) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) 
     let near = known.into_iter().filter(|n| close(n));
     near.min_by_key(|n| distance(n))
 }
+
+/// Suggests the nearest known name, or else lists them all under a heading.
+pub(crate) fn suggest<'a>(
+    name: &str,
+    known: impl IntoIterator<Item = &'a str>,
+    heading: &str,
+) -> String {
+    let known = Vec::from_iter(known);
+    match nearest(name, known.iter().copied()) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => format!("{heading}: {}", known.join(", ")),
+    }
+}

@@ -4,6 +4,7 @@ pub use crate::steps::Action;
 
 use crate::expr::{Expr, Template};
 use crate::fields::keywords;
+use crate::requirements::STANDING;
 use crate::steps::condition::ConditionStep;
 use hale_model::{Digest, Direction, PlaybookName, Route};
 use serde::{Deserialize, Serialize};
@@ -89,7 +90,6 @@ impl Playbook {
     /// Returns the pre-execution checks that read only the host's settings and the parameters. Their
     /// results do not depend on an incident, and a failure means that the playbook cannot run.
     pub fn standing_conditions(&self) -> impl Iterator<Item = (&Step, &Expr)> {
-        const STANDING: [&str; 4] = ["service", "target", "params", "tags"];
         self.pre_execution_checks.iter().filter_map(|step| {
             let Action::Condition(ConditionStep { condition }) = &step.action else {
                 return None;
@@ -325,7 +325,7 @@ pub struct Step {
 
 impl Step {
     /// Returns an unconditional step with the default timeout and no retries.
-    pub(crate) fn new(name: String, action: Action, fail_action: FailAction) -> Self {
+    pub fn new(name: String, action: Action, fail_action: FailAction) -> Self {
         Self {
             name,
             action,

@@ -3,9 +3,10 @@
 //! An incident needs only a few of the built-in playbooks, and an idle node none.
 
 use crate::{Header, Playbook, library, parse_linted};
+use hale_model::sync::lock;
 use hale_model::{Digest, PlaybookName};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 static CACHE: Mutex<Cache> = Mutex::new(Cache::EMPTY);
 
@@ -42,13 +43,9 @@ impl Cache {
     }
 }
 
-fn cache() -> MutexGuard<'static, Cache> {
-    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Drops the parsed built-in playbooks and returns true, unless one was used since the last call.
 pub fn release_unused() -> bool {
-    cache().release_unused()
+    lock(&CACHE).release_unused()
 }
 
 /// A playbook that stays in memory only if it is not an unmodified built-in one.
@@ -74,7 +71,11 @@ impl LazyPlaybook {
     /// Returns the playbook, which takes a few milliseconds if it must be parsed. Returns `None` if
     /// [`Self::built_in`] was given a playbook that is not built in.
     pub fn get(&self) -> Option<Arc<Playbook>> {
-        let parse = || cache().get(&self.name).filter(|p| p.digest == self.digest);
+        let parse = || {
+            lock(&CACHE)
+                .get(&self.name)
+                .filter(|p| p.digest == self.digest)
+        };
         self.resident.clone().or_else(parse)
     }
 }

@@ -2,9 +2,10 @@
 
 use crate::{Playbook, parse_linted};
 use flate2::bufread::DeflateDecoder;
+use hale_model::sync::lock;
 use std::io::Read;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 /// A file's path below its directory, and its position in the unpacked stream.
 struct Packed(&'static str, Range<usize>);
@@ -53,7 +54,7 @@ pub(crate) fn name_of(path: &str) -> &str {
 /// is for the base of each alias.
 pub(crate) fn unpacked() -> Arc<Vec<u8>> {
     static HELD: Mutex<Weak<Vec<u8>>> = Mutex::new(Weak::new());
-    let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut held = lock(&HELD);
     held.upgrade().unwrap_or_else(|| {
         let mut bytes = vec![];
         // The build wrote the stream, and a test reads every file.

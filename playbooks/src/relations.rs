@@ -5,7 +5,7 @@ mod results;
 mod secrets;
 
 use crate::check::{Checked, Reading, is_name};
-use crate::finding::{Findings, Place, nearest};
+use crate::finding::{Findings, Place, nearest, suggest};
 use crate::node::Node;
 use crate::settle;
 use crate::steps::{Definition, Probing, rules};
@@ -449,10 +449,7 @@ fn section_rules(step: &Placed<'_>, all: &[Placed<'_>], findings: &mut Findings)
                 "move it to `rollback`",
             );
         } else if !names.clone().any(|n| n == name) {
-            let instead = match nearest(name, names.clone()) {
-                Some(near) => format!("did you mean `{near}`?"),
-                None => format!("defined steps: {}", names.collect::<Vec<_>>().join(", ")),
-            };
+            let instead = suggest(name, names.clone(), "defined steps");
             findings.error(
                 undoes.at,
                 format!("`undoes` refers to unknown step `{name}`"),

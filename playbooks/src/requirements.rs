@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::fmt;
 
 /// The variables whose values are known before a run and do not change during it.
-const STANDING: [&str; 4] = ["service", "target", "params", "tags"];
+pub(crate) const STANDING: [&str; 4] = ["service", "target", "params", "tags"];
 /// The exit status of `timeout` if it does not find its program.
 const TIMEOUT_NOT_FOUND: i32 = 127;
 /// The exit status of `runuser -u` in that case.

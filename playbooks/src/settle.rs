@@ -1,7 +1,7 @@
 //! Resolves and validates a playbook's parameters for one incident.
 
 use crate::expr::{Env, EvalError};
-use crate::finding::nearest;
+use crate::finding::suggest;
 use crate::language::{Parameter, ParameterType, Playbook};
 use crate::quantity;
 use serde_json::Value;
@@ -67,13 +67,7 @@ pub fn settle(
     let names = || playbook.parameters.iter().map(|p| p.name.as_str());
     let mut used = (given.keys()).filter(|name| !playbook.obsolete_parameters.contains(name));
     if let Some(name) = used.find(|g| !names().any(|n| n == *g)) {
-        let hint = match nearest(name, names()) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None => format!(
-                "defined parameters: {}",
-                names().collect::<Vec<_>>().join(", ")
-            ),
-        };
+        let hint = suggest(name, names(), "defined parameters");
         let playbook = playbook.name.to_string();
         return Err(SettleError::Unknown {
             playbook,

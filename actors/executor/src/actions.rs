@@ -37,6 +37,7 @@ mod wait;
 pub use command::transient::helper::serve as serve_step;
 pub use command::{Leftover, end_leftovers};
 pub use hale_host::stop::{Level, Stop};
+pub(crate) use hale_model::sync::lock;
 pub use log_check::Offsets;
 pub use metric_check::series_matches;
 pub use targets::Approved;
@@ -294,13 +295,6 @@ async fn dispatch(attempt: &Attempt<'_>) -> Tried {
 
 pub(crate) fn text(template: &Template, env: &Env) -> Result<String, String> {
     template.render_text(env).map_err(|e| e.to_string())
-}
-
-/// Locks a mutex, ignoring poisoning: the protected values have no invariants.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 /// Returns how long the run's incident has been open.

@@ -4,7 +4,7 @@ use super::Definitions;
 use super::arguments::Arguments;
 use crate::check;
 use crate::expr::{Expr, rewrite};
-use crate::finding::{Findings, nearest};
+use crate::finding::{Findings, suggest};
 use crate::node::{Kind, Node};
 use crate::relations::{DIAGNOSE, SECTIONS};
 use crate::shape;
@@ -56,10 +56,7 @@ fn steps_of(
     let (name, at) = call.get("use").and_then(|n| Some((n.text()?, n.at)))?;
     let Some(mut definition) = definitions.shared.get(name).cloned() else {
         let known = || definitions.shared.keys().map(String::as_str);
-        let instead = match nearest(name, known()) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None => format!("shared steps: {}", known().collect::<Vec<_>>().join(", ")),
-        };
+        let instead = suggest(name, known(), "shared steps");
         findings.error(at, format!("unknown shared step `{name}`"), instead);
         return None;
     };

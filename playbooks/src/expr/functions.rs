@@ -4,11 +4,12 @@ use super::{to_cel, to_json};
 use cel::extractors::This;
 use cel::{Context, DeclarationError, ExecutionError, IdedExpr, Value as Cel};
 use hale_model::sessions::{SPARED_MYSQL_USERS, SPARED_POSTGRESQL_APPLICATIONS};
+use hale_model::sync::lock;
 use regex::{Captures, Regex};
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 type Text = Arc<String>;
 type List = Arc<Vec<Cel>>;
@@ -155,7 +156,7 @@ fn define_patterns(context: &mut Context<'_, '_>) -> Result<(), DeclarationError
         context.add_function(
             name,
             move |This(text): This<Text>, pattern: Text| -> Outcome {
-                let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut cache = lock(&cache);
                 if let Some(regex) = cache.get(&pattern) {
                     return search(regex, &text);
                 }

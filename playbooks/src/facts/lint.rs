@@ -3,7 +3,7 @@
 
 use super::{FACTS, TARGET};
 use crate::expr::{Expr, Template};
-use crate::finding::{Findings, Place, nearest};
+use crate::finding::{Findings, Place, suggest};
 use crate::node::Node;
 
 const FIELDS: &str = include_str!("../../facts.txt");
@@ -22,13 +22,6 @@ fn children(path: &[String]) -> Vec<&'static str> {
     below.filter(|name| !name.contains('.')).collect()
 }
 
-fn suggest(found: &str, known: &[&str], what: &str) -> String {
-    match nearest(found, known.iter().copied()) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => format!("available {what}: {}", known.join(", ")),
-    }
-}
-
 /// Reports unknown facts, fields and values in one expression.
 pub(crate) fn check_expression(at: Place, expr: &Expr, findings: &mut Findings) {
     if !expr.as_str().contains(FACTS) {
@@ -45,7 +38,11 @@ pub(crate) fn check_expression(at: Place, expr: &Expr, findings: &mut Findings) 
             if !known.is_empty() && !known.contains(&name.as_str()) {
                 let what = if depth == 0 { "fact" } else { "field" };
                 let message = format!("unknown {what} `facts.{}`", path[..=depth].join("."));
-                findings.error(at, message, suggest(name, &known, &format!("{what}s")));
+                findings.error(
+                    at,
+                    message,
+                    suggest(name, known, &format!("available {what}s")),
+                );
                 break;
             }
         }
@@ -56,7 +53,7 @@ pub(crate) fn check_expression(at: Place, expr: &Expr, findings: &mut Findings) 
         let known: Vec<&str> = field.into_iter().flat_map(|(_, values)| values).collect();
         if !known.is_empty() && !known.contains(&value.as_str()) {
             let message = format!("`facts.{name}` is never `{value}`");
-            findings.error(at, message, suggest(&value, &known, "values"));
+            findings.error(at, message, suggest(&value, known, "available values"));
         }
     }
 }

@@ -4,7 +4,7 @@ use super::case::{Case, recording};
 use super::{Outcome, Status};
 use crate::check::{self, INCIDENT_FIELDS};
 use crate::expr::Expr;
-use crate::finding::{Finding, Findings, nearest};
+use crate::finding::{Finding, Findings, suggest};
 use crate::node::{self, Node};
 use crate::shape::{Field, Want, may, must};
 use serde::Deserialize;
@@ -194,10 +194,7 @@ fn check_facts(path: &str, node: &Node, findings: &mut Findings) {
 fn check_incident(case: &Node, findings: &mut Findings) {
     for (key, _) in case.get("incident").map_or(&[][..], Node::entries) {
         if !INCIDENT_FIELDS.contains(&key.name.as_str()) {
-            let instead = match nearest(&key.name, INCIDENT_FIELDS) {
-                Some(near) => format!("did you mean `{near}`?"),
-                None => format!("available fields: {}", INCIDENT_FIELDS.join(", ")),
-            };
+            let instead = suggest(&key.name, INCIDENT_FIELDS, "available fields");
             let message = format!("unknown field `incident.{}`", key.name);
             findings.error(key.at, message, instead);
         }

@@ -72,21 +72,10 @@ pub(crate) fn check(name: &str) -> Step {
 
 pub(crate) fn step(name: &str, action: Action) -> Step {
     Step {
-        name: name.into(),
-        action,
-        impact: None,
-        reverses: None,
-        chosen_paths: vec![],
-        reason: None,
-        when: None,
-        expect: None,
         timeout: Duration::from_secs(10),
-        fail_action: FailAction::Rollback,
         max_wait: Duration::from_secs(30),
-        retries: 0,
         retry_delay: Duration::from_secs(1),
-        hold: Duration::ZERO,
-        undoes: None,
+        ..Step::new(name.into(), action, FailAction::Rollback)
     }
 }
 

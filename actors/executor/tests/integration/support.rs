@@ -59,21 +59,9 @@ pub(crate) fn text(t: &str) -> Template {
 
 pub(crate) fn step(name: &str, action: Action) -> Step {
     Step {
-        name: name.into(),
-        action,
-        impact: None,
-        reverses: None,
-        chosen_paths: vec![],
-        reason: None,
-        when: None,
-        expect: None,
         timeout: TIMEOUT,
-        fail_action: FailAction::Abort,
-        max_wait: Duration::ZERO,
-        retries: 0,
         retry_delay: Duration::from_millis(100),
-        hold: Duration::ZERO,
-        undoes: None,
+        ..Step::new(name.into(), action, FailAction::Abort)
     }
 }
 
