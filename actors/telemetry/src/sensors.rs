@@ -14,8 +14,9 @@ pub(crate) mod walk;
 
 pub(crate) use events::{attributed, chain, event};
 pub use evidence::{Evidence, Holders};
+pub(crate) use hale_model::sync::lock;
 pub use runtime::now;
-pub(crate) use runtime::{Task, blocking, lock};
+pub(crate) use runtime::{Task, blocking};
 pub(crate) use secrets::password;
 pub use waker::Waker;
 

@@ -45,13 +45,7 @@ pub(crate) fn template(message: &str) -> String {
 
 /// Truncates a string to at most `max` bytes, at a character boundary.
 pub(crate) fn truncate(text: &mut String, max: usize) {
-    if text.len() > max {
-        let mut end = max;
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
-        text.truncate(end);
-    }
+    text.truncate(text.floor_char_boundary(max));
 }
 
 /// The templates in use. A full table evicts those that were not seen in the last cycles.

@@ -1,7 +1,8 @@
-//! Tasks, locks and the clock.
+//! Tasks and the clock.
 
 use hale_model::Timestamp;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use hale_model::sync::lock;
+use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::task::JoinHandle;
 
@@ -13,11 +14,6 @@ impl<T> Drop for Task<T> {
     fn drop(&mut self) {
         self.0.abort();
     }
-}
-
-/// Locks a mutex, ignoring poisoning.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Runs `read` on a blocking thread. Returns `None` if it panics or the runtime shuts down.

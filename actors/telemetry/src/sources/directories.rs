@@ -29,6 +29,15 @@ impl Source for Definition {
 
     fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
         at_most("directories", config.directories.len(), MAX_SOURCES)?;
-        config::validate(config)
+        for (i, directory) in config.directories.iter().enumerate() {
+            if !directory.path.is_absolute() {
+                return Err(Error::config(
+                    format!("directories[{i}].path"),
+                    "the path is relative",
+                    "an absolute path such as \"/var/spool\"",
+                ));
+            }
+        }
+        Ok(())
     }
 }

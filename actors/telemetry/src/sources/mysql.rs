@@ -7,7 +7,7 @@ pub mod sensor;
 pub use config::MysqlConfig;
 
 use super::{Info, Source, Spec};
-use crate::config::{MAX_SOURCES, at_most};
+use crate::config::{MAX_SOURCES, at_most, unique_names};
 use crate::{Error, TelemetryConfig};
 use hale_model::HostName;
 
@@ -27,6 +27,6 @@ impl Source for Definition {
 
     fn validate(&self, config: &TelemetryConfig) -> Result<(), Error> {
         at_most("mysql", config.mysql.len(), MAX_SOURCES)?;
-        config::validate(config)
+        unique_names("mysql", config.mysql.iter().map(|m| m.name.as_deref()))
     }
 }

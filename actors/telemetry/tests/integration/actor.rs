@@ -66,11 +66,7 @@ impl Drop for Node {
 }
 
 fn value(batch: &Batch, series: &str) -> Option<f64> {
-    batch
-        .samples
-        .iter()
-        .find(|s| s.series.to_string() == series)
-        .map(|s| s.value)
+    crate::value_of(&batch.samples, series)
 }
 
 fn free_udp_port() -> u16 {

@@ -25,11 +25,7 @@ async fn read(health: &mut Health) -> Found {
 
 fn up(found: &Found, check: &str) -> Option<f64> {
     let series = format!("health.up{{check=\"{check}\"}}");
-    found
-        .samples
-        .iter()
-        .find(|s| s.series.to_string() == series)
-        .map(|s| s.value)
+    crate::value_of(&found.samples, &series)
 }
 
 /// Serves one of `responses` per connection, and then exits.

@@ -8,3 +8,8 @@ mod health;
 mod logs;
 mod postgres;
 mod redis;
+
+fn value_of(samples: &[hale_model::Sample], series: &str) -> Option<f64> {
+    let sample = samples.iter().find(|s| s.series.to_string() == series);
+    sample.map(|s| s.value)
+}

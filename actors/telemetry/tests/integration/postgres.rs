@@ -25,11 +25,7 @@ async fn read(sensor: &mut Postgres) -> Found {
 
 fn value(found: &Found, name: &str) -> Option<f64> {
     let series = format!("database.{name}");
-    found
-        .samples
-        .iter()
-        .find(|s| s.series.to_string() == series)
-        .map(|s| s.value)
+    crate::value_of(&found.samples, &series)
 }
 
 #[tokio::test]

@@ -10,11 +10,7 @@ use std::time::{Duration, Instant};
 
 fn value(found: &Found, name: &str) -> Option<f64> {
     let series = format!("redis.{name}{{instance=\"cache\"}}");
-    found
-        .samples
-        .iter()
-        .find(|s| s.series.to_string() == series)
-        .map(|s| s.value)
+    crate::value_of(&found.samples, &series)
 }
 
 #[tokio::test]

@@ -82,11 +82,7 @@ impl AwsConfig {
                 return Err(Error::config(field, problem, example));
             }
         }
-        if self.metrics.len() > MAX_SAMPLES_PER_UPDATE {
-            let problem = format!("too many entries ({})", self.metrics.len());
-            let expected = format!("at most {MAX_SAMPLES_PER_UPDATE}");
-            return Err(Error::config("aws.metrics", problem, expected));
-        }
+        crate::config::at_most("aws.metrics", self.metrics.len(), MAX_SAMPLES_PER_UPDATE)?;
         let mut seen = BTreeSet::new();
         for (i, metric) in self.metrics.iter().enumerate() {
             let is_repeated = !seen.insert(metric.series());

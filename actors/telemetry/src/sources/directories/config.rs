@@ -1,7 +1,5 @@
 //! The section `[[telemetry.directories]]`.
 
-use crate::config::TelemetryConfig;
-use crate::error::Error;
 use hale_model::ServiceName;
 use serde::Deserialize;
 use std::path::PathBuf;
@@ -15,17 +13,4 @@ pub struct DirectoryConfig {
     /// The service that fills it.
     #[serde(default)]
     pub service: Option<ServiceName>,
-}
-
-pub(crate) fn validate(config: &TelemetryConfig) -> Result<(), Error> {
-    for (i, directory) in config.directories.iter().enumerate() {
-        if !directory.path.is_absolute() {
-            return Err(Error::config(
-                format!("directories[{i}].path"),
-                "the path is relative",
-                "an absolute path such as \"/var/spool\"",
-            ));
-        }
-    }
-    Ok(())
 }

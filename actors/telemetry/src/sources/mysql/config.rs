@@ -1,7 +1,5 @@
 //! The section `[[telemetry.mysql]]`.
 
-use crate::config::{TelemetryConfig, unique_names};
-use crate::error::Error;
 use hale_model::{ConfigDuration, ServiceName};
 use serde::Deserialize;
 
@@ -48,8 +46,4 @@ impl Default for MysqlConfig {
             is_probe: false,
         }
     }
-}
-
-pub(crate) fn validate(config: &TelemetryConfig) -> Result<(), Error> {
-    unique_names("mysql", config.mysql.iter().map(|m| m.name.as_deref()))
 }

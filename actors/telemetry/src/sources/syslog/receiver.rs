@@ -7,7 +7,7 @@ use crate::config::LimitsConfig;
 use crate::limits::Drops;
 use crate::receivers::access::{Rate, Token};
 use crate::sensors::{Found, Sensor, Task, lock, now};
-use crate::sources::syslog;
+use crate::sources::{Protocol, syslog};
 use crate::system_log::SystemLog;
 use hale_model::{SourceStatus, Timestamp};
 use std::net::{IpAddr, SocketAddr};
@@ -27,15 +27,9 @@ pub(crate) struct Syslog {
     listeners: Vec<Listener>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Transport {
-    Udp,
-    Tcp,
-}
-
 #[derive(Debug)]
 struct Listener {
-    transport: Transport,
+    transport: Protocol,
     address: SocketAddr,
     task: Option<Task>,
     /// The cause of the failure that was last logged.
@@ -56,7 +50,7 @@ struct State {
     log: SystemLog,
     rate: Rate,
     drops: Drops,
-    /// Indexed by [`Transport`].
+    /// Indexed by [`Protocol`].
     traffic: [Traffic; 2],
 }
 
@@ -105,7 +99,7 @@ impl Syslog {
             state: Mutex::new(state),
         });
         let mut listeners = Vec::new();
-        for (transport, address) in [(Transport::Udp, config.udp), (Transport::Tcp, config.tcp)] {
+        for (transport, address) in [(Protocol::Udp, config.udp), (Protocol::Tcp, config.tcp)] {
             let Some(address) = address else { continue };
             let mut listener = Listener {
                 transport,
@@ -157,8 +151,8 @@ impl Listener {
 
     fn status(&mut self, failure: Option<String>, intake: &Intake) -> SourceStatus {
         let target = match self.transport {
-            Transport::Udp => format!("udp://{}", self.address),
-            Transport::Tcp => format!("tcp://{}", self.address),
+            Protocol::Udp => format!("udp://{}", self.address),
+            Protocol::Tcp => format!("tcp://{}", self.address),
         };
         let previous = std::mem::replace(&mut self.failure, failure);
         if let Some(cause) = &self.failure {
@@ -180,7 +174,7 @@ impl Listener {
 /// The sender of a message.
 #[derive(Debug, Clone, Copy)]
 struct Peer {
-    transport: Transport,
+    transport: Protocol,
     address: IpAddr,
     is_local: bool,
 }
@@ -195,7 +189,7 @@ impl Intake {
         if !self.token.as_ref().is_none_or(is_presented) {
             return Err(self.refuse(Refusal::Token, peer));
         }
-        if peer.transport == Transport::Udp && !self.has_capacity(1) {
+        if peer.transport == Protocol::Udp && !self.has_capacity(1) {
             return Err(self.refuse(Refusal::Rate, peer));
         }
         let message = Message::parse(&raw);

@@ -1,6 +1,6 @@
 //! Reads syslog messages from UDP datagrams and TCP connections.
 
-use super::{Intake, Peer, Refusal, Transport};
+use super::{Intake, Peer, Protocol, Refusal};
 use crate::sources::syslog::Framer;
 use std::io;
 use std::net::SocketAddr;
@@ -24,11 +24,11 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Binds `address`, and returns the bound address and the task that serves it.
 pub(super) async fn serve(
-    transport: Transport,
+    transport: Protocol,
     address: SocketAddr,
     intake: Arc<Intake>,
 ) -> io::Result<(SocketAddr, JoinHandle<()>)> {
-    if transport == Transport::Udp {
+    if transport == Protocol::Udp {
         let socket = UdpSocket::bind(address).await?;
         let bound = socket.local_addr()?;
         return Ok((bound, tokio::spawn(receive(socket, bound, intake))));
@@ -38,7 +38,7 @@ pub(super) async fn serve(
     Ok((bound, tokio::spawn(accept(listener, intake))))
 }
 
-fn peer(transport: Transport, from: SocketAddr, to: SocketAddr) -> Peer {
+fn peer(transport: Protocol, from: SocketAddr, to: SocketAddr) -> Peer {
     let address = from.ip().to_canonical();
     Peer {
         transport,
@@ -52,7 +52,7 @@ async fn receive(socket: UdpSocket, bound: SocketAddr, intake: Arc<Intake>) {
     // After an error, the next cycle binds the address again.
     while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
         // A refusal is counted, and UDP cannot respond.
-        let _ = intake.take(&buffer[..length], peer(Transport::Udp, from, bound));
+        let _ = intake.take(&buffer[..length], peer(Protocol::Udp, from, bound));
     }
 }
 
@@ -66,7 +66,7 @@ async fn accept(listener: TcpListener, intake: Arc<Intake>) {
             continue;
         };
         while connections.try_join_next().is_some() {}
-        let peer = peer(Transport::Tcp, from, to);
+        let peer = peer(Protocol::Tcp, from, to);
         if connections.len() < MAX_CONNECTIONS {
             connections.spawn(read(stream, peer, Arc::clone(&intake)));
         } else {
