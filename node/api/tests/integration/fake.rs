@@ -2,6 +2,7 @@
 
 use crate::fixtures::*;
 use async_trait::async_trait;
+use hale_api::backend::*;
 use hale_api::metrics::Family;
 use hale_api::*;
 use hale_model::ledger::{
@@ -133,7 +134,7 @@ impl Backend for Fake {
 }
 
 #[async_trait]
-impl backend::HostBackend for Fake {
+impl HostBackend for Fake {
     async fn hosts(&self, _: Consistency) -> Reply<Vec<HostView>> {
         Ok(vec![HostView {
             host: host(),
@@ -248,7 +249,7 @@ impl backend::HostBackend for Fake {
 }
 
 #[async_trait]
-impl backend::IncidentBackend for Fake {
+impl IncidentBackend for Fake {
     async fn incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
         self.record_call(format!("{query:?}"));
         Ok(hale_api::Incidents {
@@ -328,7 +329,7 @@ impl backend::IncidentBackend for Fake {
 }
 
 #[async_trait]
-impl backend::PlaybookBackend for Fake {
+impl PlaybookBackend for Fake {
     async fn playbooks(&self, _: Consistency) -> Reply<Vec<PlaybookRow>> {
         Ok(vec![playbook_row()])
     }
@@ -377,7 +378,7 @@ impl backend::PlaybookBackend for Fake {
 }
 
 #[async_trait]
-impl backend::PublishBackend for Fake {
+impl PublishBackend for Fake {
     async fn playbook_versions(&self, _: Consistency) -> Reply<hale_api::PlaybookVersions> {
         Ok(hale_api::PlaybookVersions::default())
     }
@@ -392,7 +393,7 @@ impl backend::PublishBackend for Fake {
 }
 
 #[async_trait]
-impl backend::AuditBackend for Fake {
+impl AuditBackend for Fake {
     async fn recorded_incidents(&self, query: IncidentQuery) -> Reply<hale_api::Incidents> {
         self.incidents(query).await
     }
@@ -463,7 +464,7 @@ impl backend::AuditBackend for Fake {
 }
 
 #[async_trait]
-impl backend::FreezeBackend for Fake {
+impl FreezeBackend for Fake {
     async fn freeze_state(&self, _: Consistency) -> Reply<FreezeState> {
         Ok(freeze(true, Some("ana".into())))
     }
@@ -477,7 +478,7 @@ impl backend::FreezeBackend for Fake {
 }
 
 #[async_trait]
-impl backend::MaintenanceBackend for Fake {
+impl MaintenanceBackend for Fake {
     async fn windows(&self, _: Consistency) -> Reply<Vec<Window>> {
         Ok(vec![window(None)])
     }
@@ -496,7 +497,7 @@ impl backend::MaintenanceBackend for Fake {
 }
 
 #[async_trait]
-impl backend::ClusterBackend for Fake {
+impl ClusterBackend for Fake {
     async fn members(&self, _: Consistency) -> Reply<Vec<MemberView>> {
         Ok(vec![member(false)])
     }
@@ -533,7 +534,7 @@ impl backend::ClusterBackend for Fake {
 }
 
 #[async_trait]
-impl backend::TokenBackend for Fake {
+impl TokenBackend for Fake {
     async fn tokens(&self, _: Consistency) -> Reply<Vec<TokenView>> {
         Ok(vec![token()])
     }
@@ -550,7 +551,7 @@ impl backend::TokenBackend for Fake {
 }
 
 #[async_trait]
-impl backend::NoteBackend for Fake {
+impl NoteBackend for Fake {
     async fn notes(&self, _: Consistency) -> Reply<Vec<Note>> {
         Ok(vec![note(None)])
     }
@@ -561,7 +562,7 @@ impl backend::NoteBackend for Fake {
 }
 
 #[async_trait]
-impl backend::BudgetBackend for Fake {
+impl BudgetBackend for Fake {
     async fn leases(&self, _: Consistency) -> Reply<Vec<Lease>> {
         Ok(vec![Lease {
             fence: Fence(12),
