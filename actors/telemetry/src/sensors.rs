@@ -12,7 +12,7 @@ pub mod top;
 mod waker;
 pub(crate) mod walk;
 
-pub(crate) use events::{attributed, chain, event};
+pub(crate) use events::{attributed, event};
 pub use evidence::{Evidence, Holders};
 pub(crate) use hale_model::sync::lock;
 pub use runtime::now;

@@ -2,7 +2,6 @@
 
 use crate::template;
 use hale_model::{Event, EventKind, EventSource, Level, Sample, ServiceName, Timestamp};
-use std::error::Error as StdError;
 
 /// Creates an event with a redacted message and its template.
 pub(crate) fn event(
@@ -40,21 +39,6 @@ fn source_of(kind: EventKind) -> EventSource {
         | EventKind::UnitOpenFilesExhausted => EventSource::Unit,
         _ => EventSource::Sensor,
     }
-}
-
-/// Formats an error and its causes as one line.
-pub(crate) fn chain(error: &dyn StdError) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let cause_text = cause.to_string();
-        if !text.contains(&cause_text) {
-            text.push_str(": ");
-            text.push_str(&cause_text);
-        }
-        source = cause.source();
-    }
-    text
 }
 
 /// Attributes a sample to a service, if there is one.

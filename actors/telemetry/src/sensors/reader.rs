@@ -1,6 +1,7 @@
 //! What the Kubernetes and AWS readers share: storing updates, reporting status and retrying.
 
-use super::chain;
+use hale_http::{Proxy, Roots};
+use hale_model::error::with_causes;
 use hale_model::port::Port;
 use hale_model::signal::{MAX_SIGNALS_PER_UPDATE, Update, Upstream};
 use hale_model::{SourceState, SourceStatus, redact};
@@ -138,17 +139,16 @@ pub(crate) fn plain_url(text: &str) -> Option<reqwest::Url> {
     })
 }
 
-/// Starts a client that follows no redirect, because its requests carry credentials.
-pub(crate) fn client() -> reqwest::ClientBuilder {
-    reqwest::Client::builder()
+/// Starts the client of an API.
+pub(crate) fn client(roots: Roots) -> reqwest::ClientBuilder {
+    hale_http::builder(Proxy::FromEnvironment, roots)
         .connect_timeout(CONNECT_TIMEOUT)
-        .redirect(reqwest::redirect::Policy::none())
         .user_agent(concat!("hale/", env!("CARGO_PKG_VERSION")))
 }
 
 /// Describes a failed request without its URL, whose query changes with every attempt.
 pub(crate) fn cause(error: reqwest::Error) -> String {
-    chain(&error.without_url())
+    with_causes(&error.without_url())
 }
 
 /// Reads a body, or returns `None` if it is longer than `max` bytes.

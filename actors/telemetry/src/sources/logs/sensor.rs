@@ -9,10 +9,11 @@ use crate::config::{LimitsConfig, LogConfig};
 use crate::fold::Origin;
 use crate::limits::Drops;
 use crate::sensors::status::Status;
-use crate::sensors::{Found, Sensor, blocking, chain, lock};
+use crate::sensors::{Found, Sensor, blocking, lock};
 use crate::sources::syslog::Router;
 use find::{Candidate, FileId};
 use hale_model::Timestamp;
+use hale_model::error::with_causes;
 use positions::Positions;
 use sink::{Lines, Sink};
 use std::collections::BTreeMap;
@@ -312,7 +313,7 @@ impl Follower {
         match now.save(path) {
             Ok(()) => self.saved = now,
             Err(e) => {
-                tracing::warn!(error = %chain(&e), "failed to save log positions; lines may be read twice after a restart")
+                tracing::warn!(error = %with_causes(&e), "failed to save log positions; lines may be read twice after a restart")
             }
         }
     }

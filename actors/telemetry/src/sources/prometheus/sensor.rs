@@ -3,10 +3,12 @@
 use super::{Format, Ownership, ScrapeConfig, Target};
 use crate::inflate::{Encoding, InflateError};
 use crate::metrics::Limits;
-use crate::sensors::{Found, Sensor, blocking, chain, password};
+use crate::sensors::{Found, Sensor, blocking, password};
+use hale_http::{Proxy, Roots};
+use hale_model::error::{root_cause, with_causes};
 use hale_model::{SourceState, SourceStatus, Timestamp};
 use reqwest::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
-use reqwest::{Certificate, Client, Identity, RequestBuilder, Response, redirect};
+use reqwest::{Certificate, Client, Identity, RequestBuilder, Response};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -124,9 +126,7 @@ impl Scraper {
         if error.is_timeout() {
             return format!("no complete response within {}", self.config.timeout);
         }
-        let error = error.without_url();
-        let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |e| e.source());
-        causes.last().map(ToString::to_string).unwrap_or_default()
+        root_cause(&error.without_url())
     }
 }
 
@@ -187,21 +187,20 @@ fn new_client(config: &ScrapeConfig) -> Result<Client, String> {
         hale_host::path::read(path)
             .map_err(|e| format!("cannot read {key} {}: {e}", path.display()))
     };
-    let mut builder = Client::builder()
-        .redirect(redirect::Policy::none())
-        .no_proxy()
-        .user_agent("hale")
-        .timeout(config.timeout.0);
-    if let Some(path) = &config.ca_file {
+    let roots = if let Some(path) = &config.ca_file {
         let roots = Certificate::from_pem_bundle(&read("ca_file", path)?).unwrap_or_default();
         if roots.is_empty() {
             return Err(format!("ca_file {} has no PEM certificate", path.display()));
         }
-        builder = builder.tls_certs_only(roots);
+        Roots::Only(roots)
     } else if config.display_url().starts_with("http:") {
-        // Plain HTTP must work on a host without certificate authorities.
-        builder = builder.tls_certs_only(Vec::new());
-    }
+        Roots::None
+    } else {
+        Roots::System
+    };
+    let mut builder = hale_http::builder(Proxy::None, roots)
+        .user_agent("hale")
+        .timeout(config.timeout.0);
     if let Some((cert, key)) = config.tls_cert.as_ref().zip(config.tls_key.as_ref()) {
         let pem = [read("tls_cert", cert)?, read("tls_key", key)?].join(&b'\n');
         let identity = Identity::from_pem(&pem).or(Err(
@@ -211,7 +210,7 @@ fn new_client(config: &ScrapeConfig) -> Result<Client, String> {
     }
     builder
         .build()
-        .map_err(|e| format!("cannot set up TLS: {}", chain(&e)))
+        .map_err(|e| format!("cannot set up TLS: {}", with_causes(&e)))
 }
 
 /// Reads the secrets for each request, so that they can be rotated.

@@ -2,7 +2,8 @@
 
 use super::{Aggregate, Dialect};
 use crate::error::Error;
-use crate::sensors::{Found, Sensor, Task, chain, event, lock};
+use crate::sensors::{Found, Sensor, Task, event, lock};
+use hale_model::error::with_causes;
 use hale_model::sender::Sender;
 use hale_model::{EventKind, Level, SourceStatus, Timestamp};
 use std::net::SocketAddr;
@@ -61,14 +62,14 @@ impl Sensor for Statsd {
             status = status.with_detail("unauthenticated, so not evidence for an unattended run");
         }
         if let Err(e) = self.listen().await {
-            status = SourceStatus::failing("statsd", &origin, &chain(&e));
+            status = SourceStatus::failing("statsd", &origin, &with_causes(&e));
             found.events.push(
                 event(
                     at,
                     EventKind::ReceiverFailed,
                     None,
                     Level::Warning,
-                    &chain(&e),
+                    &with_causes(&e),
                     &origin,
                 )
                 .with("address", origin.as_str()),

@@ -5,9 +5,10 @@ mod open_files;
 mod state;
 
 use crate::config::ServiceConfig;
-use crate::sensors::{Found, Hint, Sensor, chain, event};
+use crate::sensors::{Found, Hint, Sensor, event};
 use hale_host::journal::Query;
 use hale_host::{Journal, Runner, Systemd, proc};
+use hale_model::error::with_causes;
 use hale_model::{
     Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp,
 };
@@ -278,7 +279,7 @@ impl Sensor for Units {
                 }
                 let mut found = Found::default();
                 found.drops.add("systemd_silent", 1);
-                let status = SourceStatus::failing("systemd", "", &chain(&error));
+                let status = SourceStatus::failing("systemd", "", &with_causes(&error));
                 found.status.push(status);
                 found
             }

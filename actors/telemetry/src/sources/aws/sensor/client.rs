@@ -1,10 +1,11 @@
 //! Calls CloudWatch and SQS through the AWS JSON protocol.
 
-use crate::sensors::chain;
 use crate::sensors::reader::{self, cause, plain_url};
 use crate::sources::aws::AwsConfig;
 use bytes::Bytes;
 use hale_aws::Signer;
+use hale_http::Roots;
+use hale_model::error::with_causes;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -79,7 +80,7 @@ impl<'a> Client<'a> {
             .or_else(|| Some(plain_url(queue?)?.origin().ascii_serialization()))
             .unwrap_or_else(|| format!("https://{name}.{region}.{}", hale_aws::domain(&region)));
         let endpoint = plain_url(&endpoint).ok_or("the endpoint is not a plain HTTP(S) URL")?;
-        let http = reader::client().build().map_err(cause)?;
+        let http = reader::client(Roots::System).build().map_err(cause)?;
         Ok(Session {
             endpoint: endpoint.into(),
             signer: Signer::new(name, &region, config.profile.as_deref(), http.clone()),
@@ -94,10 +95,10 @@ impl Session {
             .header("content-type", "application/x-amz-json-1.0")
             .header("x-amz-target", target)
             .body(Bytes::from(input.to_string()))
-            .map_err(|e| chain(&e))?;
+            .map_err(|e| with_causes(&e))?;
         let request = self.signer.sign(request).await.map_err(|e| {
             let hint = "set AWS_ACCESS_KEY_ID or telemetry.aws.profile, or attach a role";
-            format!("no AWS credentials ({hint}): {}", chain(&e))
+            format!("no AWS credentials ({hint}): {}", with_causes(&e))
         })?;
         let mut request = reqwest::Request::try_from(request).map_err(cause)?;
         *request.timeout_mut() = Some(REQUEST_TIMEOUT);

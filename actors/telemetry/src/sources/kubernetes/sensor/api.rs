@@ -3,6 +3,7 @@
 use crate::sensors::reader::{self, cause};
 use crate::sources::kubernetes::KubernetesConfig;
 use crate::sources::kubernetes::objects::Status;
+use hale_http::Roots;
 use reqwest::header::AUTHORIZATION;
 use reqwest::{Response, Url};
 use std::time::Duration;
@@ -58,10 +59,8 @@ impl Api {
     pub(super) fn new(config: &KubernetesConfig) -> Result<Self, Failure> {
         let resolved = config.resolve(|name| std::env::var(name).ok());
         let (url, config) = resolved.map_err(Failure::Other)?;
-        let mut http = reader::client();
-        if let Some(authorities) = config.authorities().map_err(Failure::Other)? {
-            http = http.tls_certs_only(authorities);
-        }
+        let authorities = config.authorities().map_err(Failure::Other)?;
+        let mut http = reader::client(authorities.map_or(Roots::System, Roots::Only));
         if let Some(identity) = config.identity().map_err(Failure::Other)? {
             http = http.identity(identity);
         }
