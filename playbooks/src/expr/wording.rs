@@ -73,7 +73,7 @@ fn of_tree(tree: &IdedExpr, variables: Variables<'_>) -> Wording {
             });
             let selected = Some(items).filter(|items| *items != Wording::Record);
             match (step.max(selected.unwrap_or_default()), &each.accu_init.expr) {
-                (Wording::Excerpt, Expr::Literal(_)) => Wording::Test,
+                (Wording::Excerpt, Expr::Literal(_)) if items != Wording::None => Wording::Test,
                 (result, _) => result,
             }
         }
@@ -114,6 +114,9 @@ fn of_call(call: &CallExpr, parts: &[Wording], most: Wording) -> Wording {
         }
         _ if most == Wording::Record && (is_comparison || name == "size") => Wording::None,
         _ if most == Wording::Record => most,
+        // Neither the presence of a name nor its place in a measured value depends on wording.
+        (op::EQUALS | op::NOT_EQUALS, _, [a, b]) if path(a).is_some() && is_empty(b) => most,
+        ("startsWith", [Wording::None, Wording::Excerpt], _) => most,
         // `used > 90 || has_words && used > 10` has 2 limits, and the words choose between them.
         (op::LOGICAL_OR, _, [a, b]) if limited(a).iter().any(|v| limited(b).contains(v)) => {
             Wording::Setting
@@ -123,6 +126,10 @@ fn of_call(call: &CallExpr, parts: &[Wording], most: Wording) -> Wording {
         _ if CONVERSIONS.contains(&name) => Wording::Number,
         _ => most,
     }
+}
+
+fn is_empty(part: &IdedExpr) -> bool {
+    matches!(&part.expr, Expr::Literal(LiteralValue::String(text)) if text.inner().is_empty())
 }
 
 /// Returns whether a branch is `true`, `false` or `null`.
