@@ -7,10 +7,10 @@ pub mod redis;
 use crate::ReadError;
 use crate::facts::Target;
 use hale_model::port::{Port, port};
+use hale_model::sync::lock;
 use hale_model::{ServiceName, products};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The most rows of a result that are kept.
 pub const MAX_ROWS: usize = 1000;
@@ -210,9 +210,4 @@ fn service(target: &Target) -> Option<ServiceName> {
 fn shortened(message: &str) -> String {
     let message = hale_model::redact::text(message);
     message.chars().take(MAX_MESSAGE_CHARS).collect()
-}
-
-/// Locks a mutex, ignoring poisoning: the protected values have no invariants.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
