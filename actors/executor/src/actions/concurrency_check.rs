@@ -1,6 +1,6 @@
-//! `concurrency_check`: how many other runs hold what this one would disturb. Of two that wait for
-//! each other the one that was granted first goes on: later fences are not counted. On a host, and on a
-//! service of it, whoever installs packages is at work too.
+//! `concurrency_check`: counts the other runs with a conflicting lease. Later fencing tokens do not
+//! count, so of two runs that wait for each other, the earlier one continues. A package
+//! installation conflicts with the host and all of its services.
 
 use super::{Attempt, Context, Tried};
 use crate::guards::{self, operator_activity};

@@ -1,4 +1,4 @@
-//! `condition`: an expression over what the run knows.
+//! `condition`: evaluates an expression in the run's environment.
 
 use super::{Attempt, Tried};
 use crate::run::ActionResult;

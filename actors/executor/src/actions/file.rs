@@ -86,7 +86,7 @@ fn access(operation: &FileOperation) -> Access {
     }
 }
 
-/// What to do, with its texts rendered.
+/// A step with its templates rendered.
 pub(super) struct Wanted {
     pub(super) path: Selection,
     pub(super) operation: FileOperation,
@@ -110,7 +110,7 @@ impl Wanted {
     }
 }
 
-/// What was done to the files.
+/// The outcome of an operation on the files.
 #[derive(Default)]
 struct Done {
     touched: Vec<PathBuf>,
@@ -129,7 +129,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
         let protected = protected.to_vec();
         let done = tokio::task::spawn_blocking(move || listed::release(&wanted, &protected)).await;
         let (done, skipped) = done.map_err(|e| format!("the file operation failed: {e}"))??;
-        return Ok(tell(done, skipped, false));
+        return Ok(report(done, skipped, false));
     }
     let mut walked = select(&wanted, protected, &stop).await?;
     let mut allowance = Allowance::new(wanted.approved.as_ref());
@@ -154,14 +154,14 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
     let done = match wanted.operation {
         FileOperation::Compress => compress_all(walked.files, &stop).await,
         operation => {
-            let asked = stop.clone();
-            let work = tokio::task::spawn_blocking(move || each(walked.files, &operation, &asked));
+            let stop = stop.clone();
+            let work = tokio::task::spawn_blocking(move || each(walked.files, &operation, &stop));
             work.await
                 .map_err(|e| format!("the file operation failed: {e}"))?
         }
     };
     Ok(note_unapproved(
-        tell(done, skipped, stop.is_requested()),
+        report(done, skipped, stop.is_requested()),
         allowance.refused,
     ))
 }
@@ -221,7 +221,7 @@ fn stat(walked: &Walked, now: i64) -> ActionResult {
         .and_then(|fd| fstatvfs(fd.as_fd()).ok());
     let free = fs.as_ref().map(|s| s.f_bavail.saturating_mul(s.f_frsize));
     let used = fs.as_ref().filter(|s| s.f_blocks > 0).map(|s| {
-        // As df(1): what is used of what an unprivileged user can have.
+        // As in df(1), the blocks that are reserved for root do not count.
         let used = s.f_blocks.saturating_sub(s.f_bfree) as f64;
         100.0 * used / (used + s.f_bavail as f64).max(1.0)
     });
@@ -242,11 +242,11 @@ fn stat(walked: &Walked, now: i64) -> ActionResult {
     ActionResult::success(result, message)
 }
 
-fn tell(done: Done, skipped: usize, was_stopped: bool) -> ActionResult {
-    let told: Vec<&PathBuf> = done.touched.iter().take(MAX_REPORTED_PATHS).collect();
+fn report(done: Done, skipped: usize, was_stopped: bool) -> ActionResult {
+    let reported: Vec<&PathBuf> = done.touched.iter().take(MAX_REPORTED_PATHS).collect();
     let result = json!({
         "count": done.touched.len(),
-        "paths": told,
+        "paths": reported,
         "freed_bytes": done.freed_bytes,
         "failed": done.failed.iter().take(MAX_REPORTED_PATHS).collect::<Vec<_>>(),
         "left_alone": skipped,
@@ -312,7 +312,7 @@ fn delete(file: &Found) -> io::Result<u64> {
         ));
     }
     unlinkat(file.directory.as_fd(), &file.name, AtFlags::empty())?;
-    // The room of a file with other names, or held open by a process, is not free yet.
+    // A file with other hard links still occupies its space.
     Ok(if now.st_nlink == 1 { size(file) } else { 0 })
 }
 
@@ -332,8 +332,9 @@ fn open(file: &Found, flags: OFlags) -> io::Result<File> {
     Ok(File::from(fd))
 }
 
-/// Moves the end of the file to its beginning and cuts the rest off. Writers keep their handle;
-/// one that appends goes on at the new end. The end begins with a whole line or record.
+/// Moves the end of the file to its start and truncates the rest. Writers keep their descriptors,
+/// and one that appends continues at the new end. The retained part starts with a whole line or
+/// record.
 fn truncate(file: &Found, keep_bytes: u64, record_bytes: Option<u64>) -> io::Result<u64> {
     let handle = open(file, OFlags::RDWR)?;
     let len = handle.metadata()?.len();
@@ -373,7 +374,7 @@ fn truncate(file: &Found, keep_bytes: u64, record_bytes: Option<u64>) -> io::Res
 
 async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     let mut done = Done::default();
-    // What is written after it was compressed would be lost.
+    // Data that is written after the compression would be lost.
     let written = tokio::task::spawn_blocking(hale_host::files::open::written);
     let written = match tokio::time::timeout(OPEN_FILES_TIMEOUT, written).await {
         Ok(Ok(written)) => written.map_err(String::from),

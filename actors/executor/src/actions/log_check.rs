@@ -1,4 +1,4 @@
-//! `log_check`: counts the lines that match, of those written since the run began.
+//! `log_check`: counts the matching lines that were written since the run began.
 
 use super::{Attempt, Tried, lock};
 use crate::run::ActionResult;
@@ -12,7 +12,7 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// The most that is read of a log, in bytes: its end.
+/// How much of a log's end is read, in bytes.
 const MAX_READ_BYTES: u64 = 16 << 20;
 /// The longest line that is matched, in bytes; a longer one is matched piece by piece.
 const MAX_LINE_BYTES: u64 = 64 << 10;
@@ -21,7 +21,7 @@ const MAX_REGEX_BYTES: usize = 1 << 20;
 /// How many logs one run remembers.
 const MAX_LOGS: usize = 64;
 
-/// How long the logs were when the run began.
+/// The sizes of the logs when the run began.
 #[derive(Debug, Default)]
 pub struct Offsets(BTreeMap<PathBuf, Mark>);
 
@@ -39,7 +39,7 @@ fn mark(of: &Metadata) -> Mark {
 }
 
 impl Offsets {
-    /// Remembers where a log ends now, unless it is remembered already.
+    /// Records a log's current size, unless one is already recorded.
     pub fn remember(&mut self, path: &Path) {
         if self.0.len() >= MAX_LOGS || self.0.contains_key(path) {
             return;
@@ -53,7 +53,7 @@ impl Offsets {
     }
 }
 
-/// The log meant by a check: the one it names, or the service's.
+/// Returns the log that a check names, or else the service's.
 pub(super) fn path_of(named: Option<String>, env: &Env) -> Result<PathBuf, String> {
     let known = env
         .get("service")
@@ -110,7 +110,7 @@ fn count(
 ) -> std::io::Result<(u64, Option<String>)> {
     let mut file = hale_host::path::open(path)?;
     let now = mark(&file.metadata()?);
-    // Rotated or cut: all that is there now is new.
+    // After a rotation or truncation, the whole file is new.
     let start = since
         .filter(|m| m.file == now.file && m.len <= now.len)
         .map_or(0, |m| m.len);

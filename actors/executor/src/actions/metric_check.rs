@@ -1,4 +1,4 @@
-//! `metric_check`: a series' latest value against its baseline.
+//! `metric_check`: compares the latest value of a series with its baseline.
 
 use super::{Attempt, Tried};
 use crate::run::ActionResult;
@@ -11,8 +11,8 @@ use std::time::Duration;
 /// The maximum number of series in a result.
 const MAX_REPORTED_SERIES: usize = 20;
 
-/// Whether a series is meant by a pattern: a metric's path, or a glob over it, with those labels
-/// that must match (their values may be globs too): `system.disk_*{mount="/var"}`.
+/// Returns whether a series matches a pattern such as `system.disk_*{mount="/var"}`. The metric and
+/// the label values may be globs, and other labels are ignored.
 pub fn series_matches(pattern: &str, series: &SeriesKey) -> bool {
     if pattern == series.to_string() {
         return true;
@@ -58,16 +58,16 @@ fn check(
             format!("no series matches `{pattern}`; `hale metrics` lists the collected series");
         return ActionResult::failed(json!({"series": []}), message);
     }
-    let told: Vec<Value> = found
+    let reported: Vec<Value> = found
         .iter()
         .take(MAX_REPORTED_SERIES)
-        .map(|r| tell(r))
+        .map(|r| describe(r))
         .collect();
-    let result = json!({"series": told, "count": found.len(), "value": found[0].value});
-    let wrong = found
+    let result = json!({"series": reported, "count": found.len(), "value": found[0].value});
+    let failure = found
         .iter()
-        .find_map(|r| judge(r, condition, max_age, now, env).err());
-    match wrong {
+        .find_map(|r| evaluate(r, condition, max_age, now, env).err());
+    match failure {
         Some(why) => ActionResult::failed(result, why),
         None => {
             let text = condition.as_str();
@@ -79,11 +79,11 @@ fn check(
     }
 }
 
-fn tell(r: &Reading) -> Value {
+fn describe(r: &Reading) -> Value {
     json!({"series": r.series.to_string(), "value": r.value, "sigma": r.sigma, "at": r.at})
 }
 
-fn judge(
+fn evaluate(
     reading: &Reading,
     condition: &Expr,
     max_age: Duration,
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_value_proves_nothing() {
+    fn a_stale_sample_fails_the_check() {
         let incident = samples::incident();
         let readings = [incident.anomalies[0].reading.clone()];
         let condition = Expr::parse("value > 90.0 && sigma > 3.0").unwrap();

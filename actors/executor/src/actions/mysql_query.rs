@@ -1,6 +1,6 @@
 //! `mysql_query`: one statement on the target's MySQL or MariaDB server.
 
-use super::sql_query::{failure, judge};
+use super::sql_query::{failure, result_of};
 use super::{Attempt, Tried, undo};
 use crate::run::ActionResult;
 use hale_host::clients::mysql::{Batch, Server};
@@ -40,7 +40,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &MysqlStep) -> Tried {
             let result = json!({ "rows": [], "row_count": 0, "affected": ended });
             ActionResult::success(result, message)
         }
-        Ok(batch) => judge(rows(batch), step.expect_rows),
+        Ok(batch) => result_of(rows(batch), step.expect_rows),
         Err(error) => failure(SERVER, error),
     })
 }

@@ -245,15 +245,16 @@ async fn set_attributes(
 }
 
 async fn directory(attempt: &Attempt<'_>, path: PathBuf, wanted: Wanted) -> Tried {
-    let asked = path.clone();
-    let missing = with_protected(attempt, move |p| entry::missing_directories(&asked, p)).await?;
+    let requested = path.clone();
+    let missing =
+        with_protected(attempt, move |p| entry::missing_directories(&requested, p)).await?;
     for (at, new) in missing.iter().enumerate() {
         let state = |exists| State::Directory {
             path: new.clone(),
             exists,
         };
         change(attempt, state(false), state(true)).await?;
-        // The node's umask has no say.
+        // An explicit mode overrides the node's umask.
         let own = if at + 1 == missing.len() {
             wanted.clone()
         } else {

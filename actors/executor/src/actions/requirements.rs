@@ -1,5 +1,5 @@
-//! Checks that the programs which a playbook needs are installed. Only a definite answer counts
-//! against a playbook: a host that is too busy to answer still gets its remediation.
+//! Checks that the programs which a playbook needs are installed. A check that times out does not
+//! exclude the playbook, so an overloaded host still gets its remediation.
 
 use hale_host::programs;
 use hale_playbooks::{Env, Playbook, Requirement};

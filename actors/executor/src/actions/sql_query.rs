@@ -32,7 +32,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
         (format!("database `{name}`"), rows)
     };
     Ok(match rows {
-        Ok(rows) => judge(rows, step.expect_rows),
+        Ok(rows) => result_of(rows, step.expect_rows),
         Err(error) => failure(&server, error),
     })
 }
@@ -47,7 +47,7 @@ pub(super) fn instance(step: &SqlStep, env: &Env) -> Result<Instance, String> {
 }
 
 /// Returns the result of a statement that ran.
-pub(super) fn judge(rows: Rows, expect_rows: Option<u64>) -> ActionResult {
+pub(super) fn result_of(rows: Rows, expect_rows: Option<u64>) -> ActionResult {
     let (count, affected) = (rows.count, rows.affected);
     let is_cut = count > rows.rows.len() as u64;
     let result = json!({

@@ -1,4 +1,4 @@
-//! `tag_check`: a tag of the host, as it is now. One that is missing counts as `false`.
+//! `tag_check`: compares the current value of a host's tag. A missing tag counts as `false`.
 
 use super::{Attempt, Tried};
 use crate::run::ActionResult;

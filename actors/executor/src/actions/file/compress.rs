@@ -1,4 +1,4 @@
-//! Compressing a file beside itself, also where the disk has no room for another file.
+//! Compresses a file in its directory, even if the disk has no space for a second file.
 
 use super::super::Stop;
 use super::{Found, delete, open, size};
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 // A full disk needs space quickly: the default level takes 3 times as long and saves 20% more.
 const GZIP: [&str; 4] = ["gzip", "-n", "-c", "-1"];
-/// What begins like this was compressed (RFC 1952 section 2.3.1).
+/// The first bytes of a gzip file (RFC 1952 section 2.3.1).
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// How much is compressed at a time on a full disk.
 const PIECE_BYTES: usize = 8 << 20;
@@ -21,7 +21,7 @@ const PIECE_BYTES: usize = 8 << 20;
 const MAX_WRITE_ATTEMPTS: u32 = 50;
 const WRITE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Compresses to a new name beside the file, then deletes the file; a half-made one is removed.
+/// Compresses a file to `NAME.gz` and deletes it. An incomplete result is removed.
 pub(super) async fn gzip(file: &Found, stop: Stop) -> io::Result<u64> {
     let source = open(file, OFlags::RDONLY)?;
     let mut name = file.name.as_bytes().to_vec();
@@ -32,20 +32,20 @@ pub(super) async fn gzip(file: &Found, stop: Stop) -> io::Result<u64> {
     let target = File::from(openat(file.directory.as_fd(), &name, flags, mode)?);
     let whole = pipe_through_gzip(source, target.try_clone()?, stop.clone()).await;
     let whole = whole.and_then(|()| target.sync_all());
-    let mut made = whole.and_then(|()| begins_as_gzip(&target));
-    let is_stuck = made.is_err() && !stop.is_requested() && is_full(&target);
+    let mut outcome = whole.and_then(|()| check_header(&target));
+    let is_stuck = outcome.is_err() && !stop.is_requested() && is_full(&target);
     if let (true, Ok(source)) = (is_stuck, open(file, OFlags::RDWR)) {
         target.set_len(0)?;
         let pieces = Pieces::new(source, target.try_clone()?);
         let work = tokio::task::spawn_blocking(move || pieces.run(&stop));
         match work.await.map_err(io::Error::other)? {
-            Ok(()) => made = Ok(()),
-            Err(Broken::Untouched(why)) => made = Err(why),
-            // Each of the two files holds a part of what there was: none may go.
-            Err(Broken::Between(why)) => return Err(why),
+            Ok(()) => outcome = Ok(()),
+            Err(Incomplete::Untouched(why)) => outcome = Err(why),
+            // Each file holds a part of the data, so neither may be deleted.
+            Err(Incomplete::Split(why)) => return Err(why),
         }
     }
-    if let Err(e) = made {
+    if let Err(e) = outcome {
         let _ = unlinkat(file.directory.as_fd(), &name, AtFlags::empty());
         return Err(e);
     }
@@ -54,8 +54,7 @@ pub(super) async fn gzip(file: &Found, stop: Stop) -> io::Result<u64> {
     Ok(size(file).saturating_sub(compressed))
 }
 
-/// Whether what is there is what was meant to be.
-fn begins_as_gzip(file: &File) -> io::Result<()> {
+fn check_header(file: &File) -> io::Result<()> {
     let mut head = [0; 2];
     file.read_exact_at(&mut head, 0)?;
     match head == MAGIC {
@@ -74,29 +73,29 @@ async fn pipe_through_gzip(source: File, target: File, stop: Stop) -> io::Result
     output.checked().map(drop).map_err(io::Error::other)
 }
 
-/// Whether the file system has no room for a piece.
+/// Returns whether the file system lacks the space for one piece.
 fn is_full(file: &File) -> bool {
     let free = fstatvfs(file).map(|s| s.f_bfree.saturating_mul(s.f_frsize));
     free.is_ok_and(|free| free < PIECE_BYTES as u64)
 }
 
-/// Why not all was compressed.
-enum Broken {
-    /// The file is as it was.
+/// Why the compression is incomplete.
+enum Incomplete {
+    /// The original is unchanged.
     Untouched(io::Error),
-    /// The beginning is in the compressed file, the rest where it was.
-    Between(io::Error),
+    /// The start of the data is in the compressed file, and the rest in the original.
+    Split(io::Error),
 }
 
-/// Compresses piece by piece. Each is a member of its own (RFC 1952 section 2.2), whose room is given back
-/// before the next. Where there is none at all, what came of a piece is kept at its own place in the file
-/// until it is written beside it, so that all of it is on the disk at any time.
+/// Compresses piece by piece. Each piece is a gzip member (RFC 1952 section 2.2), and its original
+/// space is freed before the next one. Without any free space, a compressed piece is first stored
+/// in place of its original, so that all data is on the disk at all times.
 struct Pieces {
     source: File,
     target: File,
-    /// What the target holds for good.
+    /// The bytes of the target that are synced.
     written: u64,
-    /// How much of the source was given back.
+    /// The bytes of the source that were freed.
     at: u64,
 }
 
@@ -110,23 +109,23 @@ impl Pieces {
         }
     }
 
-    fn run(mut self, stop: &Stop) -> Result<(), Broken> {
-        // Whoever reads on in it, as a log shipper does, would find zeros.
-        let found = self.source.metadata().map_err(Broken::Untouched)?;
+    fn run(mut self, stop: &Stop) -> Result<(), Incomplete> {
+        // A reader, such as a log shipper, would find zeros.
+        let found = self.source.metadata().map_err(Incomplete::Untouched)?;
         let open = hale_host::files::open::all().map_err(io::Error::other);
-        let open = open.map_err(Broken::Untouched)?;
+        let open = open.map_err(Incomplete::Untouched)?;
         if open.iter().any(|h| h.id == (found.dev(), found.ino())) {
             let why = "the disk is full and another process has the file open";
-            return Err(Broken::Untouched(io::Error::other(why)));
+            return Err(Incomplete::Untouched(io::Error::other(why)));
         }
         let mut piece = vec![0; PIECE_BYTES];
         loop {
             match self.next(&mut piece, stop) {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
-                Err(why) if self.at == 0 => return Err(Broken::Untouched(why)),
+                Err(why) if self.at == 0 => return Err(Incomplete::Untouched(why)),
                 Err(why) => {
-                    return Err(Broken::Between(io::Error::other(format!(
+                    return Err(Incomplete::Split(io::Error::other(format!(
                         "the first {} bytes were moved to the compressed file, and the rest remains in the \
                          original: {why}",
                         self.at
@@ -136,7 +135,7 @@ impl Pieces {
         }
     }
 
-    /// Moves a piece; says whether there was one.
+    /// Moves the next piece. Returns `false` at the end of the file.
     fn next(&mut self, piece: &mut [u8], stop: &Stop) -> io::Result<bool> {
         if stop.is_requested() {
             return Err(io::Error::other("interrupted"));
@@ -148,21 +147,22 @@ impl Pieces {
         let raw = &piece[..n];
         let packed = deflate(raw)?;
         if !self.write(&packed)? {
-            self.make_room(raw, &packed)?;
+            self.write_via_source(raw, &packed)?;
         }
         // From here on the piece is in the target.
         let begin = self.at;
         self.at += n as u64;
-        let given_back = self.give_back(begin, n as u64);
-        if begin == 0 && matches!(&given_back, Err(e) if e.kind() == io::ErrorKind::Unsupported) {
+        let freed = self.punch_hole(begin, n as u64);
+        if begin == 0 && matches!(&freed, Err(e) if e.kind() == io::ErrorKind::Unsupported) {
             self.at = 0;
         }
-        given_back.map(|()| true)
+        freed.map(|()| true)
     }
 
-    /// Puts what came of a piece in the piece's own place, gives the rest of that back, and writes it then.
+    /// Stores a compressed piece in place of its original, frees the remainder, and then appends
+    /// the piece to the target.
     #[allow(clippy::disallowed_methods, reason = "this runs on a blocking thread")]
-    fn make_room(&mut self, raw: &[u8], packed: &[u8]) -> io::Result<()> {
+    fn write_via_source(&mut self, raw: &[u8], packed: &[u8]) -> io::Result<()> {
         let (kept, length) = (packed.len() as u64, raw.len() as u64);
         if kept * 2 > length {
             return Err(io::Error::other("the file does not compress well enough"));
@@ -170,7 +170,7 @@ impl Pieces {
         let (begin, rest) = (self.at, self.at + kept);
         let parked = self.source.write_all_at(packed, begin);
         let parked = parked.and_then(|()| self.source.sync_data());
-        if let Err(why) = parked.and_then(|()| self.give_back(rest, length - kept)) {
+        if let Err(why) = parked.and_then(|()| self.punch_hole(rest, length - kept)) {
             self.source.write_all_at(&raw[..packed.len()], begin)?;
             return Err(why);
         }
@@ -185,7 +185,7 @@ impl Pieces {
                 }
             }
         }
-        // What is kept is overwritten only once the rest is there again.
+        // The compressed copy is overwritten only after the remainder has been restored.
         let restored = self.source.write_all_at(&raw[packed.len()..], rest);
         let restored = restored.and_then(|()| self.source.sync_data());
         if restored.is_err() {
@@ -197,12 +197,12 @@ impl Pieces {
         Err(why)
     }
 
-    fn give_back(&self, from: u64, length: u64) -> io::Result<()> {
+    fn punch_hole(&self, from: u64, length: u64) -> io::Result<()> {
         let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         Ok(fallocate(&self.source, hole, from, length)?)
     }
 
-    /// Writes a piece, and says whether there was room for it.
+    /// Appends a piece. Returns `false` if there is no space.
     fn write(&mut self, packed: &[u8]) -> io::Result<bool> {
         let written = self.target.write_all_at(packed, self.written);
         match written.and_then(|()| self.target.sync_data()) {
@@ -210,13 +210,13 @@ impl Pieces {
                 self.written += packed.len() as u64;
                 Ok(true)
             }
-            Err(e) if is_no_room(&e) => self.target.set_len(self.written).map(|()| false),
+            Err(e) if is_out_of_space(&e) => self.target.set_len(self.written).map(|()| false),
             Err(e) => Err(e),
         }
     }
 }
 
-fn is_no_room(e: &io::Error) -> bool {
+fn is_out_of_space(e: &io::Error) -> bool {
     matches!(
         e.kind(),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
