@@ -6,6 +6,7 @@ mod chosen_paths;
 pub(crate) mod command;
 mod concurrency_check;
 mod condition;
+mod error;
 mod facts;
 mod file;
 #[cfg(any(test, fuzzing))]
@@ -36,6 +37,7 @@ mod wait;
 
 pub use command::transient::helper::serve as serve_step;
 pub use command::{Leftover, end_leftovers};
+pub(crate) use error::ActionError;
 pub use hale_host::stop::{Level, Stop};
 pub(crate) use hale_model::sync::lock;
 pub use log_check::Offsets;
@@ -148,7 +150,7 @@ impl ActionResult {
 }
 
 /// A result, or why the action could not be attempted, such as a template without a value.
-pub(crate) type Tried = Result<ActionResult, String>;
+pub(crate) type Tried = Result<ActionResult, ActionError>;
 
 impl Tools {
     /// Creates the tools of a node.
@@ -208,7 +210,7 @@ impl Tools {
     }
 
     /// Returns the environment with only the secrets that the action's templates name.
-    async fn reveal(&self, context: &Context, perform: &Perform) -> Result<Env, String> {
+    async fn reveal(&self, context: &Context, perform: &Perform) -> Result<Env, ActionError> {
         let names: Vec<String> = perform
             .step
             .action
@@ -227,10 +229,12 @@ impl Tools {
     }
 
     /// Returns a secret's value and masks it in all later output.
-    async fn secret(&self, context: &Context, name: &str) -> Result<String, String> {
+    async fn secret(&self, context: &Context, name: &str) -> Result<String, ActionError> {
         let value = (self.lookups.secrets)(name.to_owned()).await;
         let value = value.map_err(|why| {
-            format!("failed to read secret `{name}`: {why}; configure its source in `[secrets]`")
+            ActionError::Failed(format!(
+                "failed to read secret `{name}`: {why}; configure its source in `[secrets]`"
+            ))
         })?;
         lock(&context.secrets).add(name.to_owned(), value.clone());
         Ok(value)
@@ -293,8 +297,8 @@ async fn dispatch(attempt: &Attempt<'_>) -> Tried {
     }
 }
 
-pub(crate) fn text(template: &Template, env: &Env) -> Result<String, String> {
-    template.render_text(env).map_err(|e| e.to_string())
+pub(crate) fn text(template: &Template, env: &Env) -> Result<String, ActionError> {
+    template.render_text(env).map_err(Into::into)
 }
 
 /// Returns how long the run's incident has been open.

@@ -1,5 +1,6 @@
 //! Connects the facts of `hale-host` to the environment of a playbook's expressions.
 
+use crate::actions::ActionError::{self, Failed};
 use crate::actions::lock;
 use hale_host::Clients;
 use hale_host::facts::{Facts, Target};
@@ -32,10 +33,14 @@ pub(crate) fn about(env: &Env, clients: &Arc<Clients>) -> Facts {
 ///
 /// # Errors
 /// If one cannot be read. The variable is then unchanged.
-pub(crate) async fn bind(facts: &Facts, names: &[String], env: &mut Env) -> Result<(), String> {
+pub(crate) async fn bind(
+    facts: &Facts,
+    names: &[String],
+    env: &mut Env,
+) -> Result<(), ActionError> {
     let snapshot = facts.snapshot(names).await;
     if let Some((name, why)) = snapshot.errors.first_key_value() {
-        return Err(format!("failed to read `facts.{name}`: {why}"));
+        return Err(Failed(format!("failed to read `facts.{name}`: {why}")));
     }
     env.insert(FACTS.into(), snapshot.values.into());
     Ok(())

@@ -2,6 +2,7 @@
 
 use super::command::{self, Invocation};
 use super::{Context, Stop, Tools, Tried};
+use crate::actions::ActionError::{self, Failed};
 use crate::run::{ActionResult, Perform};
 use hale_host::Output;
 use hale_model::StepStatus;
@@ -26,11 +27,11 @@ impl Attempt<'_> {
         }
     }
 
-    pub(super) fn text(&self, template: &Template) -> Result<String, String> {
+    pub(super) fn text(&self, template: &Template) -> Result<String, ActionError> {
         super::text(template, self.env)
     }
 
-    pub(super) fn argv(&self, templates: &[Template]) -> Result<Vec<String>, String> {
+    pub(super) fn argv(&self, templates: &[Template]) -> Result<Vec<String>, ActionError> {
         command::arguments(templates, self.env)
     }
 
@@ -49,27 +50,27 @@ impl Attempt<'_> {
     }
 
     /// Runs a command that must succeed, outside the node's sandbox.
-    pub(super) async fn execute(&self, argv: &[&str]) -> Result<(), String> {
+    pub(super) async fn execute(&self, argv: &[&str]) -> Result<(), ActionError> {
         let result = self
             .command(argv.iter().map(|a| (*a).to_owned()).collect())
             .await;
         match result.status {
             StepStatus::Success => Ok(()),
-            _ => Err(result.message),
+            _ => Err(Failed(result.message)),
         }
     }
 
     /// Runs a read-only command. Any exit status is a result.
-    pub(super) async fn query(&self, argv: &[&str]) -> Result<Output, String> {
+    pub(super) async fn query(&self, argv: &[&str]) -> Result<Output, ActionError> {
         let output = command::runner(&self.stop).run(argv).await;
-        output.map_err(|e| e.to_string())
+        output.map_err(Into::into)
     }
 }
 
 /// Runs file system calls off the async threads.
 pub(super) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
+    work: impl FnOnce() -> Result<T, ActionError> + Send + 'static,
+) -> Result<T, ActionError> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|e| format!("the file operation failed: {e}"))?
+    done.map_err(|e| Failed(format!("the file operation failed: {e}")))?
 }

@@ -1,6 +1,7 @@
 //! Tests the paths that a playbook took from log text or from a file, before a step uses them.
 
 use super::attempt::blocking;
+use crate::actions::ActionError::{self, Failed, Refused};
 use hale_host::belonging::Places;
 use hale_host::facts::Target;
 use hale_host::files;
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Fails if a step would reach further than the account that chose one of its paths.
-pub(super) async fn check(step: &Step, env: &Env) -> Result<(), String> {
+pub(super) async fn check(step: &Step, env: &Env) -> Result<(), ActionError> {
     for chosen in &step.chosen_paths {
         let paths = absolute_paths(&chosen.template, env);
         if paths.is_empty() {
@@ -32,7 +33,7 @@ pub(super) async fn check(step: &Step, env: &Env) -> Result<(), String> {
             let sources = source_files(&sources);
             paths.iter().try_for_each(|path| match &places {
                 Some(places) if chosen.is_read_only && places.may(Access::Read, path) => Ok(()),
-                Some(places) => places.check(path).map_err(|e| e.to_string()),
+                Some(places) => places.check(path).map_err(|e| Refused(e.to_string())),
                 None => check_sources(&chosen, &sources, path),
             })
         })
@@ -91,7 +92,7 @@ fn check_sources(
     chosen: &ChosenPath,
     sources: &BTreeMap<PathBuf, Control>,
     path: &Path,
-) -> Result<(), String> {
+) -> Result<(), ActionError> {
     // The playbook itself has named the sources.
     if sources.contains_key(path) {
         return Ok(());
@@ -107,7 +108,7 @@ fn check_sources(
         .or_else(|why| sources.iter().any(vouches).then_some(()).ok_or(why))
 }
 
-fn check_named(chosen: &ChosenPath, authors: &Control, path: &Path) -> Result<(), String> {
+fn check_named(chosen: &ChosenPath, authors: &Control, path: &Path) -> Result<(), ActionError> {
     if authors.is_root_alone() {
         return Ok(());
     }
@@ -120,5 +121,5 @@ fn check_named(chosen: &ChosenPath, authors: &Control, path: &Path) -> Result<()
                 .or_else(|_| found.require(Access::Replace)),
         }
     });
-    checked.map_err(|e| format!("failed to open {}: {e}", path.display()))
+    checked.map_err(|e| Failed(format!("failed to open {}: {e}", path.display())))
 }

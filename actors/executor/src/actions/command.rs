@@ -5,6 +5,7 @@ pub(super) mod transient;
 
 use super::service::config_test;
 use super::{Attempt, MAX_TEXT_BYTES, Stop, Tried, text};
+use crate::actions::ActionError::{self, Invalid, Refused};
 use crate::journal::Phase;
 use crate::plan::cut;
 use crate::run::ActionResult;
@@ -39,21 +40,21 @@ pub(crate) struct Invocation {
 }
 
 /// Renders a command's arguments.
-pub(super) fn arguments(argv: &[Template], env: &Env) -> Result<Vec<String>, String> {
+pub(super) fn arguments(argv: &[Template], env: &Env) -> Result<Vec<String>, ActionError> {
     let mut arguments = vec![];
     for template in argv {
         // A configured command (`${service.restart_command}`) is a list. Each item stays one
         // argument, whatever it contains.
-        match template.render(env).map_err(|e| e.to_string())? {
+        match template.render(env)? {
             Value::Array(items) if template.is_single() => {
                 for item in items {
                     match item {
                         Value::String(s) => arguments.push(s),
                         Value::Number(_) | Value::Bool(_) => arguments.push(item.to_string()),
                         other => {
-                            return Err(format!(
+                            return Err(Invalid(format!(
                                 "invalid command argument {other}: expected a string, number or boolean"
-                            ));
+                            )));
                         }
                     }
                 }
@@ -80,7 +81,7 @@ impl Invocation {
         cwd: Option<&Template>,
         extra_env: &[(String, Template)],
         env: &Env,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ActionError> {
         let mut invocation = Self::new(arguments(argv, env)?);
         if let Some(cwd) = cwd {
             invocation.cwd = text(cwd, env)?;
@@ -98,14 +99,14 @@ impl Invocation {
     }
 
     /// Makes a configuration test run as the account that controls the configuration.
-    pub(super) async fn confine(&mut self, attempt: &Attempt<'_>) -> Result<(), String> {
+    pub(super) async fn confine(&mut self, attempt: &Attempt<'_>) -> Result<(), ActionError> {
         self.argv = config_test::confined(attempt, self.argv.clone(), &self.cwd).await?;
         Ok(())
     }
 
     /// Sets standard input to a text, or to a list with one line per item.
-    pub(crate) fn set_stdin(&mut self, template: &Template, env: &Env) -> Result<(), String> {
-        let text = match template.render(env).map_err(|e| e.to_string())? {
+    pub(crate) fn set_stdin(&mut self, template: &Template, env: &Env) -> Result<(), ActionError> {
+        let text = match template.render(env)? {
             Value::Array(items) if template.is_single() => {
                 let line = |item: Value| match item {
                     Value::String(line) => line + "\n",
@@ -117,9 +118,9 @@ impl Invocation {
         };
         if text.len() > MAX_TEXT_BYTES {
             let len = text.len();
-            return Err(format!(
+            return Err(Refused(format!(
                 "`stdin` is {len} bytes, but the limit is {MAX_TEXT_BYTES}"
-            ));
+            )));
         }
         self.stdin = Some(text);
         Ok(())

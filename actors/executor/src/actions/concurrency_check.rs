@@ -14,8 +14,7 @@ use serde_json::{Value, json};
 const MAX_COMMAND_CHARS: usize = 200;
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &ConcurrencyStep) -> Tried {
-    let (_running, stop) = super::Stop::channel();
-    let work = operator_activity::on_run_units(attempt.env, &stop).await;
+    let work = operator_activity::on_run_units(attempt.env, &attempt.stop).await;
     if let Ok(Some(found)) = work {
         return Ok(found);
     }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &ConditionStep) -> Tried {
     let (condition, env) = (&step.condition, attempt.env);
-    let holds = condition.holds(env).map_err(|e| e.to_string())?;
+    let holds = condition.holds(env)?;
     let result = json!({ "holds": holds });
     let text = condition.as_str();
     Ok(match holds {

@@ -10,6 +10,7 @@ mod walk;
 use super::attempt::blocking;
 use super::targets::{Allowance, Files, file_time, note_unapproved};
 use super::{Attempt, Stop, Tried};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::run::ActionResult;
 use hale_host::files::protection;
 use hale_host::path::Access;
@@ -47,11 +48,11 @@ pub(super) enum Selection {
 }
 
 impl Selection {
-    pub(super) fn render(path: &Template, env: &Env) -> Result<Self, String> {
+    pub(super) fn render(path: &Template, env: &Env) -> Result<Self, ActionError> {
         match path.render(env) {
             Ok(list @ serde_json::Value::Array(_)) => serde_json::from_value(list)
                 .map(Self::List)
-                .map_err(|e| format!("`path` must be a string or a list of strings: {e}")),
+                .map_err(|e| Invalid(format!("`path` must be a string or a list of strings: {e}"))),
             _ => super::text(path, env).map(Self::Glob),
         }
     }
@@ -62,7 +63,7 @@ impl Selection {
         operation: &FileOperation,
         protected: &[PathBuf],
         stop: &Stop,
-    ) -> Result<Walked, String> {
+    ) -> Result<Walked, ActionError> {
         let mut walked = match self {
             Self::List(paths) => listed::find(paths, operation, protected),
             Self::Glob(glob) => walk::walk(glob, access(operation), protected, stop),
@@ -98,7 +99,7 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    pub(super) fn render(step: &FileStep, env: &Env) -> Result<Self, String> {
+    pub(super) fn render(step: &FileStep, env: &Env) -> Result<Self, ActionError> {
         Ok(Self {
             path: Selection::render(&step.path, env)?,
             operation: step.operation.clone(),
@@ -128,7 +129,8 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
     if wanted.operation == FileOperation::Release {
         let protected = protected.to_vec();
         let done = tokio::task::spawn_blocking(move || listed::release(&wanted, &protected)).await;
-        let (done, skipped) = done.map_err(|e| format!("the file operation failed: {e}"))??;
+        let (done, skipped) =
+            done.map_err(|e| Failed(format!("the file operation failed: {e}")))??;
         return Ok(report(done, skipped, false));
     }
     let mut walked = select(&wanted, protected, &stop).await?;
@@ -157,7 +159,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
             let stop = stop.clone();
             let work = tokio::task::spawn_blocking(move || each(walked.files, &operation, &stop));
             work.await
-                .map_err(|e| format!("the file operation failed: {e}"))?
+                .map_err(|e| Failed(format!("the file operation failed: {e}")))?
         }
     };
     Ok(note_unapproved(
@@ -171,7 +173,7 @@ pub(super) async fn targets(
     wanted: Wanted,
     protected: &[PathBuf],
     stop: &Stop,
-) -> Result<Files, String> {
+) -> Result<Files, ActionError> {
     if wanted.operation == FileOperation::Release {
         return blocking(move || listed::deleted_logs(&wanted)).await;
     }
@@ -192,13 +194,17 @@ fn changed_at(file: &Found) -> Timestamp {
 }
 
 /// Returns the files that a step would act on, without changing them.
-async fn select(wanted: &Wanted, protected: &[PathBuf], stop: &Stop) -> Result<Walked, String> {
+async fn select(
+    wanted: &Wanted,
+    protected: &[PathBuf],
+    stop: &Stop,
+) -> Result<Walked, ActionError> {
     let (path, operation) = (wanted.path.clone(), wanted.operation.clone());
     let (protected, stop) = (protected.to_vec(), stop.clone());
     let walked = tokio::task::spawn_blocking(move || path.find(&operation, &protected, &stop));
     let mut walked = walked
         .await
-        .map_err(|e| format!("the directory scan failed: {e}"))??;
+        .map_err(|e| Failed(format!("the directory scan failed: {e}")))??;
     let now = super::now().as_millis() / 1000;
     walked.files.retain(|f| {
         let age = now.saturating_sub(f.stat.st_mtime).max(0) as u64;

@@ -1,6 +1,7 @@
 //! `http_check`: one request. It follows no redirects and uses no proxy.
 
 use super::{Attempt, MAX_TEXT_BYTES, Tried};
+use crate::actions::ActionError::{self, Invalid};
 use crate::plan::cut;
 use crate::run::ActionResult;
 use hale_host::http::{self, Trust};
@@ -61,19 +62,19 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &HttpStep) -> Tried {
     })
 }
 
-fn parse(method: &str, url: &str) -> Result<(Method, Url), String> {
-    let parsed = Url::parse(url).map_err(|e| format!("invalid URL `{url}`: {e}"))?;
+fn parse(method: &str, url: &str) -> Result<(Method, Url), ActionError> {
+    let parsed = Url::parse(url).map_err(|e| Invalid(format!("invalid URL `{url}`: {e}")))?;
     if !matches!(parsed.scheme(), "http" | "https") {
-        return Err(format!(
+        return Err(Invalid(format!(
             "invalid URL `{url}`: the scheme must be http or https"
-        ));
+        )));
     }
     match method {
         "GET" => Ok((Method::GET, parsed)),
         "HEAD" => Ok((Method::HEAD, parsed)),
         "POST" => Ok((Method::POST, parsed)),
-        other => Err(format!(
+        other => Err(Invalid(format!(
             "unsupported method `{other}`; use GET, HEAD or POST"
-        )),
+        ))),
     }
 }

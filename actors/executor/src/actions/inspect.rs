@@ -5,6 +5,7 @@ mod processes;
 
 use super::attempt::blocking;
 use super::{Attempt, Stop, Tried};
+use crate::actions::ActionError::{self, Interrupted, Invalid, Refused};
 use crate::run::ActionResult;
 use hale_playbooks::steps::inspect::{InspectStep, Source};
 use hale_playbooks::{Env, Expr, Prepared};
@@ -24,10 +25,10 @@ const MAX_COLLECTED_BYTES: usize = 32 << 20;
 enum End {
     /// The step has all the items that it wants.
     Complete,
-    Failed(String),
+    Failed(ActionError),
 }
 
-impl<E: Into<String>> From<E> for End {
+impl<E: Into<ActionError>> From<E> for End {
     fn from(why: E) -> Self {
         Self::Failed(why.into())
     }
@@ -54,7 +55,7 @@ fn list(
     env: &Env,
     protected: &[PathBuf],
     stop: &Stop,
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, ActionError> {
     let mut items = Collector::new(step, env, stop)?;
     let listed = match step.source {
         Source::Files | Source::Lines => files::list(step, env, protected, &mut items),
@@ -67,8 +68,8 @@ fn list(
                     false => Ok(()),
                 }
             }),
-            Some(Err(error)) => Err(error.to_string().into()),
-            _ => Err("`items` is not a list".to_owned().into()),
+            Some(Err(error)) => Err(error.into()),
+            _ => Err(Invalid("`items` is not a list".into()).into()),
         },
     };
     match listed {
@@ -91,9 +92,10 @@ struct Collector<'a> {
 }
 
 impl<'a> Collector<'a> {
-    fn new(step: &'a InspectStep, env: &'a Env, stop: &'a Stop) -> Result<Self, String> {
+    fn new(step: &'a InspectStep, env: &'a Env, stop: &'a Stop) -> Result<Self, ActionError> {
         let pattern = step.pattern.as_ref().map(|pattern| {
-            Regex::new(&super::text(pattern, env)?).map_err(|e| format!("invalid `pattern`: {e}"))
+            Regex::new(&super::text(pattern, env)?)
+                .map_err(|e| Invalid(format!("invalid `pattern`: {e}")))
         });
         Ok(Self {
             step,
@@ -115,7 +117,7 @@ impl<'a> Collector<'a> {
 
     fn check_stop(&self) -> Result<(), End> {
         match self.stop.is_requested() {
-            true => Err("interrupted".to_owned().into()),
+            true => Err(Interrupted("interrupted".into()).into()),
             false => Ok(()),
         }
     }
@@ -142,15 +144,15 @@ impl<'a> Collector<'a> {
             Some(first) if self.sort.is_none() && self.kept.len() >= first as usize => {
                 Err(End::Complete)
             }
-            None if self.kept.len() > limit => Err(format!(
+            None if self.kept.len() > limit => Err(Refused(format!(
                 "more than {limit} items match; narrow the step or raise `limit`"
-            )
+            ))
             .into()),
             _ => Ok(()),
         }
     }
 
-    fn finish(mut self) -> Result<Vec<Value>, String> {
+    fn finish(mut self) -> Result<Vec<Value>, ActionError> {
         self.kept.sort_by(|(a, _), (b, _)| compare(a, b));
         self.kept
             .truncate(self.step.first.map_or(usize::MAX, |first| first as usize));
@@ -162,8 +164,8 @@ impl<'a> Collector<'a> {
     }
 }
 
-fn too_large() -> String {
-    "the result is larger than 256 KiB; use `select` or `first`".into()
+fn too_large() -> ActionError {
+    Refused("the result is larger than 256 KiB; use `select` or `first`".into())
 }
 
 /// Orders numbers before strings.
@@ -174,17 +176,17 @@ fn compare(a: &Value, b: &Value) -> Ordering {
         .then_with(|| a.as_str().cmp(&b.as_str()))
 }
 
-fn prepare<'a>(expr: Option<&'a Expr>, env: &'a Env) -> Result<Option<Prepared<'a>>, String> {
+fn prepare<'a>(expr: Option<&'a Expr>, env: &'a Env) -> Result<Option<Prepared<'a>>, ActionError> {
     expr.map(|expr| expr.prepare(env))
         .transpose()
-        .map_err(|e| e.to_string())
+        .map_err(Into::into)
 }
 
-fn evaluate(expr: &Prepared<'_>, item: &Value) -> Result<Value, String> {
-    expr.evaluate(&[("item", item)]).map_err(|e| e.to_string())
+fn evaluate(expr: &Prepared<'_>, item: &Value) -> Result<Value, ActionError> {
+    expr.evaluate(&[("item", item)]).map_err(Into::into)
 }
 
-pub(super) fn holds(condition: &Prepared<'_>, item: &Value) -> Result<bool, String> {
+pub(super) fn holds(condition: &Prepared<'_>, item: &Value) -> Result<bool, ActionError> {
     let value = evaluate(condition, item)?.as_bool();
-    value.ok_or_else(|| "`where` and `skip` must be true or false".into())
+    value.ok_or_else(|| Invalid("`where` and `skip` must be true or false".into()))
 }

@@ -1,6 +1,7 @@
 //! `journal`: reads a unit's or the kernel's latest lines from the systemd journal.
 
 use super::{Attempt, Tried, command, systemd_unit};
+use crate::actions::ActionError::{Failed, Invalid};
 use crate::plan::cut;
 use crate::run::ActionResult;
 use hale_host::journal::{Journal, Query};
@@ -18,8 +19,11 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &JournalStep) -> Tried {
     let mut query = Query::latest(MAX_ENTRIES).newest_first_within(step.since);
     let source = match step.kernel {
         true => "the kernel".to_owned(),
-        false => unit_of(step.unit.as_ref(), attempt.env)?
-            .ok_or("the service has no `unit`; set it under `[services.NAME]`")?,
+        false => unit_of(step.unit.as_ref(), attempt.env)
+            .map_err(Invalid)?
+            .ok_or_else(|| {
+                Invalid("the service has no `unit`; set it under `[services.NAME]`".into())
+            })?,
     };
     query = match step.kernel {
         true => query.matching(&["--dmesg"]),
@@ -29,10 +33,10 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &JournalStep) -> Tried {
         query = query.matching(&["--priority", priority]);
     }
     let pattern = step.pattern.as_deref().map(Regex::new).transpose();
-    let pattern = pattern.map_err(|e| format!("invalid `pattern`: {e}"))?;
+    let pattern = pattern.map_err(|e| Invalid(format!("invalid `pattern`: {e}")))?;
     let runner = command::runner(&attempt.stop).max_output_bytes(MAX_OUTPUT_BYTES);
     let text = Journal::new(runner).messages(&query).await;
-    let text = text.map_err(|e| format!("failed to read the journal of {source}: {e}"))?;
+    let text = text.map_err(|e| Failed(format!("failed to read the journal of {source}: {e}")))?;
     let result = select(&text, pattern.as_ref(), step.limit as usize);
     let message = format!("{} lines of {source}", result["count"]);
     Ok(ActionResult::success(result, message))

@@ -1,6 +1,7 @@
 //! `link`: reads or changes a network interface with `ip`.
 
 use super::{Attempt, Tried, undo};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::run::ActionResult;
 use hale_playbooks::steps::link::{LinkOperation, LinkStep};
 use serde::{Deserialize, Serialize};
@@ -45,7 +46,9 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &LinkStep) -> Tried {
         LinkOperation::Down => Some(Setting::Up(false)),
         LinkOperation::SetMtu { mtu } => {
             let mtu = attempt.text(mtu)?;
-            let bytes = mtu.parse().map_err(|_| format!("invalid MTU `{mtu}`"))?;
+            let bytes = mtu
+                .parse()
+                .map_err(|_| Invalid(format!("invalid MTU `{mtu}`")))?;
             Some(Setting::Mtu(bytes))
         }
     };
@@ -65,7 +68,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &LinkStep) -> Tried {
     Ok(ActionResult::success(result, message))
 }
 
-pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, String> {
+pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
     let State { interface, setting } = state;
     if read(attempt, &interface).await?.current(setting) == setting {
         return Ok(false);
@@ -83,11 +86,13 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Str
     Ok(true)
 }
 
-async fn read(attempt: &Attempt<'_>, interface: &str) -> Result<Link, String> {
+async fn read(attempt: &Attempt<'_>, interface: &str) -> Result<Link, ActionError> {
     let argv = ["ip", "-oneline", "link", "show", "dev", interface];
     let shown = attempt.query(&argv).await?.checked();
-    let shown = shown.map_err(|e| format!("failed to read the interface `{interface}`: {e}"))?;
-    parse(&shown.stdout).ok_or_else(|| format!("`ip` did not report the state of `{interface}`"))
+    let shown =
+        shown.map_err(|e| Failed(format!("failed to read the interface `{interface}`: {e}")))?;
+    parse(&shown.stdout)
+        .ok_or_else(|| Failed(format!("`ip` did not report the state of `{interface}`")))
 }
 
 fn parse(line: &str) -> Option<Link> {

@@ -1,6 +1,7 @@
 //! `log_check`: counts the matching lines that were written since the run began.
 
 use super::{Attempt, Tried, lock};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::run::ActionResult;
 use hale_playbooks::Env;
 use hale_playbooks::steps::log_check::LogStep;
@@ -54,17 +55,19 @@ impl Offsets {
 }
 
 /// Returns the log that a check names, or else the service's.
-pub(super) fn path_of(named: Option<String>, env: &Env) -> Result<PathBuf, String> {
+pub(super) fn path_of(named: Option<String>, env: &Env) -> Result<PathBuf, ActionError> {
     let known = env
         .get("service")
         .and_then(|s| s.get("log_path"))
         .and_then(Value::as_str);
-    let path = named.or_else(|| known.map(str::to_owned)).ok_or(
-        "the service has no `log_path`; add it to `[services.NAME]`, or set `path` in the check",
-    )?;
+    let missing =
+        "the service has no `log_path`; add it to `[services.NAME]`, or set `path` in the check";
+    let path = named
+        .or_else(|| known.map(str::to_owned))
+        .ok_or_else(|| Invalid(missing.into()))?;
     match Path::new(&path).is_absolute() {
         true => Ok(path.into()),
-        false => Err(format!("`{path}` is not an absolute path")),
+        false => Err(Invalid(format!("`{path}` is not an absolute path"))),
     }
 }
 
@@ -76,7 +79,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &LogStep) -> Tried {
         .case_insensitive(true)
         .size_limit(MAX_REGEX_BYTES)
         .build()
-        .map_err(|e| format!("invalid regular expression `{pattern}`: {e}"))?;
+        .map_err(|e| Invalid(format!("invalid regular expression `{pattern}`: {e}")))?;
     let since = {
         let mut offsets = lock(&attempt.context.offsets);
         offsets.remember(&path);
@@ -84,9 +87,9 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &LogStep) -> Tried {
     };
     let from = path.clone();
     let counted = tokio::task::spawn_blocking(move || count(&from, since, &pattern)).await;
-    let counted = counted.map_err(|e| format!("failed to scan {}: {e}", path.display()))?;
+    let counted = counted.map_err(|e| Failed(format!("failed to scan {}: {e}", path.display())))?;
     let (count, example) =
-        counted.map_err(|e| format!("failed to read {}: {e}", path.display()))?;
+        counted.map_err(|e| Failed(format!("failed to read {}: {e}", path.display())))?;
     let result = json!({"count": count, "example": example, "path": path});
     Ok(match count {
         n if n < min => {

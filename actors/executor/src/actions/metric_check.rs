@@ -1,6 +1,7 @@
 //! `metric_check`: compares the latest value of a series with its baseline.
 
 use super::{Attempt, Tried};
+use crate::actions::ActionError::{self, Failed};
 use crate::run::ActionResult;
 use hale_model::{Reading, SeriesKey, Timestamp};
 use hale_playbooks::steps::metric_check::MetricStep;
@@ -89,15 +90,15 @@ fn evaluate(
     max_age: Duration,
     now: Timestamp,
     env: &Env,
-) -> Result<(), String> {
+) -> Result<(), ActionError> {
     let series = &reading.series;
     let age = now.since(reading.at);
     if age > max_age {
-        return Err(format!(
+        return Err(Failed(format!(
             "the latest sample of {series} is {} s old, but the limit is {} s",
             age.as_secs(),
             max_age.as_secs()
-        ));
+        )));
     }
     let mut env = env.clone();
     env.insert("value".into(), json!(reading.value));
@@ -105,12 +106,12 @@ fn evaluate(
     env.insert("baseline".into(), json!(reading.baseline));
     match condition.holds(&env) {
         Ok(true) => Ok(()),
-        Ok(false) => Err(format!(
+        Ok(false) => Err(Failed(format!(
             "`{}` is false: {series} is {}",
             condition.as_str(),
             reading.value
-        )),
-        Err(e) => Err(e.to_string()),
+        ))),
+        Err(e) => Err(e.into()),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::attempt::blocking;
 use super::{Attempt, Tried, path, undo};
+use crate::actions::ActionError::{self, Failed};
 use crate::run::ActionResult;
 use hale_playbooks::steps::mount::{MountOperation, MountStep};
 use serde::{Deserialize, Serialize};
@@ -46,7 +47,9 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &MountStep) -> Tried {
                 .change(state(Setting::ReadOnly(access)), state(wanted))
                 .await?
         }
-        (MountOperation::RemountRw, None) => return Err(format!("{path} is not a mount point")),
+        (MountOperation::RemountRw, None) => {
+            return Err(Failed(format!("{path} is not a mount point")));
+        }
     };
     let access = read(&path).await?;
     let read_only = access.is_some_and(|access| access != Access::default());
@@ -66,7 +69,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &MountStep) -> Tried {
     })
 }
 
-pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, String> {
+pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
     let State { path, setting } = state;
     let (wanted, current) = match (setting, read(&path).await?) {
         (Setting::Mounted(true), None) => {
@@ -102,7 +105,7 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Str
 }
 
 /// Returns the access of the mount at a path; `None` if nothing is mounted there.
-async fn read(path: &str) -> Result<Option<Access>, String> {
+async fn read(path: &str) -> Result<Option<Access>, ActionError> {
     let all = blocking(|| Ok(hale_host::proc::mounts::all()?)).await?;
     // An automount's placeholder does not count.
     let topmost = all

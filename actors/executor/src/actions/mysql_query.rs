@@ -2,6 +2,7 @@
 
 use super::sql_query::{failure, result_of};
 use super::{Attempt, Tried, undo};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::run::ActionResult;
 use hale_host::clients::mysql::{Batch, Server};
 use hale_host::clients::{Error, Rows};
@@ -24,7 +25,7 @@ pub(crate) struct State {
 }
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &MysqlStep) -> Tried {
-    let statement = Statement::parse(&step.query)?;
+    let statement = Statement::parse(&step.query).map_err(Invalid)?;
     let texts = render(attempt, step, &statement)?;
     if let (Some(variable), [text]) = (statement.global_variable(), &texts[..]) {
         let value = text.split_once('=').map_or("", |(_, value)| value.trim());
@@ -50,19 +51,17 @@ fn render(
     attempt: &Attempt<'_>,
     step: &MysqlStep,
     statement: &Statement,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, ActionError> {
     let values = step.templates().into_iter().map(|t| t.render(attempt.env));
-    let mut values: Vec<Value> = values
-        .collect::<Result<_, _>>()
-        .map_err(|e| e.to_string())?;
+    let mut values: Vec<Value> = values.collect::<Result<_, _>>()?;
     let items = match values.first_mut().filter(|_| step.for_each.is_some()) {
-        None => return Ok(vec![statement.render(&values)?]),
+        None => return Ok(vec![statement.render(&values).map_err(Invalid)?]),
         Some(Value::Array(items)) => std::mem::take(items),
-        Some(_) => return Err("`for_each` is not a list".into()),
+        Some(_) => return Err(Invalid("`for_each` is not a list".into())),
     };
     let texts = items.into_iter().map(|item| {
         values[0] = item;
-        statement.render(&values)
+        statement.render(&values).map_err(Invalid)
     });
     texts.collect()
 }
@@ -83,7 +82,10 @@ async fn set_global(attempt: &Attempt<'_>, variable: &str, value: &str) -> Tried
         undo::State::Mysql(State { variable, value })
     };
     let previous = read(attempt, variable).await?;
-    let change = attempt.change(state(literal(&previous)?), state(value.into()));
+    let change = attempt.change(
+        state(literal(&previous).map_err(Invalid)?),
+        state(value.into()),
+    );
     change.await?;
     let value = read(attempt, variable).await?;
     let message = format!("set {variable} from {previous} to {value}");
@@ -91,29 +93,32 @@ async fn set_global(attempt: &Attempt<'_>, variable: &str, value: &str) -> Tried
     Ok(ActionResult::success(result, message))
 }
 
-pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, String> {
+pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
     let State { variable, value } = state;
     let previous = read(attempt, &variable).await?;
     let script = format!("SET GLOBAL {variable} = {value};\n");
     let sent = send(attempt, &server(attempt)?, &script, true).await;
-    sent.map_err(|e| format!("failed to set {variable}: {e}"))?;
+    sent.map_err(|e| Failed(format!("failed to set {variable}: {e}")))?;
     Ok(read(attempt, &variable).await? != previous)
 }
 
-async fn read(attempt: &Attempt<'_>, variable: &str) -> Result<Value, String> {
+async fn read(attempt: &Attempt<'_>, variable: &str) -> Result<Value, ActionError> {
     let script = format!("SELECT @@global.{variable} AS value;\n");
     let sent = send(attempt, &server(attempt)?, &script, false).await;
-    let batch = sent.map_err(|e| format!("failed to read {variable}: {e}"))?;
+    let batch = sent.map_err(|e| Failed(format!("failed to read {variable}: {e}")))?;
     let row = batch.results.into_iter().flatten().next();
     let value = row.and_then(|row| row.get("value").cloned());
-    value.ok_or_else(|| format!("failed to read {variable}: no result"))
+    value.ok_or_else(|| Failed(format!("failed to read {variable}: no result")))
 }
 
-fn server(attempt: &Attempt<'_>) -> Result<Server, String> {
+fn server(attempt: &Attempt<'_>) -> Result<Server, ActionError> {
     let target = crate::facts::target(attempt.env);
     let found = attempt.tools.clients.mysql(&target);
     found.map(|found| found.server).ok_or_else(|| {
-        "the service has no MySQL server; add `[[telemetry.mysql]]`, or set `mysql_connect`".into()
+        Invalid(
+            "the service has no MySQL server; add `[[telemetry.mysql]]`, or set `mysql_connect`"
+                .into(),
+        )
     })
 }
 

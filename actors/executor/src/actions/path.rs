@@ -8,6 +8,7 @@ mod entry;
 use super::attempt::blocking;
 use super::file::Selection;
 use super::{Attempt, Tried, undo};
+use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::run::ActionResult;
 use attributes::{Change, Wanted};
 use entry::Entry;
@@ -105,7 +106,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &PathStep) -> Tried {
     Ok(verdict)
 }
 
-fn paths(attempt: &Attempt<'_>, template: &Template) -> Result<Vec<PathBuf>, String> {
+fn paths(attempt: &Attempt<'_>, template: &Template) -> Result<Vec<PathBuf>, ActionError> {
     Ok(match Selection::render(template, attempt.env)? {
         Selection::Glob(path) => vec![path.into()],
         Selection::List(paths) => paths.into_iter().map(PathBuf::from).collect(),
@@ -125,10 +126,10 @@ async fn change_each(
     operation: &PathOperation,
 ) -> Tried {
     if paths.len() > MAX_PATHS {
-        return Err(format!(
+        return Err(Refused(format!(
             "`path` has {} items, but the limit is {MAX_PATHS}",
             paths.len()
-        ));
+        )));
     }
     let (mut all, mut count) = (vec![], 0);
     for path in paths {
@@ -196,9 +197,9 @@ async fn change_one(attempt: &Attempt<'_>, path: PathBuf, operation: &PathOperat
         PathOperation::Symlink { target } => {
             create::symlink(attempt, path, attempt.text(target)?.into()).await
         }
-        PathOperation::Owner { .. } | PathOperation::Mode { .. } => {
-            Err("internal error: operation dispatched to the wrong handler".into())
-        }
+        PathOperation::Owner { .. } | PathOperation::Mode { .. } => Err(Invalid(
+            "internal error: operation dispatched to the wrong handler".into(),
+        )),
     }
 }
 
@@ -209,13 +210,17 @@ fn counted(count: usize, message: String) -> ActionResult {
 /// Runs file system calls that need the list of protected directories.
 async fn with_protected<T: Send + 'static>(
     attempt: &Attempt<'_>,
-    work: impl FnOnce(&[PathBuf]) -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
+    work: impl FnOnce(&[PathBuf]) -> Result<T, ActionError> + Send + 'static,
+) -> Result<T, ActionError> {
     let protected = attempt.tools.protected.clone();
     blocking(move || work(&protected)).await
 }
 
-async fn change(attempt: &Attempt<'_>, previous: State, wanted: State) -> Result<bool, String> {
+async fn change(
+    attempt: &Attempt<'_>,
+    previous: State,
+    wanted: State,
+) -> Result<bool, ActionError> {
     let (previous, wanted) = (undo::State::Path(previous), undo::State::Path(wanted));
     attempt.change(previous, wanted).await
 }
@@ -290,7 +295,7 @@ async fn move_aside(attempt: &Attempt<'_>, path: PathBuf, directory: Option<Stri
     .await?;
     let (old, new) = (from.display().to_string(), to.display().to_string());
     let (changed, moved_to, message) = match (exists, was_moved) {
-        (true, true) => return Err(format!("failed to move {old}: {new} exists")),
+        (true, true) => return Err(Failed(format!("failed to move {old}: {new} exists"))),
         (false, true) => (
             false,
             new.as_str(),
@@ -328,7 +333,7 @@ async fn edit(attempt: &Attempt<'_>, path: PathBuf, edit: content::Edit) -> Trie
     Ok(counted(count, format!("changed {count} lines in {name}")))
 }
 
-pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, String> {
+pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
     with_protected(attempt, move |protected| match state {
         State::Attributes(changes) => attributes::apply(&changes, protected),
         State::Content(patch) => patch.apply(protected),
@@ -340,7 +345,7 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Str
     .await
 }
 
-fn set_directory(path: &Path, exists: bool, protected: &[PathBuf]) -> Result<bool, String> {
+fn set_directory(path: &Path, exists: bool, protected: &[PathBuf]) -> Result<bool, ActionError> {
     let Some(entry) = Entry::find(path, Last::Keep, Access::Replace, protected)? else {
         return Ok(false);
     };
@@ -358,7 +363,7 @@ fn set_directory(path: &Path, exists: bool, protected: &[PathBuf]) -> Result<boo
 }
 
 /// Renames an entry. One that has taken the new name meanwhile is kept as `FROM.new`.
-fn rename(from: &Path, to: &Path, protected: &[PathBuf]) -> Result<bool, String> {
+fn rename(from: &Path, to: &Path, protected: &[PathBuf]) -> Result<bool, ActionError> {
     let from = Entry::open(from, Last::Keep, Access::Replace, protected)?;
     let to = Entry::open(to, Last::Keep, Access::Replace, protected)?;
     let rename = |from: &Entry, to: &Entry| {

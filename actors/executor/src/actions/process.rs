@@ -3,6 +3,7 @@
 
 use super::targets::{identity, note_unapproved};
 use super::{Attempt, Tried, text};
+use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::run::ActionResult;
 use hale_host::ReadError;
 use hale_host::belonging::{PidFile, PidFileError};
@@ -99,19 +100,22 @@ async fn apply(
 
 /// Returns the processes that a step would act on now. Fails if the match is invalid, or if its PID
 /// file leads to a process that does not belong to the service.
-pub(crate) async fn targets(matching: &ProcessMatch, env: &Env) -> Result<Vec<Process>, String> {
+pub(crate) async fn targets(
+    matching: &ProcessMatch,
+    env: &Env,
+) -> Result<Vec<Process>, ActionError> {
     let criteria = Criteria::render(matching, env)?;
     let mut found = find(&criteria).await?;
     if matching.parent {
         found = parents(&found);
     }
     if let Some(file) = &criteria.pid_file {
-        let unit = hale_playbooks::steps::service::unit_of(None, env)?;
+        let unit = hale_playbooks::steps::service::unit_of(None, env).map_err(Invalid)?;
         let check = |p: &Process| file.check(p.pid, unit.as_deref());
         // A process that has exited meanwhile has no account.
         let mut refused = found.iter().filter_map(|p| check(p).err().zip(read(p.pid)));
         if let Some((refusal, _)) = refused.next() {
-            return Err(refusal.to_string());
+            return Err(Refused(refusal.to_string()));
         }
     }
     Ok(found)
@@ -136,7 +140,7 @@ pub(super) fn read(pid: i32) -> Option<Process> {
 }
 
 impl Criteria {
-    fn render(matching: &ProcessMatch, env: &Env) -> Result<Self, String> {
+    fn render(matching: &ProcessMatch, env: &Env) -> Result<Self, ActionError> {
         let mut criteria = Self {
             state: matching.state.as_ref().and_then(|s| s.chars().next()),
             min_cpu_percent: matching.min_cpu_percent,
@@ -152,7 +156,7 @@ impl Criteria {
             criteria.pids.push(
                 pid.trim()
                     .parse()
-                    .map_err(|_| format!("`{pid}` is not a PID"))?,
+                    .map_err(|_| Invalid(format!("`{pid}` is not a PID")))?,
             );
             criteria.is_by_pid = true;
         }
@@ -166,7 +170,7 @@ impl Criteria {
                 }
                 // A stopped service has no PID file, so nothing matches.
                 Err(PidFileError::Missing(_)) => {}
-                Err(error) => return Err(error.to_string()),
+                Err(error) => return Err(Failed(error.to_string())),
             }
         }
         if let Some(pattern) = &matching.cmdline {
@@ -175,14 +179,18 @@ impl Criteria {
                 .size_limit(MAX_REGEX_BYTES)
                 .build();
             criteria.cmdline =
-                Some(regex.map_err(|e| format!("invalid regular expression `{pattern}`: {e}"))?);
+                Some(regex.map_err(|e| {
+                    Invalid(format!("invalid regular expression `{pattern}`: {e}"))
+                })?);
         }
         if criteria.name.is_none()
             && !criteria.is_by_pid
             && criteria.cmdline.is_none()
             && criteria.state.is_none()
         {
-            return Err("the match is empty; set `name`, `pid_file`, `pid` or `cmdline`".into());
+            return Err(Invalid(
+                "the match is empty; set `name`, `pid_file`, `pid` or `cmdline`".into(),
+            ));
         }
         Ok(criteria)
     }
@@ -241,18 +249,21 @@ async fn send(
     grace: Duration,
     kill_after: bool,
 ) -> Tried {
-    let number = by_name(signal)
-        .ok_or_else(|| format!("unknown signal `{signal}`; use a name such as TERM or HUP"))?;
+    let number = by_name(signal).ok_or_else(|| {
+        Invalid(format!(
+            "unknown signal `{signal}`; use a name such as TERM or HUP"
+        ))
+    })?;
     let mut held: Vec<(Process, OwnedFd)> = vec![];
     for p in found {
         match hold(&p) {
             Ok(Some(fd)) => held.push((p, fd)),
             Ok(None) => {}
             Err(e) => {
-                return Err(format!(
+                return Err(Failed(format!(
                     "failed to open a pidfd for {} ({}): {e}",
                     p.name, p.pid
-                ));
+                )));
             }
         }
     }

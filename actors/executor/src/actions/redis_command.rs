@@ -2,6 +2,7 @@
 
 use super::sql_query::failure;
 use super::{Attempt, Tried, undo};
+use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::run::ActionResult;
 use hale_host::clients::Error;
 use hale_host::clients::redis::{classify, parse_info, typed};
@@ -61,10 +62,14 @@ fn is_password(setting: &str) -> bool {
 
 async fn config_set(attempt: &Attempt<'_>, argv: &[String]) -> Tried {
     let [_, _, setting, value] = argv else {
-        return Err("`CONFIG SET` takes one setting and one value in a step".into());
+        return Err(Invalid(
+            "`CONFIG SET` takes one setting and one value in a step".into(),
+        ));
     };
     if is_password(setting) {
-        return Err(format!("{setting} is a password, which a step cannot set"));
+        return Err(Refused(format!(
+            "{setting} is a password, which a step cannot set"
+        )));
     }
     let state = |value: &str| {
         let (setting, value) = (setting.clone(), value.to_owned());
@@ -80,23 +85,25 @@ async fn config_set(attempt: &Attempt<'_>, argv: &[String]) -> Tried {
     Ok(ActionResult::success(result, message))
 }
 
-pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, String> {
+pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
     let State { setting, value } = state;
     if read(attempt, &setting).await? == value {
         return Ok(false);
     }
     let sent = send(attempt, &["CONFIG", "SET", &setting, &value]).await;
-    sent.map_err(|e| format!("failed to set {setting}: {e}"))?;
+    sent.map_err(|e| Failed(format!("failed to set {setting}: {e}")))?;
     Ok(true)
 }
 
-async fn read(attempt: &Attempt<'_>, setting: &str) -> Result<String, String> {
+async fn read(attempt: &Attempt<'_>, setting: &str) -> Result<String, ActionError> {
     let reply = send(attempt, &["CONFIG", "GET", setting]).await;
-    let reply = reply.map_err(|e| format!("failed to read {setting}: {e}"))?;
+    let reply = reply.map_err(|e| Failed(format!("failed to read {setting}: {e}")))?;
     match (reply[0].as_str(), reply[1].as_str()) {
         // `CONFIG GET` also takes patterns.
         (Some(name), Some(value)) if name.eq_ignore_ascii_case(setting) => Ok(value.into()),
-        _ => Err(format!("the Redis server has no setting `{setting}`")),
+        _ => Err(Failed(format!(
+            "the Redis server has no setting `{setting}`"
+        ))),
     }
 }
 

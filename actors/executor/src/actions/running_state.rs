@@ -8,6 +8,7 @@
 //! | active, and the step restarts it | | restart, unless its configuration test fails |
 
 use super::{Attempt, command, service, systemd_unit, undo};
+use crate::actions::ActionError::{self, Failed, Refused};
 use crate::journal::Phase;
 use crate::run::rollback::running_state::{Verb, controls, final_key, name_of};
 use hale_host::systemd::{self, Operation};
@@ -42,7 +43,7 @@ enum Goal {
 }
 
 /// Journals the state of the services that the step is about to start or stop.
-pub(super) async fn remember(attempt: &Attempt<'_>) -> Result<(), String> {
+pub(super) async fn remember(attempt: &Attempt<'_>) -> Result<(), ActionError> {
     if attempt.perform.phase != Phase::Steps {
         return Ok(());
     }
@@ -89,19 +90,19 @@ fn goal_of(verb: Verb, shown: &Properties) -> Option<Goal> {
 }
 
 /// Returns a service to a state. Returns whether that changed anything.
-pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, String> {
+pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
     let State { name, goal } = state;
     if goal == Goal::Unknown {
-        return Err(format!(
+        return Err(Failed(format!(
             "the earlier state of {name} is unknown, because systemd did not report it; add a \
              step that restores it to the playbook's `rollback`"
-        ));
+        )));
     }
     let shown = show(attempt, &name).await?;
     match goal {
         Goal::Stopped { was_failing } if !is_down(&shown) => {
             if shown.get("Type") == "oneshot" {
-                return Err(format!("stopping {name} would not undo its work"));
+                return Err(Refused(format!("stopping {name} would not undo its work")));
             }
             may_interrupt(attempt, &name, &shown).await?;
             if was_failing {
@@ -145,7 +146,7 @@ async fn may_interrupt(
     attempt: &Attempt<'_>,
     unit: &str,
     shown: &Properties,
-) -> Result<(), String> {
+) -> Result<(), ActionError> {
     let is_starting = shown.get("ActiveState") == "activating" && !is_looping(shown);
     let objection = match is_starting && shown.get("NRestarts") == "0" {
         true => Some("it is still starting".to_owned()),
@@ -155,11 +156,13 @@ async fn may_interrupt(
             Err(error) => Some(error.to_string()),
         },
     };
-    objection.map_or(Ok(()), |why| Err(format!("{unit} was left running: {why}")))
+    objection.map_or(Ok(()), |why| {
+        Err(Refused(format!("{unit} was left running: {why}")))
+    })
 }
 
 /// Fails if a restart would take down a unit that was running before the run.
-async fn accepts_its_files(attempt: &Attempt<'_>, unit: &str) -> Result<(), String> {
+async fn accepts_its_files(attempt: &Attempt<'_>, unit: &str) -> Result<(), ActionError> {
     let test = ServiceStep {
         operation: ServiceOperation::TestConfig,
         unit: Template::parse(unit).ok(),
@@ -168,10 +171,10 @@ async fn accepts_its_files(attempt: &Attempt<'_>, unit: &str) -> Result<(), Stri
     let tested = Box::pin(service::run(attempt, &test)).await?;
     match tested.status {
         StepStatus::Success => Ok(()),
-        _ => Err(format!(
+        _ => Err(Refused(format!(
             "{unit} was left running, because it would not start with the restored files: {}",
             tested.message
-        )),
+        ))),
     }
 }
 
@@ -179,18 +182,22 @@ fn client(attempt: &Attempt<'_>) -> Systemd {
     Systemd::new(command::runner(&attempt.stop))
 }
 
-async fn show(attempt: &Attempt<'_>, unit: &str) -> Result<Properties, String> {
+async fn show(attempt: &Attempt<'_>, unit: &str) -> Result<Properties, ActionError> {
     const PROPERTIES: &str = "ActiveState,SubState,Type,RemainAfterExit,NRestarts";
     let unit = systemd_unit::checked_name(unit)?;
     let shown = client(attempt).show_one(unit, PROPERTIES).await;
-    shown.map_err(|e| format!("failed to read the state of {unit}: {e}"))
+    shown.map_err(|e| Failed(format!("failed to read the state of {unit}: {e}")))
 }
 
-async fn apply(attempt: &Attempt<'_>, unit: &str, operation: UnitOperation) -> Result<(), String> {
+async fn apply(
+    attempt: &Attempt<'_>,
+    unit: &str,
+    operation: UnitOperation,
+) -> Result<(), ActionError> {
     let expected = (operation != UnitOperation::Stop).then_some("active");
     let done = systemd_unit::operate(attempt, unit, operation, expected).await?;
     match done.status {
         StepStatus::Success => Ok(()),
-        _ => Err(done.message),
+        _ => Err(Failed(done.message)),
     }
 }

@@ -5,6 +5,7 @@ mod exec_start;
 mod product_test;
 
 use super::{Attempt, Tried, command, systemd_unit};
+use crate::actions::ActionError::Invalid;
 use hale_host::Systemd;
 use hale_host::systemd::Operation;
 use hale_playbooks::steps::service::{Control, ServiceOperation, ServiceStep};
@@ -18,7 +19,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
         ServiceOperation::Restart => UnitOperation::Restart,
         ServiceOperation::Reload => UnitOperation::Reload,
     };
-    let unit = match step.control(attempt.env)? {
+    let unit = match step.control(attempt.env).map_err(Invalid)? {
         Control::Unit(unit) => unit,
         Control::Command(argv) => return by_command(attempt, argv).await,
     };

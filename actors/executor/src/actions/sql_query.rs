@@ -1,6 +1,7 @@
 //! `sql_query`: one statement on a PostgreSQL server.
 
 use super::{Attempt, Tried};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::run::ActionResult;
 use hale_host::clients::postgres::{DEFAULT_NAME, Instance, Query};
 use hale_host::clients::{Error, MAX_RESULT_BYTES, MAX_ROWS, Rows};
@@ -14,7 +15,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
     let bind: Result<_, _> = step.bind.iter().map(|b| b.render(attempt.env)).collect();
     let query = Query {
         text: &step.query,
-        bind: bind.map_err(|e| e.to_string())?,
+        bind: bind?,
         writes: step.writes,
         generates: step.generates,
         new_connection: step.new_connection,
@@ -27,7 +28,9 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
         ("the local server".to_owned(), rows)
     } else {
         let databases = &attempt.tools.clients.postgres;
-        let name = databases.choose(name.as_deref(), attempt.context.service.as_ref())?;
+        let name = databases
+            .choose(name.as_deref(), attempt.context.service.as_ref())
+            .map_err(|e| Invalid(e.to_string()))?;
         let rows = Box::pin(databases.run(name, &query, stop)).await;
         (format!("database `{name}`"), rows)
     };
@@ -38,12 +41,15 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
 }
 
 /// Returns the server and the database of a step with `as_owner`.
-pub(super) fn instance(step: &SqlStep, env: &Env) -> Result<Instance, String> {
+pub(super) fn instance(step: &SqlStep, env: &Env) -> Result<Instance, ActionError> {
     let text = |value: Option<&Template>| value.map(|v| super::text(v, env)).transpose();
     let (port, dbname) = (text(step.port.as_ref())?, text(step.dbname.as_ref())?);
     let dbname = dbname.as_deref().unwrap_or(DEFAULT_NAME);
-    Instance::of_target(&crate::facts::target(env), port.as_deref(), dbname)
-        .map_err(|error| format!("failed to find the local PostgreSQL server: {error}"))
+    Instance::of_target(&crate::facts::target(env), port.as_deref(), dbname).map_err(|error| {
+        Failed(format!(
+            "failed to find the local PostgreSQL server: {error}"
+        ))
+    })
 }
 
 /// Returns the result of a statement that ran.

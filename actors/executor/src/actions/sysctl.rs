@@ -2,6 +2,7 @@
 
 use super::attempt::blocking;
 use super::{Attempt, Tried, undo};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::run::ActionResult;
 use hale_host::proc::sysctl;
 use hale_playbooks::steps::sysctl::SysctlStep;
@@ -23,7 +24,9 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SysctlStep) -> Tried {
     if let Some(value) = &step.value {
         let value = attempt.text(value)?.replace('\t', " ");
         if value.chars().any(char::is_control) {
-            return Err(format!("the value of {key} contains a control character"));
+            return Err(Invalid(format!(
+                "the value of {key} contains a control character"
+            )));
         }
         let state = |value| {
             let key = key.clone();
@@ -42,21 +45,21 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SysctlStep) -> Tried {
     Ok(ActionResult::success(result, message))
 }
 
-pub(super) async fn set(State { key, value }: State) -> Result<bool, String> {
+pub(super) async fn set(State { key, value }: State) -> Result<bool, ActionError> {
     if read(&key).await? == value {
         return Ok(false);
     }
     blocking(move || {
         let file = fs::File::options().write(true).open(sysctl::path(&key)?);
         let written = file.and_then(|mut file| file.write_all(format!("{value}\n").as_bytes()));
-        written.map_err(|e| format!("failed to set {key} to `{value}`: {e}"))?;
+        written.map_err(|e| Failed(format!("failed to set {key} to `{value}`: {e}")))?;
         Ok(true)
     })
     .await
 }
 
 /// Returns the value, with spaces between its fields.
-async fn read(key: &str) -> Result<String, String> {
+async fn read(key: &str) -> Result<String, ActionError> {
     let key = key.to_owned();
     blocking(move || Ok(sysctl::read(&key)?)).await
 }

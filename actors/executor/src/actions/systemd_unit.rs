@@ -1,6 +1,7 @@
 //! `systemd_unit`: checks, starts, stops or reloads a systemd unit.
 
 use super::{Attempt, Stop, Tried, command, process};
+use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::guards::UNREADABLE;
 use crate::run::ActionResult;
 use hale_host::systemd::{self, Operation};
@@ -29,19 +30,19 @@ pub(super) async fn operate(
 ) -> Tried {
     checked_name(unit)?;
     if !systemd::is_booted() {
-        return Err(format!(
+        return Err(Failed(format!(
             "cannot access `{unit}`: this host is not managed by systemd; use a `command` step \
              with the service's own tool, or a `process` step"
-        ));
+        )));
     }
     let ends = matches!(operation, UnitOperation::Stop | UnitOperation::Restart);
     // The guards have already dealt with processes that cannot be read.
     let is_debugged = |pid: &i32| process::read(*pid).is_some_and(|p| p.is_debugged());
     if ends && let Some(pid) = proc::in_unit(unit).into_iter().flatten().find(is_debugged) {
-        return Err(format!(
+        return Err(Refused(format!(
             "a debugger is attached to process {pid} of {unit}, and the session would be lost; \
              nothing was changed"
-        ));
+        )));
     }
     let step = UnitJob {
         systemd: Systemd::new(command::runner(&attempt.stop)),
@@ -67,12 +68,12 @@ pub(super) async fn operate(
 }
 
 /// Rejects a name that systemd's tools would read as an option or a pattern.
-pub(super) fn checked_name(unit: &str) -> Result<&str, String> {
+pub(super) fn checked_name(unit: &str) -> Result<&str, ActionError> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:@\\".contains(c);
     if unit.is_empty() || unit.len() > 255 || unit.starts_with('-') || !unit.chars().all(is_name) {
-        return Err(format!(
+        return Err(Invalid(format!(
             "invalid unit name `{unit}`; use a name such as nginx.service"
-        ));
+        )));
     }
     Ok(unit)
 }

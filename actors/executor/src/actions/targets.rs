@@ -2,6 +2,7 @@
 
 use super::attempt::blocking;
 use super::{Context, Stop, Tools, file, process, text};
+use crate::actions::ActionError::{self, Invalid};
 use crate::journal::Phase;
 use crate::run::{ActionResult, Perform};
 use crate::{reach, review};
@@ -209,7 +210,7 @@ impl Tools {
         env: &Env,
         rules: &Rules,
         stop: &Stop,
-    ) -> Result<Resolved, String> {
+    ) -> Result<Resolved, ActionError> {
         let mut resolved = self.resolve_values(context, step, env, rules)?;
         let mut pids = vec![];
         match step.action.subject() {
@@ -243,7 +244,7 @@ impl Tools {
         step: &Step,
         env: &Env,
         rules: &Rules,
-    ) -> Result<Resolved, String> {
+    ) -> Result<Resolved, ActionError> {
         let mut counts = rules.clone();
         for template in step.action.templates() {
             if let Some(count) = counts.get_mut(template.as_str()) {
@@ -259,7 +260,7 @@ impl Tools {
             file_set: None,
             processes: [].into(),
             server: self.server(context, step, env)?,
-            action_digest: review::action_digest(step, env, rules)?,
+            action_digest: review::action_digest(step, env, rules).map_err(Invalid)?,
             rules: counts,
         };
         Ok(Resolved {
@@ -269,7 +270,12 @@ impl Tools {
         })
     }
 
-    fn server(&self, context: &Context, step: &Step, env: &Env) -> Result<Option<String>, String> {
+    fn server(
+        &self,
+        context: &Context,
+        step: &Step,
+        env: &Env,
+    ) -> Result<Option<String>, ActionError> {
         let target = || crate::facts::target(env);
         let Subject::Database(server) = step.action.subject() else {
             return Ok(None);
@@ -278,9 +284,11 @@ impl Tools {
             Server::Postgres(database) => {
                 let (databases, service) = (&self.clients.postgres, context.service.as_ref());
                 let name = database.map(|d| text(d, env)).transpose()?;
-                let url = self
-                    .database_urls
-                    .get(databases.choose(name.as_deref(), service)?);
+                let url = self.database_urls.get(
+                    databases
+                        .choose(name.as_deref(), service)
+                        .map_err(|e| Invalid(e.to_string()))?,
+                );
                 url.map(|url| vec![url.clone()])
             }
             Server::LocalPostgres(step) => {
@@ -345,7 +353,7 @@ fn signaled(step: &Step, env: &Env) -> Vec<i32> {
 }
 
 /// Returns where the paths of a reversible change lead, so that a link cannot redirect it later.
-async fn real_paths(change: &PathStep, env: &Env) -> Result<Files, String> {
+async fn real_paths(change: &PathStep, env: &Env) -> Result<Files, ActionError> {
     let names = match file::Selection::render(&change.path, env)? {
         file::Selection::Glob(name) => vec![name],
         file::Selection::List(names) => names,

@@ -5,6 +5,7 @@
 use super::{
     Attempt, Tried, link, lock, mount, mysql_query, path, redis_command, running_state, sysctl,
 };
+use crate::actions::ActionError::{self, Failed, Interrupted};
 use crate::run::ActionResult;
 use crate::run::rollback::running_state::final_key;
 use hale_model::port::Port;
@@ -62,7 +63,7 @@ impl UndoLog {
         own.map(|entry| entry.state.clone()).collect()
     }
 
-    async fn push(&self, entry: Previous) -> Result<(), String> {
+    async fn push(&self, entry: Previous) -> Result<(), ActionError> {
         let entries = {
             let mut entries = lock(&self.entries);
             entries.push(entry);
@@ -77,7 +78,7 @@ impl UndoLog {
 
 impl Attempt<'_> {
     /// Journals `previous` and sets `wanted`, unless they are equal. Returns whether they differ.
-    pub(super) async fn change(&self, previous: State, wanted: State) -> Result<bool, String> {
+    pub(super) async fn change(&self, previous: State, wanted: State) -> Result<bool, ActionError> {
         if previous == wanted {
             return Ok(false);
         }
@@ -87,25 +88,25 @@ impl Attempt<'_> {
     }
 
     /// Journals the state that a change is about to replace.
-    pub(super) async fn remember(&self, previous: State) -> Result<(), String> {
+    pub(super) async fn remember(&self, previous: State) -> Result<(), ActionError> {
         self.remember_as(self.perform.step.name.clone(), previous)
             .await
     }
 
     /// Journals a state for the rollback step that `undoes` this key.
-    pub(super) async fn remember_as(&self, step: String, state: State) -> Result<(), String> {
+    pub(super) async fn remember_as(&self, step: String, state: State) -> Result<(), ActionError> {
         let entry = Previous { step, state };
         let saved = self.context.undo.push(entry).await;
-        saved.map_err(|why| format!("failed to journal the previous state: {why}"))?;
+        saved.map_err(|why| Failed(format!("failed to journal the previous state: {why}")))?;
         if self.stop.is_requested() {
-            return Err("interrupted before the change".into());
+            return Err(Interrupted("interrupted before the change".into()));
         }
         Ok(())
     }
 
     /// Restores the states before all attempts at a step, latest first. A failure does not keep the
     /// others from being restored. Returns whether anything changed.
-    pub(super) async fn restore(&self, step: &str) -> Result<bool, String> {
+    pub(super) async fn restore(&self, step: &str) -> Result<bool, ActionError> {
         let mut outcome = Ok(false);
         for state in self.context.undo.of_step(step).into_iter().rev() {
             let restored = self.set(state).await;
@@ -114,7 +115,7 @@ impl Attempt<'_> {
         outcome
     }
 
-    async fn set(&self, state: State) -> Result<bool, String> {
+    async fn set(&self, state: State) -> Result<bool, ActionError> {
         match state {
             State::Path(state) => path::set(self, state).await,
             State::Sysctl(state) => sysctl::set(state).await,

@@ -4,6 +4,6 @@ use super::{ActionResult, Attempt, Tried};
 use hale_playbooks::steps::value::ValueStep;
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &ValueStep) -> Tried {
-    let values = step.evaluate(attempt.env).map_err(|e| e.to_string())?;
+    let values = step.evaluate(attempt.env)?;
     Ok(ActionResult::success(values, "evaluated"))
 }

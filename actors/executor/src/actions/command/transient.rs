@@ -16,6 +16,7 @@ mod channel;
 pub(in crate::actions) mod helper;
 mod unit;
 
+use crate::actions::ActionError::{self, Failed};
 use crate::actions::Stop;
 use crate::actions::command::{self, Invocation};
 use crate::journal::Phase;
@@ -66,7 +67,7 @@ impl Runner {
             () = stop.requested() => return ActionResult::interrupted(),
             started = timeout(limit, self.start(&unit, &description)) => started,
         };
-        match started.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))) {
+        match started.unwrap_or_else(|_| Err(Failed(format!("timed out after {limit:?}")))) {
             Ok(channel) => {
                 let request = Request {
                     wanted,
@@ -86,8 +87,8 @@ impl Runner {
     }
 
     /// Starts the unit and waits for its helper to connect.
-    async fn start(&self, unit: &Unit, description: &str) -> Result<Channel, String> {
-        let socket_error = |e| format!("control socket: {e}");
+    async fn start(&self, unit: &Unit, description: &str) -> Result<Channel, ActionError> {
+        let socket_error = |e| Failed(format!("control socket: {e}"));
         let listener = Listener::bind(unit.name()).map_err(socket_error)?;
         unit.start(description, &self.helper).await?;
         listener.accept().await.map_err(socket_error)

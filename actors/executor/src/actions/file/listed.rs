@@ -3,6 +3,7 @@
 
 use super::walk::{self, Directory, Found, Walked};
 use super::{Done, Selection, Wanted};
+use crate::actions::ActionError::{self, Refused};
 use crate::actions::targets::{Allowance, Files};
 use hale_host::files::open::{self, Handle};
 use hale_model::Timestamp;
@@ -21,7 +22,7 @@ pub(super) fn find(
     paths: &[String],
     operation: &FileOperation,
     protected: &[PathBuf],
-) -> Result<Walked, String> {
+) -> Result<Walked, ActionError> {
     let mut walked = Walked::default();
     let access = super::access(operation);
     let mut directories = BTreeMap::new();
@@ -56,13 +57,16 @@ pub(super) fn find(
 
 /// Empties the listed descriptors that still belong to deleted logs that may be emptied. Also
 /// returns how many were skipped.
-pub(super) fn release(wanted: &Wanted, protected: &[PathBuf]) -> Result<(Done, usize), String> {
+pub(super) fn release(
+    wanted: &Wanted,
+    protected: &[PathBuf],
+) -> Result<(Done, usize), ActionError> {
     let links = links(wanted);
     if links.len() > wanted.limit as usize {
         let (count, limit) = (links.len(), wanted.limit);
-        return Err(format!(
+        return Err(Refused(format!(
             "{count} files are listed, but the limit is {limit}; nothing was changed"
-        ));
+        )));
     }
     let all = open::all()?;
     let listed = all
@@ -83,7 +87,7 @@ pub(super) fn release(wanted: &Wanted, protected: &[PathBuf]) -> Result<(Done, u
 }
 
 /// Returns the former paths of the deleted files behind the listed descriptors.
-pub(super) fn deleted_logs(wanted: &Wanted) -> Result<Files, String> {
+pub(super) fn deleted_logs(wanted: &Wanted) -> Result<Files, ActionError> {
     let all = open::all()?;
     let listed = all
         .iter()

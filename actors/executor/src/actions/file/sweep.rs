@@ -2,6 +2,7 @@
 //! the directory may have millions of them.
 
 use super::{MAX_REPORTED_PATHS, walk};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::actions::attempt::blocking;
 use crate::actions::targets::{Allowance, Files, file_time, note_unapproved};
 use crate::actions::{Attempt, Stop, Tools, Tried, inspect, now, text};
@@ -51,14 +52,14 @@ impl Job {
         step: &FileStep,
         env: &Env,
         stop: &Stop,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ActionError> {
         let FileOperation::Sweep {
             filter,
             skip,
             depth,
         } = &step.operation
         else {
-            return Err("the step is not a sweep".into());
+            return Err(Invalid("the step is not a sweep".into()));
         };
         let path = text(&step.path, env)?;
         walk::split(&path)?;
@@ -74,7 +75,7 @@ impl Job {
     }
 
     /// Deletes nothing, and returns the oldest match and the bounds of all matches.
-    pub(in crate::actions) async fn survey(self) -> Result<(Files, Option<FileSet>), String> {
+    pub(in crate::actions) async fn survey(self) -> Result<(Files, Option<FileSet>), ActionError> {
         blocking(move || {
             let (mut oldest, mut newest, mut count) = (Files::new(), None, 0_u32);
             let surveyed = self.sweep(&mut |path, changed_at| {
@@ -85,7 +86,7 @@ impl Job {
                 false
             })?;
             if count == 0 && surveyed.status != StepStatus::Success {
-                return Err(surveyed.message);
+                return Err(Failed(surveyed.message));
             }
             let top = walk::start(&self.path, Access::Replace, &self.protected)?;
             let set = top.zip(newest).map(|(top, changed_until)| FileSet {
@@ -101,9 +102,9 @@ impl Job {
     fn sweep(&self, confirm: Confirm<'_>) -> Tried {
         let skip = self.skip.as_ref().map(|skip| skip.prepare(&self.env));
         let mut sweep = Sweep {
-            skip: skip.transpose().map_err(|e| e.to_string())?,
+            skip: skip.transpose()?,
             confirm,
-            filter: self.filter.prepare(&self.env).map_err(|e| e.to_string())?,
+            filter: self.filter.prepare(&self.env)?,
             protected: &self.protected,
             stop: self.stop.clone(),
             count: 0,
@@ -114,7 +115,7 @@ impl Job {
         if let Some(top) = walk::start(&self.path, Access::Replace, &self.protected)?
             && let Err(why) = sweep.visit(&top, self.levels)
         {
-            sweep.failed.insert(0, why);
+            sweep.failed.insert(0, why.to_string());
         }
         Ok(sweep.result())
     }
@@ -135,7 +136,7 @@ struct Sweep<'a> {
 
 impl Sweep<'_> {
     /// Sweeps `levels` levels of a directory. Only a condition that cannot be evaluated is an error.
-    fn visit(&mut self, directory: &Resolved, levels: usize) -> Result<(), String> {
+    fn visit(&mut self, directory: &Resolved, levels: usize) -> Result<(), ActionError> {
         let base = directory.path();
         if protection::of(&base, self.protected).is_some() {
             return Ok(());
@@ -180,7 +181,11 @@ impl Sweep<'_> {
         Ok(())
     }
 
-    fn matches(condition: &Prepared<'_>, path: &Path, metadata: &Metadata) -> Result<bool, String> {
+    fn matches(
+        condition: &Prepared<'_>,
+        path: &Path,
+        metadata: &Metadata,
+    ) -> Result<bool, ActionError> {
         let since = |seconds: i64| (now().as_millis() / 1000).saturating_sub(seconds).max(0);
         let item = json!({
             "path": path.to_string_lossy(),

@@ -1,6 +1,7 @@
 //! Finds files by path or glob without following symbolic links. Each file is identified by its
 //! directory's descriptor and its name, so the file that was found is the one that is changed.
 
+use crate::actions::ActionError::{self, Failed, Interrupted, Invalid, Refused};
 use crate::actions::Stop;
 use hale_host::path::{self, Access, Last, Refusal, Resolved};
 use rustix::fs::{AtFlags, FileType, Stat, statat};
@@ -61,15 +62,15 @@ pub(super) struct Walked {
 ///
 /// # Errors
 /// If the path is relative, contains `..` or has no file name.
-pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
+pub(super) fn split(path: &str) -> Result<(PathBuf, String), ActionError> {
     let parsed = Path::new(path);
     if !parsed.is_absolute() {
-        return Err(format!("`{path}` is not an absolute path"));
+        return Err(Invalid(format!("`{path}` is not an absolute path")));
     }
     if path.contains('\0') || path.split('/').any(|part| part == "..") {
-        return Err(format!(
+        return Err(Invalid(format!(
             "`{path}` contains `..` or a NUL byte; use the full path"
-        ));
+        )));
     }
     let parts: Vec<&str> = parsed
         .components()
@@ -79,7 +80,9 @@ pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
         })
         .collect();
     let Some(last) = parts.len().checked_sub(1) else {
-        return Err("`/` is not a file; specify the files to match".into());
+        return Err(Invalid(
+            "`/` is not a file; specify the files to match".into(),
+        ));
     };
     let wild = parts
         .iter()
@@ -95,17 +98,19 @@ pub(super) fn split(path: &str) -> Result<(PathBuf, String), String> {
 ///
 /// # Errors
 /// If nothing under `base` may be changed.
-pub(super) fn check(base: &Path, protected: &[PathBuf]) -> Result<(), String> {
+pub(super) fn check(base: &Path, protected: &[PathBuf]) -> Result<(), ActionError> {
     if base == Path::new("/") {
-        return Err("files directly under / are protected; specify a subdirectory".into());
+        return Err(Refused(
+            "files directly under / are protected; specify a subdirectory".into(),
+        ));
     }
     let is_under = |top: &Path| base.starts_with(top);
     let is_system = SYSTEM_DIRS.iter().any(|s| is_under(Path::new(s)));
     if is_system && !base.starts_with(SHARED_MEMORY) || protected.iter().any(|p| is_under(p)) {
-        return Err(format!(
+        return Err(Refused(format!(
             "{} is protected: it belongs to the system or to Hale",
             base.display()
-        ));
+        )));
     }
     Ok(())
 }
@@ -118,7 +123,7 @@ pub(super) fn start(
     base: &Path,
     access: Access,
     protected: &[PathBuf],
-) -> Result<Option<Resolved>, String> {
+) -> Result<Option<Resolved>, ActionError> {
     let found = match path::resolve(base, Last::Enter) {
         Err(e) if Refusal::is(&e) => return Err(failure(base, &e)),
         found => found.ok(),
@@ -132,8 +137,8 @@ pub(super) fn start(
     Ok(found.filter(|found| found.missing_components() == 0))
 }
 
-pub(super) fn failure(path: &Path, cause: &io::Error) -> String {
-    format!("failed to open {}: {cause}", path.display())
+pub(super) fn failure(path: &Path, cause: &io::Error) -> ActionError {
+    Failed(format!("failed to open {}: {cause}", path.display()))
 }
 
 /// A directory, with a descriptor that its files share.
@@ -143,7 +148,7 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    pub(super) fn new(resolved: Resolved) -> Result<Self, String> {
+    pub(super) fn new(resolved: Resolved) -> Result<Self, ActionError> {
         let fd = resolved.fd().and_then(|fd| fd.try_clone_to_owned());
         let fd = Arc::new(fd.map_err(|e| failure(&resolved.path(), &e))?);
         Ok(Self { resolved, fd })
@@ -153,7 +158,7 @@ impl Directory {
     ///
     /// # Errors
     /// If an account that had a say in the directory's path lacks the access.
-    pub(super) fn file(&self, name: &OsStr, access: Access) -> Result<Option<Found>, String> {
+    pub(super) fn file(&self, name: &OsStr, access: Access) -> Result<Option<Found>, ActionError> {
         let stat = statat(&*self.fd, name, AtFlags::SYMLINK_NOFOLLOW).ok();
         let stat = stat.filter(|s| FileType::from_raw_mode(s.st_mode) == FileType::RegularFile);
         let Some((stat, c_name)) = stat.zip(CString::new(name.as_bytes()).ok()) else {
@@ -181,7 +186,7 @@ pub(super) fn walk(
     access: Access,
     protected: &[PathBuf],
     stop: &Stop,
-) -> Result<Walked, String> {
+) -> Result<Walked, ActionError> {
     let (base, pattern) = split(glob)?;
     let Some(top) = start(&base, access, protected)? else {
         return Ok(Walked {
@@ -218,7 +223,12 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn visit(&mut self, directory: &Directory, prefix: &str, depth: usize) -> Result<(), String> {
+    fn visit(
+        &mut self,
+        directory: &Directory,
+        prefix: &str,
+        depth: usize,
+    ) -> Result<(), ActionError> {
         let entries = match directory.resolved.entries() {
             Err(_) if depth > 0 => return Ok(()),
             entries => entries.map_err(|e| failure(&self.walked.base, &e))?,
@@ -247,10 +257,12 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn count_entry(&mut self) -> Result<(), String> {
+    fn count_entry(&mut self) -> Result<(), ActionError> {
         self.visited += 1;
         let too_many = if self.stop.is_requested() {
-            return Err("interrupted before any file was changed".into());
+            return Err(Interrupted(
+                "interrupted before any file was changed".into(),
+            ));
         } else if self.visited > MAX_ENTRIES {
             format!("{MAX_ENTRIES} entries")
         } else if self.walked.files.len() > MAX_FOUND {
@@ -259,9 +271,9 @@ impl Walk<'_> {
             return Ok(());
         };
         let place = self.walked.base.display();
-        Err(format!(
+        Err(Refused(format!(
             "more than {too_many} under {place}; narrow the path"
-        ))
+        )))
     }
 }
 

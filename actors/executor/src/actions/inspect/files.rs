@@ -1,6 +1,7 @@
 //! The sources `files` and `lines`.
 
 use super::{Collector, End, holds, prepare};
+use crate::actions::ActionError::{self, Invalid, Refused};
 use crate::actions::file::Selection;
 use crate::actions::{MAX_TEXT_BYTES, now};
 use hale_host::account::Names;
@@ -38,7 +39,7 @@ pub(super) fn list(
         protected,
         skip: prepare(step.skip.as_ref(), env)?,
         open: if requested.contains("is_open") {
-            open::all().map_err(String::from)?
+            open::all()?
         } else {
             vec![]
         },
@@ -54,7 +55,7 @@ pub(super) fn list(
         };
         for path in paths.iter().filter(|path| **path != Path::new("")) {
             if !path.is_absolute() {
-                return Err(format!("{} is not an absolute path", path.display()).into());
+                return Err(Invalid(format!("{} is not an absolute path", path.display())).into());
             }
             let last = if step.follow == Some(true)
                 || path.as_os_str().as_encoded_bytes().ends_with(b"/")
@@ -72,12 +73,12 @@ pub(super) fn list(
 }
 
 /// Returns the paths that a glob may match, in order. Not all of them need to exist.
-fn expand(pattern: &str) -> Result<Vec<PathBuf>, String> {
+fn expand(pattern: &str) -> Result<Vec<PathBuf>, ActionError> {
     let is_split = |part: &str| part.contains('{') != part.contains('}');
     if pattern.contains("{,") || pattern.contains(",}") || pattern.split('/').any(is_split) {
-        return Err(format!(
+        return Err(Invalid(format!(
             "{pattern} has an empty alternative or one with `/`; list both paths"
-        ));
+        )));
     }
     let mut paths = vec![PathBuf::new()];
     for part in Path::new(pattern) {
@@ -99,11 +100,11 @@ fn expand(pattern: &str) -> Result<Vec<PathBuf>, String> {
     Ok(paths)
 }
 
-fn check_count(entries: usize) -> Result<(), String> {
+fn check_count(entries: usize) -> Result<(), ActionError> {
     match entries > MAX_ENTRIES {
-        true => Err(format!(
+        true => Err(Refused(format!(
             "there are more than {MAX_ENTRIES} entries to examine"
-        )),
+        ))),
         false => Ok(()),
     }
 }
@@ -116,7 +117,7 @@ fn name(path: &Path) -> String {
 }
 
 /// Returns `None` for a path that does not exist, or no longer does.
-fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, String> {
+fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, ActionError> {
     let no_process = Some(rustix::io::Errno::SRCH.raw_os_error());
     match read {
         Err(e)
@@ -127,11 +128,11 @@ fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, String> 
         }
         read => read
             .map(Some)
-            .map_err(|e| format!("failed to read {}: {e}", path.display())),
+            .map_err(|e| hale_host::ReadError::io(path.display(), &e).into()),
     }
 }
 
-fn children(directory: &Path, found: &Resolved) -> Result<Vec<PathBuf>, String> {
+fn children(directory: &Path, found: &Resolved) -> Result<Vec<PathBuf>, ActionError> {
     let listing = found.entries().map(|entries| {
         let paths = entries.map(|entry| directory.join(entry.file_name()));
         paths.take(MAX_ENTRIES + 1).collect::<Vec<_>>()
@@ -201,7 +202,7 @@ impl Walk<'_> {
         file: &Resolved,
         metadata: &Metadata,
         depth: u32,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, ActionError> {
         let text = |path: &Path| path.to_string_lossy().into_owned();
         let since = |seconds: i64| (now().as_millis() / 1000).saturating_sub(seconds).max(0);
         let right = |(at, letter): (usize, char)| {
@@ -263,7 +264,7 @@ impl Walk<'_> {
         found: &Resolved,
         offset: u64,
         length: u64,
-    ) -> Result<String, String> {
+    ) -> Result<String, ActionError> {
         let mut bytes = vec![];
         let mut read = || {
             let mut file = found.open()?;
@@ -296,7 +297,11 @@ impl Walk<'_> {
             .tail
             .map_or(0, |tail| metadata.len().saturating_sub(tail));
         if metadata.len() - offset > MAX_FILE_BYTES {
-            return Err(format!("{} is larger than 16 MiB; use `tail`", path.display()).into());
+            return Err(Refused(format!(
+                "{} is larger than 16 MiB; use `tail`",
+                path.display()
+            ))
+            .into());
         }
         // The byte before the tail shows whether its first line is whole.
         let text = self.read(path, file, offset.saturating_sub(1), MAX_FILE_BYTES + 1)?;

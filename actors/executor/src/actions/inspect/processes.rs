@@ -48,7 +48,7 @@ pub(super) fn list(items: &mut Collector<'_>) -> Result<(), End> {
 
 pub(super) fn open_files(items: &mut Collector<'_>) -> Result<(), End> {
     let users = Names::of_users();
-    for handle in open::all().map_err(String::from)? {
+    for handle in open::all()? {
         if items.matches(&handle.path)
             && let Some(mut item) = identity(handle.pid, &users)
         {

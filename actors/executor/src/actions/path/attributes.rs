@@ -1,6 +1,7 @@
 //! Owners and modes.
 
 use super::entry::{Entry, kind, objection};
+use crate::actions::ActionError::{self, Invalid};
 use crate::actions::Attempt;
 use hale_host::path::{Access, Last};
 use hale_playbooks::Template;
@@ -65,14 +66,14 @@ impl Wanted {
         attempt: &Attempt<'_>,
         owner: Option<&Template>,
         mode: Option<&Template>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ActionError> {
         let mut wanted = Self::default();
         if let Some(mode) = mode {
             let mode = attempt.text(mode)?;
             let parsed = FileMode::parse(&mode);
-            wanted.mode = Some(
-                parsed.ok_or_else(|| format!("`{mode}` is not an octal mode or a symbolic one"))?,
-            );
+            wanted.mode = Some(parsed.ok_or_else(|| {
+                Invalid(format!("`{mode}` is not an octal mode or a symbolic one"))
+            })?);
         }
         if let Some(owner) = owner {
             let owner = attempt.text(owner)?;
@@ -141,7 +142,7 @@ async fn id(
     database: &str,
     name: &str,
     field: usize,
-) -> Result<u32, String> {
+) -> Result<u32, ActionError> {
     // The kernel reads the highest ID as "no change".
     let number = |text: &str| text.parse().ok().filter(|id| *id != u32::MAX);
     if let Some(id) = number(name).filter(|_| field == 2) {
@@ -155,7 +156,7 @@ async fn id(
         .nth(field)
         .and_then(number);
     let noun = if database == "group" { "group" } else { "user" };
-    id.ok_or_else(|| format!("unknown {noun} `{name}`"))
+    id.ok_or_else(|| Invalid(format!("unknown {noun} `{name}`")))
 }
 
 /// Returns the changes for the paths or their whole trees, and the number of files in the trees
@@ -166,7 +167,7 @@ pub(super) fn plan(
     is_recursive: bool,
     limit: usize,
     protected: &[PathBuf],
-) -> Result<(Vec<Change>, usize), String> {
+) -> Result<(Vec<Change>, usize), ActionError> {
     let mut tree = Tree {
         wanted,
         device: 0,
@@ -208,7 +209,7 @@ struct Tree<'a> {
 }
 
 impl Tree<'_> {
-    fn visit(&mut self, parent: &Entry, fd: &OwnedFd, depth: usize) -> Result<(), String> {
+    fn visit(&mut self, parent: &Entry, fd: &OwnedFd, depth: usize) -> Result<(), ActionError> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let listing = openat(fd, ".", flags, Mode::empty()).and_then(Dir::new);
         for item in listing.map_err(|e| parent.error("read", e))? {
@@ -239,7 +240,7 @@ impl Tree<'_> {
 }
 
 /// Applies every change that it can, and returns the first failure.
-pub(super) fn apply(changes: &[Change], protected: &[PathBuf]) -> Result<bool, String> {
+pub(super) fn apply(changes: &[Change], protected: &[PathBuf]) -> Result<bool, ActionError> {
     let mut outcome = Ok(false);
     for change in changes {
         let applied = apply_one(change, protected);
@@ -248,7 +249,10 @@ pub(super) fn apply(changes: &[Change], protected: &[PathBuf]) -> Result<bool, S
     outcome
 }
 
-fn apply_one(Change { path, from, to }: &Change, protected: &[PathBuf]) -> Result<bool, String> {
+fn apply_one(
+    Change { path, from, to }: &Change,
+    protected: &[PathBuf],
+) -> Result<bool, ActionError> {
     let entry = match Entry::find(path, Last::Keep, Access::Own, protected)? {
         Some(entry) if entry.stat()?.is_some() => entry,
         _ => return Ok(false),

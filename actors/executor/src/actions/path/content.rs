@@ -2,6 +2,7 @@
 //! may contain secrets.
 
 use super::entry::{Entry, kind};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use hale_host::path::{Access, Last};
 use hale_model::Digest;
 use regex::{Regex, RegexBuilder};
@@ -49,9 +50,9 @@ pub(crate) struct Patch {
 }
 
 impl Edit {
-    pub(super) fn lines(pattern: &str, line: String, append: bool) -> Result<Self, String> {
+    pub(super) fn lines(pattern: &str, line: String, append: bool) -> Result<Self, ActionError> {
         if line.contains(['\n', '\r', '\0']) {
-            return Err("`line` contains a line break or a NUL byte".into());
+            return Err(Invalid("`line` contains a line break or a NUL byte".into()));
         }
         let pattern = compile(pattern)?;
         Ok(Self::Lines {
@@ -61,7 +62,7 @@ impl Edit {
         })
     }
 
-    pub(super) fn matches(pattern: &str, written: &str) -> Result<Self, String> {
+    pub(super) fn matches(pattern: &str, written: &str) -> Result<Self, ActionError> {
         let (pattern, mut replacement) = (compile(pattern)?, String::new());
         let mut letters = written.chars();
         while let Some(letter) = letters.next() {
@@ -70,16 +71,18 @@ impl Edit {
                 (_, Some(digit @ '0'..='9'))
                     if usize::from(digit as u8 - b'0') >= pattern.captures_len() =>
                 {
-                    return Err(format!(
+                    return Err(Invalid(format!(
                         "`replacement` names group {digit}, which `pattern` lacks"
-                    ));
+                    )));
                 }
                 (_, Some(digit @ '0'..='9')) => replacement.extend(['$', '{', digit, '}']),
                 (_, Some('n')) => replacement.push('\n'),
                 (_, Some('t')) => replacement.push('\t'),
                 (_, Some('\\')) | (_, None) => replacement.push(letter),
                 (_, Some(other)) => {
-                    return Err(format!("`replacement` has the unknown escape `\\{other}`"));
+                    return Err(Invalid(format!(
+                        "`replacement` has the unknown escape `\\{other}`"
+                    )));
                 }
             }
         }
@@ -94,7 +97,7 @@ impl Edit {
     }
 
     /// Returns the patch that reverts the edit, and the one that applies it.
-    pub(super) fn plan(&self, entry: &Entry) -> Result<(Patch, Patch), String> {
+    pub(super) fn plan(&self, entry: &Entry) -> Result<(Patch, Patch), ActionError> {
         let (_, old) = read(entry)?;
         let new = self
             .applied_to(&old)
@@ -106,7 +109,7 @@ impl Edit {
         Ok((patch(&new, &old), patch(&old, &new)))
     }
 
-    fn applied_to(&self, old: &str) -> Result<String, String> {
+    fn applied_to(&self, old: &str) -> Result<String, ActionError> {
         match self {
             Self::Whole(new) => Ok(new.clone()),
             Self::Lines {
@@ -114,19 +117,19 @@ impl Edit {
                 line,
                 append,
             } => replace_lines(old, pattern, line, *append)
-                .ok_or_else(|| format!("no line matches `{pattern}`")),
+                .ok_or_else(|| Failed(format!("no line matches `{pattern}`"))),
             Self::Matches {
                 pattern,
                 replacement,
             } => replace_matches(old, pattern, replacement)
-                .ok_or_else(|| format!("nothing matches `{pattern}`")),
+                .ok_or_else(|| Failed(format!("nothing matches `{pattern}`"))),
         }
     }
 }
 
-fn compile(pattern: &str) -> Result<Regex, String> {
+fn compile(pattern: &str) -> Result<Regex, ActionError> {
     let compiled = RegexBuilder::new(pattern).multi_line(true).build();
-    compiled.map_err(|e| format!("invalid `pattern`: {e}"))
+    compiled.map_err(|e| Invalid(format!("invalid `pattern`: {e}")))
 }
 
 /// Like [`replace_lines`], it stops adding text once the result is too large.
@@ -201,7 +204,7 @@ impl Patch {
         lines.concat() + &kept.concat()
     }
 
-    pub(super) fn apply(&self, protected: &[PathBuf]) -> Result<bool, String> {
+    pub(super) fn apply(&self, protected: &[PathBuf]) -> Result<bool, ActionError> {
         let entry = Entry::open(&self.path, Last::Keep, Access::Write, protected)?;
         let (file, old) = read(&entry)?;
         match Digest::of(old.as_bytes()) {
@@ -214,14 +217,14 @@ impl Patch {
     }
 }
 
-fn read(entry: &Entry) -> Result<(File, String), String> {
+fn read(entry: &Entry) -> Result<(File, String), ActionError> {
     let (file, bytes) = read_bytes(entry)?;
     let text =
         String::from_utf8(bytes).map_err(|_| entry.error("read", "it is not valid UTF-8"))?;
     Ok((file, text))
 }
 
-pub(super) fn read_bytes(entry: &Entry) -> Result<(File, Vec<u8>), String> {
+pub(super) fn read_bytes(entry: &Entry) -> Result<(File, Vec<u8>), ActionError> {
     let (fd, stat) = entry.pin()?;
     if kind(&stat) != FileType::RegularFile {
         return Err(entry.error("read", "it is not a regular file"));

@@ -4,6 +4,7 @@ use super::attributes::Wanted;
 use super::content::{self, Edit, MAX_FILE_BYTES};
 use super::entry::Entry;
 use super::{State, change, counted, set_attributes, with_protected};
+use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::actions::{Attempt, Tried, undo};
 use hale_host::path::{Access, Last};
 use hale_model::Digest;
@@ -64,15 +65,15 @@ pub(super) async fn copy(
         (_, Some(old)) if old == Digest::of(&bytes) => {
             set_attributes(attempt, vec![path], wanted, false, 1).await
         }
-        (path, Some(_)) => Err(format!(
+        (path, Some(_)) => Err(Failed(format!(
             "failed to create {}: it exists with other content",
             path.display()
-        )),
+        ))),
     }
 }
 
 /// Returns the content of the files, the owner of the first, and their common permissions.
-fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, Ownership), String> {
+fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, Ownership), ActionError> {
     let (mut joined, mut first) = (vec![], None);
     for source in sources {
         let entry = Entry::open(source, Last::Follow, Access::Read, protected)?;
@@ -89,14 +90,17 @@ fn join(sources: &[PathBuf], protected: &[PathBuf]) -> Result<(Vec<u8>, Ownershi
             return Err(entry.error("copy", "the result is larger than 4 MiB"));
         }
     }
-    Ok((joined, first.ok_or("`source` is empty")?))
+    Ok((
+        joined,
+        first.ok_or_else(|| Invalid("`source` is empty".into()))?,
+    ))
 }
 
 /// Returns the resolved path, and the hash of the file if there is one.
 async fn existing(
     attempt: &Attempt<'_>,
     path: PathBuf,
-) -> Result<(PathBuf, Option<Digest>), String> {
+) -> Result<(PathBuf, Option<Digest>), ActionError> {
     with_protected(attempt, move |protected| {
         let entry = Entry::open(&path, Last::Follow, Access::Write, protected)?;
         Ok((entry.path.clone(), digest(&entry)?))
@@ -104,7 +108,7 @@ async fn existing(
     .await
 }
 
-fn digest(entry: &Entry) -> Result<Option<Digest>, String> {
+fn digest(entry: &Entry) -> Result<Option<Digest>, ActionError> {
     let read = |_| Ok(Digest::of(&content::read_bytes(entry)?.1));
     entry.stat()?.map(read).transpose()
 }
@@ -133,7 +137,11 @@ async fn create(
 }
 
 /// Removes a file that a step created, unless it has changed since.
-pub(super) fn remove(path: &Path, content: Digest, protected: &[PathBuf]) -> Result<bool, String> {
+pub(super) fn remove(
+    path: &Path,
+    content: Digest,
+    protected: &[PathBuf],
+) -> Result<bool, ActionError> {
     let Some(entry) = Entry::find(path, Last::Keep, Access::Replace, protected)? else {
         return Ok(false);
     };
@@ -164,7 +172,7 @@ pub(super) async fn symlink(attempt: &Attempt<'_>, path: PathBuf, target: PathBu
     Ok(counted(changed.into(), message))
 }
 
-fn target_of(entry: &Entry) -> Result<Option<PathBuf>, String> {
+fn target_of(entry: &Entry) -> Result<Option<PathBuf>, ActionError> {
     match readlinkat(&entry.directory, &entry.name, vec![]) {
         Ok(target) => Ok(Some(OsString::from_vec(target.into_bytes()).into())),
         Err(Errno::NOENT) => Ok(None),
@@ -178,7 +186,7 @@ pub(super) fn set_link(
     from: Option<PathBuf>,
     to: Option<PathBuf>,
     protected: &[PathBuf],
-) -> Result<bool, String> {
+) -> Result<bool, ActionError> {
     let entry = Entry::open(path, Last::Keep, Access::Replace, protected)?;
     let directory = &entry.directory;
     let done = match (target_of(&entry)?, to) {

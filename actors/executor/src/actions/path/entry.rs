@@ -1,5 +1,6 @@
 //! The directory entry that a reversible operation changes, and the entries that none may change.
 
+use crate::actions::ActionError::{self, Failed, Refused};
 use crate::actions::file::SYSTEM_DIRS;
 use hale_host::path::{self, Access, Last, Resolved};
 use rustix::fs::{AtFlags, FileType, Stat, fstat, statat};
@@ -52,9 +53,14 @@ impl Entry {
         last: Last,
         access: Access,
         protected: &[PathBuf],
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ActionError> {
         let found = Self::find(path, last, access, protected)?;
-        found.ok_or_else(|| format!("the directory of {} does not exist", path.display()))
+        found.ok_or_else(|| {
+            Failed(format!(
+                "the directory of {} does not exist",
+                path.display()
+            ))
+        })
     }
 
     /// Resolves a path that may be changed. Returns `None` if its directory does not exist.
@@ -63,7 +69,7 @@ impl Entry {
         last: Last,
         access: Access,
         protected: &[PathBuf],
-    ) -> Result<Option<Self>, String> {
+    ) -> Result<Option<Self>, ActionError> {
         let resolved = resolve(path, last, access)?;
         if resolved.missing_components() > 1 {
             return Ok(None);
@@ -76,7 +82,7 @@ impl Entry {
         Ok(Some(entry))
     }
 
-    pub(super) fn child(&self, name: &OsStr) -> Result<Self, String> {
+    pub(super) fn child(&self, name: &OsStr) -> Result<Self, ActionError> {
         self.resolved
             .child(name)
             .and_then(Self::new)
@@ -88,7 +94,7 @@ impl Entry {
         fstat(&self.directory).is_ok_and(|stat| is_ours(&stat) && stat.st_mode & 0o022 == 0)
     }
 
-    pub(super) fn with_suffix(&self, suffix: &str) -> Result<Self, String> {
+    pub(super) fn with_suffix(&self, suffix: &str) -> Result<Self, ActionError> {
         let mut name = self.name.clone();
         name.push(suffix);
         let parent = self.resolved.parent().ok_or(io::Error::from(Errno::NOENT));
@@ -97,7 +103,7 @@ impl Entry {
     }
 
     /// Returns the status of the entry itself; `None` if it does not exist.
-    pub(super) fn stat(&self) -> Result<Option<Stat>, String> {
+    pub(super) fn stat(&self) -> Result<Option<Stat>, ActionError> {
         match statat(&self.directory, &self.name, AtFlags::SYMLINK_NOFOLLOW) {
             Err(Errno::NOENT) => Ok(None),
             found => found.map(Some).map_err(|e| self.error("read", e)),
@@ -105,7 +111,7 @@ impl Entry {
     }
 
     /// Opens the entry without reading or writing it, unless it is [off limits](objection).
-    pub(super) fn pin(&self) -> Result<(OwnedFd, Stat), String> {
+    pub(super) fn pin(&self) -> Result<(OwnedFd, Stat), ActionError> {
         let fd = self.resolved.fd().and_then(|fd| fd.try_clone_to_owned());
         let fd = fd.map_err(|e| self.error("open", e))?;
         let opened = fstat(&fd).map_err(|e| self.error("read", e))?;
@@ -119,8 +125,8 @@ impl Entry {
         }
     }
 
-    pub(super) fn error(&self, verb: &str, cause: impl Display) -> String {
-        format!("failed to {verb} {}: {cause}", self.path.display())
+    pub(super) fn error(&self, verb: &str, cause: impl Display) -> ActionError {
+        Failed(format!("failed to {verb} {}: {cause}", self.path.display()))
     }
 }
 
@@ -144,14 +150,14 @@ pub(super) fn objection(stat: &Stat) -> Option<&'static str> {
 pub(super) fn missing_directories(
     path: &Path,
     protected: &[PathBuf],
-) -> Result<Vec<PathBuf>, String> {
+) -> Result<Vec<PathBuf>, ActionError> {
     let resolved = resolve(path, Last::Follow, Access::Own)?;
     let real = resolved.path();
     if resolved.metadata().is_ok_and(|found| !found.is_dir()) {
         let real = real.display();
-        return Err(format!(
+        return Err(Failed(format!(
             "failed to create {real}: it exists and is not a directory"
-        ));
+        )));
     }
     let missing = real.ancestors().take(resolved.missing_components());
     let mut missing: Vec<PathBuf> = missing.map(Path::to_owned).collect();
@@ -163,14 +169,14 @@ pub(super) fn missing_directories(
 }
 
 /// Returns a mount point as the mount table names it.
-pub(in crate::actions) fn mount_point(path: &str) -> Result<String, String> {
+pub(in crate::actions) fn mount_point(path: &str) -> Result<String, ActionError> {
     let resolved = resolve(Path::new(path), Last::Follow, Access::Own)?;
     Ok(resolved.path().to_string_lossy().into_owned())
 }
 
 /// Rejects the node's files, the system's, and the top-level directories. Configuration files are
 /// allowed.
-fn check(path: &Path, protected: &[PathBuf]) -> Result<(), String> {
+fn check(path: &Path, protected: &[PathBuf]) -> Result<(), ActionError> {
     let is_system = match path.strip_prefix("/etc") {
         Ok(rest) => {
             let rest = rest.to_string_lossy();
@@ -191,9 +197,9 @@ fn check(path: &Path, protected: &[PathBuf]) -> Result<(), String> {
         || protected.iter().any(overlaps)
     {
         let path = path.display();
-        return Err(format!(
+        return Err(Refused(format!(
             "{path} is protected: it belongs to the system or to Hale"
-        ));
+        )));
     }
     Ok(())
 }
@@ -202,7 +208,7 @@ fn is_ours(stat: &Stat) -> bool {
     stat.st_uid == 0 || stat.st_uid == geteuid().as_raw()
 }
 
-fn resolve(path: &Path, last: Last, access: Access) -> Result<Resolved, String> {
+fn resolve(path: &Path, last: Last, access: Access) -> Result<Resolved, ActionError> {
     if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
         return Err(failure(path, "use an absolute path without `..`"));
     }
@@ -211,8 +217,8 @@ fn resolve(path: &Path, last: Last, access: Access) -> Result<Resolved, String> 
     Ok(resolved)
 }
 
-fn failure(path: &Path, cause: impl Display) -> String {
-    format!("failed to open {}: {cause}", path.display())
+fn failure(path: &Path, cause: impl Display) -> ActionError {
+    Failed(format!("failed to open {}: {cause}", path.display()))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! [`hale_host::config_test`] chooses its account.
 
 use super::{exec_start, product_test};
+use crate::actions::ActionError::{self, Failed, Interrupted, Invalid, Refused};
 use crate::actions::attempt::blocking;
 use crate::actions::{Attempt, Tried, command, systemd_unit};
 use crate::plan::cut;
@@ -43,22 +44,19 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
     let program = test.argv.first().map_or("", String::as_str);
     if !is_installed(program, env.get("PATH")) {
         return match is_given {
-            true => Err(format!(
+            true => Err(Failed(format!(
                 "the configuration test `{program}` is not installed"
-            )),
+            ))),
             false => Ok(untested(&format!("`{program}` is not installed"))),
         };
     }
-    let prepared = test.prepare().await.map_err(|e| e.to_string())?;
+    let prepared = test.prepare().await.map_err(|e| Refused(e.to_string()))?;
     let mut runner = command::runner(&attempt.stop).cwd(Path::new("/").join(&test.directory));
     // The program that drops privileges starts as root, so it must not get the unit's variables.
     if prepared.user.is_none() {
         runner = runner.env(env);
     }
-    let output = runner
-        .run(&prepared.argv)
-        .await
-        .map_err(|e| e.to_string())?;
+    let output = runner.run(&prepared.argv).await?;
     let mut result = verdict(&test, &prepared, &output)?;
     if attempt.perform.step.expect.is_some() {
         result.status = StepStatus::Success;
@@ -79,7 +77,7 @@ pub(in crate::actions) async fn validate(
             test.unit = Properties::default();
         }
         test.files.extend(files);
-        test.prepare().await.map_err(|e| e.to_string())
+        test.prepare().await.map_err(|e| Refused(e.to_string()))
     };
     let prepared = match prepared.await {
         Ok(prepared) => prepared,
@@ -97,13 +95,17 @@ pub(in crate::actions) async fn confined(
     attempt: &Attempt<'_>,
     argv: Vec<String>,
     directory: &str,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, ActionError> {
     if !is_test(attempt, &argv) {
         return Ok(argv);
     }
     let mut test = Service::read(attempt, None).await?.test(argv);
     test.directory = directory.into();
-    Ok(test.prepare().await.map_err(|e| e.to_string())?.argv)
+    Ok(test
+        .prepare()
+        .await
+        .map_err(|e| Refused(e.to_string()))?
+        .argv)
 }
 
 /// Returns whether a command is a product's test or the one that the target's settings name.
@@ -129,15 +131,15 @@ struct Service {
 }
 
 impl Service {
-    async fn read(attempt: &Attempt<'_>, unit: Option<&Template>) -> Result<Self, String> {
-        let name = unit_of(unit, attempt.env)?;
+    async fn read(attempt: &Attempt<'_>, unit: Option<&Template>) -> Result<Self, ActionError> {
+        let name = unit_of(unit, attempt.env).map_err(Invalid)?;
         let mut service = Self::default();
         if let Some(name) = name.as_deref().filter(|_| systemd::is_booted()) {
             let systemd = Systemd::new(command::runner(&attempt.stop));
             let shown = systemd
                 .show_one(systemd_unit::checked_name(name)?, PROPERTIES)
                 .await;
-            let unit = shown.map_err(|e| format!("failed to read the unit {name}: {e}"))?;
+            let unit = shown.map_err(|e| Failed(format!("failed to read the unit {name}: {e}")))?;
             service = blocking(move || Ok(Self::from_unit(unit))).await?;
         }
         if name.is_none_or(|name| is_the_target(&name, attempt.env)) {
@@ -235,7 +237,7 @@ fn untested(why: &str) -> ActionResult {
 fn verdict(test: &ConfigTest, prepared: &Prepared, output: &Output) -> Tried {
     let program = test.argv.first().map_or("", String::as_str);
     if output.was_stopped {
-        return Err(format!("`{program}` was interrupted"));
+        return Err(Interrupted(format!("`{program}` was interrupted")));
     }
     let text = format!("{}\n{}", output.stderr.trim(), output.stdout.trim());
     let text = cut(&hale_model::redact::text(text.trim()), MAX_OUTPUT_BYTES);
@@ -257,9 +259,9 @@ fn verdict(test: &ConfigTest, prepared: &Prepared, output: &Output) -> Tried {
     }
     let reason = cut(&text, MAX_MESSAGE_BYTES).replace('\n', "; ");
     if let Some(rule) = lacking_rights(prepared, &text) {
-        return Err(format!(
+        return Err(Failed(format!(
             "`{program}` could not test the configuration: {rule}: {reason}"
-        ));
+        )));
     }
     Ok(ActionResult::failed(
         result,

@@ -1,5 +1,6 @@
 //! Names and starts a step's transient unit, and kills the processes in it.
 
+use crate::actions::ActionError;
 use hale_host::proc::{self, View};
 use hale_host::systemd::{self, TransientUnit};
 use hale_host::{Error, Runner, Systemd};
@@ -55,7 +56,11 @@ impl Unit {
     }
 
     /// Queues the unit's start job. The helper gets the unit's name as its last argument.
-    pub(super) async fn start(&self, description: &str, helper: &[String]) -> Result<(), String> {
+    pub(super) async fn start(
+        &self,
+        description: &str,
+        helper: &[String],
+    ) -> Result<(), ActionError> {
         // Dropping this future kills the client process, so no stop request is needed.
         let systemd = Systemd::new(Runner::inherited());
         let argv = helper.iter().map(String::as_str).chain([self.name()]);
@@ -74,7 +79,7 @@ impl Unit {
             }
             result => result,
         };
-        started.map_err(|error| error.to_string())
+        started.map_err(Into::into)
     }
 
     /// Sends SIGKILL to every process in the unit except the caller, without asking systemd.
