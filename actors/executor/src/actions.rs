@@ -140,6 +140,16 @@ impl ActionResult {
         Self::new(StepStatus::Failed, result, message)
     }
 
+    /// Returns the message for a false `expect`. It starts with what the service is blocked on,
+    /// if the result has that.
+    pub(crate) fn unmet(&self, expect: &hale_playbooks::Expr) -> String {
+        let unmet = format!("expectation not met: `{}`", expect.as_str());
+        match self.result["waits_for"][0].as_str() {
+            Some(blocker) => format!("the service is waiting for {blocker}; {unmet}"),
+            None => unmet,
+        }
+    }
+
     pub(crate) fn interrupted() -> Self {
         Self::new(
             StepStatus::Interrupted,

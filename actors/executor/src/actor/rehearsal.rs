@@ -225,7 +225,7 @@ pub(super) async fn perform_check(
         && expect.holds(&env::with_result(&env, &done.result)) != Ok(true)
     {
         done.status = StepStatus::Failed;
-        done.message = format!("expectation not met: `{}`", expect.as_str());
+        done.message = done.unmet(expect);
     }
     let duration_ms = started.elapsed().as_millis() as u64;
     LogLine {

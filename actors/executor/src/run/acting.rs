@@ -309,7 +309,7 @@ impl Run {
                 )
             }
             Ok(true) => return result,
-            Ok(false) => format!("expectation not met: `{}`", expect.as_str()),
+            Ok(false) => result.unmet(expect),
             Err(e) => e.to_string(),
         };
         ActionResult {
