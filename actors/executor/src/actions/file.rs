@@ -32,8 +32,6 @@ use walk::{Found, Walked};
 
 pub(super) use walk::SYSTEM_DIRS;
 
-/// The timeout for listing open files.
-const OPEN_FILES_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many bytes are moved at a time when a file is cut.
 const CHUNK_BYTES: usize = 1 << 20;
 /// The maximum number of paths in a result.
@@ -128,9 +126,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
     let (protected, stop) = (attempt.tools.protected.as_slice(), attempt.stop.clone());
     if wanted.operation == FileOperation::Release {
         let protected = protected.to_vec();
-        let done = tokio::task::spawn_blocking(move || listed::release(&wanted, &protected)).await;
-        let (done, skipped) =
-            done.map_err(|e| Failed(format!("the file operation failed: {e}")))??;
+        let (done, skipped) = blocking(move || listed::release(&wanted, &protected)).await?;
         return Ok(report(done, skipped, false));
     }
     let mut walked = select(&wanted, protected, &stop).await?;
@@ -157,9 +153,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &FileStep) -> Tried {
         FileOperation::Compress => compress_all(walked.files, &stop).await,
         operation => {
             let stop = stop.clone();
-            let work = tokio::task::spawn_blocking(move || each(walked.files, &operation, &stop));
-            work.await
-                .map_err(|e| Failed(format!("the file operation failed: {e}")))?
+            blocking(move || Ok(each(walked.files, &operation, &stop))).await?
         }
     };
     Ok(note_unapproved(
@@ -201,10 +195,7 @@ async fn select(
 ) -> Result<Walked, ActionError> {
     let (path, operation) = (wanted.path.clone(), wanted.operation.clone());
     let (protected, stop) = (protected.to_vec(), stop.clone());
-    let walked = tokio::task::spawn_blocking(move || path.find(&operation, &protected, &stop));
-    let mut walked = walked
-        .await
-        .map_err(|e| Failed(format!("the directory scan failed: {e}")))??;
+    let mut walked = blocking(move || path.find(&operation, &protected, &stop)).await?;
     let now = super::now().as_millis() / 1000;
     walked.files.retain(|f| {
         let age = now.saturating_sub(f.stat.st_mtime).max(0) as u64;
@@ -381,12 +372,8 @@ fn truncate(file: &Found, keep_bytes: u64, record_bytes: Option<u64>) -> io::Res
 async fn compress_all(files: Vec<Found>, stop: &Stop) -> Done {
     let mut done = Done::default();
     // Data that is written after the compression would be lost.
-    let written = tokio::task::spawn_blocking(hale_host::files::open::written);
-    let written = match tokio::time::timeout(OPEN_FILES_TIMEOUT, written).await {
-        Ok(Ok(written)) => written.map_err(String::from),
-        _ => Err("timed out listing the open files; a file system may be hung".to_owned()),
-    };
-    let Ok(written) = written.map_err(|why| done.failed.push(why)) else {
+    let written = hale_host::work::scan("the open files", hale_host::files::open::written).await;
+    let Ok(written) = written.map_err(|why| done.failed.push(why.to_string())) else {
         return done;
     };
     for file in files {
