@@ -29,10 +29,8 @@ pub fn encode_hash(hash: &Digest) -> String {
 
 pub(crate) fn decode_hash(text: &str) -> Result<Digest, FormatError> {
     let bytes = BASE64.decode(text).ok().and_then(|b| b.try_into().ok());
-    bytes.map_or_else(
-        || malformed("a hash is not 32 bytes of Base64"),
-        |bytes| Ok(Digest::from_bytes(bytes)),
-    )
+    let bytes = bytes.ok_or_else(|| FormatError("a hash is not 32 bytes of Base64".into()))?;
+    Ok(Digest::from_bytes(bytes))
 }
 
 /// Parses a decimal number without a sign or leading zeros.

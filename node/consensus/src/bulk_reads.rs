@@ -5,9 +5,9 @@
 use crate::chain_store::ChainStore;
 use crate::context::Context;
 use crate::network::{MAX_FRAME_BYTES, Reply};
-use crate::store::locked;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
+use hale_model::sync::lock;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -40,7 +40,7 @@ fn semaphore_for(
     node: NodeId,
     permits: usize,
 ) -> Arc<Semaphore> {
-    let mut all = locked(all);
+    let mut all = lock(all);
     all.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
     let semaphore = all
         .entry(node)

@@ -15,11 +15,11 @@ pub use signed::{Refused, SigningState};
 pub(crate) use voter::CosignRequest;
 
 use crate::context::Context;
-use crate::network::{Lane, Reply, Request};
-use crate::store::locked;
+use crate::network::{Reply, Request};
 use crate::{Consensus, Ledger};
 use hale_audit::note::{Note, SignatureLine};
 use hale_model::port::Port;
+use hale_model::sync::lock;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -72,7 +72,7 @@ impl Consensus {
                     Some(leader) if leader.node == ctx.me.node => ctx.refresh().await,
                     Some(leader) => match ctx
                         .client
-                        .ask(&leader, Lane::Urgent, &Request::Refresh, REFRESH_TIMEOUT)
+                        .ask(&leader, &Request::Refresh, REFRESH_TIMEOUT)
                         .await
                     {
                         Ok(Reply::Notes(notes)) => notes.first().and_then(|text| text.parse().ok()),
@@ -101,7 +101,7 @@ impl Consensus {
 
     /// Returns why this node, as the leader, could not collect its last checkpoint.
     pub fn checkpoint_problem(&self) -> Option<String> {
-        locked(&self.ctx.checkpoints.problem).clone()
+        lock(&self.ctx.checkpoints.problem).clone()
     }
 
     /// Returns the evidence that two checkpoints disagree, until an operator removes its file.

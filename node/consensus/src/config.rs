@@ -121,7 +121,7 @@ impl Config {
             ..openraft::Config::default()
         };
         let config = config.validate();
-        let config = config.map_err(|e| ConsensusError::Raft(e.to_string()))?;
+        let config = config.map_err(ConsensusError::raft)?;
         // Validation would reject an interval above the election timeout.
         let scale = if self.is_standalone { 100 } else { 1 };
         Ok(openraft::Config {

@@ -14,11 +14,12 @@ use crate::store::event_bus::EventBus;
 use crate::store::live_ledger::LiveLedger;
 use crate::store::log::LogStore;
 use crate::store::machine::Machine;
-use crate::store::{StoreError, blocking, claim, locked};
+use crate::store::{StoreError, blocking, claim};
 use crate::types::{Peer, Raft, RaftMetrics};
 use crate::{Config, ConsensusError};
 use hale_model::Timestamp;
-use hale_model::ledger::LedgerError;
+use hale_model::ledger::{Answer, Command, LedgerError};
+use hale_model::sync::lock;
 use std::fs::File;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -120,7 +121,7 @@ impl Context {
         }
         match self.running.borrow().clone() {
             Some(running) => Ok(running),
-            None => Err(LedgerError::Storage(locked(&self.last_error).clone())),
+            None => Err(LedgerError::Storage(lock(&self.last_error).clone())),
         }
     }
 
@@ -147,6 +148,12 @@ impl Context {
         self.view().roster().next().is_some()
     }
 
+    /// Queues a command, and waits for its response within the timeout of a write.
+    pub(crate) async fn propose(&self, command: Command) -> Result<Answer, LedgerError> {
+        let timeout = self.config.timeouts.write;
+        self.queue.propose(command, timeout).await
+    }
+
     pub(crate) fn watch_running(&self) -> watch::Receiver<Option<Running>> {
         self.running.subscribe()
     }
@@ -155,7 +162,7 @@ impl Context {
     /// storage failure and the restart that follows.
     pub(crate) fn check_free_space(&self) -> Result<(), LedgerError> {
         let reserve = self.config.reserve_bytes;
-        let mut space = locked(&self.space);
+        let mut space = lock(&self.space);
         let free = match *space {
             Some((at, free)) if at.elapsed() < FREE_SPACE_TTL => free,
             _ => {
@@ -177,10 +184,10 @@ impl Context {
     /// Opens the stores and starts Raft on them.
     pub(crate) async fn open(&self) -> Result<Running, ConsensusError> {
         let dir = &self.config.dir;
-        let held = locked(&self.lock).is_some();
+        let held = lock(&self.lock).is_some();
         if !held {
-            let lock = claim(dir, self.me.node, self.config.cluster)?;
-            *locked(&self.lock) = Some(lock);
+            let file = claim(dir, self.me.node, self.config.cluster)?;
+            *lock(&self.lock) = Some(file);
         }
         let log = blocking(|| LogStore::open(&dir.join("log"), self.me.node.raft_id()))?;
         let opened = self.open_with(&log).await;
@@ -198,19 +205,15 @@ impl Context {
             machine.check_log(log)?;
             let ends_at = log.last().map(|id| id.index);
             let config = Arc::new(self.config.raft()?);
-            let raft = Raft::new(
-                self.me.node.raft_id(),
-                config,
-                Network::new(
-                    self.client.clone(),
-                    log.syncs().clone(),
-                    self.config.timeouts.heartbeat,
-                ),
-                log.clone(),
-                machine.clone(),
-            )
-            .await
-            .map_err(|e| ConsensusError::Raft(e.to_string()))?;
+            let network = Network {
+                client: self.client.clone(),
+                syncs: log.syncs().clone(),
+                append_timeout: self.config.timeouts.heartbeat,
+            };
+            let me = self.me.node.raft_id();
+            let raft = Raft::new(me, config, network, log.clone(), machine.clone())
+                .await
+                .map_err(ConsensusError::raft)?;
             let running = Running {
                 raft,
                 log: log.clone(),
@@ -241,9 +244,7 @@ impl Context {
             let group = state.membership_state.effective();
             group.voter_ids().eq([me])
         });
-        let is_sole_voter = is_sole_voter
-            .await
-            .map_err(|e| ConsensusError::Raft(e.to_string()))?;
+        let is_sole_voter = is_sole_voter.await.map_err(ConsensusError::raft)?;
         let mut metrics = running.raft.metrics();
         if !is_sole_voter {
             return Ok(());
@@ -251,7 +252,7 @@ impl Context {
         // A sole voter wins its election immediately.
         if running.raft.metrics().borrow().current_leader.is_none() {
             let elected = running.raft.trigger().elect().await;
-            elected.map_err(|e| ConsensusError::Raft(e.to_string()))?;
+            elected.map_err(ConsensusError::raft)?;
         }
         let applied = async {
             loop {
@@ -295,7 +296,7 @@ impl Context {
         if let Some(running) = running {
             self.close(&running).await;
         }
-        *locked(&self.lock) = None;
+        *lock(&self.lock) = None;
     }
 
     /// Waits for Raft to fail, and retries its start until the disk works again.
@@ -311,7 +312,7 @@ impl Context {
                 return;
             }
             tracing::error!(why, "Raft stopped after a disk failure; retrying");
-            *locked(&self.last_error) = why;
+            *lock(&self.last_error) = why;
             self.running.send_replace(None);
             self.close(&running).await;
             drop(running);
@@ -339,7 +340,7 @@ impl Context {
                 }
                 Err(error) => {
                     tracing::error!(%error, "failed to restart Raft; will retry");
-                    *locked(&self.last_error) = error.to_string();
+                    *lock(&self.last_error) = error.to_string();
                 }
             }
         }

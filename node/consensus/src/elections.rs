@@ -2,7 +2,7 @@
 
 use crate::campaign::{Campaign, Effect, Event, Settings};
 use crate::context::{Context, Running};
-use crate::network::{Lane, Reply, Request};
+use crate::network::{Reply, Request};
 use crate::types::LogId;
 use hale_model::NodeId;
 use openraft::ServerState;
@@ -158,7 +158,7 @@ async fn perform(
                 tokio::spawn(async move {
                     let timeout = ctx.config.timeouts.election_max;
                     let request = Request::PreVote(last);
-                    let reply = ctx.client.ask(&peer, Lane::Urgent, &request, timeout).await;
+                    let reply = ctx.client.ask(&peer, &request, timeout).await;
                     if let Ok(Reply::PreVoted(granted)) = reply {
                         // The receiver is gone once this Raft instance has stopped.
                         let _ = responses.try_send((round, node, granted));

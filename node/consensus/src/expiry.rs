@@ -4,8 +4,8 @@
 
 pub(crate) mod driver;
 
-use crate::ledger::{Ledger, LedgerEvent, RULES, limits};
-use hale_model::ledger::{ApprovalState, Command, Lease, SharedLease, Waiting};
+use crate::ledger::{Ledger, LedgerEvent, RULES, is_open, limits};
+use hale_model::ledger::{Command, Lease, SharedLease, Waiting};
 use hale_model::{ApprovalId, ExecutionId, Fence, TokenId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -203,17 +203,13 @@ impl Watch {
     }
 }
 
-/// Returns whether an approval can expire. A granted one has another TTL in which to be used.
-fn is_open(state: ApprovalState) -> bool {
-    matches!(state, ApprovalState::Waiting | ApprovalState::Approved)
-}
-
 /// Returns a timer for everything in the ledger that can expire.
 pub fn open(ledger: &Ledger) -> Vec<Watch> {
     let mut open = vec![];
     open.extend(ledger.leases().filter(|l| l.live).map(Watch::lease));
     let orphans = ledger.leases().filter(|l| !ledger.is_enrolled(&l.holder));
     open.extend(orphans.map(Watch::orphan));
+    // A granted approval has another TTL in which to be used.
     let approvals = ledger.approvals().filter(|a| is_open(a.state));
     open.extend(approvals.map(|a| Watch::approval(&a.id, a.ttl_ms)));
     let tokens = ledger.tokens().filter(|t| t.live);

@@ -3,10 +3,10 @@
 //! has expired.
 
 use crate::context::{Context, Running};
-use crate::network::{Lane, Reply, Request};
-use crate::store::locked;
-use crate::types::Peer;
+use crate::network::{Reply, Request};
+use crate::types::{LogId, Peer, RaftMetrics};
 use hale_model::NodeId;
+use hale_model::sync::lock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -74,7 +74,7 @@ pub(crate) async fn transfer(
 async fn refresh_acks(ctx: &Context, running: &Running) {
     let started = Instant::now();
     let is_refreshed = || {
-        let (group, acks) = (running.group(), locked(&ctx.client.acks));
+        let (group, acks) = (running.group(), lock(&ctx.client.acks));
         let mut others = group.members().filter(|p| p.node != ctx.me.node);
         others.all(|p| acks.get(&p.node).is_some_and(|at| *at > started))
     };
@@ -90,19 +90,8 @@ async fn replace_sole_voter(
     running: &Running,
     to: Option<NodeId>,
 ) -> Result<NodeId, HandoverError> {
-    let acks = locked(&ctx.client.acks).clone();
-    let is_reachable = |p: &&Peer| {
-        acks.get(&p.node)
-            .is_some_and(|at| at.elapsed() < MAX_ACK_AGE)
-    };
-    let learners = running.group().learners;
-    let mut eligible = learners.iter().filter(is_reachable);
-    let next = match to {
-        Some(node) => eligible
-            .find(|p| p.node == node)
-            .ok_or(HandoverError::Unfit(node))?,
-        None => eligible.next().ok_or(HandoverError::NoSuccessor)?,
-    };
+    let learners = reachable(ctx, running.group().learners, to);
+    let next = learners.first().ok_or_else(|| no_successor(to))?;
     let not_elected = HandoverError::NotElected(next.node);
     let voters = BTreeSet::from([next.node.raft_id()]);
     let changed = running.raft.change_membership(voters, false);
@@ -121,30 +110,27 @@ async fn replace_sole_voter(
 }
 
 fn successor(ctx: &Context, running: &Running, to: Option<NodeId>) -> Result<Peer, HandoverError> {
-    let acks = locked(&ctx.client.acks).clone();
-    let group = running.group();
+    let voters = reachable(ctx, running.group().voters, to);
     let metrics = running.raft.metrics().borrow().clone();
-    let matched = |p: &Peer| {
-        let replication = metrics.replication.as_ref();
-        replication.and_then(|r| r.get(&p.node.raft_id()).copied().flatten())
-    };
-    let is_reachable = |p: &&Peer| {
-        p.node != ctx.me.node
-            && acks
-                .get(&p.node)
-                .is_some_and(|at| at.elapsed() < MAX_ACK_AGE)
-    };
-    let mut eligible = group.voters.iter().filter(is_reachable);
-    match to {
-        Some(node) => eligible
-            .rfind(|p| p.node == node)
-            .cloned()
-            .ok_or(HandoverError::Unfit(node)),
-        None => eligible
-            .max_by_key(|p| matched(p))
-            .cloned()
-            .ok_or(HandoverError::NoSuccessor),
-    }
+    let others = voters.into_iter().filter(|p| p.node != ctx.me.node);
+    let best = others.max_by_key(|p| matched(&metrics, p));
+    best.ok_or_else(|| no_successor(to))
+}
+
+/// Returns the peers with a recent acknowledgement, and only the `named` one if there is one.
+fn reachable(ctx: &Context, mut peers: Vec<Peer>, named: Option<NodeId>) -> Vec<Peer> {
+    let acks = lock(&ctx.client.acks);
+    let is_recent = |at: &Instant| at.elapsed() < MAX_ACK_AGE;
+    peers.retain(|p| named.is_none_or(|n| n == p.node) && acks.get(&p.node).is_some_and(is_recent));
+    peers
+}
+
+fn no_successor(named: Option<NodeId>) -> HandoverError {
+    named.map_or(HandoverError::NoSuccessor, HandoverError::Unfit)
+}
+
+fn matched(metrics: &RaftMetrics, peer: &Peer) -> Option<LogId> {
+    *metrics.replication.as_ref()?.get(&peer.node.raft_id())?
 }
 
 /// Returns the new leader. That is the successor, unless another voter won the election.
@@ -153,16 +139,11 @@ async fn hand_over(
     running: &Running,
     successor: &Peer,
 ) -> Result<NodeId, HandoverError> {
-    let id = successor.node.raft_id();
     let started = Instant::now();
     let caught_up = || {
         let metrics = running.raft.metrics();
         let m = metrics.borrow();
-        let matched = m
-            .replication
-            .as_ref()
-            .and_then(|r| r.get(&id).copied().flatten());
-        matched.map(|l| l.index) >= m.last_log_index
+        matched(&m, successor).map(|l| l.index) >= m.last_log_index
     };
     while !caught_up() && started.elapsed() < CATCH_UP_TIMEOUT {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -170,10 +151,7 @@ async fn hand_over(
     ctx.role.begin_handover();
     ctx.role.is_silent.store(true, Ordering::Relaxed);
     let timeout = ctx.config.timeouts.forward;
-    let reply = ctx
-        .client
-        .ask(successor, Lane::Urgent, &Request::TakeOver, timeout)
-        .await;
+    let reply = ctx.client.ask(successor, &Request::TakeOver, timeout).await;
     if !matches!(reply, Ok(Reply::Taken)) {
         return Err(HandoverError::NotElected(successor.node));
     }

@@ -3,9 +3,9 @@
 
 use crate::context::{Context, Running};
 use crate::idle;
-use crate::network::{Lane, Reply, Request};
-use crate::store::locked;
+use crate::network::{Reply, Request};
 use crate::types::LogId;
+use hale_model::sync::lock;
 use openraft::ServerState;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -66,10 +66,10 @@ async fn stay_idle(ctx: &Context, running: &Running, last: LogId) -> bool {
             let (client, member) = (ctx.client.clone(), member.clone());
             sent.spawn(async move {
                 let request = Request::Idle(last);
-                let reply = client.ask(&member, Lane::Urgent, &request, timeout).await;
+                let reply = client.ask(&member, &request, timeout).await;
                 let is_accepted = matches!(reply, Ok(Reply::Taken));
                 if is_accepted {
-                    locked(&client.acks).insert(member.node, Instant::now());
+                    lock(&client.acks).insert(member.node, Instant::now());
                 }
                 is_accepted
             });

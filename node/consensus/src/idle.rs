@@ -9,10 +9,10 @@
 //! Safety does not depend on this module: no read or write relies on a leader's lease.
 
 use crate::context::{Context, Running};
-use crate::network::{Lane, Reply, Request, RpcFailure};
-use crate::store::locked;
+use crate::network::{Reply, Request, RpcFailure};
 use crate::types::{LogId, Peer};
 use hale_model::NodeId;
+use hale_model::sync::lock;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -57,13 +57,13 @@ impl Idle {
 
     /// Records an idle heartbeat that this node has accepted, or that all members have.
     pub(crate) fn record_heartbeat(&self) {
-        *locked(&self.0.heartbeat_at) = Some(Instant::now());
+        *lock(&self.0.heartbeat_at) = Some(Instant::now());
         self.0.is_idle.send_if_modified(|is_idle| *is_idle);
     }
 
     /// Returns whether the last idle heartbeat still explains a silence, also just after a wake-up.
     pub(crate) fn excuses_silence(&self) -> bool {
-        locked(&self.0.heartbeat_at).is_some_and(|at| at.elapsed() < MAX_IDLE_SILENCE)
+        lock(&self.0.heartbeat_at).is_some_and(|at| at.elapsed() < MAX_IDLE_SILENCE)
     }
 
     /// Records Raft traffic. Returns whether the group was idle.
@@ -73,7 +73,7 @@ impl Idle {
 
     /// Returns when [`Context::wake`] last ended an idle period.
     pub(crate) fn woken_at(&self) -> Option<Instant> {
-        *locked(&self.0.woken_at)
+        *lock(&self.0.woken_at)
     }
 }
 
@@ -85,14 +85,14 @@ impl Context {
             return false;
         }
         // Set first: the election timer reads it as soon as the flag changes.
-        *locked(&idle.0.woken_at) = Some(Instant::now());
+        *lock(&idle.0.woken_at) = Some(Instant::now());
         idle.leave();
         for voter in self.other_voters() {
             let (client, timeout) = (self.client.clone(), self.config.timeouts.election_max);
             // A voter that misses this is woken by a heartbeat or a pre-vote.
             tokio::spawn(async move {
                 let request = Request::Wake;
-                client.ask(&voter, Lane::Urgent, &request, timeout).await
+                client.ask(&voter, &request, timeout).await
             });
         }
         true
@@ -137,7 +137,7 @@ impl Context {
             self.leader_is_not(&leader.node).await;
         };
         let response = tokio::select! {
-            response = self.client.ask(leader, Lane::Urgent, request, timeout) => response,
+            response = self.client.ask(leader, request, timeout) => response,
             () = replaced => return None,
         };
         if response.is_err() {
@@ -152,7 +152,7 @@ impl Context {
         if self.wake() || self.is_raft_member() {
             return;
         }
-        let mut called_at = locked(&self.client.idle.0.called_at);
+        let mut called_at = lock(&self.client.idle.0.called_at);
         if called_at.is_some_and(|at| at.elapsed() < CALL_INTERVAL) {
             return;
         }
@@ -161,7 +161,7 @@ impl Context {
         let (client, timeout) = (self.client.clone(), self.config.timeouts.heartbeat);
         tokio::spawn(async move {
             for voter in &voters {
-                let called = client.ask(voter, Lane::Urgent, &Request::Wake, timeout);
+                let called = client.ask(voter, &Request::Wake, timeout);
                 if called.await.is_ok() {
                     break;
                 }

@@ -34,6 +34,7 @@ mod users;
 mod votes;
 
 pub use access_state::AccessRow;
+pub(crate) use approvals::is_open;
 pub use authority::may_forward;
 pub use events::{Applied, LedgerEvent};
 use levels::Earned;
@@ -180,6 +181,10 @@ fn full(what: &str, limit: usize) -> Refusal {
     }
 }
 
+fn bad_entry<T>(why: impl Into<String>) -> Result<T, Refusal> {
+    Err(Refusal::BadEntry(why.into()))
+}
+
 /// The replicated state.
 #[derive(Debug, Clone, Default)]
 pub struct Ledger {
@@ -253,9 +258,7 @@ impl Ledger {
     /// Applies a command that is authorized.
     fn execute(&mut self, index: u64, command: Command) -> Result<Applied, Refusal> {
         match command {
-            Command::As(_) => Err(Refusal::BadEntry(
-                "a delegated command cannot be nested".into(),
-            )),
+            Command::As(_) => bad_entry("a delegated command cannot be nested"),
             Command::Access { entry } => self.apply_access(entry),
             Command::Tags { node, tags } => self.set_tags(node, tags),
             Command::Enrol { node, host, entry } => self.enrol(node, host, entry),
@@ -386,6 +389,15 @@ impl Ledger {
         self.approvals.get(id).map(|a| &a.approval)
     }
 
+    fn known_approval(&self, id: &ApprovalId) -> Result<&Approval, Refusal> {
+        self.approval(id)
+            .ok_or_else(|| Refusal::UnknownApproval(id.clone()))
+    }
+
+    fn node_of(&self, host: &HostName) -> Option<&NodeId> {
+        self.roster().find_map(|(n, h)| (h == host).then_some(n))
+    }
+
     /// Returns the cluster's members and their hosts.
     pub fn roster(&self) -> impl Iterator<Item = (&NodeId, &HostName)> {
         self.roster.iter()
@@ -453,7 +465,7 @@ impl Ledger {
         check::text("the reason", &by.reason, limits::MAX_TEXT_BYTES)?;
         self.check(&entry, EntryKind::Freeze)?;
         let wanted = frozen.then(|| by.clone());
-        let mut out = Applied::done(Answer::Done { entry: None });
+        let mut out = Applied::nothing();
         if self.head.frozen == wanted {
             return Ok(out);
         }

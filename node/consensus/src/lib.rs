@@ -116,6 +116,12 @@ pub enum ConsensusError {
     Ledger(#[source] LedgerError),
 }
 
+impl ConsensusError {
+    fn raft(cause: impl ToString) -> Self {
+        Self::Raft(cause.to_string())
+    }
+}
+
 /// A node's handle to the replicated ledger. It runs on a dedicated runtime or the transport's
 /// ([`Config::threads`]), so that a busy node still responds to heartbeats. Dropping it without
 /// [`Consensus::stop`] is equivalent to a crash: no acknowledged write is lost.
@@ -250,10 +256,7 @@ impl Consensus {
         if ledger::rules_for(&command) > self.read_stale(ledger::Ledger::rules) {
             return Ok(Answer::Refused(ledger::upgrade_required()));
         }
-        self.ctx
-            .queue
-            .propose(command, self.ctx.config.timeouts.write)
-            .await
+        self.ctx.propose(command).await
     }
 
     /// Performs a linearizable read, which sees every write acknowledged before the call.
@@ -369,9 +372,7 @@ impl Consensus {
             .raft
             .add_learner(peer.node.raft_id(), peer, true)
             .await;
-        added
-            .map(drop)
-            .map_err(|e| ConsensusError::Raft(e.to_string()))
+        added.map(drop).map_err(ConsensusError::raft)
     }
 
     /// Replaces the voter set. Each node must already be a learner or a voter.
@@ -382,9 +383,7 @@ impl Consensus {
         let running = self.ctx.running().map_err(ConsensusError::Ledger)?;
         let ids: std::collections::BTreeSet<_> = voters.iter().map(NodeId::raft_id).collect();
         let changed = running.raft.change_membership(ids, false).await;
-        changed
-            .map(drop)
-            .map_err(|e| ConsensusError::Raft(e.to_string()))
+        changed.map(drop).map_err(ConsensusError::raft)
     }
 
     /// Transfers leadership to the given voter, or to the most up-to-date one. Writes are delayed
@@ -414,9 +413,6 @@ impl Consensus {
         let ctx = Arc::clone(&self.ctx);
         self.on_runtime(async move { ctx.stop().await }).await;
         self.tasks.abort_all();
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
     }
 
     /// Waits until a read index is confirmed and applied here.

@@ -1,10 +1,10 @@
 //! Consensus metrics for `/metrics` and `hale status`.
 
 use crate::context::Context;
-use crate::store::locked;
 use crate::store::log::SyncTimes;
 use crate::types::Peer;
 use hale_model::NodeId;
+use hale_model::sync::lock;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -70,7 +70,7 @@ pub(crate) fn of(ctx: &Context) -> Metrics {
         packs: count(&ctx.counters.packs),
         restarts: count(&ctx.counters.restarts),
         refused: count(&ctx.counters.refused),
-        plan: locked(&ctx.role.plan).clone(),
+        plan: lock(&ctx.role.plan).clone(),
         ..Metrics::default()
     };
     {
@@ -114,7 +114,7 @@ pub(crate) fn of(ctx: &Context) -> Metrics {
         }
     }
     drop(m);
-    let acks = locked(&ctx.client.acks);
+    let acks = lock(&ctx.client.acks);
     out.silent = acks.iter().map(|(n, at)| (*n, at.elapsed())).collect();
     out
 }

@@ -11,13 +11,13 @@ mod tests;
 use crate::context::Context;
 use crate::ledger::{Ledger, LedgerEvent};
 use crate::membership_hints::MembershipHints;
-use crate::network::{Lane, LedgerUpdate, Reply, Request, RpcFailure};
+use crate::network::{LedgerUpdate, Reply, Request, RpcFailure};
 use crate::recovery;
 use crate::store::event_bus::EventBus;
 use crate::store::live_ledger::LiveLedger;
-use crate::store::machine;
-use crate::store::{StoreError, blocking, locked, write_file};
+use crate::store::{StoreError, blocking, machine, read_file, write_file};
 use crate::types::{Group, Peer};
+use hale_model::sync::lock;
 use hale_model::{Digest, NodeId, wire};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -96,12 +96,8 @@ impl Copy {
     /// Fails if the file is unreadable or damaged.
     pub fn read(dir: &Path) -> Result<Option<Self>, StoreError> {
         let path = dir.join("copy");
-        let bytes = match std::fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(StoreError::io(&path)(e)),
-        };
-        Self::parse(&path, &bytes).map(Some)
+        let bytes = read_file(&path)?;
+        bytes.map(|bytes| Self::parse(&path, &bytes)).transpose()
     }
 
     /// Decodes the file's contents.
@@ -185,7 +181,7 @@ impl Mirror {
             let damaged = |e: crate::StateError| StoreError::damaged(&dir.join("copy"), e);
             *this.ledger.write() = copy.ledger().map_err(damaged)?;
             this.ledger.set_applied(copy.applied);
-            let mut known = locked(&this.known);
+            let mut known = lock(&this.known);
             known.saved = Some((Instant::now(), copy.applied));
             known.roster = this.ledger.read().roster().count();
             known.group = copy.group;
@@ -195,12 +191,12 @@ impl Mirror {
 
     /// Returns the last reported membership.
     pub(crate) fn group(&self) -> Group {
-        locked(&self.known).group.clone()
+        lock(&self.known).group.clone()
     }
 
     /// Returns the replica's staleness, or `None` before the first update.
     pub(crate) fn age(&self) -> Option<Duration> {
-        let last_update = locked(&self.known).last_update;
+        let last_update = lock(&self.known).last_update;
         last_update.map(|(at, age)| at.elapsed() + age)
     }
 
@@ -214,7 +210,7 @@ impl Mirror {
     /// leader. An idle member responds only after a heartbeat, but at once when it loses its leader.
     pub(crate) fn is_following(&self, me: &NodeId) -> bool {
         let is_fresh = self.is_fresh();
-        let known = locked(&self.known);
+        let known = lock(&self.known);
         is_fresh && known.source.is_some() && known.group.members().all(|p| p.node != *me)
     }
 
@@ -248,7 +244,7 @@ impl Mirror {
         event_bus: &EventBus,
     ) -> Result<bool, crate::StateError> {
         let (known, resync_term) = {
-            let known = locked(&self.known);
+            let known = lock(&self.known);
             if !known.trusts(&from) {
                 return Ok(false);
             }
@@ -261,7 +257,7 @@ impl Mirror {
         }
         if resync_term.is_some() || recovery::spans_recovery(known, term) {
             if update.state.is_none() && after > 0 {
-                locked(&self.known).resync_term = Some(term);
+                lock(&self.known).resync_term = Some(term);
                 return Ok(false);
             }
             let (ledger, applied) = match update.state.take() {
@@ -270,7 +266,7 @@ impl Mirror {
             };
             *self.ledger.write() = ledger;
             self.ledger.set_applied(applied);
-            locked(&self.known).resync_term = None;
+            lock(&self.known).resync_term = None;
             event_bus.replaced(applied);
         }
         if let Some(state) = update.state {
@@ -296,7 +292,7 @@ impl Mirror {
                 self.ledger.set_applied(update.applied);
             }
         }
-        let mut known = locked(&self.known);
+        let mut known = lock(&self.known);
         if update.group.term >= known.group.term {
             known.group = update.group;
         }
@@ -307,7 +303,7 @@ impl Mirror {
 
     /// Returns the log index after which to request changes.
     fn next_poll_index(&self) -> u64 {
-        match locked(&self.known).resync_term {
+        match lock(&self.known).resync_term {
             Some(_) => 0,
             None => self.ledger.applied(),
         }
@@ -316,7 +312,7 @@ impl Mirror {
     /// Returns the preferred sources (the last one used, then members that gossip reports alive)
     /// and the remaining members.
     fn sources(&self, alive: &[Peer], me: &NodeId) -> (Vec<Peer>, Vec<Peer>) {
-        let known = locked(&self.known);
+        let known = lock(&self.known);
         let mut all: Vec<Peer> = known.trusted().cloned().collect();
         let mut seen = std::collections::BTreeSet::from([*me]);
         all.retain(|p| seen.insert(p.node));
@@ -334,7 +330,7 @@ impl Mirror {
 
     /// Returns a random sample of the live nodes outside the known group.
     fn non_members(&self, alive: &[Peer], me: &NodeId) -> Vec<Peer> {
-        let known = locked(&self.known);
+        let known = lock(&self.known);
         let is_outside = |p: &&Peer| p.node != *me && !known.trusts(&p.node);
         let mut out: Vec<Peer> = alive.iter().filter(is_outside).cloned().collect();
         shuffle(&mut out);
@@ -349,7 +345,7 @@ impl Mirror {
             (self.ledger.applied(), ledger.roster().count())
         };
         {
-            let mut known = locked(&self.known);
+            let mut known = lock(&self.known);
             let due = match known.saved {
                 None => true,
                 Some((_, saved)) if saved == applied => false,
@@ -368,12 +364,12 @@ impl Mirror {
         if let Err(error) = written {
             tracing::warn!(%error, "failed to store the ledger copy");
             // Retry after the normal interval.
-            locked(&self.known).saved = Some((Instant::now(), 0));
+            lock(&self.known).saved = Some((Instant::now(), 0));
         }
     }
 
     fn drop_source(&self, source: &NodeId) {
-        let mut known = locked(&self.known);
+        let mut known = lock(&self.known);
         if known.source == Some(*source) {
             known.source = None;
         }
@@ -381,7 +377,7 @@ impl Mirror {
 
     /// Records a membership reported by a member or by this node's own log.
     fn learn(&self, group: Group) {
-        let mut known = locked(&self.known);
+        let mut known = lock(&self.known);
         if group.term >= known.group.term && !group.voters.is_empty() {
             known.set_group(group);
         }
@@ -389,12 +385,12 @@ impl Mirror {
 
     /// Records the membership in this node's own log, which may be stale.
     fn set_own_group(&self, group: Group) {
-        locked(&self.known).own = group;
+        lock(&self.known).own = group;
     }
 
     /// Discards the hints after a fresh update. Returns how many of them named a later group.
     fn clear_hints(&self) -> u64 {
-        let mut known = locked(&self.known);
+        let mut known = lock(&self.known);
         let group = known.group.clone();
         known.hints.clear(&group)
     }
@@ -402,7 +398,7 @@ impl Mirror {
     /// Records membership reports from outside the known group, and adopts a group on which they
     /// agree. Returns the number of rejected reports.
     fn record_hints(&self, reports: Vec<(NodeId, Group)>) -> u64 {
-        let (mut known, now, mut refused) = (locked(&self.known), Instant::now(), 0);
+        let (mut known, now, mut refused) = (lock(&self.known), Instant::now(), 0);
         for (from, group) in reports {
             refused += u64::from(!known.hints.record(now, from, group));
         }
@@ -500,7 +496,7 @@ async fn query_membership(ctx: &Context, alive: &[Peer]) {
     for peer in ctx.mirror.non_members(alive, &ctx.me.node) {
         let client = ctx.client.clone();
         query.spawn(async move {
-            let reply = client.ask(&peer, Lane::Urgent, &Request::Group, QUERY_TIMEOUT);
+            let reply = client.ask(&peer, &Request::Group, QUERY_TIMEOUT);
             match reply.await {
                 Ok(Reply::Group(group)) => Some((peer.node, group)),
                 _ => None,
@@ -534,9 +530,7 @@ async fn track_membership(ctx: &Context) {
     let others = own.members().filter(|p| p.node != ctx.me.node);
     for member in others {
         let timeout = ctx.config.timeouts.election_max;
-        let query = ctx
-            .client
-            .ask(member, Lane::Urgent, &Request::Group, timeout);
+        let query = ctx.client.ask(member, &Request::Group, timeout);
         if let Ok(Reply::Group(group)) = query.await {
             ctx.mirror.learn(group);
         }
@@ -549,16 +543,8 @@ async fn follow(ctx: &Context, source: &Peer) -> Result<bool, RpcFailure> {
     let after = ctx.mirror.next_poll_index();
     let wait_ms = POLL_TIMEOUT.as_millis() as u32;
     let request = Request::Follow { after, wait_ms };
-    let query = ctx
-        .client
-        .ask(
-            source,
-            Lane::Urgent,
-            &request,
-            POLL_TIMEOUT + RESPONSE_TIMEOUT,
-        )
-        .await?;
-    match query {
+    let timeout = POLL_TIMEOUT + RESPONSE_TIMEOUT;
+    match ctx.client.ask(source, &request, timeout).await? {
         Reply::Followed(update) => {
             let fresh = update.age_ms <= MAX_SOURCE_AGE.as_millis() as u64;
             let result = ctx

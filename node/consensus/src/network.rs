@@ -3,13 +3,13 @@
 use crate::checkpoints::CosignRequest;
 use crate::handover::DISK_STALL_TIMEOUT;
 use crate::idle::Idle;
-use crate::store::locked;
 use crate::store::syncs::Syncs;
 use crate::types::{Batch, Group, LogId, Peer, Types};
 use crate::voter_filter::is_plausible_term;
 use hale_model::NodeId;
 use hale_model::ledger::Answer;
 use hale_model::port::Later;
+use hale_model::sync::lock;
 use hale_model::wire::{self, WireError};
 use openraft::error::{
     Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable,
@@ -265,10 +265,13 @@ impl RpcClient {
     pub(crate) async fn ask(
         &self,
         to: &Peer,
-        lane: Lane,
         request: &Request,
         timeout: Duration,
     ) -> Result<Reply, RpcFailure> {
+        let lane = match request {
+            Request::Snapshot(_) | Request::Entries(..) => Lane::Bulk,
+            _ => Lane::Urgent,
+        };
         let frame = frame_request(self.cluster, request)?;
         let response = self.transport.ask(to.clone(), lane, frame, timeout);
         // Let the transport time out first, because its error is more specific.
@@ -283,20 +286,10 @@ impl RpcClient {
 
 /// Creates openraft's connections to peers.
 pub(crate) struct Network {
-    client: RpcClient,
-    syncs: Syncs,
-    append_timeout: Duration,
-}
-
-impl Network {
-    /// Creates the factory. `syncs` tracks the local log.
-    pub(crate) fn new(client: RpcClient, syncs: Syncs, append_timeout: Duration) -> Self {
-        Self {
-            client,
-            syncs,
-            append_timeout,
-        }
-    }
+    pub(crate) client: RpcClient,
+    /// The syncs of the local log.
+    pub(crate) syncs: Syncs,
+    pub(crate) append_timeout: Duration,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -330,15 +323,11 @@ type RpcError<E = Infallible> = RPCError<u64, Peer, RaftError<u64, E>>;
 impl Connection {
     async fn ask<E: std::error::Error>(
         &self,
-        lane: Lane,
         request: Request,
         option: &RPCOption,
     ) -> Result<Reply, RpcError<E>> {
-        let reply = self
-            .client
-            .ask(&self.peer, lane, &request, option.hard_ttl())
-            .await;
-        reply.map_err(|e| match e {
+        let reply = self.client.ask(&self.peer, &request, option.hard_ttl());
+        reply.await.map_err(|e| match e {
             // openraft retries a network error immediately, without backoff.
             RpcFailure::Transport(TransportError::TimedOut) => {
                 RPCError::Network(NetworkError::new(&e))
@@ -346,9 +335,7 @@ impl Connection {
             e => RPCError::Unreachable(Unreachable::new(&e)),
         })
     }
-}
 
-impl Connection {
     async fn append(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
@@ -360,28 +347,20 @@ impl Connection {
         let (term, commit) = (rpc.vote.leader_id.term, rpc.leader_commit);
         let last = rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id);
         // Stop replicating while the local disk is stalled, so that another leader is elected.
-        if !rpc.entries.is_empty()
-            && self
-                .syncs
-                .oldest()
-                .is_some_and(|age| age > DISK_STALL_TIMEOUT)
-        {
+        if !rpc.entries.is_empty() && self.syncs.oldest() > Some(DISK_STALL_TIMEOUT) {
             let stuck = io::Error::from(io::ErrorKind::TimedOut);
             return Err(RPCError::Unreachable(Unreachable::new(&stuck)));
         }
         // Never announce a commit index that is not durable locally.
         self.wait_until_durable(rpc.leader_commit).await?;
-        let reply = match self
-            .ask(Lane::Urgent, Request::Append(rpc), &option)
-            .await?
-        {
+        let reply = match self.ask(Request::Append(rpc), &option).await? {
             Reply::Append(AppendEntriesResponse::HigherVote(vote))
                 if !is_plausible_term(term, &vote) =>
             {
                 return Err(unexpected());
             }
             Reply::Append(reply) => {
-                locked(&self.client.acks).insert(self.peer.node, Instant::now());
+                lock(&self.client.acks).insert(self.peer.node, Instant::now());
                 reply
             }
             _ => return Err(unexpected()),
@@ -450,10 +429,7 @@ impl RaftNetwork<Types> for Connection {
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, RpcError<InstallSnapshotError>> {
         let term = rpc.vote.leader_id.term;
-        match self
-            .ask(Lane::Bulk, Request::Snapshot(rpc), &option)
-            .await?
-        {
+        match self.ask(Request::Snapshot(rpc), &option).await? {
             Reply::Snapshot(Ok(reply)) if is_plausible_term(term, &reply.vote) => Ok(reply),
             Reply::Snapshot(Err(e)) => {
                 let error = RaftError::APIError(e);
@@ -469,7 +445,7 @@ impl RaftNetwork<Types> for Connection {
         option: RPCOption,
     ) -> Result<VoteResponse<u64>, RpcError> {
         let term = rpc.vote.leader_id.term;
-        match self.ask(Lane::Urgent, Request::Vote(rpc), &option).await? {
+        match self.ask(Request::Vote(rpc), &option).await? {
             Reply::Vote(reply) if is_plausible_term(term, &reply.vote) => Ok(reply),
             _ => Err(unexpected()),
         }

@@ -71,20 +71,13 @@ pub enum RecoveryError {
     Refused(#[source] Refusal),
 }
 
-/// The result of a recovery.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// The result of a recovery, and the contents of its marker file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovered {
     /// The record that will be written to the audit log.
     pub told: Recovery,
     /// The entry that makes this node the only voter.
     pub at: Place,
-}
-
-/// The contents of the marker file.
-#[derive(Debug, Serialize, Deserialize)]
-struct Marker {
-    told: Recovery,
-    at: Place,
 }
 
 /// Makes a stopped node the only member of its group. It becomes leader on its next start.
@@ -144,11 +137,7 @@ fn recover_opened(
         term: survey.highest_term.saturating_add(RECOVERY_GAP),
         index: survey.last.index.saturating_add(1),
     };
-    make_sole_voter(dir, &opened.log, &peer, position, &record)?;
-    Ok(Recovered {
-        told: record,
-        at: position,
-    })
+    Ok(make_sole_voter(dir, &opened.log, &peer, position, record)?)
 }
 
 /// Writes the marker and then the membership entry. The marker is ignored without that entry.
@@ -157,13 +146,11 @@ fn make_sole_voter(
     log: &LogStore,
     me: &Peer,
     at: Place,
-    record: &Recovery,
-) -> Result<(), StoreError> {
+    record: Recovery,
+) -> Result<Recovered, StoreError> {
     let path = dir.join(MARKER);
-    let marker = serde_json::to_vec_pretty(&Marker {
-        told: record.clone(),
-        at,
-    });
+    let recovered = Recovered { told: record, at };
+    let marker = serde_json::to_vec_pretty(&recovered);
     let marker = marker.map_err(|e| StoreError::damaged(&path, e))?;
     write_file(&path, &marker).map_err(StoreError::io(&path))?;
     let raft = me.node.raft_id();
@@ -174,7 +161,8 @@ fn make_sole_voter(
     // The vote is uncommitted, so the node holds an uncontested election when it starts.
     let vote = Vote::new(at.term, raft);
     log.continue_with(vote, &entry)
-        .map_err(StoreError::io(&dir.join("log")))
+        .map_err(StoreError::io(&dir.join("log")))?;
+    Ok(recovered)
 }
 
 fn log_id(at: Place, raft: u64) -> LogId {
@@ -263,10 +251,9 @@ pub fn restore(
         ..position
     };
     let log = LogStore::open(&dir.join("log"), me.raft_id())?;
-    let result = make_sole_voter(dir, &log, &peer, at, &record);
+    let result = make_sole_voter(dir, &log, &peer, at, record);
     log.close();
-    result?;
-    Ok(Recovered { told: record, at })
+    Ok(result?)
 }
 
 /// Writes a pending recovery to the audit log.
@@ -288,8 +275,7 @@ pub(crate) async fn log_pending(ctx: &Context) -> Result<(), ConsensusError> {
         lost: record.lost.into_iter().collect(),
         entry,
     };
-    let proposal = ctx.queue.propose(command, ctx.config.timeouts.write);
-    match proposal.await {
+    match ctx.propose(command).await {
         Ok(Answer::Refused(refusal)) => return Err(failed(&refusal)),
         Ok(_) => tracing::warn!(cause = ?record.cause, "ledger recovered from this node's copy"),
         Err(e) => return Err(failed(&e)),

@@ -2,10 +2,10 @@
 //! immediately, but counts towards the quorum size until it is replaced.
 
 use crate::context::Context;
-use crate::store::locked;
 use crate::types::{Batch, Raft};
 use hale_model::NodeId;
 use hale_model::ledger::{Answer, Command, Refusal};
+use hale_model::sync::lock;
 use openraft::error::{ClientWriteError, RaftError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -95,7 +95,7 @@ pub(crate) async fn write(
     }
     let written = raft.client_write(allowed).await?;
     // The roster now reflects these removals.
-    locked(&ctx.removals.0).1.retain(|n| !removed.contains(n));
+    lock(&ctx.removals.0).1.retain(|n| !removed.contains(n));
     Ok(with_refusals(written.data, refused))
 }
 
@@ -109,7 +109,7 @@ fn removal_of(command: &Command) -> Option<NodeId> {
 impl Context {
     fn filter_removals(&self, raft: &Raft, batch: Batch) -> (Batch, BTreeMap<usize, Refusal>) {
         // Lock before reading the roster, so that a concurrent removal appears in at least one.
-        let mut pending = locked(&self.removals.0);
+        let mut pending = lock(&self.removals.0);
         let metrics = raft.metrics().borrow().clone();
         let membership = metrics.membership_config.membership();
         let node_of = |id: &u64| membership.get_node(id).map(|p| p.node);

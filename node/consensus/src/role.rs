@@ -3,11 +3,11 @@
 use crate::context::{Context, Running};
 use crate::idle::MAX_IDLE_SILENCE;
 use crate::network::LedgerUpdate;
-use crate::store::locked;
 use crate::types::{Group, Peer};
 use crate::{Copy, StateError};
 use hale_model::NodeId;
 use hale_model::ledger::LedgerError;
+use hale_model::sync::lock;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -59,22 +59,22 @@ impl Default for RoleState {
 impl RoleState {
     /// Records contact with a valid leader.
     pub(crate) fn record_leader_contact(&self) {
-        *locked(&self.last_contact) = Some(Instant::now());
+        *lock(&self.last_contact) = Some(Instant::now());
     }
 
     /// Records that this node is the leader or the successor in a leadership transfer.
     pub(crate) fn begin_handover(&self) {
-        *locked(&self.handover_at) = Some(Instant::now());
+        *lock(&self.handover_at) = Some(Instant::now());
     }
 
     /// Returns whether such a transfer began less than `period` ago.
     pub(crate) fn is_in_handover(&self, period: Duration) -> bool {
-        locked(&self.handover_at).is_some_and(|at| at.elapsed() < period)
+        lock(&self.handover_at).is_some_and(|at| at.elapsed() < period)
     }
 
     /// Returns the time of the last leader contact.
     pub(crate) fn last_contact_at(&self) -> Option<Instant> {
-        *locked(&self.last_contact)
+        *lock(&self.last_contact)
     }
 
     /// Returns the time since the last leader contact, or since startup.
@@ -260,17 +260,14 @@ impl Context {
             Ok(_) if self.is_raft_member() => self.role.last_contact_at().map(|at| at.elapsed()),
             _ => None,
         };
-        match (own, self.mirror.age()) {
-            (Some(own), Some(reported)) => Some(own.min(reported)),
-            (own, reported) => own.or(reported),
-        }
+        own.into_iter().chain(self.mirror.age()).min()
     }
 
     /// Returns the time since a quorum acknowledged this leader. openraft's own metric stops
     /// advancing while nothing changes, as on a partitioned leader.
     fn since_quorum(&self, running: &Running) -> Option<Duration> {
         let voters = running.group().voters;
-        let acks = locked(&self.client.acks);
+        let acks = lock(&self.client.acks);
         let others = voters.iter().filter(|p| p.node != self.me.node);
         let mut ago: Vec<Duration> = others
             .filter_map(|p| acks.get(&p.node).map(Instant::elapsed))

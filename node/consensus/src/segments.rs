@@ -9,7 +9,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 /// Segment files that are reopened after a failed write.
 pub struct SegmentChain {
@@ -41,7 +41,7 @@ impl SegmentChain {
     /// # Errors
     /// Fails if the files have not been reopened after a failure.
     pub fn segments(&self) -> io::Result<Arc<Segments>> {
-        let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
+        let segments = hale_model::sync::read(&self.segments);
         segments
             .clone()
             .ok_or_else(|| io::Error::other("the audit log is closed"))
@@ -84,10 +84,7 @@ impl ChainStore for SegmentChain {
         if !self.failed.load(Ordering::Relaxed) && self.segments().is_ok() {
             return Ok(());
         }
-        let mut segments = self
-            .segments
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut segments = hale_model::sync::write(&self.segments);
         *segments = None;
         let opened = Segments::open(&self.dir, self.options).map_err(io::Error::other)?;
         *segments = Some(Arc::new(opened));

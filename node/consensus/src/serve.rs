@@ -3,15 +3,16 @@
 use crate::bulk_reads::MAX_ENTRIES;
 use crate::context::{Context, Running};
 use crate::ledger::{Ledger, may_forward};
-use crate::network::{self, Lane, Reply, Request, RpcFailure};
+use crate::network::{self, Reply, Request, RpcFailure};
 use crate::proposer::write_forwarded;
-use crate::store::{blocking, locked};
+use crate::store::blocking;
 use crate::types::{Batch, Peer, SnapshotMeta, Types, Vote};
 use crate::{strict_signatures, voter_filter};
 use hale_audit::log::Summary;
 use hale_model::NodeId;
 use hale_model::chain::Entry;
 use hale_model::ledger::{Answer, Command, Refusal};
+use hale_model::sync::lock;
 use openraft::SnapshotSegmentId;
 use openraft::error::{InstallSnapshotError, SnapshotMismatch};
 use openraft::raft::{AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse};
@@ -246,10 +247,7 @@ impl Context {
         to: u64,
     ) -> Result<AuditRange, RpcFailure> {
         let request = Request::Entries(from, to.min(from + MAX_ENTRIES));
-        let reply = self
-            .client
-            .ask(peer, Lane::Bulk, &request, ENTRIES_TIMEOUT)
-            .await?;
+        let reply = self.client.ask(peer, &request, ENTRIES_TIMEOUT).await?;
         let range = match reply {
             Reply::Entries(entries) => entries
                 .iter()
@@ -269,7 +267,7 @@ impl Inbound {
         &self,
         rpc: &InstallSnapshotRequest<Types>,
     ) -> Result<Option<Vec<u8>>, InstallSnapshotError> {
-        let mut inbound = locked(&self.0);
+        let mut inbound = lock(&self.0);
         if rpc.offset == 0 {
             *inbound = Some((rpc.meta.snapshot_id.clone(), vec![]));
         }
@@ -288,11 +286,7 @@ impl Inbound {
             return Err(SnapshotMismatch { expect, got }.into());
         };
         data.extend_from_slice(&rpc.data);
-        Ok(if rpc.done {
-            inbound.take().map(|(_, data)| data)
-        } else {
-            None
-        })
+        Ok(inbound.take_if(|_| rpc.done).map(|(_, data)| data))
     }
 }
 

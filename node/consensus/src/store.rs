@@ -25,7 +25,6 @@ use openraft::{AnyError, ErrorSubject, ErrorVerb, StorageIOError};
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// An error in the persistent state. Each message names the file and the remedy.
@@ -175,6 +174,11 @@ pub(crate) fn claim(dir: &Path, node: NodeId, cluster: u64) -> Result<File, Stor
     Ok(lock)
 }
 
+/// Reads a file if it exists.
+pub(crate) fn read_file(path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
+    sled_dir::unless_deleted(fs::read(path)).map_err(StoreError::io(path))
+}
+
 /// Replaces a file atomically and durably.
 pub(crate) fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let Some(dir) = path.parent() else {
@@ -199,11 +203,6 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
         // There is no runtime, or no other thread to move its tasks to.
         _ => work(),
     }
-}
-
-/// Locks a mutex and ignores poisoning. The guarded state is validated when it is loaded.
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Builds an openraft storage error, which stops the Raft instance.

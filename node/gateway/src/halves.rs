@@ -6,7 +6,7 @@ use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -25,7 +25,7 @@ pub(crate) struct Shutdown {
 impl Shutdown {
     pub(crate) fn trigger(&self) {
         self.is_triggered.store(true, Ordering::SeqCst);
-        let mut wakers = self.wakers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wakers = hale_model::sync::lock(&self.wakers);
         wakers
             .iter_mut()
             .filter_map(Option::take)
@@ -34,7 +34,7 @@ impl Shutdown {
 
     /// Returns whether shutdown was triggered, and registers the task to be woken when it is.
     fn poll(&self, half: usize, cx: &Context<'_>) -> bool {
-        let mut wakers = self.wakers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wakers = hale_model::sync::lock(&self.wakers);
         if let Some(slot) = wakers.get_mut(half) {
             *slot = Some(cx.waker().clone());
         }

@@ -7,7 +7,7 @@ use hale_model::{Digest, NodeId};
 use ractor::ActorRef;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, watch};
 
@@ -55,15 +55,12 @@ impl Session {
 
     /// Resets the idle timer.
     pub(crate) fn touch(&self) {
-        *self.used.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *hale_model::sync::lock(&self.used) = Instant::now();
     }
 
     /// Returns the time since the last request.
     pub(crate) fn unused(&self) -> Duration {
-        self.used
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .elapsed()
+        hale_model::sync::lock(&self.used).elapsed()
     }
 
     fn is_idle(&self) -> bool {

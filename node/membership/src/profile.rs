@@ -8,7 +8,7 @@ use hale_model::{Digest, HostName, Keypair, NodeId, Signature, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The maximum size of a signed and encoded profile.
 pub const MAX_PROFILE_BYTES: usize = 700;
@@ -108,7 +108,7 @@ impl Profiles {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::lock(&self.0)
     }
 
     pub(crate) fn set_max_incarnation(&self, max_incarnation: u64) {

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
@@ -284,13 +284,11 @@ fn no_suite(e: impl std::error::Error) -> TransportError {
 
 impl Inner {
     fn pool(&self) -> MutexGuard<'_, Pool<Key, Link>> {
-        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::lock(&self.pool)
     }
 
     fn dial_locks(&self) -> MutexGuard<'_, BTreeMap<Key, VecDeque<(SocketAddr, DialLock)>>> {
-        self.dial_locks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::lock(&self.dial_locks)
     }
 
     /// Returns the lock for one address, so that dialing a stale address never blocks a new one.

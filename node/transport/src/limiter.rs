@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Counts the handshakes in progress. Clones share the state.
 #[derive(Clone)]
@@ -36,7 +36,7 @@ impl HandshakeLimiter {
     }
 
     fn active(&self) -> MutexGuard<'_, BTreeMap<IpAddr, usize>> {
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::lock(&self.active)
     }
 
     /// Returns the number of handshakes in total and from this address's source.

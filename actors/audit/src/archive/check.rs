@@ -2,6 +2,7 @@
 
 use super::s3::Bucket;
 use super::{Archive, ArchiveError};
+use Verdict::{Fail, Pass, Warn};
 use hale_model::Timestamp;
 use serde::Serialize;
 use std::time::Duration;
@@ -51,14 +52,14 @@ impl Findings {
     /// Records a failure, and returns the value of a success.
     fn require<T>(&mut self, check: &'static str, result: Result<T, ArchiveError>) -> Option<T> {
         result
-            .map_err(|e| self.add(check, Verdict::Fail, e.to_string()))
+            .map_err(|e| self.add(check, Fail, e.to_string()))
             .ok()
     }
 
     fn judge(&mut self, check: &'static str, passed: bool, pass: &str, fail: &str) {
         match passed {
-            true => self.add(check, Verdict::Pass, pass),
-            false => self.add(check, Verdict::Fail, fail),
+            true => self.add(check, Pass, pass),
+            false => self.add(check, Fail, fail),
         }
     }
 }
@@ -82,7 +83,7 @@ impl Archive {
         let key = format!("checks/{}.txt", now.as_millis());
         let create = || self.store.create(&key, PROBE.to_vec(), retain_until);
         let version = findings.require("write", create())?.flatten();
-        findings.add("write", Verdict::Pass, format!("stored {key}"));
+        findings.add("write", Pass, format!("stored {key}"));
         let is_exclusive = findings.require("write once", create())?.is_none();
         findings.judge(
             "write once",
@@ -100,7 +101,7 @@ impl Archive {
         );
         let (Some(bucket), Some(retain_until)) = (&self.bucket, retain_until) else {
             let detail = "a directory has no lock; use a WORM file system, or root can change it";
-            findings.add("lock", Verdict::Warn, detail);
+            findings.add("lock", Warn, detail);
             return Some(());
         };
         findings.judge(
@@ -123,7 +124,7 @@ impl Archive {
         let until = now.plus(bucket.settings.retention);
         let detail =
             format!("an entry archived now is locked until {until}; this cannot be undone");
-        findings.add("retention", Verdict::Pass, detail);
+        findings.add("retention", Pass, detail);
         Some(())
     }
 }
@@ -150,42 +151,29 @@ fn check_bucket(bucket: &Bucket, now: Timestamp, findings: &mut Findings) -> Opt
 }
 
 fn check_refused(check: &'static str, result: Result<(), ArchiveError>, findings: &mut Findings) {
-    match result {
+    let (verdict, detail) = match result {
         Err(ArchiveError::Refused {
             status: 400 | 403,
             code,
             ..
-        }) => {
-            findings.add(
-                check,
-                Verdict::Pass,
-                format!("refused for the locked version ({code})"),
-            );
-        }
-        Err(error) => findings.add(check, Verdict::Fail, error.to_string()),
-        Ok(()) => findings.add(
-            check,
-            Verdict::Fail,
-            "the store allowed this on a locked version",
-        ),
-    }
+        }) => (Pass, format!("refused for the locked version ({code})")),
+        Err(error) => (Fail, error.to_string()),
+        Ok(()) => (Fail, "the store allowed this on a locked version".into()),
+    };
+    findings.add(check, verdict, detail);
 }
 
 fn check_lifecycle(bucket: &Bucket, findings: &mut Findings) {
     let Some(days) = bucket.settings.deep_archive_days() else {
-        return findings.add(
-            "lifecycle",
-            Verdict::Pass,
-            "segments stay in their storage class",
-        );
+        return findings.add("lifecycle", Pass, "segments stay in their storage class");
     };
     match bucket.has_lifecycle_rule() {
-        Ok(true) => findings.add("lifecycle", Verdict::Pass, format!("segments move to Deep Archive after {days} days")),
+        Ok(true) => findings.add("lifecycle", Pass, format!("segments move to Deep Archive after {days} days")),
         Ok(false) => findings.add(
             "lifecycle",
-            Verdict::Warn,
+            Warn,
             format!("no rule yet moves segments to Deep Archive after {days} days; a node adds it if the store supports it"),
         ),
-        Err(error) => findings.add("lifecycle", Verdict::Warn, error.to_string()),
+        Err(error) => findings.add("lifecycle", Warn, error.to_string()),
     }
 }

@@ -1,7 +1,7 @@
 //! A store in a directory, such as a mounted WORM share. Several hosts may write to it at once.
 
 use super::ArchiveError;
-use super::store::{Fetched, MAX_OBJECT_BYTES, Object, Page, Store, Version};
+use super::store::{Fetched, MAX_OBJECT_BYTES, Marker, Object, Page, Store, Version};
 use hale_model::Timestamp;
 use std::fs::{self, File, OpenOptions};
 use std::hash::{BuildHasher, RandomState};
@@ -110,11 +110,7 @@ impl Store for Directory {
         Ok(Fetched { bytes, lock: None })
     }
 
-    fn list(
-        &self,
-        prefix: &str,
-        after: Option<&(String, Option<String>)>,
-    ) -> Result<Page, ArchiveError> {
+    fn list(&self, prefix: &str, after: Option<&Marker>) -> Result<Page, ArchiveError> {
         // A whole key is looked up without reading its folder.
         if self.0.join(prefix).is_file() {
             let objects = vec![self.object(prefix.to_owned())?];

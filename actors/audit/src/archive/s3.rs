@@ -4,7 +4,7 @@ mod client;
 mod lifecycle;
 
 use super::ArchiveError;
-use super::store::{Fetched, Lock, Object, Page, Store, Version};
+use super::store::{Fetched, Lock, Marker, Object, Page, Store, Version};
 use client::{Client, Request};
 use hale_model::Timestamp;
 use http::Method;
@@ -291,11 +291,7 @@ impl Store for Bucket {
         })
     }
 
-    fn list(
-        &self,
-        prefix: &str,
-        after: Option<&(String, Option<String>)>,
-    ) -> Result<Page, ArchiveError> {
+    fn list(&self, prefix: &str, after: Option<&Marker>) -> Result<Page, ArchiveError> {
         let after = after.map(|(key, version)| (self.full_key(key), version.as_deref()));
         let after = after
             .as_ref()
@@ -306,15 +302,8 @@ impl Store for Bucket {
     /// Returns the first 1,000 folders, each of which is one origin.
     fn folders(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
         let listed = self.list_versions(&format!("{folder}/"), Some("/"), None)?;
-        let name = |p: &ListedPrefix| {
-            Some(
-                p.prefix
-                    .trim_end_matches('/')
-                    .rsplit('/')
-                    .next()?
-                    .to_owned(),
-            )
-        };
-        Ok(listed.common_prefixes.iter().filter_map(name).collect())
+        let paths = listed.common_prefixes.iter().map(|p| &p.prefix);
+        let names = paths.filter_map(|path| path.trim_end_matches('/').rsplit('/').next());
+        Ok(names.map(str::to_owned).collect())
     }
 }

@@ -27,13 +27,16 @@ pub struct Object {
     pub delete_markers: usize,
 }
 
+/// A position in a listing: a key and a version.
+pub(super) type Marker = (String, Option<String>);
+
 /// A part of a listing.
 #[derive(Debug, Default)]
 pub struct Page {
     /// The objects by key. The versions of the last may continue on the next page.
     pub objects: Vec<Object>,
     /// The key and the version after which the next page starts.
-    pub next: Option<(String, Option<String>)>,
+    pub next: Option<Marker>,
 }
 
 /// The Object Lock on a version.
@@ -73,11 +76,7 @@ pub trait Store: Send + Sync {
     fn get(&self, key: &str, version: Option<&str>) -> Result<Fetched, ArchiveError>;
 
     /// Lists the keys that start with `prefix`, after a key and a version.
-    fn list(
-        &self,
-        prefix: &str,
-        after: Option<&(String, Option<String>)>,
-    ) -> Result<Page, ArchiveError>;
+    fn list(&self, prefix: &str, after: Option<&Marker>) -> Result<Page, ArchiveError>;
 
     /// Lists the names of the folders in `folder`.
     fn folders(&self, folder: &str) -> Result<Vec<String>, ArchiveError>;
@@ -87,7 +86,7 @@ pub trait Store: Send + Sync {
 pub(super) struct Listing<'a> {
     store: &'a dyn Store,
     prefix: String,
-    after: Option<(String, Option<String>)>,
+    after: Option<Marker>,
     objects: VecDeque<Object>,
     is_complete: bool,
 }

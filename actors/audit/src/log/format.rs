@@ -231,12 +231,8 @@ impl Footer {
         out.extend_from_slice(&(peaks.len() as u32).to_be_bytes());
         out.extend_from_slice(&self.first.to_be_bytes());
         out.extend_from_slice(self.tip.as_bytes());
-        peaks
-            .iter()
-            .for_each(|p| out.extend_from_slice(p.as_bytes()));
-        self.offsets
-            .iter()
-            .for_each(|o| out.extend_from_slice(&o.to_be_bytes()));
+        out.extend(peaks.iter().flat_map(Digest::as_bytes));
+        out.extend(self.offsets.iter().flat_map(|o| o.to_be_bytes()));
         let sum = sum(&[&out]);
         out.extend_from_slice(&sum);
         let len = out.len() as u32 + TRAILER as u32;

@@ -105,12 +105,12 @@ pub(super) fn load(
             continue;
         }
         let file = File::open(path).map_err(AuditError::io("opening", path))?;
+        let damaged = |offset, what: &str| AuditError::damaged(path, offset, what);
         let mut head = [0; FILE_HEADER];
         file.read_exact_at(&mut head, 0)
             .map_err(AuditError::io("reading", path))?;
-        let header = FileHeader::read(&head).ok_or_else(|| {
-            AuditError::damaged(path, 0, "the header does not match its checksum")
-        })?;
+        let header = FileHeader::read(&head)
+            .ok_or_else(|| damaged(0, "the header does not match its checksum"))?;
         let expected = FileHeader {
             first: view.leaves.frontier().size(),
             previous: view.tip,
@@ -124,11 +124,7 @@ pub(super) fn load(
         }
         if let Some((footer, at)) = recover::footer(path, &file)? {
             if footer.first != *first {
-                return Err(AuditError::damaged(
-                    path,
-                    at,
-                    "the footer belongs to another file",
-                ));
+                return Err(damaged(at, "the footer belongs to another file"));
             }
             view.tip = footer.tip;
             let end = footer.frontier.size();
@@ -142,15 +138,8 @@ pub(super) fn load(
         } else if i == last {
             torn = load_active(path, header, &mut view, &mut writer)?;
         } else {
-            let size = file
-                .metadata()
-                .map_err(AuditError::io("reading", path))?
-                .len();
-            return Err(AuditError::damaged(
-                path,
-                size,
-                "the footer is missing or damaged",
-            ));
+            let size = file_size(path)?;
+            return Err(damaged(size, "the footer is missing or damaged"));
         }
     }
     check_sealed(&view, options.check_bytes)?;
@@ -162,9 +151,7 @@ fn remove_headerless(dir: &Path, files: &mut Vec<(u64, PathBuf)>) -> Result<(), 
     let Some((_, path)) = files.last().filter(|(_, path)| !is_summary(path)) else {
         return Ok(());
     };
-    let size = fs::metadata(path)
-        .map_err(AuditError::io("reading", path))?
-        .len();
+    let size = file_size(path)?;
     if size < FILE_HEADER as u64 {
         fs::remove_file(path).map_err(AuditError::io("removing", path))?;
         sync_dir(dir)?;
@@ -212,9 +199,7 @@ fn load_active(
 /// Verifies sealed segments, newest first, up to `budget` bytes.
 fn check_sealed(view: &View, mut budget: u64) -> Result<(), AuditError> {
     for sealed in view.sealed.iter().rev().filter(|s| !s.is_pruned) {
-        let size = fs::metadata(&sealed.path)
-            .map_err(AuditError::io("reading", &sealed.path))?
-            .len();
+        let size = file_size(&sealed.path)?;
         let Some(left) = budget.checked_sub(size) else {
             return Ok(());
         };
@@ -229,27 +214,24 @@ fn check_sealed(view: &View, mut budget: u64) -> Result<(), AuditError> {
 /// # Errors
 /// If it is damaged or not sealed.
 pub(super) fn check_segment(path: &Path) -> Result<(), AuditError> {
+    let damaged = |offset, what: &str| AuditError::damaged(path, offset, what);
     let file = File::open(path).map_err(AuditError::io("opening", path))?;
     let bytes = fs::read(path).map_err(AuditError::io("reading", path))?;
     let header = FileHeader::read(&bytes)
-        .ok_or_else(|| AuditError::damaged(path, 0, "the header does not match its checksum"))?;
-    let (footer, end) = recover::footer(path, &file)?.ok_or_else(|| {
-        AuditError::damaged(path, bytes.len() as u64, "the footer is missing or damaged")
-    })?;
+        .ok_or_else(|| damaged(0, "the header does not match its checksum"))?;
+    let (footer, end) = recover::footer(path, &file)?
+        .ok_or_else(|| damaged(bytes.len() as u64, "the footer is missing or damaged"))?;
     let scan = recover::scan(path, &bytes[..end as usize], header)?;
     if scan.end != end || scan.torn > 0 {
-        return Err(AuditError::damaged(
-            path,
-            scan.end,
-            "a batch does not match its checksum",
-        ));
+        return Err(damaged(scan.end, "a batch does not match its checksum"));
     }
     if scan.tip != footer.tip || scan.offsets != footer.offsets || header.first != footer.first {
-        return Err(AuditError::damaged(
-            path,
-            end,
-            "the footer does not match the entries",
-        ));
+        return Err(damaged(end, "the footer does not match the entries"));
     }
     Ok(())
+}
+
+fn file_size(path: &Path) -> Result<u64, AuditError> {
+    let metadata = fs::metadata(path).map_err(AuditError::io("reading", path))?;
+    Ok(metadata.len())
 }

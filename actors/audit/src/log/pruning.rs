@@ -63,8 +63,7 @@ impl Segments {
     /// # Errors
     /// Fails if the summary does not continue the log, or cannot be stored.
     pub fn append_pruned(&self, summary: &Summary) -> Result<(), AuditError> {
-        let mut writer = self.writer();
-        self.check_can_write(&writer)?;
+        let mut writer = self.usable_writer()?;
         if summary.start != *self.view().leaves.frontier() {
             return Err(AuditError::BadSummary("it does not continue the log"));
         }

@@ -60,23 +60,14 @@ impl Entries {
     }
 
     fn read(&mut self, index: u64) -> Result<Entry, AuditError> {
-        while self
-            .open
-            .as_ref()
-            .is_none_or(|o| index >= o.first + o.offsets.len() as u64)
-        {
-            let (first, source) = self.sources.pop_front().ok_or(AuditError::TooShort {
-                asked: index + 1,
-                have: index,
-            })?;
+        let (asked, have) = (index + 1, index);
+        let too_short = || AuditError::TooShort { asked, have };
+        let is_exhausted = |o: &Open| index >= o.first + o.offsets.len() as u64;
+        while self.open.as_ref().is_none_or(is_exhausted) {
+            let (first, source) = self.sources.pop_front().ok_or_else(too_short)?;
             self.open = Some(Open::new(first, source)?);
         }
-        let Some(open) = self.open.as_mut() else {
-            return Err(AuditError::TooShort {
-                asked: index + 1,
-                have: index,
-            });
-        };
+        let open = self.open.as_mut().ok_or_else(too_short)?;
         let offset = u64::from(open.offsets[(index - open.first) as usize]);
         let head = open.bytes(offset, FRAME_HEADER)?.to_vec();
         let len = format::frame_len(&head);
@@ -101,11 +92,7 @@ impl Iterator for Entries {
 
     fn next(&mut self) -> Option<Self::Item> {
         let index = self.range.next()?;
-        let read = self.read(index);
-        if read.is_err() {
-            self.range = 0..0;
-        }
-        Some(read)
+        Some(self.read(index).inspect_err(|_| self.range = 0..0))
     }
 }
 

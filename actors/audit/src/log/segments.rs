@@ -218,8 +218,7 @@ impl Segments {
     /// If they do not link to the last entry, or the write fails. If they exceed 8 MiB in total, a
     /// prefix may have been appended; see [`Segments::len`].
     pub fn append(&self, entries: &[Entry]) -> Result<(), AuditError> {
-        let mut writer = self.writer();
-        self.check_can_write(&writer)?;
+        let mut writer = self.usable_writer()?;
         self.check_follows(entries)?;
         let mut rest = entries;
         while !rest.is_empty() {
@@ -235,8 +234,7 @@ impl Segments {
     /// # Errors
     /// If the sync fails. The log then refuses further writes.
     pub fn sync(&self) -> Result<(), AuditError> {
-        let mut writer = self.writer();
-        self.check_can_write(&writer)?;
+        let mut writer = self.usable_writer()?;
         let Some(active) = &mut writer.active else {
             return Ok(());
         };
@@ -256,17 +254,13 @@ impl Segments {
     /// # Errors
     /// Fails if the disk does.
     pub fn seal(&self) -> Result<(), AuditError> {
-        let mut writer = self.writer();
-        self.check_can_write(&writer)?;
+        let mut writer = self.usable_writer()?;
         self.seal_active(&mut writer)
     }
 
-    pub(super) fn check_can_write(&self, writer: &Writer) -> Result<(), AuditError> {
-        if writer.failed {
-            Err(AuditError::Failed(self.dir.clone()))
-        } else {
-            Ok(())
-        }
+    pub(super) fn usable_writer(&self) -> Result<MutexGuard<'_, Writer>, AuditError> {
+        let writer = Some(self.writer()).filter(|writer| !writer.failed);
+        writer.ok_or_else(|| AuditError::Failed(self.dir.clone()))
     }
 
     fn check_follows(&self, entries: &[Entry]) -> Result<(), AuditError> {

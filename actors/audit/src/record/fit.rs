@@ -10,44 +10,14 @@ const MAX_EXACT: u64 = 1 << 53;
 /// The maximum nesting of a step's result. JSON parsers commonly stop at 128.
 const MAX_DEPTH: usize = 32;
 
-/// The size limits to try, in order. The last one always fits.
-const LIMITS: [Limits; 5] = [
-    Limits {
-        text: 16_384,
-        lines: 200,
-        list: 200,
-    },
-    Limits {
-        text: 4_096,
-        lines: 100,
-        list: 100,
-    },
-    Limits {
-        text: 1_024,
-        lines: 50,
-        list: 50,
-    },
-    Limits {
-        text: 512,
-        lines: 20,
-        list: 20,
-    },
-    Limits {
-        text: 128,
-        lines: 6,
-        list: 6,
-    },
+/// The bytes per string and items per list to try, in order. The last one always fits.
+const LIMITS: [(usize, usize); 5] = [
+    (16_384, 200),
+    (4_096, 100),
+    (1_024, 50),
+    (512, 20),
+    (128, 6),
 ];
-
-#[derive(Clone, Copy)]
-struct Limits {
-    /// The maximum length of a string, in bytes.
-    text: usize,
-    /// The maximum number of lines in a log.
-    lines: usize,
-    /// The maximum number of items in any other list.
-    list: usize,
-}
 
 /// Replaces integers beyond 2^53 with strings, and nesting beyond [`MAX_DEPTH`] with a note.
 pub(super) fn make_representable(record: &mut Record) {
@@ -85,9 +55,9 @@ fn logs(record: &mut Record) -> [&mut Vec<LogLine>; 4] {
 /// Returns the record's canonical bytes, shortened to at most `limit`.
 pub(super) fn within(record: &Record, limit: usize) -> Vec<u8> {
     let mut bytes = vec![];
-    for limits in LIMITS {
+    for (max_bytes, max_items) in LIMITS {
         let mut smaller = record.clone();
-        shorten(&mut smaller, limits);
+        shorten(&mut smaller, max_bytes, max_items);
         bytes = canonical::to_bytes(&smaller).unwrap_or_default();
         if !bytes.is_empty() && bytes.len() <= limit {
             return bytes;
@@ -96,31 +66,31 @@ pub(super) fn within(record: &Record, limit: usize) -> Vec<u8> {
     bytes
 }
 
-fn shorten(record: &mut Record, limits: Limits) {
+fn shorten(record: &mut Record, max_bytes: usize, max_items: usize) {
     for log in logs(record) {
         for line in log.iter_mut() {
             for text in [&mut line.step, &mut line.kind, &mut line.message] {
-                shorten_text(text, limits.text);
+                shorten_text(text, max_bytes);
             }
             let size = line.result.to_string().len();
-            if size > limits.text {
+            if size > max_bytes {
                 let mut text = line.result.to_string();
-                shorten_text(&mut text, limits.text);
+                shorten_text(&mut text, max_bytes);
                 line.result = Value::from(text);
             }
         }
-        shorten_log(log, limits.lines);
+        shorten_log(log, max_items);
     }
     let about = &mut record.incident_context;
-    about.anomalies.truncate(limits.list);
-    shorten_list(&mut about.events, limits.list);
-    shorten_list(&mut about.top_consumers, limits.list);
+    about.anomalies.truncate(max_items);
+    shorten_list(&mut about.events, max_items);
+    shorten_list(&mut about.top_consumers, max_items);
     let tags = std::mem::take(&mut about.tags);
     let all = tags.len();
     about.tags = tags
         .into_iter()
-        .filter(|(k, _)| k.len() <= limits.text)
-        .take(limits.list)
+        .filter(|(k, _)| k.len() <= max_bytes)
+        .take(max_items)
         .collect();
     if about.tags.len() < all {
         let omitted = all - about.tags.len();
@@ -141,7 +111,7 @@ fn shorten(record: &mut Record, limits: Limits) {
         .iter_mut()
         .chain(&mut record.decision.approved_by);
     let texts = texts.chain(names);
-    texts.for_each(|t| shorten_text(t, limits.text));
+    texts.for_each(|t| shorten_text(t, max_bytes));
 }
 
 /// Omits the middle of a log, because its start and end are the most informative.

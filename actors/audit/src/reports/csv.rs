@@ -1,6 +1,7 @@
 //! A report as one table. `type` is `notice`, `evidence`, `gap`, `entry` or `gap_entry`.
 
 use super::Report;
+use std::iter::repeat;
 
 const COLUMNS: [&str; 11] = [
     "framework",
@@ -53,17 +54,9 @@ pub(super) fn render(report: &Report) -> Vec<u8> {
             .iter()
             .for_each(|text| row("evidence", &[text]));
         control.gaps.iter().for_each(|gap| row("gap", &[&gap.text]));
-        let of_gaps = control
-            .gaps
-            .iter()
-            .flat_map(|gap| &gap.entries)
-            .map(|index| ("gap_entry", index));
-        for (kind, index) in control
-            .entries
-            .iter()
-            .map(|index| ("entry", index))
-            .chain(of_gaps)
-        {
+        let own = repeat("entry").zip(&control.entries);
+        let of_gaps = control.gaps.iter().flat_map(|gap| &gap.entries);
+        for (kind, index) in own.chain(repeat("gap_entry").zip(of_gaps)) {
             let Some(e) = report.entry(*index) else {
                 continue;
             };

@@ -4,11 +4,11 @@ use super::controls::Definition;
 use super::{Context, Control, DISCLAIMER, Framework, LogState, Report, counted, summary};
 use crate::prove::Proof;
 use crate::stats;
+use hale_model::Timestamp;
 use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
 use hale_model::record::Record;
 use hale_model::stats::Figures;
-use hale_model::{OutcomeStatus, Timestamp};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -66,6 +66,7 @@ pub struct Collector {
 
 fn topics(entry: &Entry, body: &Value) -> Vec<Topic> {
     use EntryKind as K;
+    use hale_model::OutcomeStatus::{Escalated, RolledBack, Success};
     let mut topics = vec![Topic::Everything];
     let is_refusal = summary::is_refusal(entry.kind, body);
     let is_by_operator = summary::operator(body).is_some() && !is_refusal;
@@ -89,33 +90,14 @@ fn topics(entry: &Entry, body: &Value) -> Vec<Topic> {
             let record = serde_json::from_slice::<Record>(&entry.body).ok();
             let status = record.as_ref().map(|r| r.outcome.status);
             let has_lease = entry.fence.0 != 0;
-            let conditions = [
-                (
-                    Topic::Incidents,
-                    record.as_ref().is_some_and(stats::is_incident),
-                ),
-                (
-                    Topic::Responses,
-                    has_lease || status == Some(OutcomeStatus::Escalated),
-                ),
-                (
-                    Topic::Recoveries,
-                    matches!(
-                        status,
-                        Some(OutcomeStatus::Success | OutcomeStatus::RolledBack)
-                    ),
-                ),
-                (
-                    Topic::Failures,
-                    has_lease && record.as_ref().is_none_or(stats::has_failed),
-                ),
-            ];
-            topics.extend(
-                conditions
-                    .into_iter()
-                    .filter(|(_, holds)| *holds)
-                    .map(|(topic, _)| topic),
-            );
+            let is_incident = record.as_ref().is_some_and(stats::is_incident);
+            let is_response = has_lease || status == Some(Escalated);
+            let is_recovery = matches!(status, Some(Success | RolledBack));
+            let is_failure = has_lease && record.as_ref().is_none_or(stats::has_failed);
+            topics.extend(is_incident.then_some(Topic::Incidents));
+            topics.extend(is_response.then_some(Topic::Responses));
+            topics.extend(is_recovery.then_some(Topic::Recoveries));
+            topics.extend(is_failure.then_some(Topic::Failures));
         }
     }
     topics

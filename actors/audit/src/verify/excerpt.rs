@@ -6,8 +6,8 @@ use crate::claims::Claims;
 use crate::merkle::{self, Tree};
 use crate::note::{FormatError, Note, malformed};
 use crate::prove::{self, Proof, Proven, TlogProof};
+use hale_model::Digest;
 use hale_model::ledger::EntryKind;
-use hale_model::{Digest, IncidentId};
 use std::collections::BTreeSet;
 
 /// Verifies some entries of a log against one checkpoint.
@@ -171,7 +171,10 @@ pub(super) fn verify_proof(bytes: &[u8], trust: Trust) -> Report {
         }
     }
     excerpt.last_index = None;
-    let mut subject = proof.incident_id.as_ref().map(Subject::new);
+    let mut subject = proof.incident_id.as_ref().map(|id| Subject {
+        incident: id.to_string(),
+        ..Subject::default()
+    });
     for proven in &proof.entries {
         take_proven(&mut excerpt, proven, &note, subject.as_mut());
     }
@@ -209,6 +212,7 @@ fn take_proven(excerpt: &mut Excerpt, proven: &Proven, note: &Note, subject: Opt
 }
 
 /// An incident with the leases and approval requests that its entries have named so far.
+#[derive(Default)]
 struct Subject {
     incident: String,
     fences: BTreeSet<u64>,
@@ -216,14 +220,6 @@ struct Subject {
 }
 
 impl Subject {
-    fn new(incident: &IncidentId) -> Self {
-        Self {
-            incident: incident.to_string(),
-            fences: BTreeSet::new(),
-            approvals: BTreeSet::new(),
-        }
-    }
-
     fn includes(&mut self, Prepared { entry, .. }: &Prepared) -> bool {
         let claims = Claims::of(&entry.body).unwrap_or_default();
         let (fence, approval) = (Some(entry.fence.0).filter(|f| *f != 0), claims.approval());

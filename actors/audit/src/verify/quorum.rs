@@ -13,7 +13,7 @@ const AFTER_RECOVERY: &str = "the pinned voters do not vouch for what follows. I
     expected, obtain a new trust file and pass the old one as --since";
 
 /// The state of the checks that concern cosignatures.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Quorum {
     trust: Trust,
     succession: Succession,
@@ -31,11 +31,7 @@ impl Quorum {
     pub(super) fn new(trust: Trust) -> Self {
         Self {
             trust,
-            succession: Succession::default(),
-            proposal: None,
-            has_origin: false,
-            is_anchored: false,
-            last: None,
+            ..Self::default()
         }
     }
 

@@ -3,13 +3,14 @@
 use super::plan::{self, Step};
 use super::{CosignRequest, Witnesses};
 use crate::context::{Context, wall_clock};
-use crate::network::{Lane, Reply, Request, RpcFailure};
-use crate::store::{blocking, locked};
+use crate::network::{Reply, Request, RpcFailure};
+use crate::store::blocking;
 use crate::types::Peer;
 use hale_audit::merkle::Tree;
 use hale_audit::note::{Note, SignatureLine};
 use hale_audit::voters::{self, Voter, VoterSet};
 use hale_model::ledger::{Answer, Command};
+use hale_model::sync::lock;
 use hale_model::{Keypair, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +59,7 @@ pub(super) async fn run(ctx: Arc<Context>, witnesses: Option<Witnesses>) {
             false => Ok(None),
         };
         let problem = result.as_ref().err().cloned();
-        let earlier = std::mem::replace(&mut *locked(&ctx.checkpoints.problem), problem.clone());
+        let earlier = std::mem::replace(&mut *lock(&ctx.checkpoints.problem), problem.clone());
         if let Some(cause) = problem.filter(|_| earlier.is_none()) {
             tracing::warn!(
                 cause,
@@ -102,12 +103,7 @@ impl Driver {
     }
 
     async fn commit(&self, command: Command) -> Result<(), String> {
-        match self
-            .ctx
-            .queue
-            .propose(command, self.ctx.config.timeouts.write)
-            .await
-        {
+        match self.ctx.propose(command).await {
             Ok(Answer::Refused(refusal)) => Err(refusal.to_string()),
             Ok(_) => Ok(()),
             Err(error) => Err(error.to_string()),
@@ -213,11 +209,7 @@ impl Driver {
             }),
             self.ctx.client.clone(),
         );
-        async move {
-            client
-                .ask(&peer, Lane::Urgent, &request, COSIGN_TIMEOUT)
-                .await
-        }
+        async move { client.ask(&peer, &request, COSIGN_TIMEOUT).await }
     }
 
     /// Returns the log key, from another voter if this node has never cosigned with it.

@@ -4,10 +4,11 @@
 
 use crate::clock::jitter;
 use crate::context::Context;
-use crate::network::{Lane, Reply, Request};
-use crate::store::{blocking, locked, write_file};
+use crate::network::{Reply, Request};
+use crate::store::{blocking, write_file};
 use crate::types::Peer;
 use hale_audit::note::Note;
+use hale_model::sync::lock;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -89,10 +90,7 @@ pub(super) async fn run(ctx: Arc<Context>) {
         peers.dedup();
         for peer in peers {
             let request = Request::Compare(notes.clone());
-            if let Ok(Reply::Notes(theirs)) = ctx
-                .client
-                .ask(peer, Lane::Urgent, &request, EXCHANGE_TIMEOUT)
-                .await
+            if let Ok(Reply::Notes(theirs)) = ctx.client.ask(peer, &request, EXCHANGE_TIMEOUT).await
             {
                 ctx.compare(&theirs);
             }
@@ -104,7 +102,7 @@ pub(super) async fn run(ctx: Arc<Context>) {
 impl Context {
     fn notes_to_share(&self) -> Vec<String> {
         let latest = self.view().checkpoint();
-        let seen = locked(&self.checkpoints.seen);
+        let seen = lock(&self.checkpoints.seen);
         let evidence = seen
             .evidence
             .iter()
@@ -136,7 +134,7 @@ impl Context {
             .filter(|note| note.origin == log_key.name)
         {
             let size = note.tree.size;
-            let known = locked(&self.checkpoints.seen)
+            let known = lock(&self.checkpoints.seen)
                 .notes
                 .get(&size)
                 .filter(|k| k.origin == note.origin)
@@ -165,7 +163,7 @@ impl Context {
                 );
             } else if size <= self.chain.len() || !is_member {
                 // A member that is behind compares this checkpoint when it sees it again.
-                let mut seen = locked(&self.checkpoints.seen);
+                let mut seen = lock(&self.checkpoints.seen);
                 seen.notes.insert(size, note);
                 while seen.notes.len() > MAX_REMEMBERED {
                     seen.notes.pop_first();
@@ -176,7 +174,7 @@ impl Context {
 
     /// Stores evidence and starts to spread it. The first checkpoint is the newly seen one.
     pub(super) fn raise_conflict(&self, what: &str, notes: &[Note]) {
-        let mut seen = locked(&self.checkpoints.seen);
+        let mut seen = lock(&self.checkpoints.seen);
         let Some(note) = notes
             .first()
             .filter(|n| !seen.raised.iter().any(|r| r.tree == n.tree))
@@ -200,7 +198,7 @@ impl Context {
         if let Err(error) = blocking(|| write_file(&file, text.as_bytes())) {
             tracing::error!(%error, "failed to store the evidence:\n{text}");
             let what = what.to_owned();
-            locked(&self.checkpoints.seen).unstored = Some(Conflict { what, file });
+            lock(&self.checkpoints.seen).unstored = Some(Conflict { what, file });
         }
     }
 
@@ -210,6 +208,6 @@ impl Context {
             what: text.lines().next().unwrap_or_default().to_owned(),
             file,
         });
-        stored.or_else(|| locked(&self.checkpoints.seen).unstored.clone())
+        stored.or_else(|| lock(&self.checkpoints.seen).unstored.clone())
     }
 }

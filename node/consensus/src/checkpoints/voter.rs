@@ -4,10 +4,11 @@
 use super::{Refused, SigningState};
 use crate::context::Context;
 use crate::network::Reply;
-use crate::store::{blocking, locked, write_file};
+use crate::store::{blocking, write_file};
 use hale_audit::merkle::Tree;
 use hale_audit::note::{Note, SignatureLine};
 use hale_audit::voters::VoterSet;
+use hale_model::sync::lock;
 use hale_model::{Keypair, NodeId};
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind};
@@ -120,7 +121,7 @@ impl Context {
     }
 
     fn remember(&self, note: &Note, log_key: &Keypair) -> io::Result<Result<(), Refused>> {
-        let _guard = locked(&self.checkpoints.signing);
+        let _guard = lock(&self.checkpoints.signing);
         let path = self.config.dir.join(SIGNED_FILE);
         let mut signed: SigningState = match std::fs::read(&path) {
             Err(e) if e.kind() == ErrorKind::NotFound => SigningState::default(),

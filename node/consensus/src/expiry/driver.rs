@@ -1,7 +1,6 @@
 //! Drives [`crate::expiry`]: feeds it leadership changes and ledger events, and proposes the
 //! commands it returns.
 
-use crate::clock::Clock;
 use crate::context::{Context, Running};
 use crate::expiry::{self, Effect, Event, Expiry};
 use crate::ledger::LedgerEvent;
@@ -10,19 +9,18 @@ use hale_model::ledger::{ApprovalState, Command, Disposition, EntryKind, LedgerE
 use hale_model::{ApprovalId, Fence, OutcomeStatus, canonical};
 use openraft::ServerState;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::broadcast::{self, error::RecvError};
 
 const IDLE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Runs until the node stops, across Raft restarts.
 pub(crate) async fn run(ctx: Arc<Context>, mut ledger_events: broadcast::Receiver<LedgerEvent>) {
-    let clock = Clock::start();
     let mut runs = ctx.watch_running();
     loop {
         let running = runs.borrow_and_update().clone();
         if let Some(running) = running {
-            drive(&ctx, &running, &clock, &mut ledger_events).await;
+            drive(&ctx, &running, &mut ledger_events).await;
         }
         if runs.changed().await.is_err() {
             return;
@@ -34,10 +32,10 @@ pub(crate) async fn run(ctx: Arc<Context>, mut ledger_events: broadcast::Receive
 async fn drive(
     ctx: &Arc<Context>,
     running: &Running,
-    clock: &Clock,
     ledger_events: &mut broadcast::Receiver<LedgerEvent>,
 ) {
     let mut server = running.raft.server_metrics();
+    let started = Instant::now();
     let mut expiry = Expiry::default();
     // The term in which this node leads.
     let mut leads_in = None;
@@ -52,11 +50,11 @@ async fn drive(
                 Some(_) => Event::Leading(expiry::open(&ctx.ledger.read())),
                 None => Event::Following,
             };
-            expiry.on(clock.now(), event);
+            expiry.on(started.elapsed(), event);
         }
         let wait = expiry
             .next_due()
-            .map_or(IDLE_INTERVAL, |due| due.saturating_sub(clock.now()));
+            .map_or(IDLE_INTERVAL, |due| due.saturating_sub(started.elapsed()));
         let events = tokio::select! {
             changed = server.changed() => match changed {
                 Ok(()) => vec![],
@@ -73,7 +71,9 @@ async fn drive(
             },
             () = tokio::time::sleep(wait) => vec![Event::Tick],
         };
-        let effects = events.into_iter().flat_map(|e| expiry.on(clock.now(), e));
+        let effects = events
+            .into_iter()
+            .flat_map(|e| expiry.on(started.elapsed(), e));
         let effects: Vec<_> = effects.collect();
         for effect in effects {
             let ctx = Arc::clone(ctx);
@@ -97,8 +97,7 @@ async fn perform(ctx: &Context, effect: Effect) {
     let Some(command) = command else {
         return;
     };
-    let timeout = ctx.config.timeouts.write;
-    match ctx.queue.propose(command, timeout).await {
+    match ctx.propose(command).await {
         Ok(answer) => tracing::debug!(?effect, ?answer, "expiry committed"),
         Err(LedgerError::Stopping) => {}
         Err(error) => tracing::warn!(?effect, %error, "failed to commit expiry; will retry"),

@@ -1,14 +1,14 @@
 //! The lifecycle of approvals: requested, decided, and then used or expired.
 
 use super::{
-    Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, StoredApproval, check, full, limits,
+    Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, StoredApproval, bad_entry, check, limits,
     permissions,
 };
-use hale_model::ledger::{Answer, Approval, ApprovalState, EntryKind, Refusal, Signed};
+use hale_model::ledger::{Approval, ApprovalState, EntryKind, Refusal, Signed};
 use hale_model::{ApprovalId, Digest, NodeId};
 
 /// Returns whether an approval is pending, or granted but unused.
-fn is_open(state: ApprovalState) -> bool {
+pub(crate) fn is_open(state: ApprovalState) -> bool {
     matches!(state, ApprovalState::Waiting | ApprovalState::Approved)
 }
 
@@ -21,23 +21,16 @@ impl Ledger {
         check::ttl(request.ttl_ms, &limits::APPROVAL_TTL_MS)?;
         check::text("the rationale", &request.rationale, limits::MAX_TEXT_BYTES)?;
         check::text("the version", &request.version, limits::MAX_BY_BYTES)?;
-        if request.plan.len() > limits::MAX_PLAN_BYTES {
-            let (len, limit) = (request.plan.len(), limits::MAX_PLAN_BYTES);
-            return Err(Refusal::BadEntry(format!(
-                "the plan has {len} bytes; the limit is {limit}"
-            )));
-        }
+        check::size("the plan", request.plan.len(), limits::MAX_PLAN_BYTES)?;
         if request.state != ApprovalState::Waiting || request.answered_by.is_some() {
-            return Err(Refusal::BadEntry(
-                "a new approval request must be undecided".into(),
-            ));
+            return bad_entry("a new approval request must be undecided");
         }
         if request.entry.signer != request.node {
             return Err(Refusal::BadSignature);
         }
         check::canonical("the plan", &request.plan)?;
         self.check(&request.entry, EntryKind::Approval)?;
-        let mut out = Applied::done(Answer::Done { entry: None });
+        let mut out = Applied::nothing();
         if let Some(known) = self.approval(&request.id) {
             let (id, state) = (request.id.clone(), known.state);
             let same = known.plan_digest == request.plan_digest && known.node == request.node;
@@ -70,19 +63,17 @@ impl Ledger {
     /// Fails if the cluster or the node has reached its limit of open requests.
     pub fn check_room_to_ask(&self, node: &NodeId) -> Result<(), Refusal> {
         let open = || self.approvals().filter(|a| is_open(a.state));
-        if open().count() >= limits::MAX_OPEN_APPROVALS {
-            return Err(full(
-                "open approvals in the cluster",
-                limits::MAX_OPEN_APPROVALS,
-            ));
-        }
-        if open().filter(|a| a.node == *node).count() >= limits::MAX_OPEN_APPROVALS_PER_NODE {
-            return Err(full(
-                "open approvals of one node",
-                limits::MAX_OPEN_APPROVALS_PER_NODE,
-            ));
-        }
-        Ok(())
+        check::capacity(
+            "open approvals in the cluster",
+            open().count(),
+            limits::MAX_OPEN_APPROVALS,
+        )?;
+        let count = open().filter(|a| a.node == *node).count();
+        check::capacity(
+            "open approvals of one node",
+            count,
+            limits::MAX_OPEN_APPROVALS_PER_NODE,
+        )
     }
 
     pub(super) fn decide_approval(
@@ -96,9 +87,7 @@ impl Ledger {
     ) -> Result<Applied, Refusal> {
         check::text("the name", &by, limits::MAX_BY_BYTES)?;
         self.check(&entry, EntryKind::Approval)?;
-        let known = self
-            .approval(id)
-            .ok_or_else(|| Refusal::UnknownApproval(id.clone()))?;
+        let known = self.known_approval(id)?;
         if known.plan_digest != plan_digest {
             let (approved, asked) = (known.plan_digest, plan_digest);
             return Err(Refusal::PlanChanged { approved, asked });
@@ -108,7 +97,7 @@ impl Ledger {
         } else {
             ApprovalState::Denied
         };
-        let mut out = Applied::done(Answer::Done { entry: None });
+        let mut out = Applied::nothing();
         if known.state != ApprovalState::Waiting {
             // A retry of the same person's decision succeeds, because the response may have been
             // lost.
@@ -140,21 +129,17 @@ impl Ledger {
         entry: Signed,
     ) -> Result<Applied, Refusal> {
         if !matches!(state, ApprovalState::Expired | ApprovalState::Superseded) {
-            return Err(Refusal::BadEntry(
-                "an approval can only be closed as expired or superseded".into(),
-            ));
+            return bad_entry("an approval can only be closed as expired or superseded");
         }
         self.check(&entry, EntryKind::Approval)?;
-        let known = self
-            .approval(id)
-            .ok_or_else(|| Refusal::UnknownApproval(id.clone()))?;
+        let known = self.known_approval(id)?;
         if !is_open(known.state) {
             return Err(Refusal::NotWaiting {
                 id: id.clone(),
                 state: known.state,
             });
         }
-        let mut out = Applied::done(Answer::Done { entry: None });
+        let mut out = Applied::nothing();
         self.transition(index, id, state, &mut out);
         Ok(self.finish(entry, out))
     }

@@ -1,7 +1,7 @@
 //! The state that makes the audit log verifiable: the voters that cosign it, its latest checkpoint,
 //! and its archive receipts.
 
-use super::{Applied, Ledger, RULES_WITH_CHECKPOINTS, Row, check, limits};
+use super::{Applied, Ledger, RULES_WITH_CHECKPOINTS, Row, bad_entry, check, limits};
 use hale_audit::claims::Claims;
 use hale_audit::enrolment;
 use hale_audit::note::{FormatError, Note};
@@ -95,9 +95,7 @@ impl Ledger {
             .as_ref()
             .is_some_and(|a| self.is_viable(&a.set));
         if is_viable && cosigners.predecessor(&set).is_none() {
-            return Err(Refusal::BadEntry(
-                "a new origin cannot replace voters that can still cosign".into(),
-            ));
+            return bad_entry("a new origin cannot replace voters that can still cosign");
         }
         let proposed = self.cosigning.succession.propose(self.head.entries, set);
         proposed.map_err(invalid("voter set"))?;
@@ -128,9 +126,7 @@ impl Ledger {
         let size = note.tree.size;
         let active = self.cosigners().active.as_ref();
         let Some(active) = active.filter(|a| a.entry < size && size <= self.head.entries) else {
-            return Err(Refusal::BadEntry(
-                "the checkpoint is not one of the active voters".into(),
-            ));
+            return bad_entry("the checkpoint is not one of the active voters");
         };
         active.set.endorses(&note).map_err(invalid("checkpoint"))?;
         if self
@@ -167,9 +163,7 @@ impl Ledger {
             .as_ref()
             .is_none_or(|a| a.set.voter(&node).is_none())
         {
-            return Err(Refusal::BadEntry(
-                "only a voter may report archived entries".into(),
-            ));
+            return bad_entry("only a voter may report archived entries");
         }
         for text in [
             Some(&receipt.destination),
@@ -183,9 +177,7 @@ impl Ledger {
             )?;
         }
         if receipt.first >= receipt.end || receipt.end > self.head.entries {
-            return Err(Refusal::BadEntry(
-                "the receipt's range is not in the audit log".into(),
-            ));
+            return bad_entry("the receipt's range is not in the audit log");
         }
         // Another voter was first, or this is a retry.
         if self
@@ -261,12 +253,12 @@ impl Ledger {
         holder: &NodeId,
     ) -> Result<(), Refusal> {
         match self.check_claims(entry)? {
-            Some(claims) if claims.fence().is_some_and(|stated| stated != fence.0) => Err(
-                Refusal::BadEntry("the record states another fencing token".into()),
-            ),
-            Some(claims) if entry.signer != *holder && !claims.is_abandonment() => Err(
-                Refusal::BadEntry("only a lease's holder may report its result".into()),
-            ),
+            Some(claims) if claims.fence().is_some_and(|stated| stated != fence.0) => {
+                bad_entry("the record states another fencing token")
+            }
+            Some(claims) if entry.signer != *holder && !claims.is_abandonment() => {
+                bad_entry("only a lease's holder may report its result")
+            }
             _ => Ok(()),
         }
     }
@@ -282,9 +274,7 @@ impl Ledger {
             node.is_usable() && enrolment::host_of(&entry.body).as_deref() == Some(host.as_str());
         match is_valid || self.rules() < RULES_WITH_CHECKPOINTS {
             true => Ok(()),
-            false => Err(Refusal::BadEntry(format!(
-                "the body must name host {host} and a valid key"
-            ))),
+            false => bad_entry(format!("the body must name host {host} and a valid key")),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Budgets limit concurrent and hourly runs. The ledger counts them, so that the two sides of a
 //! partition cannot both spend one.
 
-use super::{Applied, Ledger, LedgerEvent, Row, check, full, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, bad_entry, check, full, limits};
 use hale_model::ledger::{Budget, BudgetLimit, EntryKind, Lease, MAX_SERVICES, Refusal, Signed};
 use hale_model::{Fence, NodeId, ServiceName};
 
@@ -108,7 +108,7 @@ impl Ledger {
             limits::MAX_BUDGET_NAME_BYTES,
         )?;
         if budget.name.is_empty() {
-            return Err(Refusal::BadEntry("a budget needs a name".into()));
+            return bad_entry("a budget needs a name");
         }
         check_limit(budget.limit)?;
         self.check(&entry, EntryKind::Budget)?;
@@ -189,16 +189,12 @@ impl Ledger {
         node: NodeId,
         services: Vec<ServiceName>,
     ) -> Result<Applied, Refusal> {
-        if !self.is_enrolled(&node) {
-            return Err(Refusal::UnknownNode(node));
-        }
+        self.check_member(&node)?;
         if services.len() > MAX_SERVICES {
             return Err(full("services of one node", MAX_SERVICES));
         }
         if !services.is_sorted_by(|a, b| a < b) {
-            return Err(Refusal::BadEntry(
-                "services must be sorted and unique".into(),
-            ));
+            return bad_entry("services must be sorted and unique");
         }
         if self.services(&node) != services {
             if services.is_empty() {
@@ -222,5 +218,5 @@ fn check_limit(limit: BudgetLimit) -> Result<(), Refusal> {
         }
         BudgetLimit::AtMost(_) | BudgetLimit::Percent(_) | BudgetLimit::PerHour(_) => return Ok(()),
     };
-    Err(Refusal::BadEntry(format!("a budget of {what}")))
+    bad_entry(format!("a budget of {what}"))
 }

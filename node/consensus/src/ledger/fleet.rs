@@ -20,9 +20,7 @@ impl Ledger {
         &mut self,
         incident: FleetIncident,
     ) -> Result<Applied, Refusal> {
-        if self.rules() < RULES_WITH_USERS {
-            return Err(super::upgrade_required());
-        }
+        self.check_rules(RULES_WITH_USERS)?;
         check::text("the detail", &incident.detail, limits::MAX_TEXT_BYTES)?;
         if let FleetFault::BucketStalled(name) | FleetFault::DirectoryStalled(name) =
             &incident.fault

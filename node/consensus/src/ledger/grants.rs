@@ -2,7 +2,7 @@
 
 use super::queue::Blocked;
 use super::roster::signature_of;
-use super::{Applied, Ledger, LedgerEvent, Row, check, full, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, bad_entry, check, limits};
 use hale_model::ledger::{
     Acquire, Answer, ApprovalState, Disposition, EntryKind, Lease, Refusal, Scope, Signed, WaitsFor,
 };
@@ -42,7 +42,7 @@ impl Ledger {
 
     fn blocked_by_scope(&self, request: &Acquire) -> Option<Blocked> {
         let conflicts = |l: &&Lease| self.excludes(l) && l.scope.conflicts(&request.scope);
-        let held = self.grants.values().find(conflicts).map(held);
+        let held = self.leases().find(conflicts).map(held);
         match held.or_else(|| self.shared_lease_conflict(request)) {
             Some(why) => Some(Blocked {
                 waits_for: WaitsFor::Scope,
@@ -60,11 +60,7 @@ impl Ledger {
 
     /// Handles a repeated request, so that an execution gets at most one grant.
     fn existing_grant(&self, request: &Acquire) -> Result<Option<Answer>, Refusal> {
-        if let Some(lease) = self
-            .grants
-            .values()
-            .find(|l| l.execution == request.execution)
-        {
+        if let Some(lease) = self.leases().find(|l| l.execution == request.execution) {
             if lease.holder != request.holder || lease.scope != request.scope {
                 return Err(held(lease));
             }
@@ -96,9 +92,7 @@ impl Ledger {
         let Some(id) = &request.approval else {
             return Ok(());
         };
-        let approval = self
-            .approval(id)
-            .ok_or_else(|| Refusal::UnknownApproval(id.clone()))?;
+        let approval = self.known_approval(id)?;
         if approval.state != ApprovalState::Approved {
             return Err(Refusal::NotWaiting {
                 id: id.clone(),
@@ -116,21 +110,17 @@ impl Ledger {
     }
 
     fn check_grant_limits(&self, request: &Acquire) -> Result<(), Refusal> {
-        if self.grants.len() >= limits::MAX_OPEN_GRANTS {
-            return Err(full("open leases in the cluster", limits::MAX_OPEN_GRANTS));
-        }
-        let own = self
-            .grants
-            .values()
-            .filter(|l| l.holder == request.holder)
-            .count();
-        if own >= limits::MAX_OPEN_GRANTS_PER_NODE {
-            return Err(full(
-                "open leases of one node",
-                limits::MAX_OPEN_GRANTS_PER_NODE,
-            ));
-        }
-        Ok(())
+        check::capacity(
+            "open leases in the cluster",
+            self.grants.len(),
+            limits::MAX_OPEN_GRANTS,
+        )?;
+        let own = self.leases().filter(|l| l.holder == request.holder).count();
+        check::capacity(
+            "open leases of one node",
+            own,
+            limits::MAX_OPEN_GRANTS_PER_NODE,
+        )
     }
 
     /// Allocates a strictly increasing fencing token: the log index, or the next free number if
@@ -203,7 +193,7 @@ impl Ledger {
             .filter(|l| l.live && l.generation == generation)
             .ok_or(Refusal::StaleFence(fence))?;
         lease.live = false;
-        let mut out = Applied::done(Answer::Done { entry: None });
+        let mut out = Applied::nothing();
         out.news.push(LedgerEvent::Expired(lease.clone()));
         self.touched.insert(Row::Grant(fence));
         Ok(out)
@@ -232,13 +222,11 @@ impl Ledger {
         }
         self.check_closing(&entry, fence, &holder)?;
         if outcome == OutcomeStatus::Success && disposition != Disposition::Done {
-            return Err(Refusal::BadEntry(
-                "a successful execution must be closed as done".into(),
-            ));
+            return bad_entry("a successful execution must be closed as done");
         }
         let stays_open = planted::is(Mistake::ClosedTwice);
         if self.find_duplicate(&entry).is_some() && !stays_open {
-            return Err(Refusal::BadEntry("this record was already written".into()));
+            return bad_entry("this record was already written");
         }
         let lease = lease.clone();
         if !stays_open {
@@ -248,21 +236,12 @@ impl Ledger {
         self.count(&lease, outcome);
         let mut out = Applied::nothing();
         self.end_wait(&lease.execution, &mut out);
-        let signature = signature_of(&entry);
-        let entry_ref = self.write(fence, entry, &mut out);
-        self.remember(
-            signature,
-            entry_ref.clone(),
-            Some((fence, lease.execution.clone())),
-        );
+        self.write_record(entry, Some(&lease), &mut out);
         out.news.push(LedgerEvent::Closed {
             lease,
             disposition,
             outcome,
         });
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
         Ok(out)
     }
 

@@ -2,7 +2,7 @@
 //! checks that the logged evidence matches its own counts.
 
 use super::record::HistoryKey;
-use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, full, limits};
+use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, bad_entry, check, full, limits};
 use hale_model::ledger::{Acquire, EntryKind, History, Level, LevelChange, Refusal, Signed};
 use hale_model::{Digest, Fence, NodeId, PlaybookName, ServiceName};
 use serde::{Deserialize, Serialize};
@@ -130,16 +130,15 @@ impl Ledger {
         if signed == Some(change.to) {
             return Ok(Applied::nothing());
         }
-        let refused = |why: &str| Err(Refusal::BadEntry(why.to_owned()));
         if self.environment(&entry.signer) != Some(&change.environment) {
-            return refused("a node can only change autonomy levels in its own environment");
+            return bad_entry("a node can only change autonomy levels in its own environment");
         }
         if self.edition(playbook) != Some(change.digest) {
-            return refused("the ledger tracks a different version of this playbook");
+            return bad_entry("the ledger tracks a different version of this playbook");
         }
         let counted = self.history_in(playbook, service, &change.environment);
         if counted != change.evidence || signed.is_some_and(|level| level != change.from) {
-            return refused("the evidence or previous level does not match the ledger");
+            return bad_entry("the evidence or previous level does not match the ledger");
         }
         let key = (change.playbook, change.service);
         self.earned_at(&key, change.environment)?.level = Some(change.to);

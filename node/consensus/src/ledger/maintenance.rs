@@ -1,6 +1,6 @@
 //! Maintenance windows. The ledger stores them; each host decides by its own clock whether one is active.
 
-use super::{Applied, Ledger, RULES_WITH_SAFETY, Row, check, full, limits};
+use super::{Applied, Ledger, RULES_WITH_SAFETY, Row, bad_entry, check, full, limits};
 use hale_model::Timestamp;
 use hale_model::ledger::{EntryKind, MAX_WINDOW, Refusal, Signed, Window};
 
@@ -27,13 +27,11 @@ impl Ledger {
                     ..window.clone()
                 };
                 if *known != as_started {
-                    return Err(Refusal::BadEntry(
-                        "the maintenance window differs from the stored one".into(),
-                    ));
+                    return bad_entry("the maintenance window differs from the stored one");
                 }
             }
             (Some(_), _) => return Ok(Applied::nothing()),
-            (None, Some(_)) => return Err(Refusal::BadEntry("there is no such window".into())),
+            (None, Some(_)) => return bad_entry("there is no such window"),
         }
         self.touched.insert(Row::Window(window.id.clone()));
         self.windows.insert(window.id.clone(), window);
@@ -45,7 +43,7 @@ impl Ledger {
     fn admit_window(&mut self, window: &Window) -> Result<(), Refusal> {
         let length = window.until.since(window.started_at);
         if length.is_zero() || length > MAX_WINDOW {
-            return Err(Refusal::BadEntry("a window lasts at most 30 days".into()));
+            return bad_entry("a window lasts at most 30 days");
         }
         if self.windows.len() < limits::MAX_WINDOWS {
             return Ok(());

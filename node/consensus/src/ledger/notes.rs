@@ -1,6 +1,6 @@
 //! Root-cause notes. Each tracks one recurring fault on a host until an operator records its cause.
 
-use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, check, full, limits};
+use super::{Applied, Ledger, RULES_WITH_LEVELS, Row, bad_entry, check, full, limits};
 use hale_model::NodeId;
 use hale_model::ledger::{EntryKind, Note, Refusal, Signed};
 
@@ -31,7 +31,7 @@ impl Ledger {
                     ..note.clone()
                 };
                 if known != Some(&as_opened) {
-                    return Err(Refusal::BadEntry("no such note is open".into()));
+                    return bad_entry("no such note is open");
                 }
             }
         }
@@ -42,14 +42,11 @@ impl Ledger {
 
     fn admit_note(&mut self, note: &Note, signer: &NodeId) -> Result<(), Refusal> {
         if self.roster.get(signer) != Some(&note.host) {
-            return Err(Refusal::BadEntry(
-                "a node can only open notes for its own host".into(),
-            ));
+            return bad_entry("a node can only open notes for its own host");
         }
         let is_open_on_host = |n: &&Note| n.host == note.host && n.closed.is_none();
-        if self.notes().filter(is_open_on_host).count() >= limits::MAX_NOTES_PER_HOST {
-            return Err(full("open root-cause notes", limits::MAX_NOTES_PER_HOST));
-        }
+        let count = self.notes().filter(is_open_on_host).count();
+        check::capacity("open root-cause notes", count, limits::MAX_NOTES_PER_HOST)?;
         if self.notes.len() >= limits::MAX_NOTES && !self.notes.contains_key(&note.signature) {
             let closed = |n: &Note| Some((n.closed.as_ref()?.at, n.signature));
             let oldest = self.notes().filter_map(closed).min();

@@ -2,7 +2,7 @@
 //! operators do is written to the audit log; notices and deliveries are not.
 
 use super::outbox::Outbox;
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, check, full, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, bad_entry, check, full, limits};
 use hale_model::ledger::{EntryKind, Refusal, Signed};
 use hale_model::notify::{
     Acknowledgment, Delivered, MAX_SILENCE, NotificationAction, NotificationEntry, OutboxChange,
@@ -16,9 +16,7 @@ use std::collections::BTreeSet;
 fn check_size(what: &str, value: &impl Serialize, limit: usize) -> Result<(), Refusal> {
     match wire::encode(value).is_ok_and(|bytes| bytes.len() <= limit) {
         true => Ok(()),
-        false => Err(Refusal::BadEntry(format!(
-            "{what} exceeds the limit of {limit} bytes"
-        ))),
+        false => bad_entry(format!("{what} exceeds the limit of {limit} bytes")),
     }
 }
 
@@ -95,7 +93,7 @@ impl Ledger {
         let message = self.outbox.message(seq);
         if message.is_some_and(|m| !own.is_some_and(|own| own.contains(&m.receiver))) {
             let why = "the node has not registered the message's notifier";
-            return Err(Refusal::BadEntry(why.into()));
+            return bad_entry(why);
         }
         self.outbox.finish(seq, end);
         Ok(())
@@ -145,7 +143,7 @@ impl Ledger {
         check_size("the silence", &silence, limits::MAX_NOTICE_BYTES)?;
         let length = silence.until.since(silence.started_at);
         if length.is_zero() || length > MAX_SILENCE {
-            return Err(Refusal::BadEntry("a silence lasts at most 30 days".into()));
+            return bad_entry("a silence lasts at most 30 days");
         }
         if self.silences.contains_key(&silence.id) {
             return Ok(false);

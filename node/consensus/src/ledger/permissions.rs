@@ -2,7 +2,7 @@
 //! own rights, whatever its API checks.
 
 use super::access_state::AccessRow;
-use super::{Applied, Ledger, RULES_WITH_USERS, limits, upgrade_required};
+use super::{Applied, Ledger, RULES_WITH_USERS, limits};
 use hale_model::access::{
     AccessChange, Actor, Caller, HostLabels, LocalTokenScope, Method, Role, Selector, role_refusal,
     scope_refusal, verifier_of,
@@ -27,7 +27,7 @@ enum Requirement {
     Leader,
 }
 
-fn forbidden<T>(why: impl Into<String>) -> Result<T, Refusal> {
+pub(super) fn forbidden<T>(why: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal::Forbidden(why.into()))
 }
 
@@ -92,10 +92,7 @@ impl Ledger {
         service: Option<&ServiceName>,
     ) -> bool {
         let labels = |name| {
-            let node = self
-                .roster()
-                .find(|(_, h)| *h == name)
-                .map(|(node, _)| node);
+            let node = self.node_of(name);
             HostLabels {
                 name,
                 environment: node.and_then(|node| self.environment(node)),
@@ -132,9 +129,7 @@ impl Ledger {
         index: u64,
         delegated: Delegated,
     ) -> Result<Applied, Refusal> {
-        if self.rules() < RULES_WITH_USERS {
-            return Err(upgrade_required());
-        }
+        self.check_rules(RULES_WITH_USERS)?;
         let Delegated { proof, command } = delegated;
         let Proof::Token {
             key,

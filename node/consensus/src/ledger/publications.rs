@@ -1,7 +1,7 @@
 //! Published playbooks. A signed entry lists the SHA-256 of each file, and every node checks the
 //! files against it. Versions share the files that they have in common.
 
-use super::{Applied, Ledger, RULES_WITH_USERS, Row, check, limits};
+use super::{Applied, Ledger, RULES_WITH_USERS, Row, bad_entry, check, limits};
 use hale_model::ledger::{
     EntryKind, MAX_PUBLICATIONS, MAX_PUBLISHED_BYTES, MAX_PUBLISHED_PLAYBOOKS, PUBLICATION_SCHEMA,
     Publication, PublishedPlaybook, Refusal, Signed,
@@ -15,10 +15,6 @@ pub(super) struct Published {
     /// The files of the retained versions, by SHA-256.
     pub(super) texts: BTreeMap<Digest, String>,
     pub(super) names: BTreeSet<PlaybookName>,
-}
-
-fn bad<T>(why: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::BadEntry(why.into()))
 }
 
 impl Ledger {
@@ -90,15 +86,15 @@ impl Ledger {
             )));
         }
         if new.schema != PUBLICATION_SCHEMA {
-            return bad(format!("the schema is not {PUBLICATION_SCHEMA}"));
+            return bad_entry(format!("the schema is not {PUBLICATION_SCHEMA}"));
         }
         if new.playbooks.len() > MAX_PUBLISHED_PLAYBOOKS {
-            return bad(format!(
+            return bad_entry(format!(
                 "a version has at most {MAX_PUBLISHED_PLAYBOOKS} playbooks"
             ));
         }
         if !new.playbooks.is_sorted_by(|a, b| a.name < b.name) {
-            return bad("the playbooks are not sorted by name, or a name is repeated");
+            return bad_entry("the playbooks are not sorted by name, or a name is repeated");
         }
         let is_restored = |version| match self.published.versions.get(&version) {
             Some(earlier) => earlier.playbooks == new.playbooks,
@@ -106,7 +102,7 @@ impl Ledger {
         };
         match new.reverts_to {
             Some(version) if !is_restored(version) => {
-                bad(format!("the playbooks are not those of version {version}"))
+                bad_entry(format!("the playbooks are not those of version {version}"))
             }
             _ => Ok(()),
         }
@@ -121,7 +117,7 @@ impl Ledger {
         for playbook in &new.playbooks {
             let text = given.get(&playbook.sha256).map(String::as_str);
             let Some(text) = text.or_else(|| self.published_text(playbook)) else {
-                return bad(format!(
+                return bad_entry(format!(
                     "no file has the signed SHA-256 of {}",
                     playbook.name
                 ));
@@ -129,7 +125,7 @@ impl Ledger {
             bytes += text.len();
         }
         if bytes > MAX_PUBLISHED_BYTES {
-            return bad(format!(
+            return bad_entry(format!(
                 "the playbooks have {bytes} bytes; the limit is {MAX_PUBLISHED_BYTES}"
             ));
         }

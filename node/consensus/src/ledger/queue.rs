@@ -1,7 +1,7 @@
 //! The FIFO queue of executions that wait for a lease. A queued execution must keep repeating its
 //! request, or the leader expires its position.
 
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_QUEUE, Row, full, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_QUEUE, Row, bad_entry, check, limits};
 use hale_model::ledger::{Acquire, Answer, Refusal, Waiting, WaitsFor};
 use hale_model::{ExecutionId, NodeId};
 
@@ -22,15 +22,18 @@ impl Ledger {
         self.positions.get(execution).copied()
     }
 
+    fn queued_as(&self, execution: &ExecutionId) -> Option<&Waiting> {
+        self.waiting.get(&self.position_of(execution)?)
+    }
+
     /// Checks that the execution was not queued by another node.
     pub(super) fn check_queue_owner(&self, request: &Acquire) -> Result<(), Refusal> {
-        let place = self.position_of(&request.execution);
-        match place.and_then(|p| self.waiting.get(&p)) {
-            Some(w) if w.holder != request.holder => Err(Refusal::BadEntry(format!(
+        match self.queued_as(&request.execution) {
+            Some(w) if w.holder != request.holder => bad_entry(format!(
                 "execution {} is already queued by node {}",
                 w.execution,
                 w.holder.short()
-            ))),
+            )),
             _ => Ok(()),
         }
     }
@@ -125,21 +128,17 @@ impl Ledger {
     }
 
     fn check_queue_limits(&self, holder: &NodeId) -> Result<(), Refusal> {
-        if self.waiting.len() >= limits::MAX_WAITING {
-            return Err(full("executions waiting for a lease", limits::MAX_WAITING));
-        }
-        let own = self
-            .waiting
-            .values()
-            .filter(|w| w.holder == *holder)
-            .count();
-        if own >= limits::MAX_WAITING_PER_NODE {
-            return Err(full(
-                "executions of one node waiting for a lease",
-                limits::MAX_WAITING_PER_NODE,
-            ));
-        }
-        Ok(())
+        check::capacity(
+            "executions waiting for a lease",
+            self.waiting.len(),
+            limits::MAX_WAITING,
+        )?;
+        let own = self.waiting().filter(|w| w.holder == *holder).count();
+        check::capacity(
+            "executions of one node waiting for a lease",
+            own,
+            limits::MAX_WAITING_PER_NODE,
+        )
     }
 
     pub(super) fn end_wait(&mut self, execution: &ExecutionId, out: &mut Applied) {
@@ -152,7 +151,7 @@ impl Ledger {
 
     /// Removes all of a node's executions from the queue.
     pub(super) fn end_waits_of(&mut self, node: &NodeId, out: &mut Applied) {
-        let own = self.waiting.values().filter(|w| w.holder == *node);
+        let own = self.waiting().filter(|w| w.holder == *node);
         let own: Vec<_> = own.map(|w| w.execution.clone()).collect();
         own.iter()
             .for_each(|execution| self.end_wait(execution, out));
@@ -164,11 +163,8 @@ impl Ledger {
         generation: u64,
     ) -> Result<Applied, Refusal> {
         let mut out = Applied::nothing();
-        let place = self.position_of(execution);
-        let is_current = place
-            .and_then(|p| self.waiting.get(&p))
-            .is_some_and(|w| w.generation == generation);
-        if is_current {
+        let queued = self.queued_as(execution);
+        if queued.is_some_and(|w| w.generation == generation) {
             self.end_wait(execution, &mut out);
         }
         Ok(out)

@@ -1,10 +1,12 @@
 //! Playbook histories: outcome counts per service, reset when the playbook's version changes.
 
-use super::{Applied, Ledger, RULES_WITH_EDITIONS, RULES_WITH_SAFETY, Row, full, limits};
+use super::{
+    Applied, Ledger, RULES_WITH_EDITIONS, RULES_WITH_SAFETY, Row, bad_entry, full, limits,
+};
 use hale_model::ledger::{History, Lease, MAX_EDITIONS, Refusal, Sighting};
 use hale_model::{Digest, NodeId, OutcomeStatus, PlaybookName, ServiceName};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A playbook and a service. `None` stands for the host itself.
 pub(super) type HistoryKey = (PlaybookName, Option<ServiceName>);
@@ -44,27 +46,10 @@ impl Ledger {
     /// Returns the services for which a playbook has a history or a level. `None` is the host
     /// itself.
     pub fn services_of(&self, playbook: &PlaybookName) -> BTreeSet<Option<&ServiceName>> {
-        let from = || (playbook.clone(), None)..;
-        let has_playbook = |key: &&HistoryKey| key.0 == *playbook;
-        let ran = self
-            .outcomes
-            .range(from())
-            .map(|(p, _)| p)
-            .take_while(has_playbook);
-        let seen = self
-            .sightings
-            .range(from())
-            .map(|(p, _)| p)
-            .take_while(has_playbook);
-        let earned = self
-            .earned
-            .range(from())
-            .map(|(p, _)| p)
-            .take_while(has_playbook);
-        ran.chain(seen)
-            .chain(earned)
-            .map(|p| p.1.as_ref())
-            .collect()
+        let keys = keys_of(&self.outcomes, playbook)
+            .chain(keys_of(&self.sightings, playbook))
+            .chain(keys_of(&self.earned, playbook));
+        keys.map(|key| key.1.as_ref()).collect()
     }
 
     /// Returns the digest of the playbook version that the history tracks, if one was reported.
@@ -168,13 +153,12 @@ impl Ledger {
             return Err(full("playbook versions in one command", MAX_EDITIONS));
         }
         if !editions.is_sorted_by(|a, b| a.0 < b.0) {
-            return Err(Refusal::BadEntry(
-                "playbook versions must be sorted and unique".into(),
-            ));
+            return bad_entry("playbook versions must be sorted and unique");
         }
         for (playbook, digest) in editions {
             let known = self.editions.get(&playbook);
-            if known == Some(&digest) || (known.is_none() && self.is_at_edition_limit()) {
+            let is_full = self.editions.len() >= limits::MAX_HISTORIES;
+            if known == Some(&digest) || (known.is_none() && is_full) {
                 continue;
             }
             // History from before the first reported version is assumed to belong to it.
@@ -187,38 +171,27 @@ impl Ledger {
         Ok(Applied::nothing())
     }
 
-    fn is_at_edition_limit(&self) -> bool {
-        self.editions.len() >= limits::MAX_HISTORIES
-    }
-
     fn reset_history(&mut self, playbook: &PlaybookName) {
         self.forget_earned(playbook);
-        let has_playbook = |key: &&HistoryKey| key.0 == *playbook;
-        let ran: Vec<HistoryKey> = self.outcomes.keys().filter(has_playbook).cloned().collect();
-        for key in ran {
-            self.outcomes.remove(&key);
+        for (key, _) in self.outcomes.extract_if(.., |key, _| key.0 == *playbook) {
             self.touched.insert(Row::History(key.0, key.1));
         }
-        let seen: Vec<HistoryKey> = self
-            .sightings
-            .keys()
-            .filter(has_playbook)
-            .cloned()
-            .collect();
-        for key in seen {
-            self.sightings.remove(&key);
+        for (key, _) in self.sightings.extract_if(.., |key, _| key.0 == *playbook) {
             self.touched.insert(Row::Sightings(key.0, key.1));
         }
     }
 
     /// Checks that the sender is a member and that the required rules version is in force.
     pub(super) fn check_sender(&self, node: &NodeId, rules: u32) -> Result<(), Refusal> {
-        if self.rules() < rules {
-            return Err(super::upgrade_required());
-        }
-        match self.is_enrolled(node) {
-            true => Ok(()),
-            false => Err(Refusal::UnknownNode(*node)),
-        }
+        self.check_rules(rules)?;
+        self.check_member(node)
     }
+}
+
+fn keys_of<'a, V>(
+    table: &'a BTreeMap<HistoryKey, V>,
+    playbook: &PlaybookName,
+) -> impl Iterator<Item = &'a HistoryKey> {
+    let keys = table.range((playbook.clone(), None)..).map(|(key, _)| key);
+    keys.take_while(move |key| key.0 == *playbook)
 }

@@ -1,9 +1,9 @@
 //! Resumes the ledger from one node's copy after the loss of its quorum or of all nodes.
 
-use super::{Applied, Ledger, LedgerEvent, Row, full, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, bad_entry, full, limits};
 use hale_audit::recovery::Recovery;
-use hale_model::ledger::{Answer, EntryKind, Refusal, Signed};
-use hale_model::{Fence, HostName, NodeId};
+use hale_model::ledger::{EntryKind, Refusal, Signed};
+use hale_model::{HostName, NodeId};
 
 impl Ledger {
     /// Removes the other former Raft members, whose logs may have entries that this one lacks. The
@@ -51,12 +51,7 @@ impl Ledger {
         }
         self.end_origin();
         self.exempt_from_confinement(by);
-        let signature = super::roster::signature_of(&entry);
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        self.remember(signature, entry_ref.clone(), None);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
+        self.write_record(entry, None, &mut out);
         Ok(out)
     }
 
@@ -78,15 +73,16 @@ impl Ledger {
 
 /// Checks that the entry matches the command, because auditors derive the roster from entries.
 fn check_body(entry: &Signed, by: NodeId, lost: &[NodeId]) -> Result<(), Refusal> {
-    let bad = |what: &str| Err(Refusal::BadEntry(what.into()));
     let Some(recovery) = Recovery::of(&entry.body) else {
-        return bad("the body is not a recovery record");
+        return bad_entry("the body is not a recovery record");
     };
     if recovery.node != by || entry.signer != by {
-        return bad("a recovery must be signed by the node that performed it");
+        return bad_entry("a recovery must be signed by the node that performed it");
     }
     if lost.contains(&by) || !recovery.lost.iter().eq(lost) {
-        return bad("the body must list the lost nodes in order, without the recovering node");
+        return bad_entry(
+            "the body must list the lost nodes in order, without the recovering node",
+        );
     }
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! Cluster membership, and records that need no lease.
 
-use super::{Applied, Ledger, LedgerEvent, Recent, Row, check, full, limits};
+use super::{Applied, Ledger, LedgerEvent, Recent, Row, bad_entry, check, full, limits};
 use hale_audit::{enrolment, removal};
-use hale_model::ledger::{Answer, EntryKind, EntryRef, Refusal, Signed};
-use hale_model::{Digest, ExecutionId, Fence, HostName, NodeId, TokenId};
+use hale_model::ledger::{Answer, EntryKind, EntryRef, Lease, Refusal, Signed};
+use hale_model::{Digest, Fence, HostName, NodeId, TokenId};
 
 impl Ledger {
     /// Enrols a node. The founder signs its own entry; a member must sign any other.
@@ -155,13 +155,8 @@ impl Ledger {
         if let Some(entry_ref) = self.find_duplicate(&entry) {
             return Ok(Applied::logged(entry_ref));
         }
-        let mut out = Applied::done(Answer::Done { entry: None });
-        let signature = signature_of(&entry);
-        let entry_ref = self.write(Fence(0), entry, &mut out);
-        self.remember(signature, entry_ref.clone(), None);
-        out.answer = Answer::Done {
-            entry: Some(entry_ref),
-        };
+        let mut out = Applied::nothing();
+        self.write_record(entry, None, &mut out);
         Ok(out)
     }
 
@@ -171,12 +166,20 @@ impl Ledger {
         self.recent.get(number).map(|r| r.entry.clone())
     }
 
-    pub(super) fn remember(
+    /// Appends a record, which may close a grant, and responds with its position. The record is
+    /// remembered to detect retries.
+    pub(super) fn write_record(
         &mut self,
-        signature: Digest,
-        entry: EntryRef,
-        closed: Option<(Fence, ExecutionId)>,
+        signed: Signed,
+        closes: Option<&Lease>,
+        out: &mut Applied,
     ) {
+        let signature = signature_of(&signed);
+        let closed = closes.map(|lease| (lease.fence, lease.execution.clone()));
+        let entry = self.write(closes.map_or(Fence(0), |lease| lease.fence), signed, out);
+        out.answer = Answer::Done {
+            entry: Some(entry.clone()),
+        };
         let number = entry.index;
         self.written.insert(signature, number);
         self.recent.insert(
@@ -208,9 +211,7 @@ fn check_named(node: NodeId, named: Option<NodeId>) -> Result<(), Refusal> {
         return Ok(());
     }
     let node = node.short();
-    Err(Refusal::BadEntry(format!(
-        "the body does not name node {node}"
-    )))
+    bad_entry(format!("the body does not name node {node}"))
 }
 
 pub(super) fn signature_of(entry: &Signed) -> Digest {

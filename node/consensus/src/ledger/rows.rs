@@ -4,6 +4,7 @@
 use super::access_state::{AccessContent, AccessRow};
 use super::audit::Cosigning;
 use super::outbox::{OutboxContent, OutboxRow};
+use super::publications::Published;
 use super::record::{Outcomes, Sightings};
 use super::signals::{SignalContent, SignalRow};
 use super::{Earned, Head, Ledger, RULES, Recent, StoredApproval, StoredToken};
@@ -185,17 +186,15 @@ impl Ledger {
     /// # Errors
     /// Fails if a row exceeds the size limit.
     pub fn rows(&self) -> Result<Vec<(Row, Vec<u8>)>, StateError> {
+        let published = &self.published;
         let mut names = vec![Row::Head];
         names.extend(self.roster.keys().map(|n| Row::Node(*n)));
         let grants = self.grants.values();
         let grants = grants.filter(|l| l.live || !planted::is(Mistake::PartialSnapshot));
         names.extend(grants.map(|l| Row::Grant(l.fence)));
         names.extend(self.approvals.keys().map(|a| Row::Approval(a.clone())));
-        names.extend(
-            self.outcomes
-                .keys()
-                .map(|(p, s)| Row::History(p.clone(), s.clone())),
-        );
+        let outcomes = self.outcomes.keys().cloned();
+        names.extend(outcomes.map(|(p, s)| Row::History(p, s)));
         names.extend(self.recent.keys().map(|n| Row::Recent(*n)));
         names.extend(self.tokens.keys().map(|t| Row::Token(t.clone())));
         names.extend(self.removed.keys().map(|n| Row::Removed(*n)));
@@ -205,11 +204,8 @@ impl Ledger {
         names.extend(self.services.keys().map(|n| Row::Services(*n)));
         names.push(Row::Rules);
         names.push(Row::Restored);
-        names.extend(
-            self.sightings
-                .keys()
-                .map(|(p, s)| Row::Sightings(p.clone(), s.clone())),
-        );
+        let sightings = self.sightings.keys().cloned();
+        names.extend(sightings.map(|(p, s)| Row::Sightings(p, s)));
         names.extend(self.editions.keys().map(|p| Row::Edition(p.clone())));
         names.extend(self.shared_leases.keys().map(|f| Row::Look(*f)));
         names.extend(self.environments.keys().map(|n| Row::Environment(*n)));
@@ -224,15 +220,9 @@ impl Ledger {
         names.extend(self.outbox.rows().map(Row::Outbox));
         names.extend(self.silences.keys().cloned().map(Row::Silence));
         names.extend(self.receivers.keys().map(|n| Row::Receivers(*n)));
-        names.extend(
-            self.published
-                .versions
-                .keys()
-                .copied()
-                .map(Row::Publication),
-        );
-        names.extend(self.published.texts.keys().copied().map(Row::PublishedText));
-        names.extend(self.published.names.iter().cloned().map(Row::PublishedName));
+        names.extend(published.versions.keys().copied().map(Row::Publication));
+        names.extend(published.texts.keys().copied().map(Row::PublishedText));
+        names.extend(published.names.iter().cloned().map(Row::PublishedName));
         let incidents = self.fleet_incidents.iter();
         names.extend(incidents.map(|i| Row::FleetIncident(i.id.clone())));
         names.extend(self.stopped.iter().map(|n| Row::Stopped(*n)));
@@ -247,6 +237,11 @@ impl Ledger {
     }
 
     fn content(&self, row: &Row) -> Result<Option<Vec<u8>>, StateError> {
+        let Published {
+            versions,
+            texts,
+            names,
+        } = &self.published;
         let content = match row {
             Row::Access(row) => self.access.content(row).map(Content::Access),
             Row::Head => Some(Content::Head(self.head.clone())),
@@ -299,24 +294,9 @@ impl Ledger {
             Row::Silence(id) => self.silences.get(id).cloned().map(Content::Silence),
             Row::Receivers(n) => (self.receivers.get(n)).map(|r| Content::Receivers(*n, r.clone())),
             Row::Window(id) => self.windows.get(id).cloned().map(Content::Window),
-            Row::Publication(v) => self
-                .published
-                .versions
-                .get(v)
-                .cloned()
-                .map(Content::Publication),
-            Row::PublishedText(d) => self
-                .published
-                .texts
-                .get(d)
-                .cloned()
-                .map(Content::PublishedText),
-            Row::PublishedName(n) => self
-                .published
-                .names
-                .get(n)
-                .cloned()
-                .map(Content::PublishedName),
+            Row::Publication(v) => versions.get(v).cloned().map(Content::Publication),
+            Row::PublishedText(d) => texts.get(d).cloned().map(Content::PublishedText),
+            Row::PublishedName(n) => names.get(n).cloned().map(Content::PublishedName),
             Row::FleetIncident(id) => {
                 (self.fleet_incidents.get(id).cloned()).map(Content::FleetIncident)
             }

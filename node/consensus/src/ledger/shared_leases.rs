@@ -2,7 +2,7 @@
 //! is itself refused while an exclusive lease is held or queued. Shared leases are not written to
 //! the audit log and permit no changes.
 
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_LOOKS, Row, check, full, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_LOOKS, Row, bad_entry, check, limits};
 use hale_model::ledger::{Acquire, Answer, Look, Refusal, Scope, SharedLease, Waiting, WaitsFor};
 use hale_model::planted::{self, Mistake};
 use hale_model::{ExecutionId, Fence, NodeId};
@@ -18,24 +18,20 @@ impl Ledger {
         index: u64,
         look: Look,
     ) -> Result<Applied, Refusal> {
-        if self.rules() < RULES_WITH_LOOKS {
-            return Err(super::upgrade_required());
-        }
+        self.check_rules(RULES_WITH_LOOKS)?;
         check::ttl(look.ttl_ms, &limits::SHARED_TTL_MS)?;
         if let Scope::Custom(name) = &look.scope {
             check::text("the scope", name, limits::MAX_BY_BYTES)?;
         }
-        if !self.is_enrolled(&look.node) {
-            return Err(Refusal::UnknownNode(look.node));
-        }
+        self.check_member(&look.node)?;
         if let Some(known) = self.shared_leases.values().find(|l| l.look.id == look.id) {
             return if known.look == look {
                 Ok(granted(known))
             } else {
-                Err(Refusal::BadEntry(format!(
+                bad_entry(format!(
                     "{} already holds a different shared lease",
                     look.id
-                )))
+                ))
             };
         }
         if let Some(why) = self.exclusive_lease_conflict(&look.scope) {
@@ -84,22 +80,18 @@ impl Ledger {
     }
 
     fn check_shared_lease_limits(&self, node: &NodeId) -> Result<(), Refusal> {
-        let own = self
-            .shared_leases
-            .values()
-            .filter(|l| l.look.node == *node)
-            .count();
-        let (what, limit) = if self.shared_leases.len() >= limits::MAX_SHARED_LEASES {
-            ("shared leases in the cluster", limits::MAX_SHARED_LEASES)
-        } else if own >= limits::MAX_SHARED_LEASES_PER_NODE {
-            (
-                "shared leases of one node",
-                limits::MAX_SHARED_LEASES_PER_NODE,
-            )
-        } else {
-            return Ok(());
-        };
-        Err(full(what, limit))
+        let all = self.shared_leases.len();
+        let own = self.looks().filter(|l| l.look.node == *node).count();
+        check::capacity(
+            "shared leases in the cluster",
+            all,
+            limits::MAX_SHARED_LEASES,
+        )?;
+        check::capacity(
+            "shared leases of one node",
+            own,
+            limits::MAX_SHARED_LEASES_PER_NODE,
+        )
     }
 
     /// Releases a shared lease for its holder. Releasing one that has ended succeeds.

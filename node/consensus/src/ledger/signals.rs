@@ -10,7 +10,7 @@ mod state;
 pub use state::{Feed, Reader, Routed, SignalRow, signal_id};
 pub(super) use state::{SignalContent, Signals};
 
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_SIGNALS, Row, limits};
+use super::{Applied, Ledger, LedgerEvent, RULES_WITH_SIGNALS, Row, bad_entry, limits};
 use hale_model::ledger::Refusal;
 use hale_model::signal::{
     self, RelayedSample, Signal, SignalChange, SignalState, Update, Upstream,
@@ -91,7 +91,7 @@ impl Ledger {
 
     fn set_aliases(&mut self, node: NodeId, names: Vec<String>) -> Result<(), Refusal> {
         if !signal::are_names_within_limits(&names) {
-            return Err(Refusal::BadEntry("the aliases exceed their limits".into()));
+            return bad_entry("the aliases exceed their limits");
         }
         self.signals.aliases.insert(node, names);
         self.touch_signals(SignalRow::Aliases(node));
@@ -275,7 +275,7 @@ fn check(update: &Update) -> Result<(), Refusal> {
         && update.status.iter().all(is_short);
     match is_valid {
         true => Ok(()),
-        false => Err(Refusal::BadEntry("the update exceeds its limits".into())),
+        false => bad_entry("the update exceeds its limits"),
     }
 }
 

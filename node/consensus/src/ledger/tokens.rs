@@ -1,6 +1,6 @@
 //! Creates, uses, revokes and expires join tokens.
 
-use super::{Applied, Ledger, LedgerEvent, Row, StoredToken, check, full, limits};
+use super::{Applied, Ledger, LedgerEvent, Row, StoredToken, bad_entry, check, full, limits};
 use hale_model::TokenId;
 use hale_model::ledger::{EntryKind, Refusal, Signed, Token};
 
@@ -15,6 +15,11 @@ impl Ledger {
         self.tokens.get(id).map(|stored| &stored.token)
     }
 
+    fn known_token(&self, id: &TokenId) -> Result<&Token, Refusal> {
+        self.token(id)
+            .ok_or_else(|| Refusal::UnknownToken(id.clone()))
+    }
+
     pub(super) fn create_token(
         &mut self,
         index: u64,
@@ -25,10 +30,10 @@ impl Ledger {
         check::text("the name", &token.by, limits::MAX_BY_BYTES)?;
         if !limits::TOKEN_USES.contains(&token.uses) {
             let (from, to) = (limits::TOKEN_USES.start(), limits::TOKEN_USES.end());
-            return Err(Refusal::BadEntry(format!(
+            return bad_entry(format!(
                 "a token for {} uses is not in the range {from} to {to}",
                 token.uses
-            )));
+            ));
         }
         self.check(&entry, EntryKind::Token)?;
         if let Some(known) = self.token(&token.id) {
@@ -36,7 +41,7 @@ impl Ledger {
                 return Ok(Applied::nothing());
             }
             let id = &token.id;
-            return Err(Refusal::BadEntry(format!("token {id} already exists")));
+            return bad_entry(format!("token {id} already exists"));
         }
         let mut out = Applied::nothing();
         self.evict_token()?;
@@ -74,9 +79,7 @@ impl Ledger {
     ) -> Result<Applied, Refusal> {
         check::text("the name", by, limits::MAX_BY_BYTES)?;
         self.check(&entry, EntryKind::Token)?;
-        let known = self
-            .token(id)
-            .ok_or_else(|| Refusal::UnknownToken(id.clone()))?;
+        let known = self.known_token(id)?;
         let mut out = Applied::nothing();
         if !known.live {
             return Ok(out);
@@ -86,9 +89,7 @@ impl Ledger {
     }
 
     pub(super) fn expire_token(&mut self, id: &TokenId) -> Result<Applied, Refusal> {
-        let known = self
-            .token(id)
-            .ok_or_else(|| Refusal::UnknownToken(id.clone()))?;
+        let known = self.known_token(id)?;
         let mut out = Applied::nothing();
         if known.live {
             self.end_token(id, &mut out);
@@ -105,9 +106,7 @@ impl Ledger {
 
     /// Checks that a token can admit a node.
     pub(super) fn check_token(&self, id: &TokenId) -> Result<(), Refusal> {
-        let known = self
-            .token(id)
-            .ok_or_else(|| Refusal::UnknownToken(id.clone()))?;
+        let known = self.known_token(id)?;
         if !known.live {
             return Err(Refusal::TokenExpired(id.clone()));
         }

@@ -1,7 +1,7 @@
 //! Users, OIDC sessions, approval policies and the reach of local tokens.
 
 use super::access_state::{AccessRow, Confinement};
-use super::{Applied, Ledger, RULES_WITH_USERS, check, full, limits};
+use super::{Applied, Ledger, RULES_WITH_USERS, Row, bad_entry, check, full, limits};
 use hale_model::access::{
     self, AccessChange, AccessEvent, LocalTokenScope, MAX_APPROVERS, Policy, Role, User,
 };
@@ -182,9 +182,7 @@ impl Ledger {
         user.scope.check().map_err(Refusal::BadEntry)?;
         self.check_unused(&user.verifier)?;
         if user.subject.is_some() {
-            return Err(Refusal::BadEntry(
-                "only a login can name an OIDC subject".into(),
-            ));
+            return bad_entry("only a login can name an OIDC subject");
         }
         if let Some(known) = self
             .users()
@@ -192,9 +190,8 @@ impl Ledger {
         {
             return conflict(format!("user {} already exists", known.name));
         }
-        if self.users().filter(|u| u.subject.is_none()).count() >= limits::MAX_USERS {
-            return Err(full("users", limits::MAX_USERS));
-        }
+        let count = self.users().filter(|u| u.subject.is_none()).count();
+        check::capacity("users", count, limits::MAX_USERS)?;
         self.insert_user(user);
         Ok(())
     }
@@ -205,9 +202,7 @@ impl Ledger {
         session.scope.check().map_err(Refusal::BadEntry)?;
         self.check_unused(&session.verifier)?;
         if session.subject.is_none() || session.expires_at.is_none() {
-            return Err(Refusal::BadEntry(
-                "a session needs a subject and an expiry time".into(),
-            ));
+            return bad_entry("a session needs a subject and an expiry time");
         }
         self.remove_users(|u| u.subject.is_some() && u.is_expired(session.issued_at));
         let own = || self.users().filter(|u| u.subject == session.subject);
@@ -215,9 +210,8 @@ impl Ledger {
             let oldest = own().min_by_key(|u| u.issued_at).map(|u| u.verifier);
             self.remove_users(|u| Some(u.verifier) == oldest);
         }
-        if self.users().filter(|u| u.subject.is_some()).count() >= limits::MAX_SESSIONS {
-            return Err(full("sessions", limits::MAX_SESSIONS));
-        }
+        let count = self.users().filter(|u| u.subject.is_some()).count();
+        check::capacity("sessions", count, limits::MAX_SESSIONS)?;
         self.insert_user(session);
         Ok(())
     }
@@ -243,14 +237,8 @@ impl Ledger {
     }
 
     fn remove_users(&mut self, is_removed: impl Fn(&User) -> bool) {
-        let removed: Vec<Digest> = self
-            .users()
-            .filter(|u| is_removed(u))
-            .map(|u| u.verifier)
-            .collect();
-        for verifier in removed {
-            self.access.users.remove(&verifier);
-            self.touch(AccessRow::User(verifier));
+        for (verifier, _) in self.access.users.extract_if(.., |_, user| is_removed(user)) {
+            self.touched.insert(Row::Access(AccessRow::User(verifier)));
         }
     }
 
@@ -258,9 +246,7 @@ impl Ledger {
         access::check_name(&policy.name).map_err(Refusal::BadEntry)?;
         policy.scope.check().map_err(Refusal::BadEntry)?;
         if !(1..=MAX_APPROVERS).contains(&policy.approvers) {
-            return Err(Refusal::BadEntry(format!(
-                "a policy needs 1 to {MAX_APPROVERS} approvers"
-            )));
+            return bad_entry(format!("a policy needs 1 to {MAX_APPROVERS} approvers"));
         }
         let policies = &self.access.policies;
         if policies.len() >= limits::MAX_POLICIES && !policies.contains_key(&policy.name) {

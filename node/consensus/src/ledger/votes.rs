@@ -2,6 +2,7 @@
 
 use super::Ledger;
 use super::access_state::AccessRow;
+use super::permissions::forbidden;
 use hale_model::access::{Actor, Method};
 use hale_model::ledger::{Approval, ApprovalState, Refusal, Scope};
 use hale_model::{ApprovalId, HostName, ServiceName};
@@ -36,10 +37,7 @@ impl Ledger {
         service: Option<&ServiceName>,
         is_host_wide: bool,
     ) -> Option<ApprovalRule> {
-        let node = self
-            .roster()
-            .find(|(_, h)| *h == host)
-            .map(|(node, _)| node);
+        let node = self.node_of(host);
         let own = node
             .filter(|_| is_host_wide)
             .map_or(&[][..], |node| self.services(node));
@@ -108,22 +106,20 @@ impl Ledger {
         id: &ApprovalId,
         actor: Actor,
     ) -> Result<Option<String>, Refusal> {
-        let approval = self
-            .approval(id)
-            .ok_or_else(|| Refusal::UnknownApproval(id.clone()))?;
+        let approval = self.known_approval(id)?;
         let request = self.request(approval);
         let rule = self.rule_for(&request);
         let is_requester = request.requester.is_some_and(|r| r.is_same_person(&actor));
         let name = &actor.name;
         if rule.is_some() && actor.method == Method::Local {
-            return Err(Refusal::Forbidden(format!(
+            return forbidden(format!(
                 "an approval policy applies to {id}, and {name} identifies a host, not a person"
-            )));
+            ));
         }
         if rule.is_some_and(|r| r.exclude_requester) && is_requester {
-            return Err(Refusal::Forbidden(format!(
+            return forbidden(format!(
                 "{name} requested this run; the approval policy requires someone else to approve it"
-            )));
+            ));
         }
         let needed = usize::from(rule.map_or(1, |r| r.approvers));
         let is_repeated = self
@@ -131,9 +127,9 @@ impl Ledger {
             .iter()
             .any(|vote| vote.is_same_person(&actor));
         if is_repeated && self.votes(id).len() < needed {
-            return Err(Refusal::Forbidden(format!(
+            return forbidden(format!(
                 "{name} has already approved {id}; the approval policy requires {needed} different people"
-            )));
+            ));
         }
         self.touch(AccessRow::Votes(id.clone()));
         let votes = self.access.votes.entry(id.clone()).or_default();

@@ -1,10 +1,10 @@
 //! The files of a recovery: the marker, and a new node's state.
 
-use super::{MARKER, Marker, Place, sole_voter};
+use super::{MARKER, Place, Recovered, sole_voter};
 use crate::ledger::Ledger;
-use crate::store::StoreError;
 use crate::store::log::LogStore;
 use crate::store::state::{Progress, StateStore};
+use crate::store::{StoreError, read_file};
 use crate::types::{LogId, Peer};
 use openraft::StoredMembership;
 use std::fs::File;
@@ -12,15 +12,12 @@ use std::io;
 use std::path::Path;
 
 /// Reads the marker of a recovery that is not in the audit log yet.
-pub(super) fn marker(dir: &Path) -> Result<Option<Marker>, StoreError> {
+pub(super) fn marker(dir: &Path) -> Result<Option<Recovered>, StoreError> {
     let path = dir.join(MARKER);
-    let bytes = match std::fs::read(&path) {
-        Ok(bytes) => bytes,
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(StoreError::io(&path)(e)),
-    };
-    let marker = serde_json::from_slice(&bytes);
-    marker.map(Some).map_err(|e| StoreError::damaged(&path, e))
+    let marker = read_file(&path)?.map(|bytes| serde_json::from_slice(&bytes));
+    marker
+        .transpose()
+        .map_err(|e| StoreError::damaged(&path, e))
 }
 
 /// Durably removes the marker.

@@ -118,18 +118,13 @@ impl Opened {
         let (state, progress, ledger) = StateStore::open(&dir.join("state"))?;
         drop(state);
         let log = LogStore::open(&dir.join("log"), node.raft_id())?;
-        let result = inspect(dir, node, &log, progress, ledger, chain);
-        match result {
-            Ok(survey) => Ok(Self {
-                survey,
-                log,
-                _lock: lock,
-            }),
-            Err(e) => {
-                log.close();
-                Err(e)
-            }
-        }
+        let survey =
+            inspect(dir, node, &log, progress, ledger, chain).inspect_err(|_| log.close())?;
+        Ok(Self {
+            survey,
+            log,
+            _lock: lock,
+        })
     }
 
     pub(super) fn close(&self) {

@@ -1,7 +1,7 @@
 //! Subscriptions to ledger events.
 
-use super::locked;
 use crate::ledger::LedgerEvent;
+use hale_model::sync::lock;
 use std::sync::Mutex;
 use tokio::sync::broadcast;
 
@@ -38,7 +38,7 @@ impl EventBus {
 
     /// Publishes the events of a log index, unless it was already published.
     pub(crate) fn publish(&self, index: u64, events: Vec<LedgerEvent>) {
-        let mut published = locked(&self.published);
+        let mut published = lock(&self.published);
         if index <= *published {
             return;
         }
@@ -51,7 +51,7 @@ impl EventBus {
 
     /// Announces a replaced state, and resumes publishing after its index, which may be lower.
     pub(crate) fn replaced(&self, index: u64) {
-        *locked(&self.published) = index;
+        *lock(&self.published) = index;
         let _ = self.events.send(LedgerEvent::Replaced);
     }
 

@@ -1,33 +1,24 @@
 //! Shares the applied ledger and its log index with the rest of the node.
 
 use crate::ledger::Ledger;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
 
 /// The in-memory ledger that the whole node reads. Clones share it.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct LiveLedger {
     ledger: Arc<RwLock<Ledger>>,
     /// The last applied log index.
     applied: Arc<watch::Sender<u64>>,
 }
 
-impl Default for LiveLedger {
-    fn default() -> Self {
-        Self {
-            ledger: Arc::default(),
-            applied: Arc::new(watch::Sender::new(0)),
-        }
-    }
-}
-
 impl LiveLedger {
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, Ledger> {
-        self.ledger.read().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::read(&self.ledger)
     }
 
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, Ledger> {
-        self.ledger.write().unwrap_or_else(PoisonError::into_inner)
+        hale_model::sync::write(&self.ledger)
     }
 
     /// Returns the last applied log index.

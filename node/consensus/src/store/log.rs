@@ -3,8 +3,9 @@
 use super::syncs::Syncs;
 use super::wal::{OpenError, Wal};
 use super::wal_types::{WalId, WalVote};
-use super::{StoreError, fatal, locked};
+use super::{StoreError, fatal};
 use crate::types::{LogEntry, LogId, StorageError, Types, Vote};
+use hale_model::sync::lock;
 use hale_model::wire;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
@@ -80,7 +81,7 @@ impl LogStore {
 
     /// Closes the files, even if clones remain.
     pub(crate) fn close(&self) {
-        if let Some(wal) = locked(&self.wal).take() {
+        if let Some(wal) = lock(&self.wal).take() {
             wal.close();
         }
     }
@@ -126,7 +127,7 @@ impl LogStore {
     fn wal(&self) -> io::Result<Arc<Wal>> {
         let closed =
             || io::Error::other(format!("the Raft log in {} is closed", self.path.display()));
-        locked(&self.wal).clone().ok_or_else(closed)
+        lock(&self.wal).clone().ok_or_else(closed)
     }
 
     /// Applies a change and waits until it is durable.

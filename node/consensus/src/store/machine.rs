@@ -9,7 +9,7 @@ use super::live_ledger::LiveLedger;
 use super::log::LogStore;
 use super::snapshot::SnapshotFile;
 use super::state::{Progress, StateStore};
-use super::{StoreError, blocking, fatal, locked};
+use super::{StoreError, blocking, fatal};
 use crate::chain_store::ChainStore;
 use crate::ledger::{Ledger, RULES, StateError};
 use crate::network::LedgerUpdate;
@@ -18,6 +18,7 @@ use crate::types::{LogEntry, LogId, Membership, SnapshotMeta, StorageError, Type
 use hale_audit::log::Summary;
 use hale_model::chain::Entry;
 use hale_model::ledger::{Answer, Command, Signed};
+use hale_model::sync::lock;
 use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, StoredMembership};
 use std::io::{self, Cursor};
@@ -87,7 +88,7 @@ impl Machine {
 
     /// Stores the applied state and closes the files, even if clones remain.
     pub(crate) fn close(&self) -> io::Result<()> {
-        let mut inner = locked(&self.inner);
+        let mut inner = lock(&self.inner);
         let stored = match inner.since_checkpoint {
             0 => Ok(()),
             _ => self.checkpoint(&mut inner),
@@ -97,7 +98,7 @@ impl Machine {
     }
 
     pub(crate) fn disk_bytes(&self) -> u64 {
-        locked(&self.inner)
+        lock(&self.inner)
             .state
             .as_ref()
             .map_or(0, StateStore::disk_bytes)
@@ -121,7 +122,7 @@ impl Machine {
     /// Checks that the Raft log matches the applied state. A node that lost its vote could vote
     /// twice, and a sole voter cannot fetch a lost tail from a peer.
     pub(crate) fn check_log(&self, log: &LogStore) -> Result<(), StoreError> {
-        let progress = locked(&self.inner).progress.clone();
+        let progress = lock(&self.inner).progress.clone();
         let Some(applied) = progress.last else {
             return Ok(());
         };
@@ -144,7 +145,7 @@ impl Machine {
 
     /// Appends entries fetched from a peer, if they continue the audit log.
     pub(crate) fn fill_chain(&self, entries: &[Entry]) -> io::Result<()> {
-        let _guard = locked(&self.inner);
+        let _guard = lock(&self.inner);
         let (mut number, mut hash) = (self.chain.len(), self.chain.tip());
         for entry in entries {
             entry.follows(number, hash).map_err(io::Error::other)?;
@@ -155,7 +156,7 @@ impl Machine {
 
     /// Appends entries that the peer has pruned.
     pub(crate) fn fill_pruned(&self, summary: &Summary) -> io::Result<()> {
-        let _guard = locked(&self.inner);
+        let _guard = lock(&self.inner);
         self.chain.append_pruned(summary)
     }
 
@@ -257,7 +258,7 @@ impl Machine {
 
     /// Returns the applied index and the encoded state.
     pub(crate) fn state_now(&self) -> Result<(u64, Vec<u8>), StateError> {
-        let inner = locked(&self.inner);
+        let inner = lock(&self.inner);
         let applied = inner.progress.last.map_or(0, |id| id.index);
         Ok((applied, self.ledger.read().encode()?))
     }
@@ -265,7 +266,7 @@ impl Machine {
     /// Returns the batches applied after an index, or the full state if they are no longer
     /// retained.
     pub(crate) fn since(&self, after: u64) -> io::Result<LedgerUpdate> {
-        let inner = locked(&self.inner);
+        let inner = lock(&self.inner);
         let applied = inner.progress.last.map_or(0, |id| id.index);
         let mut out = LedgerUpdate {
             applied,
@@ -338,7 +339,7 @@ impl RaftStateMachine<Types> for Machine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), StorageError> {
-        let inner = locked(&self.inner);
+        let inner = lock(&self.inner);
         Ok((inner.progress.last, inner.progress.membership.clone()))
     }
 
@@ -349,7 +350,7 @@ impl RaftStateMachine<Types> for Machine {
     {
         let entries: Vec<LogEntry> = entries.into_iter().collect();
         let commands: usize = entries.iter().map(|e| commands_of(e).len()).sum();
-        let mut inner = locked(&self.inner);
+        let mut inner = lock(&self.inner);
         let needs_checkpoint = inner.since_checkpoint + entries.len() >= CHECKPOINT_ENTRIES;
         if needs_checkpoint || commands > MAX_INLINE_COMMANDS {
             return blocking(|| self.apply_all(entries, &mut inner)).map_err(|e| *e);

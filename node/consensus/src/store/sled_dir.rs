@@ -5,7 +5,7 @@
 //! One small page also keeps a whole segment of the log in use. [`SledDir`] syncs blobs and log, and
 //! reclaims their space by replacing the directory with a copy.
 
-use super::locked;
+use hale_model::sync::lock;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -77,7 +77,7 @@ impl SledDir {
     pub fn sync(&self) -> io::Result<()> {
         // This only starts write-back (sync_file_range).
         self.db.flush()?;
-        let mut synced = locked(&self.blobs);
+        let mut synced = lock(&self.blobs);
         let blobs = list_blobs(&self.path)?;
         let is_new = |(blob, len): &(&PathBuf, &u64)| synced.get(*blob) != Some(*len);
         let new: Vec<_> = blobs.iter().filter(is_new).collect();
@@ -98,7 +98,7 @@ impl SledDir {
     }
 
     fn blob_bytes(&self) -> u64 {
-        locked(&self.blobs).values().sum()
+        lock(&self.blobs).values().sum()
     }
 
     /// Atomically replaces the directory with a copy of its rows and of the files `companions`. If
@@ -191,7 +191,7 @@ fn sync_path(path: &Path) -> io::Result<()> {
 }
 
 /// sled's threads delete blobs at any time.
-fn unless_deleted<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(super) fn unless_deleted<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         result => result.map(Some),

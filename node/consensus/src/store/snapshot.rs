@@ -1,10 +1,9 @@
 //! The snapshot file: `"HSNP" version(1) sha256(32) meta-length(4) meta state`. It is sent to nodes
 //! that need entries which were purged.
 
-use super::{StoreError, write_file};
+use super::{StoreError, read_file, write_file};
 use crate::types::SnapshotMeta;
 use hale_model::{Digest, wire};
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -28,12 +27,7 @@ impl SnapshotFile {
 
     /// Reads the snapshot, if there is one.
     pub(crate) fn read(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, StoreError> {
-        let bytes = match fs::read(&self.0) {
-            Ok(bytes) => bytes,
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(StoreError::io(&self.0)(e)),
-        };
-        parse(&self.0, &bytes).map(Some)
+        read_file(&self.0)?.map(|b| parse(&self.0, &b)).transpose()
     }
 }
 
@@ -42,11 +36,7 @@ pub(crate) fn bytes(meta: &SnapshotMeta, state: &[u8]) -> io::Result<Vec<u8>> {
     let meta = wire::encode(meta).map_err(io::Error::other)?;
     let len = (meta.len() as u32).to_be_bytes();
     let sum = Digest::of_parts(&[&len, &meta, state]);
-    let mut bytes = Vec::with_capacity(HEADER_BYTES + 4 + meta.len() + state.len());
-    for part in [&MAGIC[..], &[VERSION], sum.as_bytes(), &len, &meta, state] {
-        bytes.extend_from_slice(part);
-    }
-    Ok(bytes)
+    Ok([&MAGIC[..], &[VERSION], sum.as_bytes(), &len, &meta, state].concat())
 }
 
 /// Decodes a snapshot file.

@@ -72,15 +72,7 @@ impl StateStore {
 
     /// Stores the changed rows and the progress atomically and durably.
     pub(crate) fn write(&self, changes: Vec<Change>, progress: &Progress) -> io::Result<()> {
-        let mut batch = sled::Batch::default();
-        for (row, content) in changes {
-            let key = key_of(&row)?;
-            match content {
-                Some(bytes) => batch.insert(key.clone(), sealed(&key, &bytes)),
-                None => batch.remove(key),
-            }
-        }
-        self.apply(batch, progress)
+        self.apply(sled::Batch::default(), changes, progress)
     }
 
     /// Replaces all rows.
@@ -89,15 +81,19 @@ impl StateStore {
         for key in self.dir.db().iter().keys() {
             batch.remove(key.map_err(io::Error::other)?);
         }
-        for (row, bytes) in rows {
-            let key = key_of(&row)?;
-            batch.insert(key.clone(), sealed(&key, &bytes));
-        }
-        self.apply(batch, progress)
+        let changes = rows.into_iter().map(|(row, bytes)| (row, Some(bytes)));
+        self.apply(batch, changes.collect(), progress)
     }
 
-    fn apply(&self, mut batch: sled::Batch, progress: &Progress) -> io::Result<()> {
-        let progress = wire::encode(progress).map_err(io::Error::other)?;
+    fn apply(&self, mut batch: sled::Batch, rows: Vec<Change>, at: &Progress) -> io::Result<()> {
+        for (row, content) in rows {
+            let key = key_of(&row)?;
+            match content {
+                Some(bytes) => batch.insert(key.clone(), sealed(&key, &bytes)),
+                None => batch.remove(key),
+            }
+        }
+        let progress = wire::encode(at).map_err(io::Error::other)?;
         batch.insert(APPLIED, sealed(APPLIED, &progress));
         self.dir.db().apply_batch(batch)?;
         self.dir.sync()
@@ -129,9 +125,7 @@ fn checksum(key: &[u8], value: &[u8]) -> [u8; CHECKSUM_BYTES] {
 }
 
 fn sealed(key: &[u8], value: &[u8]) -> Vec<u8> {
-    let mut out = checksum(key, value).to_vec();
-    out.extend_from_slice(value);
-    out
+    [&checksum(key, value)[..], value].concat()
 }
 
 fn unsealed<'a>(key: &[u8], bytes: &'a [u8]) -> Option<&'a [u8]> {

@@ -4,7 +4,7 @@
 //! [`Syncs::reached`] ensures that no entry is counted, announced or applied as committed before it
 //! is durable locally.
 
-use super::locked;
+use hale_model::sync::lock;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// The syncs of one log. Clones share them.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Syncs {
     state: Arc<Mutex<State>>,
     changed: Arc<watch::Sender<()>>,
@@ -29,23 +29,13 @@ struct State {
     failed: Option<(io::ErrorKind, String)>,
 }
 
-impl Default for Syncs {
-    fn default() -> Self {
-        Self {
-            state: Arc::default(),
-            changed: Arc::new(watch::Sender::new(())),
-            newest: Arc::new(watch::Sender::new(0)),
-        }
-    }
-}
-
 impl Syncs {
     /// Registers a pending sync of the entries from `first` to `last`, if there are any.
     pub(super) fn begin(&self, first: u64, last: Option<u64>) -> InFlight {
         if let Some(last) = last {
             self.newest.send_replace(last);
         }
-        let mut state = locked(&self.state);
+        let mut state = lock(&self.state);
         state.last += 1;
         let number = state.last;
         state.pending.insert(number, (Instant::now(), first));
@@ -58,7 +48,7 @@ impl Syncs {
 
     /// Returns the age of the oldest pending sync.
     pub(crate) fn oldest(&self) -> Option<Duration> {
-        let state = locked(&self.state);
+        let state = lock(&self.state);
         let oldest = state.pending.first_key_value();
         oldest.map(|(_, (at, _))| at.elapsed())
     }
@@ -71,7 +61,7 @@ impl Syncs {
         let mut changed = self.changed.subscribe();
         loop {
             {
-                let state = locked(&self.state);
+                let state = lock(&self.state);
                 if let Some((kind, why)) = &state.failed {
                     return Err(io::Error::new(*kind, why.clone()));
                 }
@@ -94,7 +84,7 @@ impl Syncs {
     pub(crate) async fn failed(&self) -> String {
         let mut changed = self.changed.subscribe();
         loop {
-            if let Some((_, why)) = &locked(&self.state).failed {
+            if let Some((_, why)) = &lock(&self.state).failed {
                 return why.clone();
             }
             if changed.changed().await.is_err() {
@@ -104,7 +94,7 @@ impl Syncs {
     }
 
     fn complete(&self, number: u64, failed: Option<(io::ErrorKind, String)>) {
-        let mut state = locked(&self.state);
+        let mut state = lock(&self.state);
         state.pending.remove(&number);
         if state.failed.is_none() {
             state.failed = failed;

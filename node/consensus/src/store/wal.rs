@@ -14,8 +14,8 @@ mod writer;
 
 use self::frame::Record;
 use self::index::Index;
-use super::locked;
 use super::wal_types::{WalId, WalVote};
+use hale_model::sync::lock;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
@@ -116,7 +116,7 @@ impl Wal {
     }
 
     fn change<T>(&self, f: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
-        let mut state = locked(&self.shared.state);
+        let mut state = lock(&self.shared.state);
         match &state.failed {
             Some(failed) => Err(failure(failed)),
             None if state.is_closing => Err(io::Error::other("the Raft log is closed")),
@@ -125,29 +125,29 @@ impl Wal {
     }
 
     pub(super) fn vote(&self) -> Option<WalVote> {
-        locked(&self.shared.state).index.metadata.vote
+        lock(&self.shared.state).index.metadata.vote
     }
 
     pub(super) fn committed(&self) -> Option<WalId> {
-        locked(&self.shared.state).index.metadata.committed
+        lock(&self.shared.state).index.metadata.committed
     }
 
     pub(super) fn purged(&self) -> Option<WalId> {
-        locked(&self.shared.state).index.metadata.purged
+        lock(&self.shared.state).index.metadata.purged
     }
 
     /// Returns the ID of the newest entry, or of the last purged one if the log is empty.
     pub(super) fn last(&self) -> Option<WalId> {
-        locked(&self.shared.state).index.last()
+        lock(&self.shared.state).index.last()
     }
 
     pub(super) fn times(&self) -> SyncStats {
-        locked(&self.shared.state).times.clone()
+        lock(&self.shared.state).times.clone()
     }
 
     /// Returns the size of the segments, excluding preallocated space.
     pub(super) fn bytes(&self) -> u64 {
-        let state = locked(&self.shared.state);
+        let state = lock(&self.shared.state);
         state.index.closed_bytes() + state.next.offset
     }
 
@@ -239,7 +239,7 @@ impl Wal {
         to: u64,
         max_bytes: usize,
     ) -> io::Result<Vec<(WalId, Arc<Vec<u8>>)>> {
-        let mut state = locked(&self.shared.state);
+        let mut state = lock(&self.shared.state);
         let State { index, reading, .. } = &mut *state;
         let (mut found, mut bytes) = (vec![], 0);
         for slot in index.slots(from, to) {
@@ -255,18 +255,16 @@ impl Wal {
         }
         Ok(found)
     }
-}
 
-impl Wal {
     /// Writes the pending records and closes the files. Later writes fail.
     pub(super) fn close(&self) {
-        locked(&self.shared.state).is_closing = true;
+        lock(&self.shared.state).is_closing = true;
         self.shared.work.notify_one();
-        if let Some(writer) = locked(&self.writer).take() {
+        if let Some(writer) = lock(&self.writer).take() {
             // The writer has already reported any error to the callbacks.
             let _ = writer.join();
         }
-        drop(locked(&self.lock).take());
+        drop(lock(&self.lock).take());
     }
 }
 

@@ -4,10 +4,10 @@
 use crate::checkpoints::plan;
 use crate::context::{Context, Running};
 use crate::network::Alive;
-use crate::store::locked;
 use crate::types::Peer;
 use crate::voters::planner::{self, Candidate, Change};
 use hale_model::NodeId;
+use hale_model::sync::lock;
 use openraft::ChangeMembers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(crate) async fn run(ctx: Arc<Context>) {
         };
         if !ctx.leads() {
             leads_since = None;
-            *locked(&ctx.role.plan) = None;
+            *lock(&ctx.role.plan) = None;
             continue;
         }
         let since: Instant = *leads_since.get_or_insert_with(Instant::now);
@@ -47,7 +47,7 @@ pub(crate) async fn run(ctx: Arc<Context>) {
         };
         let alive: BTreeMap<NodeId, Alive> = alive.into_iter().map(|a| (a.peer.node, a)).collect();
         let next = next(&ctx, &running, &alive, since.elapsed());
-        *locked(&ctx.role.plan) = next.as_ref().map(ToString::to_string);
+        *lock(&ctx.role.plan) = next.as_ref().map(ToString::to_string);
         let voters = running.settled_voters();
         let is_behind = voters.is_some_and(|voters| plan::is_behind(&ctx.ledger.read(), &voters));
         behind_since = is_behind.then(|| behind_since.unwrap_or_else(Instant::now));
@@ -98,7 +98,7 @@ fn next(
         .filter_map(|(id, log)| Some((node_of(id)?, log.map_or(0, |l| l.index))))
         .collect();
     let last = metrics.last_log_index.unwrap_or(0);
-    let acks = locked(&ctx.client.acks).clone();
+    let acks = lock(&ctx.client.acks).clone();
     let members: BTreeSet<NodeId> = group.members().map(|p| p.node).collect();
     let candidate = |node: NodeId| {
         if node == ctx.me.node {

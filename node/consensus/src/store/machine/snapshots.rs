@@ -5,8 +5,9 @@ use crate::ledger::{Ledger, LedgerEvent};
 use crate::recent::RecentBatches;
 use crate::store::snapshot::SnapshotFile;
 use crate::store::state::Progress;
-use crate::store::{blocking, fatal, locked};
+use crate::store::{blocking, fatal};
 use crate::types::{SnapshotMeta, StorageError, Types};
+use hale_model::sync::lock;
 use openraft::storage::Snapshot;
 use openraft::{ErrorSubject, ErrorVerb, RaftSnapshotBuilder};
 use std::io::{self, Cursor};
@@ -14,7 +15,7 @@ use std::io::{self, Cursor};
 impl Machine {
     /// Captures the current state. It is stored first, because the snapshot lets the log be purged.
     pub(super) fn capture(&self) -> Builder {
-        let mut inner = locked(&self.inner);
+        let mut inner = lock(&self.inner);
         let state = blocking(|| {
             self.checkpoint(&mut inner)
                 .and_then(|()| self.ledger.read().encode().map_err(io::Error::from))
@@ -46,7 +47,7 @@ impl Machine {
         }
         check_chain(&self.dir, &ledger, self.chain.as_ref()).map_err(io::Error::other)?;
         self.chain.sync()?;
-        let mut inner = locked(&self.inner);
+        let mut inner = lock(&self.inner);
         let progress = Progress {
             last: meta.last_log_id,
             membership: meta.last_membership.clone(),

@@ -90,11 +90,8 @@ impl Index {
     pub(super) fn truncate(&mut self, index: u64) -> bool {
         let keep = self.below(index);
         let removed = self.slots.drain(keep..);
-        let (mut count, mut bytes) = (0, 0);
-        for slot in removed {
-            count += 1;
-            bytes += slot.payload.map_or(0, |p| p.len());
-        }
+        let count = removed.len();
+        let bytes: usize = removed.filter_map(|s| s.payload).map(|p| p.len()).sum();
         self.cached -= bytes;
         self.uncached = self.uncached.min(self.slots.len());
         count > 0
@@ -102,11 +99,7 @@ impl Index {
 
     /// Removes the entries up to `upto`, and returns whether the purged position advanced.
     pub(super) fn purge(&mut self, upto: WalId) -> bool {
-        if self
-            .metadata
-            .purged
-            .is_some_and(|purged| purged.index >= upto.index)
-        {
+        if self.metadata.purged.map(|purged| purged.index) >= Some(upto.index) {
             return false;
         }
         self.metadata.purged = Some(upto);
@@ -132,16 +125,8 @@ impl Index {
     /// before `below`, which must be durable, qualify.
     pub(super) fn take_purged(&mut self, upto: u64, below: u64) -> Vec<u64> {
         let mut removed = vec![];
-        while let Some((segment, _)) = self.closed.first_key_value() {
-            let segment = *segment;
-            if segment >= below {
-                break;
-            }
-            if self
-                .highest
-                .get(&segment)
-                .is_some_and(|highest| *highest > upto)
-            {
+        while let Some((&segment, _)) = self.closed.first_key_value() {
+            if segment >= below || self.highest.get(&segment) > Some(&upto) {
                 break;
             }
             self.closed.remove(&segment);

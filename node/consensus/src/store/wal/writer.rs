@@ -2,7 +2,7 @@
 
 use super::index::Slot;
 use super::{Callback, MAX_LATENCY_SAMPLES, PendingFrame, Shared, State, frame};
-use crate::store::locked;
+use hale_model::sync::lock;
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -54,7 +54,7 @@ fn run(shared: &Shared) {
         let result = write(&shared.dir, &mut current, &job);
         let elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         {
-            let mut state = locked(&shared.state);
+            let mut state = lock(&shared.state);
             match &result {
                 Ok(()) if job.bytes.is_empty() => {}
                 Ok(()) => {
@@ -103,7 +103,7 @@ fn run(shared: &Shared) {
 
 /// Waits for the next job. Returns `None` once the log is closed.
 fn next(shared: &Shared, mut spare: Vec<u8>) -> Option<Job> {
-    let mut state = locked(&shared.state);
+    let mut state = lock(&shared.state);
     while !state.next.is_sync_requested {
         if state.is_closing {
             if !state.next.has_records() {
@@ -203,7 +203,7 @@ fn create(dir: &Path, job: &Job) -> io::Result<Current> {
 
 /// Reports a disk failure to the remaining callbacks.
 fn fail_pending(shared: &Shared) {
-    let mut state = locked(&shared.state);
+    let mut state = lock(&shared.state);
     let callbacks = std::mem::take(&mut state.next.callbacks);
     let failed = state.failed.clone();
     drop(state);
