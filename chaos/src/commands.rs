@@ -2,5 +2,4 @@
 
 pub(crate) mod real;
 pub(crate) mod scale;
-mod seats;
 pub(crate) mod sim;

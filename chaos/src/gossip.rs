@@ -2,14 +2,12 @@
 //!
 //! The network delays and drops packets. Full state exchanges use streams and are not dropped.
 
-mod queue;
-
+use crate::queue::Queue;
 use crate::rng::Rng;
 use hale_membership::{
     Contact, Effect, Event, Member, Membership, MembershipError, Profile, Settings, State, Tuning,
 };
 use hale_model::{HostName, Keypair, NodeId};
-use queue::{Input, Queue};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -21,6 +19,19 @@ const DELAY_MS: (u64, u64) = (1, 21);
 const MAX_UPTIME_MS: u64 = 30_000;
 /// The interval at which `run_until` evaluates its condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// An input to a node.
+enum Input {
+    Packet {
+        from: usize,
+        to: usize,
+        bytes: Vec<u8>,
+    },
+    /// One direction of a full state exchange.
+    Everything { to: usize, bytes: Vec<u8> },
+    /// The node's timer.
+    Wake(usize),
+}
 
 /// A membership change that a node observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +69,7 @@ pub struct Cluster {
     keys: Vec<Keypair>,
     indices: BTreeMap<NodeId, usize>,
     roster: Arc<BTreeSet<NodeId>>,
-    queue: Queue,
+    queue: Queue<Duration, Input>,
     rng: Rng,
     /// The wall clock at virtual time 0, in milliseconds since the epoch. It applies to nodes that
     /// start afterwards.
@@ -93,15 +104,11 @@ impl Cluster {
             nodes: (0..size).map(|_| None).collect(),
             started: vec![Duration::ZERO; size],
             wakes: vec![None; size],
-            indices: nodes
-                .clone()
-                .enumerate()
-                .map(|(n, node)| (node, n))
-                .collect(),
+            indices: nodes.clone().zip(0..).collect(),
             roster: Arc::new(nodes.collect()),
             contacts,
             keys,
-            queue: Queue::default(),
+            queue: Queue::new(),
             rng: Rng::new(seed),
             clock_ms: 1_780_000_000_000,
             loss_percent,

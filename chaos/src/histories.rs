@@ -134,11 +134,7 @@ fn first_impossible(subject: &Subject, events: &[Indexed<'_>]) -> Violation {
 }
 
 /// A request and its response, if any, with their indices in the log.
-struct Exchange<'a> {
-    from: usize,
-    operation: &'a Operation,
-    response: Option<(usize, &'a Outcome)>,
-}
+type Exchange<'a> = (usize, &'a Operation, Option<(usize, &'a Outcome)>);
 
 fn exchanges<'a>(events: &[Indexed<'a>]) -> Vec<Exchange<'a>> {
     let mut all: Vec<Exchange<'a>> = vec![];
@@ -147,16 +143,12 @@ fn exchanges<'a>(events: &[Indexed<'a>]) -> Vec<Exchange<'a>> {
         match &happened.what {
             What::Asked { ask, operation, .. } => {
                 requested.insert(*ask, all.len());
-                all.push(Exchange {
-                    from: *index,
-                    operation,
-                    response: None,
-                });
+                all.push((*index, operation, None));
             }
             What::Answered { ask, outcome } => {
                 let exchange = requested.get(ask).and_then(|n| all.get_mut(*n));
-                if let Some(exchange) = exchange {
-                    exchange.response.get_or_insert((*index, outcome));
+                if let Some((_, _, response)) = exchange {
+                    response.get_or_insert((*index, outcome));
                 }
             }
             _ => {}
@@ -167,12 +159,7 @@ fn exchanges<'a>(events: &[Indexed<'a>]) -> Vec<Exchange<'a>> {
 
 fn register(events: &[Indexed<'_>]) -> Vec<Timed<Register>> {
     let mut all = vec![];
-    for Exchange {
-        from,
-        operation,
-        response,
-    } in exchanges(events)
-    {
+    for (from, operation, response) in exchanges(events) {
         let (until, what) = match (operation, response) {
             (Operation::Write { value, .. }, Some((until, Outcome::Written))) => {
                 (until, Register::Write(*value))
@@ -225,10 +212,7 @@ fn leases(events: &[Indexed<'_>]) -> Vec<Timed<Lease>> {
     let mut closes: BTreeMap<Fence, (usize, usize)> = BTreeMap::new();
     let mut observed: Vec<Timed<Fence>> = vec![];
     let exchanges = exchanges(events);
-    for Exchange {
-        from, operation, ..
-    } in &exchanges
-    {
+    for (from, operation, _) in &exchanges {
         if let Operation::Acquire { execution, .. } = operation {
             first_request.entry(execution).or_insert(*from);
         }
@@ -239,12 +223,7 @@ fn leases(events: &[Indexed<'_>]) -> Vec<Timed<Lease>> {
             grant.1 = grant.1.min(at);
         }
     };
-    for Exchange {
-        from,
-        operation,
-        response,
-    } in exchanges
-    {
+    for (from, operation, response) in exchanges {
         let mut seen = |what: Fence, until: usize| observed.push(Timed { from, until, what });
         match (operation, response) {
             (Operation::Acquire { execution, .. }, Some((at, Outcome::Granted(fence)))) => {
@@ -292,17 +271,14 @@ fn leases(events: &[Indexed<'_>]) -> Vec<Timed<Lease>> {
 }
 
 fn watched(events: &[Indexed<'_>]) -> Vec<Timed<Watched>> {
-    let all = exchanges(events)
-        .into_iter()
-        .filter_map(|e| match e.response {
-            Some((until, Outcome::Live(fence))) => Some(Timed {
-                from: e.from,
-                until,
-                what: Watched(fence.map(|f| f.0)),
-            }),
-            _ => None,
-        });
-    all.collect()
+    let mut all = vec![];
+    for (from, _, response) in exchanges(events) {
+        if let Some((until, Outcome::Live(fence))) = response {
+            let what = Watched(fence.map(|f| f.0));
+            all.push(Timed { from, until, what });
+        }
+    }
+    all
 }
 
 /// Checks observations in windows, which is sound because they have no effect. Each window also
@@ -310,11 +286,8 @@ fn watched(events: &[Indexed<'_>]) -> Vec<Timed<Watched>> {
 fn in_windows(mut views: Vec<Timed<Watched>>) -> Finding {
     views.sort_by_key(|v| v.from);
     let mut found = Finding::Linear;
-    let mut rest = &views[..];
     let mut before: Vec<Timed<Watched>> = vec![];
-    while !rest.is_empty() {
-        let (part, after) = rest.split_at(rest.len().min(WINDOW));
-        rest = after;
+    for part in views.chunks(WINDOW) {
         let mut window = before.clone();
         window.extend_from_slice(part);
         match linear::check(&window) {

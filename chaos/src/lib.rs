@@ -10,6 +10,7 @@ pub mod gossip;
 mod histories;
 mod linear;
 pub mod oracle;
+mod queue;
 pub mod real;
 pub mod rng;
 pub mod scale;

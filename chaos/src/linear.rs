@@ -160,21 +160,13 @@ impl Object for Lease {
 
     fn apply(&self, state: &Fences) -> Option<Fences> {
         let Fences { highest, live } = *state;
-        match *self {
-            Self::Grant(fence) => (live.is_none() && fence > highest).then_some(Fences {
-                highest: fence,
-                live: Some(fence),
-            }),
-            Self::Live(fence) => (live == Some(fence)).then_some(*state),
-            Self::Expire(fence) => (live == Some(fence)).then_some(Fences {
-                highest,
-                live: None,
-            }),
-            Self::Close(fence) => (fence <= highest).then_some(Fences {
-                highest,
-                live: live.filter(|l| *l != fence),
-            }),
-        }
+        let (is_possible, highest, live) = match *self {
+            Self::Grant(fence) => (live.is_none() && fence > highest, fence, Some(fence)),
+            Self::Live(fence) => (live == Some(fence), highest, live),
+            Self::Expire(fence) => (live == Some(fence), highest, None),
+            Self::Close(fence) => (fence <= highest, highest, live.filter(|l| *l != fence)),
+        };
+        is_possible.then_some(Fences { highest, live })
     }
 
     /// Fencing tokens increase, which fixes the order of the grants and their operations. Placing
@@ -244,28 +236,15 @@ fn earliest_end(operations: &[&Timed<Lease>], free: usize) -> Option<Option<usiz
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Watched(pub(crate) Option<u64>);
 
-/// The highest fencing token observed, and whether its lease has ended.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub(crate) struct SeenFence {
-    highest: u64,
-    is_gone: bool,
-}
-
 impl Object for Watched {
-    type State = SeenFence;
+    /// The highest fencing token observed, and whether its lease has ended.
+    type State = (u64, bool);
 
-    fn apply(&self, state: &SeenFence) -> Option<SeenFence> {
-        let highest = state.highest;
+    fn apply(&self, &(highest, is_gone): &Self::State) -> Option<Self::State> {
         match self.0 {
-            None => Some(SeenFence {
-                highest,
-                is_gone: true,
-            }),
-            Some(fence) if fence > highest => Some(SeenFence {
-                highest: fence,
-                is_gone: false,
-            }),
-            Some(fence) => (fence == highest && !state.is_gone).then_some(*state),
+            None => Some((highest, true)),
+            Some(fence) if fence > highest => Some((fence, false)),
+            Some(fence) => (fence == highest && !is_gone).then_some((highest, is_gone)),
         }
     }
 }

@@ -258,7 +258,7 @@ struct Checker {
     /// The leader of each term.
     terms: BTreeMap<u64, usize>,
     frozen: bool,
-    ran: BTreeMap<(ExecutionId, String), u32>,
+    ran: BTreeSet<(ExecutionId, String)>,
     at_most: Option<u32>,
     /// The queued runs and their scopes, by position.
     queue: BTreeMap<u64, (ExecutionId, Option<Scope>)>,
@@ -267,6 +267,10 @@ struct Checker {
 }
 
 impl Checker {
+    fn report(&mut self, violation: Violation) {
+        self.violations.push(violation);
+    }
+
     fn observe(&mut self, happened: &Happened) {
         let at_ms = happened.at_ms;
         match &happened.what {
@@ -275,42 +279,26 @@ impl Checker {
                 scope,
                 execution,
                 ..
-            } => {
-                self.granted(at_ms, *fence, scope, execution);
-            }
-            What::Renewed { fence } => {
-                if !self.open.get(fence).is_some_and(|grant| grant.live) {
-                    let fence = *fence;
-                    self.violations
-                        .push(Violation::RenewedLate { at_ms, fence });
+            } => self.granted(at_ms, *fence, scope, execution),
+            &What::Renewed { fence } => {
+                if !self.open.get(&fence).is_some_and(|grant| grant.live) {
+                    self.report(Violation::RenewedLate { at_ms, fence });
                 }
             }
-            What::Copied { host, index, hash } => {
-                if self.chain.get(*index as usize) != Some(hash) {
-                    self.violations.push(Violation::ChainsDiffer {
-                        at_ms,
-                        host: *host,
-                        index: *index,
-                    });
+            &What::Copied { host, index, hash } => {
+                if self.chain.get(index as usize) != Some(&hash) {
+                    self.report(Violation::ChainsDiffer { at_ms, host, index });
                 }
             }
-            What::Leads { host, term } => {
-                if self.terms.insert(*term, *host).is_some() {
-                    self.violations.push(Violation::TwoLeaders {
-                        at_ms,
-                        host: *host,
-                        term: *term,
-                    });
+            &What::Leads { host, term } => {
+                if self.terms.insert(term, host).is_some() {
+                    self.report(Violation::TwoLeaders { at_ms, host, term });
                 }
             }
-            What::Ends { host, entries } => {
+            &What::Ends { host, entries } => {
                 let all = self.chain.len() as u64;
-                if *entries != all {
-                    self.violations.push(Violation::ChainShort {
-                        host: *host,
-                        entries: *entries,
-                        all,
-                    });
+                if entries != all {
+                    self.report(Violation::ChainShort { host, entries, all });
                 }
             }
             What::Expired { fence } => {
@@ -318,12 +306,9 @@ impl Checker {
                     grant.live = false;
                 }
             }
-            What::Closed { fence, .. } => {
-                if self.open.remove(fence).is_none() {
-                    self.violations.push(Violation::ClosedTwice {
-                        at_ms,
-                        fence: *fence,
-                    });
+            &What::Closed { fence, .. } => {
+                if self.open.remove(&fence).is_none() {
+                    self.report(Violation::ClosedTwice { at_ms, fence });
                 }
             }
             What::Looks {
@@ -342,24 +327,20 @@ impl Checker {
             }
             What::GivesBack { id } => drop(self.released.insert(id.clone())),
             What::LookEnded { fence } => self.shared_ended(at_ms, *fence),
-            What::Appended {
+            &What::Appended {
                 index,
                 hash,
                 previous,
             } => {
                 let last = self.chain.last().copied().unwrap_or(Digest::ZERO);
-                if *index != self.chain.len() as u64 || *previous != last {
-                    self.violations.push(Violation::ChainBroken {
-                        at_ms,
-                        index: *index,
-                    });
+                if index != self.chain.len() as u64 || previous != last {
+                    self.report(Violation::ChainBroken { at_ms, index });
                 }
-                self.chain.push(*hash);
+                self.chain.push(hash);
             }
             What::Acknowledged { index, hash } => {
                 if self.chain.get(*index as usize) != Some(hash) {
-                    self.violations
-                        .push(Violation::AcknowledgedLost { index: *index });
+                    self.report(Violation::AcknowledgedLost { index: *index });
                 }
             }
             What::Acted {
@@ -367,9 +348,7 @@ impl Checker {
                 step,
                 idempotent,
                 ..
-            } => {
-                self.acted(at_ms, execution, step, *idempotent);
-            }
+            } => self.acted(at_ms, execution, step, *idempotent),
             What::Frozen { frozen } => self.frozen = *frozen,
             What::Budget { at_most } => self.at_most = Some(*at_most),
             What::Waits {
@@ -406,7 +385,7 @@ impl Checker {
 
     fn check_fence_order(&mut self, at_ms: u64, fence: Fence) {
         if fence <= self.highest {
-            self.violations.push(Violation::FenceFell {
+            self.report(Violation::FenceFell {
                 at_ms,
                 earlier: self.highest,
                 later: fence,
@@ -420,7 +399,7 @@ impl Checker {
         let mut acting = self.open.iter();
         let acts = |g: &Grant| g.live && g.scope.conflicts(&share.scope);
         if let Some((earlier, _)) = acting.find(|(_, g)| acts(g)) {
-            self.violations.push(Violation::ActedWhileLooking {
+            self.report(Violation::ActedWhileLooking {
                 at_ms,
                 earlier: *earlier,
                 later: fence,
@@ -435,7 +414,7 @@ impl Checker {
         };
         let after_ms = at_ms.saturating_sub(share.since_ms);
         if !self.released.contains(&share.id) && after_ms < share.ttl_ms {
-            self.violations.push(Violation::LookEndedEarly {
+            self.report(Violation::LookEndedEarly {
                 at_ms,
                 fence,
                 after_ms,
@@ -447,22 +426,21 @@ impl Checker {
         self.check_fence_order(at_ms, fence);
         let mut shares = self.shares.iter();
         if let Some((earlier, _)) = shares.find(|(_, s)| s.scope.conflicts(scope)) {
-            self.violations.push(Violation::ActedWhileLooking {
+            self.report(Violation::ActedWhileLooking {
                 at_ms,
                 earlier: *earlier,
                 later: fence,
             });
         }
         if self.frozen {
-            self.violations
-                .push(Violation::StartedFrozen { at_ms, fence });
+            self.report(Violation::StartedFrozen { at_ms, fence });
         }
         let held = self
             .open
             .iter()
             .find(|(_, g)| g.live && g.scope.conflicts(scope));
         if let Some((earlier, _)) = held {
-            self.violations.push(Violation::TwoLeases {
+            self.report(Violation::TwoLeases {
                 at_ms,
                 earlier: *earlier,
                 later: fence,
@@ -474,7 +452,7 @@ impl Checker {
         let competes = |on: &Option<Scope>| on.as_ref().is_none_or(|s| s.conflicts(scope));
         let mut earlier = self.queue.range(..place);
         if let Some((_, (overtaken, _))) = earlier.find(|(_, (_, on))| competes(on)) {
-            self.violations.push(Violation::Overtook {
+            self.report(Violation::Overtook {
                 at_ms,
                 fence,
                 overtaken: overtaken.clone(),
@@ -483,7 +461,7 @@ impl Checker {
         if let Some(at_most) = self.at_most {
             let open = self.open.len() as u32 + 1;
             if open > at_most {
-                self.violations.push(Violation::BudgetExceeded {
+                self.report(Violation::BudgetExceeded {
                     at_ms,
                     fence,
                     open,
@@ -505,19 +483,14 @@ impl Checker {
             .values()
             .any(|g| g.live && g.execution == *execution);
         if !leased {
-            self.violations.push(Violation::ActedWithoutLease {
+            self.report(Violation::ActedWithoutLease {
                 at_ms,
                 execution: execution.clone(),
                 step: step.to_owned(),
             });
         }
-        let times = self
-            .ran
-            .entry((execution.clone(), step.to_owned()))
-            .or_default();
-        *times += 1;
-        if *times > 1 && !idempotent {
-            self.violations.push(Violation::RanAgain {
+        if !self.ran.insert((execution.clone(), step.to_owned())) && !idempotent {
+            self.report(Violation::RanAgain {
                 at_ms,
                 execution: execution.clone(),
                 step: step.to_owned(),

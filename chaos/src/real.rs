@@ -99,10 +99,10 @@ pub async fn run(
         tokio::time::sleep(step.after).await;
         let leader = hosts.leader().await;
         let from_ms = start.elapsed().as_millis() as u64;
+        let at = from_ms as f64 / 1000.0;
         let description = match hosts.begin(&step.fault, leader).await {
             Ok(description) => description,
             Err(why) => {
-                let at = from_ms as f64 / 1000.0;
                 progress(&format!("{at:>6.1} s  skipped ({why}): {:?}", step.fault));
                 left_out.push((step.fault, why));
                 hosts.end()?;
@@ -110,10 +110,7 @@ pub async fn run(
             }
         };
         let was_led = leader.is_some();
-        progress(&format!(
-            "{:>6.1} s  {description}",
-            from_ms as f64 / 1000.0
-        ));
+        progress(&format!("{at:>6.1} s  {description}"));
         tokio::time::sleep(step.lasts).await;
         hosts.end()?;
         let until_ms = start.elapsed().as_millis() as u64;

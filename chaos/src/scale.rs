@@ -144,12 +144,8 @@ pub fn study(params: &Asked, progress: impl Fn(&str, f64)) -> Result<Report, Sca
 /// extrapolation needs them.
 fn simulated(params: &Asked) -> Vec<usize> {
     let limit = params.simulate_up_to;
-    let mut sizes: Vec<usize> = params
-        .nodes
-        .iter()
-        .copied()
-        .filter(|n| *n <= limit)
-        .collect();
+    let mut sizes = params.nodes.clone();
+    sizes.retain(|n| *n <= limit);
     if sizes.len() < 2 && sizes.len() < params.nodes.len() {
         sizes.extend(BASE_SIZES.map(|n| n.min(limit)));
     }

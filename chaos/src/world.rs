@@ -12,6 +12,7 @@ mod runs;
 pub use faults::{Fault, FaultKind};
 
 use crate::event::{Happened, What};
+use crate::queue::Queue;
 use crate::rng::Rng;
 use clients::Request;
 use group::Replica;
@@ -23,8 +24,7 @@ use hale_playbooks::language::Playbook;
 use network::Message;
 use playbooks::playbook;
 use registers::{Planned, Read};
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// The initial wall clock. Its value is arbitrary.
@@ -70,12 +70,11 @@ impl Default for Scenario {
 #[derive(Debug)]
 enum Due {
     Incident(usize),
-    /// An event for a run. It is dropped if the host has crashed since.
-    ForRun {
+    /// A task of a host in one boot. It is dropped if the host has crashed since.
+    Task {
         host: usize,
         boot: u32,
-        execution: ExecutionId,
-        event: Box<Event>,
+        task: Task,
     },
     /// A message reaches a host.
     Message {
@@ -83,38 +82,10 @@ enum Due {
         to: usize,
         message: Message,
     },
-    /// A log sync completes. It is ignored if the log has been truncated since.
-    Synced {
-        host: usize,
-        boot: u32,
-        cuts: u32,
-        upto: usize,
-    },
     /// A leader sends a heartbeat.
     Heartbeat {
         host: usize,
         term: u64,
-    },
-    /// A leader's next expiry timer fires.
-    Expiry {
-        host: usize,
-        boot: u32,
-    },
-    /// A host submits the reports in its outbox, and retries until they are acknowledged.
-    SubmitReports {
-        host: usize,
-        boot: u32,
-    },
-    /// A restarted host recovers its interrupted runs.
-    Recover {
-        host: usize,
-        boot: u32,
-    },
-    /// A host's probes have finished.
-    ProbesDone {
-        host: usize,
-        boot: u32,
-        id: ExecutionId,
     },
     /// A client writes or reads a key at a host.
     Operation(Planned),
@@ -122,6 +93,22 @@ enum Due {
     Elect,
     FaultStart(usize),
     FaultEnd(usize),
+}
+
+#[derive(Debug)]
+enum Task {
+    /// An event for a run.
+    ForRun(ExecutionId, Box<Event>),
+    /// A log sync completes. It is ignored if the log has been truncated since.
+    Synced { cuts: u32, upto: usize },
+    /// A leader's next expiry timer fires.
+    Expiry,
+    /// The host submits the reports in its outbox, and retries until they are acknowledged.
+    SubmitReports,
+    /// The restarted host recovers its interrupted runs.
+    Recover,
+    /// The host's probes have finished.
+    ProbesDone(ExecutionId),
 }
 
 struct Host {
@@ -159,9 +146,7 @@ struct Host {
 pub struct World {
     rng: Rng,
     now_ms: u64,
-    seq: u64,
-    queue: BinaryHeap<Reverse<(u64, u64)>>,
-    due: BTreeMap<u64, Due>,
+    queue: Queue<u64, Due>,
     hosts: Vec<Host>,
     /// The blocked links, as pairs of sender and receiver.
     cuts: BTreeSet<(usize, usize)>,
@@ -177,7 +162,6 @@ pub struct World {
     faults: Vec<Fault>,
     /// The indices of the active faults.
     active: BTreeSet<usize>,
-    without: BTreeSet<usize>,
     log: Vec<Happened>,
     end_ms: u64,
     playbooks: [Playbook; 2],
@@ -187,14 +171,9 @@ impl World {
     /// Runs the simulation of a seed and returns its events.
     pub fn run(seed: u64, scenario: &Scenario) -> Vec<Happened> {
         let mut world = Self::new(seed, scenario);
-        while let Some(Reverse((at, seq))) = world.queue.pop() {
-            if at > world.end_ms + SETTLE_MS {
-                break;
-            }
+        while let Some((at, due)) = world.queue.pop_until(world.end_ms + SETTLE_MS + 1) {
             world.now_ms = at;
-            if let Some(due) = world.due.remove(&seq) {
-                world.dispatch(due);
-            }
+            world.dispatch(due);
         }
         world.end();
         world.log
@@ -235,9 +214,7 @@ impl World {
         let hosts: Vec<Host> = hosts.collect();
         let mut world = Self {
             now_ms: 0,
-            seq: 0,
-            queue: BinaryHeap::new(),
-            due: BTreeMap::new(),
+            queue: Queue::new(),
             hosts,
             cuts: BTreeSet::new(),
             loss: 30,
@@ -247,7 +224,6 @@ impl World {
             last_request: 0,
             faults: vec![],
             active: BTreeSet::new(),
-            without: scenario.without.clone(),
             log: Vec::new(),
             end_ms: scenario.duration_ms,
             playbooks: [playbook(true), playbook(false)],
@@ -270,13 +246,16 @@ impl World {
     }
 
     fn at(&mut self, at_ms: u64, due: Due) {
-        self.seq += 1;
-        self.due.insert(self.seq, due);
-        self.queue.push(Reverse((at_ms.max(self.now_ms), self.seq)));
+        self.queue.push(at_ms.max(self.now_ms), due);
     }
 
     fn after(&mut self, ms: u64, due: Due) {
         self.at(self.now_ms + ms, due);
+    }
+
+    fn schedule(&mut self, ms: u64, host: usize, task: Task) {
+        let boot = self.hosts[host].boot;
+        self.after(ms, Due::Task { host, boot, task });
     }
 
     fn emit(&mut self, what: What) {
@@ -289,12 +268,7 @@ impl World {
     /// Returns a host's wall clock.
     fn wall(&self, host: usize) -> Timestamp {
         let ms = self.now_ms as i64 + self.hosts[host].wall_ms;
-        let by = Duration::from_millis(ms.unsigned_abs());
-        if ms < 0 {
-            EPOCH.minus(by)
-        } else {
-            EPOCH.plus(by)
-        }
+        Timestamp::from_millis(EPOCH.as_millis() + ms)
     }
 
     /// Returns a host's monotonic time since boot.
@@ -312,17 +286,17 @@ impl World {
 
     fn dispatch(&mut self, due: Due) {
         let target = match &due {
-            Due::Incident(host)
-            | Due::ForRun { host, .. }
-            | Due::Heartbeat { host, .. }
-            | Due::Expiry { host, .. }
-            | Due::Recover { host, .. }
-            | Due::SubmitReports { host, .. }
-            | Due::ProbesDone { host, .. } => Some(*host),
+            // The kernel completes a suspended process's pending I/O.
+            Due::Task {
+                task: Task::Synced { .. },
+                ..
+            } => None,
+            Due::Incident(host) | Due::Task { host, .. } | Due::Heartbeat { host, .. } => {
+                Some(*host)
+            }
             Due::Operation(planned) => Some(planned.host),
             Due::Message { to, .. } => Some(*to),
-            // The kernel completes a suspended process's pending I/O.
-            Due::Synced { .. } | Due::Elect | Due::FaultStart(_) | Due::FaultEnd(_) => None,
+            Due::Elect | Due::FaultStart(_) | Due::FaultEnd(_) => None,
         };
         if let Some(host) = target.filter(|h| self.hosts[*h].stopped) {
             self.hosts[host].deferred.push_back(due);
@@ -330,32 +304,17 @@ impl World {
         }
         match due {
             Due::Incident(host) => self.incident(host),
-            Due::ForRun {
-                host,
-                boot,
-                execution,
-                event,
-            } => {
-                if self.is_alive(host, boot) {
-                    self.step(host, &execution, *event);
-                }
-            }
+            Due::Task { host, boot, .. } if !self.is_alive(host, boot) => {}
+            Due::Task { host, task, .. } => match task {
+                Task::ForRun(execution, event) => self.step(host, &execution, *event),
+                Task::Synced { cuts, upto } => self.synced(host, cuts, upto),
+                Task::Expiry => self.expire(host),
+                Task::SubmitReports => self.submit_reports(host),
+                Task::Recover => self.recover(host),
+                Task::ProbesDone(id) => self.release_shared(host, id),
+            },
             Due::Message { from, to, message } => self.receive(from, to, message),
-            Due::Synced {
-                host,
-                boot,
-                cuts,
-                upto,
-            } => self.synced(host, boot, cuts, upto),
             Due::Heartbeat { host, term } => self.heartbeat(host, term),
-            Due::Expiry { host, boot } => {
-                if self.is_alive(host, boot) {
-                    self.expire(host);
-                }
-            }
-            Due::SubmitReports { host, boot } => self.submit_reports(host, boot),
-            Due::Recover { host, boot } => self.recover(host, boot),
-            Due::ProbesDone { host, boot, id } => self.release_shared(host, boot, id),
             Due::Operation(planned) => self.operation(planned),
             Due::Elect => self.elect(),
             Due::FaultStart(fault) => self.start_fault(fault),

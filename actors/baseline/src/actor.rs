@@ -101,15 +101,10 @@ impl Actor for BaselineActor {
         myself: ActorRef<Message>,
         arguments: Arguments,
     ) -> Result<State, ActorProcessingErr> {
-        let Arguments {
-            config,
-            next,
-            load,
-            save,
-        } = arguments;
+        let (config, next, save) = (arguments.config, arguments.next, arguments.save);
         let interval = Duration::from_secs(config.save_every_seconds);
         let mut host = HostBaselines::new(config)?;
-        match tokio::time::timeout(STORE_TIMEOUT, load(())).await {
+        match tokio::time::timeout(STORE_TIMEOUT, (arguments.load)(())).await {
             Ok(Ok(rows)) => {
                 let (found, unreadable) = (rows.len(), host.restore(rows));
                 tracing::info!(found, unreadable, "baselines restored");

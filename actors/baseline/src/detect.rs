@@ -101,15 +101,14 @@ impl AlertState {
                 0
             };
         }
-        let before = self.active.as_ref().map(|a| a.severity);
+        let first = (severity, self.since.unwrap_or(reading.at));
+        let active = self.active.as_ref();
+        let (severity, since) = active.map_or(first, |a| (a.severity.max(severity), a.since));
         self.active = Some(Anomaly {
             reading: reading.clone(),
-            severity: before.map_or(severity, |b| b.max(severity)),
+            severity,
             confidence: (reading.sigma.abs() / 5.0).min(1.0),
-            since: self
-                .active
-                .as_ref()
-                .map_or(self.since.unwrap_or(reading.at), |a| a.since),
+            since,
         });
     }
 }

@@ -225,7 +225,7 @@ impl Baseline {
             season: season::Season::new(),
             pending: pending::Pending::default(),
             trend: trend::Trend::default(),
-            learning: learning::Learning::default(),
+            learning: learning::Learning::new(),
             surprise: surprise::Surprise::new(),
         }
     }
@@ -257,11 +257,7 @@ impl Baseline {
             false => self.input.take(sample.kind, sample.value, now.at),
         }?;
         self.advance_time(&accepted, now);
-        let usual = if self.values.has_grid() {
-            self.season.usual(self.values.scale, now)
-        } else {
-            None
-        };
+        let usual = self.usual(now);
         let position = Position {
             y: self.values.scale.of(accepted.value),
             usual,
@@ -307,6 +303,11 @@ impl Baseline {
     /// Returns the typical interval between samples.
     pub fn step(&self) -> Duration {
         Duration::from_secs_f64(self.input.step_s().clamp(0.0, 1e6))
+    }
+
+    fn usual(&mut self, now: Moment) -> Option<season::Usual> {
+        let scale = self.values.has_grid().then_some(self.values.scale)?;
+        self.season.usual(scale, now)
     }
 
     fn advance_time(&mut self, accepted: &input::Accepted, now: Moment) {
@@ -370,7 +371,7 @@ impl Baseline {
             seconds_to_limit: self.seconds_to_limit(value, properties, normal.unit),
             surprise: 0.0,
             views: Views::default(),
-            phase: match (starting, normal.seasonal) {
+            phase: match (starting, position.usual.is_some()) {
                 (true, _) => Phase::Starting,
                 (_, false) => Phase::Learning,
                 (_, true) => Phase::Seasonal,
@@ -458,48 +459,29 @@ impl Baseline {
         }
     }
 
-    fn normal(
-        &mut self,
-        value: f64,
-        usual: Option<season::Usual>,
-        properties: &Properties,
-    ) -> Normal {
+    fn normal(&self, value: f64, usual: Option<season::Usual>, properties: &Properties) -> Normal {
         let unit = self.unit(value, properties);
-        let recent = self.learning.recent();
-        match usual {
+        let recent = &self.learning;
+        let q = &self.values.quantiles;
+        let (expected, low, high) = match usual {
             Some(usual) => {
                 // A permanent level shift extends the range. The previous level remains normal.
-                let (low, high) = (
-                    usual.low + recent.shift.min(0.0),
-                    usual.high + recent.shift.max(0.0),
-                );
-                let expected = (usual.expected + recent.shift).clamp(low, high);
-                Normal {
-                    expected,
-                    low,
-                    high,
-                    unit,
-                    seasonal: true,
-                }
+                let low = usual.low + recent.shift.min(0.0);
+                let high = usual.high + recent.shift.max(0.0);
+                ((usual.expected + recent.shift).clamp(low, high), low, high)
             }
-            None if self.values.learned == 0 => Normal {
-                expected: value,
-                low: value,
-                high: value,
-                unit,
-                seasonal: false,
-            },
-            None => {
-                let q = &self.values.quantiles;
-                let (low, high) = (q.low.min(recent.level), q.high.max(recent.level));
-                Normal {
-                    expected: recent.level,
-                    low,
-                    high,
-                    unit,
-                    seasonal: false,
-                }
-            }
+            None if self.values.learned == 0 => (value, value, value),
+            None => (
+                recent.level,
+                q.low.min(recent.level),
+                q.high.max(recent.level),
+            ),
+        };
+        Normal {
+            expected,
+            low,
+            high,
+            unit,
         }
     }
 
@@ -590,7 +572,6 @@ struct Normal {
     low: f64,
     high: f64,
     unit: f64,
-    seasonal: bool,
 }
 
 /// Converts a deviation to spreads. The edge of the normal range counts as at most 2. Each unit

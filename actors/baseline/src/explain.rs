@@ -70,11 +70,6 @@ impl Explanation {
         }
     }
 
-    /// Adds the jobs that usually run at this time.
-    pub(crate) fn add_jobs(&mut self, jobs: Vec<String>) {
-        self.why.extend(jobs);
-    }
-
     /// Explains a measurement.
     pub fn of(m: &Measured) -> Self {
         Self {

@@ -148,16 +148,8 @@ impl HostBaselines {
 
     /// Evaluates a batch of samples, and returns the host's anomalies.
     pub fn observe(&mut self, batch: Batch) -> Observed {
-        let Batch {
-            host,
-            at,
-            samples,
-            events,
-            snapshot,
-            is_extra,
-            ..
-        } = batch;
-        self.update_tags(&snapshot);
+        let (at, is_extra) = (batch.at, batch.is_extra);
+        self.update_tags(&batch.snapshot);
         let now = self.local.moment(at);
         self.now = Some(now);
         if !is_extra {
@@ -166,11 +158,11 @@ impl HostBaselines {
             }
             self.cycles.push_back(now);
         }
-        self.jobs.started(jobs_started(&snapshot), now);
+        self.jobs.started(jobs_started(&batch.snapshot), now);
         self.corroboration.forget(at);
         let mut cleared = BTreeSet::new();
-        let mut values = Vec::with_capacity(samples.len());
-        for sample in samples {
+        let mut values = Vec::with_capacity(batch.samples.len());
+        for sample in batch.samples {
             self.observe_one(sample, now, is_extra, &mut cleared, &mut values);
         }
         self.evict_external(at);
@@ -178,12 +170,12 @@ impl HostBaselines {
         let cleared = cleared.into_iter().collect();
         Observed {
             at,
-            host,
+            host: batch.host,
             anomalies: self.anomalies(),
             cleared,
             values,
-            events,
-            snapshot,
+            events: batch.events,
+            snapshot: batch.snapshot,
             is_extra,
         }
     }
@@ -294,13 +286,8 @@ impl HostBaselines {
             return;
         };
         let sample = &series.sample;
-        let Measured {
-            sigma,
-            seconds_to_limit,
-            baseline,
-            ..
-        } = measured;
-        let score = detect::score(sigma, sample.harm, seconds_to_limit, baseline.age_seconds);
+        let (eta_s, age_s) = (measured.seconds_to_limit, measured.baseline.age_seconds);
+        let score = detect::score(measured.sigma, sample.harm, eta_s, age_s);
         if score < 2.0 && series.state.is_idle() {
             return;
         }

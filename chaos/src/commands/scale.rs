@@ -2,7 +2,6 @@
 
 use hale_chaos::scale::{self, Asked};
 use hale_model::error::with_causes;
-use std::cell::RefCell;
 use std::error::Error;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
@@ -44,7 +43,6 @@ pub(crate) fn run(args: &Scale) -> Result<bool, Box<dyn Error>> {
         }
     }
     let bar = progress();
-    let current_stage = RefCell::new(String::new());
     let report = scale::study(
         &Asked {
             nodes: args.nodes.iter().map(|n| *n as usize).collect(),
@@ -55,9 +53,8 @@ pub(crate) fn run(args: &Scale) -> Result<bool, Box<dyn Error>> {
             dir: args.dir.clone(),
         },
         |stage, fraction| {
-            if *current_stage.borrow() != stage {
+            if bar.message() != stage {
                 bar.set_message(stage.to_owned());
-                stage.clone_into(&mut current_stage.borrow_mut());
             }
             bar.set_position((fraction * 1_000.0) as u64);
         },

@@ -1,11 +1,13 @@
 //! `hale-chaos sim`.
 
-use hale_chaos::sim::{self, Lived};
-use hale_chaos::{Fault, Scenario, World, cosigning, shrink};
+use hale_chaos::sim;
+use hale_chaos::{Scenario, World, cosigning, seats, shrink};
+use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::fs::File;
-use std::io::{BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -29,19 +31,19 @@ pub(crate) struct Sim {
     world: Kind,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
-    pub(super) seed: u64,
+    seed: u64,
     /// Number of simulations, with consecutive seeds.
     #[arg(long, default_value_t = 100)]
-    pub(super) runs: u64,
+    runs: u64,
     /// Hosts per simulation; all are voters.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=15))]
     hosts: u64,
     /// Virtual minutes in which incidents and faults start; 10 more follow for recovery.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1440))]
-    pub(super) minutes: u64,
+    minutes: u64,
     /// Faults per simulation.
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u64).range(0..=10_000))]
-    pub(super) faults: u64,
+    faults: u64,
     /// Incidents per simulation.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=10_000))]
     incidents: u64,
@@ -53,13 +55,13 @@ pub(crate) struct Sim {
     without: Vec<usize>,
     /// Write every event to this file as a JSON line.
     #[arg(long)]
-    pub(super) log: Option<PathBuf>,
+    log: Option<PathBuf>,
     /// Do not minimize the fault schedule of a failing simulation.
     #[arg(long)]
     no_shrink: bool,
     /// Print the summary as one JSON object.
     #[arg(long)]
-    pub(super) json: bool,
+    json: bool,
     /// Inject a known bug into every simulation, which should then fail.
     #[cfg(feature = "planted")]
     #[arg(long, value_parser = mistake)]
@@ -120,63 +122,82 @@ impl Sim {
 }
 
 /// The number of failures that are printed in full. The others are listed by seed.
-pub(super) const MAX_DETAILED_FAILURES: usize = 5;
+const MAX_DETAILED_FAILURES: usize = 5;
 
 /// Runs the simulations, and returns the number that failed.
-pub(crate) fn run(args: &Sim) -> std::io::Result<usize> {
+pub(crate) fn run(args: &Sim) -> io::Result<usize> {
     if args.world == Kind::Seats {
-        return super::seats::run(args);
+        let scenario = seats::Scenario {
+            duration_ms: args.minutes * 60_000,
+            faults: args.faults,
+        };
+        let model = |seed| seats::World::run(seed, &scenario);
+        return simulate(args, &model, seats::judge);
     }
-    let scenario = args.scenario();
+    let model = |seed| {
+        sim::plant(args.mistake());
+        match args.world {
+            Kind::Audit => cosigning::run(seed),
+            _ => World::run(seed, &args.scenario()),
+        }
+    };
+    simulate(args, &model, hale_chaos::judge)
+}
+
+fn simulate<E: Serialize + Send, V: Display + Send>(
+    args: &Sim,
+    model: &(dyn Fn(u64) -> Vec<E> + Sync),
+    judge: fn(&[E]) -> Vec<V>,
+) -> io::Result<usize> {
     let mut log = event_log(args)?;
-    let mut out = std::io::stdout().lock();
+    let mut out = io::stdout().lock();
     let bar = progress(args.runs);
     let start = Instant::now();
     let (mut events, mut failed) = (0, vec![]);
     let seeds = args.seed..args.seed.saturating_add(args.runs);
-    let model = |seed| match args.world {
-        Kind::Audit => cosigning::run(seed),
-        _ => World::run(seed, &scenario),
+    let check = |seed: u64| {
+        let history = model(seed);
+        (seed, judge(&history), history)
     };
-    sim::simulate(seeds, &model, args.mistake(), |simulation: Lived| {
-        events += simulation.log.len();
+    sim::for_each_seed(seeds, &check, |(seed, violations, history)| {
+        events += history.len();
         if let Some(log) = &mut log {
-            for happened in &simulation.log {
+            for happened in &history {
                 serde_json::to_writer(&mut *log, happened)?;
                 log.write_all(b"\n")?;
             }
         }
         bar.inc(1);
-        if !simulation.wrong.is_empty() {
-            failed.push(simulation.seed);
+        if !violations.is_empty() {
+            failed.push(seed);
             if failed.len() <= MAX_DETAILED_FAILURES && !args.json {
-                bar.suspend(|| show(&mut out, args, &scenario, &simulation))?;
+                bar.suspend(|| show(&mut out, args, seed, &violations))?;
             }
         }
-        Ok::<_, std::io::Error>(true)
+        Ok::<_, io::Error>(true)
     })?;
     bar.finish_and_clear();
     if let (Some(log), Some(path)) = (&mut log, &args.log) {
         log.flush().map_err(|e| with_path(&e, path))?;
     }
-    let world = if args.world == Kind::Audit {
-        "audit"
-    } else {
-        "runs"
+    let world = match args.world {
+        Kind::Runs => "runs",
+        Kind::Seats => "seats",
+        Kind::Audit => "audit",
     };
     summarise(&mut out, args, world, events, &failed, start.elapsed())?;
     Ok(failed.len())
 }
 
 /// Prints the summary as text or JSON.
-pub(super) fn summarise(
+fn summarise(
     out: &mut impl Write,
     args: &Sim,
     world: &str,
     events: usize,
     failed: &[u64],
     elapsed: Duration,
-) -> std::io::Result<()> {
+) -> io::Result<()> {
     let per_minute = args.runs as f64 / elapsed.as_secs_f64() * 60.0;
     if args.json {
         let summary = json!({
@@ -207,13 +228,13 @@ pub(super) fn summarise(
     )
 }
 
-fn with_path(e: &std::io::Error, path: &Path) -> std::io::Error {
+fn with_path(e: &io::Error, path: &Path) -> io::Error {
     let why = format!("cannot write the event log {}: {e}", path.display());
-    std::io::Error::new(e.kind(), why)
+    io::Error::new(e.kind(), why)
 }
 
 /// Creates the event log, if `--log` was given.
-pub(super) fn event_log(args: &Sim) -> std::io::Result<Option<BufWriter<File>>> {
+fn event_log(args: &Sim) -> io::Result<Option<BufWriter<File>>> {
     let Some(path) = &args.log else {
         return Ok(None);
     };
@@ -221,8 +242,8 @@ pub(super) fn event_log(args: &Sim) -> std::io::Result<Option<BufWriter<File>>> 
     Ok(Some(BufWriter::new(file)))
 }
 
-pub(super) fn progress(runs: u64) -> indicatif::ProgressBar {
-    if runs < 2 || !std::io::stderr().is_terminal() {
+fn progress(runs: u64) -> indicatif::ProgressBar {
+    if runs < 2 || !io::stderr().is_terminal() {
         return indicatif::ProgressBar::hidden();
     }
     let style = "{bar:40} {pos}/{len} worlds, {per_sec}, {eta} left";
@@ -231,21 +252,28 @@ pub(super) fn progress(runs: u64) -> indicatif::ProgressBar {
     bar.with_style(style.unwrap_or_else(|_| indicatif::ProgressStyle::default_bar()))
 }
 
-fn show(
+fn show<V: Display>(
     out: &mut impl Write,
     args: &Sim,
-    scenario: &Scenario,
-    simulation: &Lived,
-) -> std::io::Result<()> {
-    let seed = simulation.seed;
+    seed: u64,
+    violations: &[V],
+) -> io::Result<()> {
     writeln!(out, "seed {seed}, commit {}:", commit())?;
-    for violation in simulation.wrong.iter().take(10) {
+    for violation in violations.iter().take(10) {
         writeln!(out, "  {violation}")?;
     }
     if args.world == Kind::Audit {
         let replay = args.replay(seed, &BTreeSet::new());
         return writeln!(out, "  replay: {replay} --world audit");
     }
+    if args.world == Kind::Seats {
+        let (minutes, faults) = (args.minutes, args.faults);
+        return writeln!(
+            out,
+            "  replay: hale-chaos sim --world seats --seed {seed} --runs 1 --minutes {minutes} --faults {faults} --log events.jsonl"
+        );
+    }
+    let scenario = &args.scenario();
     let mut shortest = scenario.clone();
     if !args.no_shrink {
         sim::plant(args.mistake());
@@ -255,11 +283,7 @@ fn show(
     writeln!(out, "  faults needed to reproduce:")?;
     for (number, fault) in World::faults(seed, scenario).iter().enumerate() {
         if !shortest.without.contains(&number) {
-            let Fault {
-                from_ms,
-                until_ms,
-                kind,
-            } = fault;
+            let (from_ms, until_ms, kind) = (fault.from_ms, fault.until_ms, &fault.kind);
             writeln!(out, "    {number}: {from_ms} to {until_ms} ms, {kind:?}")?;
         }
     }
@@ -267,15 +291,10 @@ fn show(
 }
 
 /// Returns the commit of the source tree, or `unknown`.
-pub(super) fn commit() -> String {
+fn commit() -> String {
     let output = std::process::Command::new("git")
-        .args([
-            "-C",
-            env!("CARGO_MANIFEST_DIR"),
-            "rev-parse",
-            "--short",
-            "HEAD",
-        ])
+        .args(["-C", env!("CARGO_MANIFEST_DIR")])
+        .args(["rev-parse", "--short", "HEAD"])
         .output();
     let output = output.ok().filter(|o| o.status.success());
     output.map_or_else(

@@ -35,7 +35,7 @@ impl Sampler {
     /// Returns the final audit log, as the first remaining host exports it, and then the samples.
     pub(super) async fn finish(self, hosts: &Hosts) -> Option<Vec<Happened>> {
         self.stop.send(()).ok()?;
-        let samples = self.task.await.ok()?;
+        let mut samples = self.task.await.ok()?;
         let client = hosts.client(usize::from(hosts.lost == Some(0)));
         let export = client
             .bytes(reqwest::Method::GET, "/v1/audit/export", None)
@@ -44,12 +44,8 @@ impl Sampler {
             first: 0,
             leaves: archived::leaves_in(&export),
         };
-        Some(
-            [Happened { at_ms: 0, what }]
-                .into_iter()
-                .chain(samples)
-                .collect(),
-        )
+        samples.insert(0, Happened { at_ms: 0, what });
+        Some(samples)
     }
 }
 

@@ -11,7 +11,6 @@ const ROOT: &str = "/sys/fs/cgroup";
 pub(super) struct Cap {
     dir: PathBuf,
     controller: &'static str,
-    pid: i32,
 }
 
 impl Cap {
@@ -27,31 +26,16 @@ impl Cap {
     }
 
     fn set(pid: i32, controller: &'static str, file: &str, value: u64) -> Result<Self, String> {
-        let this = Self::create(pid, controller)?;
-        this.write(file, value)?;
-        this.enter()?;
-        Ok(this)
-    }
-
-    fn create(pid: i32, controller: &'static str) -> Result<Self, String> {
         let name = format!("hale-chaos-{}-{pid}", std::process::id());
         let dir = PathBuf::from(ROOT).join(controller).join(name);
         let created = fs::create_dir(&dir);
         created.map_err(|e| format!("cannot create control group {}: {e}", dir.display()))?;
-        Ok(Self {
-            dir,
-            controller,
-            pid,
-        })
-    }
-
-    fn write(&self, file: &str, value: u64) -> Result<(), String> {
-        let path = self.dir.join(file);
-        fs::write(&path, value.to_string()).map_err(|e| format!("{}: {e}", path.display()))
-    }
-
-    fn enter(&self) -> Result<(), String> {
-        self.write("cgroup.procs", self.pid.unsigned_abs().into())
+        let this = Self { dir, controller };
+        for (file, value) in [(file, value), ("cgroup.procs", pid.unsigned_abs().into())] {
+            let path = this.dir.join(file);
+            fs::write(&path, value.to_string()).map_err(|e| format!("{}: {e}", path.display()))?;
+        }
+        Ok(this)
     }
 }
 

@@ -4,7 +4,7 @@ use super::RealError;
 use super::caps::Cap;
 use super::clock::Clock;
 use super::disk::Disk;
-use super::syscalls::{Injected, Syncs};
+use super::syscalls::Injected;
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -27,8 +27,8 @@ pub(super) struct Host {
     child: Option<Child>,
     is_stopped: bool,
     /// The active system call fault.
-    injected: Option<Injected>,
-    cap: Option<Cap>,
+    pub(super) injected: Option<Injected>,
+    pub(super) cap: Option<Cap>,
 }
 
 impl Host {
@@ -155,7 +155,7 @@ impl Host {
             .is_some_and(|c| matches!(c.try_wait(), Ok(None)))
     }
 
-    fn pid(&self) -> Result<i32, String> {
+    pub(super) fn pid(&self) -> Result<i32, String> {
         let child = self.child.as_ref().ok_or("the host is not running")?;
         i32::try_from(child.id()).map_err(|e| e.to_string())
     }
@@ -173,16 +173,8 @@ impl Host {
         self.is_stopped = true;
     }
 
-    fn own_disk(&mut self) -> Result<&mut Disk, String> {
+    pub(super) fn own_disk(&mut self) -> Result<&mut Disk, String> {
         self.disk.as_mut().map_err(|why| why.clone())
-    }
-
-    pub(super) fn fill_disk(&mut self) -> Result<(), String> {
-        self.own_disk()?.fill()
-    }
-
-    pub(super) fn freeze_disk(&mut self) -> Result<(), String> {
-        self.own_disk()?.freeze()
     }
 
     /// Makes every disk access fail, and discards unsynced writes.
@@ -216,23 +208,6 @@ impl Host {
             self.kill();
             self.own_disk()?.remount(true)?;
         }
-        Ok(())
-    }
-
-    /// Makes every sync fail or take longer.
-    pub(super) fn inject(&mut self, what: Syncs) -> Result<(), String> {
-        self.injected = Some(Injected::attach(self.pid()?, what)?);
-        Ok(())
-    }
-
-    pub(super) fn cap_cpu(&mut self, millicores: u64) -> Result<(), String> {
-        self.cap = Some(Cap::cpu(self.pid()?, millicores)?);
-        Ok(())
-    }
-
-    /// Limits the process to `bytes` of additional memory.
-    pub(super) fn cap_memory(&mut self, bytes: u64) -> Result<(), String> {
-        self.cap = Some(Cap::memory(self.pid()?, bytes)?);
         Ok(())
     }
 

@@ -3,9 +3,10 @@
 use super::host::Host;
 use super::network::Network;
 use super::{Plan, RealError, disk, playbooks};
+use reqwest::Method;
 use serde_json::{Value, json};
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -47,24 +48,19 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) async fn get(&self, path: &str) -> Option<Value> {
-        self.send(reqwest::Method::GET, path, None).await
+        self.send(Method::GET, path, None).await
     }
 
     /// Returns the JSON body of a successful response.
     pub(super) async fn post(&self, path: &str, body: &Value) -> Option<Value> {
-        self.send(reqwest::Method::POST, path, Some(body)).await
+        self.send(Method::POST, path, Some(body)).await
     }
 
     pub(super) async fn delete(&self, path: &str, body: &Value) -> Option<Value> {
-        self.send(reqwest::Method::DELETE, path, Some(body)).await
+        self.send(Method::DELETE, path, Some(body)).await
     }
 
-    async fn send(
-        &self,
-        method: reqwest::Method,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Option<Value> {
+    async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Option<Value> {
         let bytes = self.bytes(method, path, body).await?;
         Some(serde_json::from_slice(&bytes).unwrap_or_default())
     }
@@ -72,7 +68,7 @@ impl Client {
     /// Returns the body of a successful response.
     pub(super) async fn bytes(
         &self,
-        method: reqwest::Method,
+        method: Method,
         path: &str,
         body: Option<&Value>,
     ) -> Option<Vec<u8>> {
@@ -168,15 +164,12 @@ impl Hosts {
 
     fn host(&self, n: usize, hale: &Path) -> Result<Host, RealError> {
         let name = format!("host-{}", n + 1);
-        let ip = match &self.network {
-            Some(network) => network.addr(n),
-            None => IpAddr::V4(Ipv4Addr::LOCALHOST),
-        };
+        let ip = self.network.as_ref().map(|network| network.addr(n));
         let port = match &self.network {
             Some(_) => 7946,
             None => free_port().map_err(RealError::io("no port is free"))?,
         };
-        let addr = SocketAddr::new(ip, port);
+        let addr = SocketAddr::new(ip.unwrap_or(Ipv4Addr::LOCALHOST.into()), port);
         let namespace = self.network.as_ref().map(|w| w.namespace(n));
         // Earlier releases reject the archive's settings.
         let archive = self
@@ -303,9 +296,7 @@ impl Hosts {
 
     /// Starts any stopped hosts and waits until all are ready.
     pub(super) async fn all_up(&mut self) -> Result<(), RealError> {
-        for host in 0..self.all.len() {
-            self.all[host].start()?;
-        }
+        self.all.iter_mut().try_for_each(Host::start)?;
         for host in 0..self.all.len() {
             match self.ready(host).await {
                 Ok(()) if self.lost == Some(host) => self.lost = None,
@@ -326,10 +317,7 @@ impl Hosts {
 
     async fn ready(&self, host: usize) -> Result<(), RealError> {
         let (start, target) = (Instant::now(), &self.all[host]);
-        loop {
-            if self.is_ready(host).await {
-                return Ok(());
-            }
+        while !self.is_ready(host).await {
             if start.elapsed() > READY_TIMEOUT {
                 let (name, log) = (&target.name, target.log().display().to_string());
                 let why =
@@ -338,6 +326,7 @@ impl Hosts {
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
+        Ok(())
     }
 
     /// Kills all hosts, and removes their files if `remove` is set.

@@ -1,10 +1,11 @@
 //! Injects and clears each kind of fault.
 
 use super::RealError;
+use super::caps::Cap;
 use super::faults::{RealFault, Whom};
 use super::hosts::Hosts;
 use super::link::Quality;
-use super::syscalls::Syncs;
+use super::syscalls::{Injected, Syncs};
 use std::time::Duration;
 
 /// A poor intercontinental link.
@@ -153,11 +154,11 @@ impl Hosts {
         let victim = &mut self.all[n];
         match fault {
             RealFault::DiskFull(_) => {
-                victim.fill_disk()?;
+                victim.own_disk()?.fill()?;
                 Ok(format!("the disk of {label} is full"))
             }
             RealFault::DiskStuck(_) => {
-                victim.freeze_disk()?;
+                victim.own_disk()?.freeze()?;
                 Ok(format!("the disk of {label} hangs"))
             }
             RealFault::DiskFails(_) => {
@@ -174,11 +175,11 @@ impl Hosts {
                 Ok(format!("{label} starts on a read-only disk"))
             }
             RealFault::SlowSync(_) => {
-                victim.inject(Syncs::Delay(SYNC_DELAY))?;
+                victim.injected = Some(Injected::attach(victim.pid()?, Syncs::Delay(SYNC_DELAY))?);
                 Ok(format!("every sync of {label} takes {SYNC_DELAY:?} longer"))
             }
             RealFault::FailingSync(_) => {
-                victim.inject(Syncs::Fail)?;
+                victim.injected = Some(Injected::attach(victim.pid()?, Syncs::Fail)?);
                 Ok(format!("every sync of {label} fails"))
             }
             RealFault::ClockJump(_, seconds) => {
@@ -189,13 +190,13 @@ impl Hosts {
                 Ok(format!("the clock of {label} jumps by {seconds:+} s"))
             }
             RealFault::LittleCpu(_) => {
-                victim.cap_cpu(CPU_LIMIT_MILLICORES)?;
+                victim.cap = Some(Cap::cpu(victim.pid()?, CPU_LIMIT_MILLICORES)?);
                 Ok(format!(
                     "{label} is limited to {CPU_LIMIT_MILLICORES} millicores"
                 ))
             }
             _ => {
-                victim.cap_memory(MEMORY_HEADROOM)?;
+                victim.cap = Some(Cap::memory(victim.pid()?, MEMORY_HEADROOM)?);
                 let mib = MEMORY_HEADROOM >> 20;
                 Ok(format!(
                     "{label} is limited to {mib} MiB of additional memory"
@@ -213,10 +214,7 @@ impl Hosts {
             host.clear_faults();
             host.repair_disk()?;
         }
-        for host in 0..self.all.len() {
-            self.all[host].start()?;
-        }
-        Ok(())
+        self.all.iter_mut().try_for_each(|host| host.start())
     }
 
     fn name(&self, host: usize) -> &str {
@@ -238,17 +236,12 @@ impl Hosts {
     }
 
     fn other_than(&self, host: usize, excluded: Option<usize>) -> usize {
-        let all = self.all.len();
-        match excluded {
-            Some(excluded) if excluded == host => (host + 1) % all,
-            _ => host % all,
-        }
+        (host + usize::from(excluded == Some(host))) % self.all.len()
     }
 
     fn partition(&mut self, inside: &[usize], both_ways: bool) -> Result<(), String> {
-        let all = self.all.len();
         let network = self.network.as_mut().ok_or(NO_NETWORK)?;
-        network.partition(inside, all, both_ways);
+        network.partition(inside, both_ways);
         Ok(())
     }
 }

@@ -3,10 +3,11 @@
 
 use super::tool::run;
 use crate::rng::Rng;
+use hale_model::sync::lock;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tappers::{Interface, Tap};
@@ -27,17 +28,13 @@ pub(super) struct Quality {
 }
 
 /// A link that forwards frames until it is dropped.
+#[derive(Debug)]
 pub(super) struct Link {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl std::fmt::Debug for Link {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Link").finish_non_exhaustive()
-    }
-}
-
+#[derive(Default)]
 struct FrameQueue {
     frames: BinaryHeap<Reverse<(Instant, u64, Vec<u8>)>>,
     received: u64,
@@ -51,13 +48,7 @@ impl Link {
         let other = Arc::new(tap(names[1], into)?);
         let mut threads = vec![];
         for (seed, from, to) in [(1, &one, &other), (2, &other, &one)] {
-            let queue = Arc::new((
-                Mutex::new(FrameQueue {
-                    frames: BinaryHeap::new(),
-                    received: 0,
-                }),
-                Condvar::new(),
-            ));
+            let queue = Arc::<(Mutex<FrameQueue>, Condvar)>::default();
             let (from, halt, wait) = (Arc::clone(from), Arc::clone(&stop), Arc::clone(&queue));
             let rng = Rng::new(seed);
             threads.push(std::thread::spawn(move || {
@@ -100,7 +91,7 @@ fn receive(
         }
         let extra = Duration::from_micros(rng.within(0, jitter.max(1)));
         let at = Instant::now() + quality.delay + extra;
-        let mut waiting = queue.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = lock(&queue.0);
         if waiting.frames.len() < MAX_QUEUED_FRAMES {
             waiting.received += 1;
             let number = waiting.received;
@@ -114,7 +105,7 @@ fn receive(
 
 fn forward(to: &Tap, queue: &(Mutex<FrameQueue>, Condvar), stop: &AtomicBool) {
     while !stop.load(Ordering::Relaxed) {
-        let mut waiting = queue.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = lock(&queue.0);
         let remaining = waiting
             .frames
             .peek()
@@ -129,13 +120,10 @@ fn forward(to: &Tap, queue: &(Mutex<FrameQueue>, Condvar), stop: &AtomicBool) {
                 }
             }
             remaining => {
-                let remaining = remaining.unwrap_or(Duration::from_millis(50));
+                let limit = Duration::from_millis(50);
+                let timeout = remaining.map_or(limit, |r| r.min(limit));
                 // The loop handles early and spurious wake-ups.
-                drop(
-                    queue
-                        .1
-                        .wait_timeout(waiting, remaining.min(Duration::from_millis(50))),
-                );
+                drop(queue.1.wait_timeout(waiting, timeout));
             }
         }
     }

@@ -100,8 +100,8 @@ impl Network {
     }
 
     /// Drops traffic from these hosts to the others, and also the reverse if `both_ways` is set.
-    pub(super) fn partition(&mut self, inside: &[usize], all: usize, both_ways: bool) {
-        let outside = (0..all).filter(|h| !inside.contains(h));
+    pub(super) fn partition(&mut self, inside: &[usize], both_ways: bool) {
+        let outside = (0..self.hosts).filter(|h| !inside.contains(h));
         let mut rules = String::new();
         for (a, b) in outside.flat_map(|b| inside.iter().map(move |a| (*a, b))) {
             rules += &drop_rule(a, b);

@@ -8,6 +8,7 @@ use std::path::Path;
 
 /// Writes one playbook per lease. Each appends a line to a file 10 times per second for 2 s.
 pub(super) fn write(dir: &Path) -> Result<(), RealError> {
+    let unwritable = |path: &Path| RealError::io(format!("{} can't be written", path.display()));
     for name in LEASES {
         let ticks = dir.join(format!("ticks-{name}"));
         let ticks = ticks.display();
@@ -19,10 +20,7 @@ pub(super) fn write(dir: &Path) -> Result<(), RealError> {
         let program = dir.join(format!("hold-{name}"));
         let created = fs::write(&program, script)
             .and_then(|()| fs::set_permissions(&program, fs::Permissions::from_mode(0o755)));
-        created.map_err(RealError::io(format!(
-            "{} can't be written",
-            program.display()
-        )))?;
+        created.map_err(unwritable(&program))?;
         let program = program.display().to_string();
         let yaml = format!(
             "metadata:\n  name: hold_{name}\n  version: \"1.0.0\"\n  description: >-\n    \
@@ -36,10 +34,7 @@ pub(super) fn write(dir: &Path) -> Result<(), RealError> {
              no_rollback_reason: it only writes into a scratch directory\n"
         );
         let path = dir.join("playbooks").join(format!("hold_{name}.yaml"));
-        fs::write(&path, yaml).map_err(RealError::io(format!(
-            "{} can't be written",
-            path.display()
-        )))?;
+        fs::write(&path, yaml).map_err(unwritable(&path))?;
     }
     Ok(())
 }

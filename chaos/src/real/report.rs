@@ -179,7 +179,6 @@ fn spans(leads: &[(u64, usize, u64)]) -> Vec<(u64, u64, usize)> {
 
 /// Renders the report as Markdown.
 pub fn markdown(report: &Report) -> String {
-    let mut out = String::new();
     let ms = |m: Option<u64>| m.map_or_else(|| "-".to_owned(), |m| format!("{m} ms"));
     let verdict = match report.wrong.len() {
         0 => "No violations.".to_owned(),
@@ -231,24 +230,17 @@ pub fn markdown(report: &Report) -> String {
             ms(Some(report.longest_lease_gap_ms)),
         ),
     ];
-    // Writing to a string cannot fail.
-    let _ = writeln!(
-        out,
-        "# Real faults\n\n{verdict}\n\n| measure | value |\n| --- | --- |"
-    );
+    let mut out = format!("# Real faults\n\n{verdict}\n\n| measure | value |\n| --- | --- |\n");
     for (measure, figure) in lines {
         let _ = writeln!(out, "| {measure} | {figure} |");
     }
     if !report.wrong.is_empty() {
-        let _ = writeln!(out, "\n## Violations\n");
+        out += "\n## Violations\n\n";
         for violation in &report.wrong {
             let _ = writeln!(out, "- {violation}");
         }
     }
-    let _ = writeln!(
-        out,
-        "\n## Faults\n\n| start (s) | end (s) | fault |\n| --- | --- | --- |"
-    );
+    out += "\n## Faults\n\n| start (s) | end (s) | fault |\n| --- | --- | --- |\n";
     for done in &report.faults {
         let (from, until) = (done.from_ms as f64 / 1e3, done.until_ms as f64 / 1e3);
         let _ = writeln!(out, "| {from:.1} | {until:.1} | {} |", done.description);
@@ -268,12 +260,10 @@ pub fn timeline(report: &Report) -> String {
     let x = |ms: u64| LEFT + ms as f64 / end * WIDTH;
     let y = |lane: usize| 20.0 + LANE * lane as f64;
     let width = LEFT + WIDTH + 20.0;
-    let mut out = String::new();
-    let _ = writeln!(
-        out,
+    let mut out = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" \
          font-family=\"sans-serif\" font-size=\"12\">\n\
-         <rect width=\"100%\" height=\"100%\" fill=\"white\"/>"
+         <rect width=\"100%\" height=\"100%\" fill=\"white\"/>\n"
     );
     for done in &report.faults {
         let (from, to) = (x(done.from_ms), x(done.until_ms));

@@ -69,11 +69,6 @@ impl Scenario {
         ),
     ];
 
-    /// Returns the number of steps, if the schedule is finite.
-    pub fn steps(self) -> Option<usize> {
-        (self == Self::Each).then_some(EACH_STEPS)
-    }
-
     /// Returns the scenario's range in the 50 weighted slots of [`fault`].
     fn kinds(self) -> Range<u8> {
         match self {

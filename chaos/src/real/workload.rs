@@ -5,10 +5,11 @@ use super::hosts::{Client, Hosts, LEASES};
 use crate::event::{Happened, Operation, Outcome, What};
 use hale_model::Fence;
 use hale_model::ledger::Scope;
+use hale_model::sync::lock;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
@@ -66,8 +67,10 @@ impl Shared {
         !self.is_over.load(Ordering::Relaxed)
     }
 
-    fn record(&self, f: impl FnOnce(&mut Observations)) {
-        f(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner));
+    fn emit(&self, what: What) {
+        let mut seen = lock(&self.seen);
+        let at_ms = self.ms();
+        seen.history.push(Happened { at_ms, what });
     }
 
     fn ms(&self) -> u64 {
@@ -77,33 +80,20 @@ impl Shared {
     /// Records a request. It must be called before the request is sent.
     fn record_request(&self, host: usize, operation: Operation) -> u64 {
         let ask = self.next_request.fetch_add(1, Ordering::Relaxed);
-        self.record(|seen| {
-            let at_ms = self.ms();
-            let what = What::Asked {
-                ask,
-                host,
-                operation,
-            };
-            seen.history.push(Happened { at_ms, what });
+        self.emit(What::Asked {
+            ask,
+            host,
+            operation,
         });
         ask
     }
 
     /// Records a response, or that none will arrive.
     fn record_response(&self, ask: u64, outcome: Option<Outcome>) {
-        self.record(|seen| {
-            let at_ms = self.ms();
-            let what = match outcome {
-                Some(outcome) => What::Answered { ask, outcome },
-                None => What::Unanswered { ask },
-            };
-            seen.history.push(Happened { at_ms, what });
+        self.emit(match outcome {
+            Some(outcome) => What::Answered { ask, outcome },
+            None => What::Unanswered { ask },
         });
-    }
-
-    /// Returns the index of the current key after this many writes.
-    fn generation(writes: u64) -> u64 {
-        writes / WRITES_PER_KEY
     }
 }
 
@@ -138,9 +128,7 @@ impl Workload {
             // The panic hook has already reported any panic.
             let _ = task.await;
         }
-        let mut seen = Observations::default();
-        self.shared.record(|s| seen = std::mem::take(s));
-        seen
+        std::mem::take(&mut *lock(&self.shared.seen))
     }
 }
 
@@ -153,7 +141,7 @@ async fn write(k: usize, shared: Arc<Shared>) {
     while shared.is_running() {
         n += 1;
         let write = shared.writes.fetch_add(1, Ordering::Relaxed);
-        let (key, value) = (key(Shared::generation(write)), write % WRITES_PER_KEY + 1);
+        let (key, value) = (key(write / WRITES_PER_KEY), write % WRITES_PER_KEY + 1);
         let by = format!("client {k} write {n}");
         let budget = json!({"name": key, "service": "nothing", "at_most": value, "by": by});
         let ask = shared.record_request(at, Operation::Write { key, value });
@@ -163,9 +151,9 @@ async fn write(k: usize, shared: Arc<Shared>) {
             .is_some();
         shared.record_response(ask, is_done.then_some(Outcome::Written));
         match is_done {
-            true => shared.record(|s| s.acked.push((by, Instant::now()))),
+            true => lock(&shared.seen).acked.push((by, Instant::now())),
             false => {
-                shared.record(|s| s.failed += 1);
+                lock(&shared.seen).failed += 1;
                 at = (at + 1) % hosts;
             }
         }
@@ -175,12 +163,9 @@ async fn write(k: usize, shared: Arc<Shared>) {
 
 /// Reads the current key from each host in turn.
 async fn read(k: usize, shared: Arc<Shared>) {
-    for at in k.. {
-        if !shared.is_running() {
-            return;
-        }
+    for at in (k..).take_while(|_| shared.is_running()) {
         let host = at % shared.clients.len();
-        let key = key(Shared::generation(shared.writes.load(Ordering::Relaxed)));
+        let key = key(shared.writes.load(Ordering::Relaxed) / WRITES_PER_KEY);
         let ask = shared.record_request(host, Operation::Read { key: key.clone() });
         let budgets = shared.clients[host].get("/v1/budgets").await;
         let value = budgets.and_then(|view| {
@@ -188,7 +173,7 @@ async fn read(k: usize, shared: Arc<Shared>) {
             let own = all.iter().find(|b| b["name"] == key.as_str());
             Some(own.and_then(|b| b["limit"]["at_most"].as_u64()))
         });
-        shared.record(|s| s.reads += u64::from(value.is_some()));
+        lock(&shared.seen).reads += u64::from(value.is_some());
         shared.record_response(ask, value.map(Outcome::Value));
         tokio::time::sleep(PAUSE).await;
     }
@@ -196,10 +181,7 @@ async fn read(k: usize, shared: Arc<Shared>) {
 
 /// Reads the leases from each host in turn.
 async fn view(shared: Arc<Shared>) {
-    for at in 0.. {
-        if !shared.is_running() {
-            return;
-        }
+    for at in (0..).take_while(|_| shared.is_running()) {
         let host = at % shared.clients.len();
         let requests = LEASES.map(|name| {
             let scope = Scope::Custom(name.to_owned());
@@ -210,7 +192,7 @@ async fn view(shared: Arc<Shared>) {
         });
         let view = shared.clients[host].get("/v1/leases").await;
         let leases = view.as_ref().and_then(|v| v["leases"].as_array());
-        shared.record(|s| s.reads += u64::from(leases.is_some()));
+        lock(&shared.seen).reads += u64::from(leases.is_some());
         for (ask, scope) in requests {
             let live = |l: &&Value| l["scope"] == scope.as_str() && l["live"] == true;
             let fence = leases.map(|all| all.iter().find(live).and_then(|l| l["fence"].as_u64()));
@@ -230,7 +212,7 @@ async fn sweep(shared: Arc<Shared>) {
         if !shared.is_running() {
             return;
         }
-        let now = Shared::generation(shared.writes.load(Ordering::Relaxed));
+        let now = shared.writes.load(Ordering::Relaxed) / WRITES_PER_KEY;
         let client = &shared.clients[at % shared.clients.len()];
         let budgets = client.get("/v1/budgets").await.unwrap_or_default();
         for budget in budgets["budgets"].as_array().into_iter().flatten() {
@@ -252,15 +234,12 @@ async fn sweep(shared: Arc<Shared>) {
 
 /// Requests runs on a host, cycling through the leases.
 async fn hold(host: usize, shared: Arc<Shared>) {
-    for n in host.. {
-        if !shared.is_running() {
-            return;
-        }
+    for n in (host..).take_while(|_| shared.is_running()) {
         let name = LEASES[n % LEASES.len()];
         let path = format!("/v1/playbooks/hold_{name}/run");
         let body = json!({ "service": name, "by": "hale-chaos" });
         if shared.clients[host].post(&path, &body).await.is_some() {
-            shared.record(|s| s.runs += 1);
+            lock(&shared.seen).runs += 1;
         }
         tokio::time::sleep(HOLD_PAUSE).await;
     }
@@ -274,7 +253,7 @@ async fn watch(host: usize, shared: Arc<Shared>) {
         let view = view.unwrap_or_default();
         if view["is_self"] == true {
             let term = view["term"].as_u64().unwrap_or(0);
-            shared.record(|s| s.leads.push((at_ms, host, term)));
+            lock(&shared.seen).leads.push((at_ms, host, term));
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -108,46 +108,41 @@ impl Fleet {
 
     /// Returns the mean cost of acquire, renew and close with `open` concurrent runs.
     fn measure_runs(&mut self, workload: &Workload, open: usize) -> Result<[Cost; 3], ScaleError> {
-        let mut commands = self.sign(workload, open)?;
+        let commands = self.sign(workload, open)?;
         let mut costs = [Sum::default(), Sum::default(), Sum::default()];
-        let (mut done, all) = (0, commands.len());
-        while let Some((kind, command)) = commands.pop_front() {
+        let all = commands.len();
+        for (done, (kind, command)) in commands.into_iter().enumerate() {
             let bytes = wire::encode(&command)?.len();
             let elapsed = self.apply(command)?;
             // Exclude the ramp-up and ramp-down.
             if done > 3 * open && done < all - 3 * open {
                 costs[kind].add(elapsed, bytes);
             }
-            done += 1;
         }
         Ok(costs.map(Sum::mean))
     }
 
     /// Signs all commands in advance. A fencing token is predictable, as the log index of its
     /// grant.
-    fn sign(
-        &self,
-        workload: &Workload,
-        open: usize,
-    ) -> Result<VecDeque<(usize, Command)>, ScaleError> {
+    fn sign(&self, workload: &Workload, open: usize) -> Result<Vec<(usize, Command)>, ScaleError> {
         let mut waiting: VecDeque<(Run<'_>, Fence)> = VecDeque::new();
-        let mut commands = VecDeque::new();
+        let mut commands = vec![];
         for n in 0..RUNS {
             let (key, host) = &self.nodes[n % self.nodes.len()];
             let run = workload.run(key, host, self.index as u32 + n as u32);
             let fence = Fence(self.index + commands.len() as u64 + 1);
-            commands.push_back((0, workload.acquire(&run)?));
-            commands.push_back((1, workload.renew(&run, fence)));
+            commands.push((0, workload.acquire(&run)?));
+            commands.push((1, workload.renew(&run, fence)));
             waiting.push_back((run, fence));
             // Close the oldest run before its host is reused.
             if waiting.len() >= open.min(self.nodes.len())
                 && let Some((run, fence)) = waiting.pop_front()
             {
-                commands.push_back((2, workload.close(run, fence)));
+                commands.push((2, workload.close(run, fence)));
             }
         }
         for (run, fence) in waiting {
-            commands.push_back((2, workload.close(run, fence)));
+            commands.push((2, workload.close(run, fence)));
         }
         Ok(commands)
     }

@@ -193,7 +193,7 @@ fn spread(
             by.entry(heard.by).or_insert(heard.at - *since);
         }
     }
-    let (mut p99, mut all) = (vec![], vec![]);
+    let (mut p99, mut all) = (Vec::<f64>::new(), vec![]);
     for of in changed_at.keys() {
         let others = cluster.running().filter(|n| n != of && *n < nodes);
         let mut times: Vec<Option<f64>> = others
@@ -204,17 +204,13 @@ fn spread(
             // Nodes that the change has not reached sort last.
             _ => b.is_some().cmp(&a.is_some()),
         });
-        p99.push(
-            times
-                .get((times.len() * 99).div_ceil(100).saturating_sub(1))
-                .copied()
-                .flatten(),
-        );
+        let rank = (times.len() * 99).div_ceil(100).saturating_sub(1);
+        p99.extend(times.get(rank).copied().flatten());
         all.push(times.last().copied().flatten());
     }
     let known: Vec<f64> = all.iter().copied().flatten().collect();
     Spread {
-        most_median_s: median(p99.into_iter().flatten().collect()),
+        most_median_s: median(p99),
         all_median_s: median(known.clone()),
         all_max_s: known.iter().copied().reduce(f64::max),
         unknown: all.len() - known.len(),

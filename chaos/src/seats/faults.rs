@@ -9,10 +9,6 @@ use super::world::{STEP_MS, World};
 pub(super) enum Kind {
     /// The node crashes, and restarts after `back_ms` if that is set.
     Dies { n: usize, back_ms: Option<u64> },
-    /// The node crashes and restarts repeatedly.
-    Flaps { n: usize },
-    /// All nodes in a zone crash and restart.
-    ZoneDies { zone: usize, back_ms: u64 },
     /// The node is unreachable.
     CutOff { n: usize, for_ms: u64 },
     /// Gossip wrongly reports the node as down.
@@ -27,87 +23,62 @@ pub(super) enum Kind {
     Back { n: usize },
 }
 
-/// A scheduled fault.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Fault {
-    pub(super) at_ms: u64,
-    pub(super) kind: Kind,
-}
-
 /// The number of crashes of a flapping node, and the length of each up and down period.
 const FLAPS: u64 = 6;
 const FLAP_MS: u64 = 7_000;
 
 impl World {
-    pub(super) fn plan_faults(&mut self, scenario: &Scenario) -> Vec<Fault> {
+    /// Returns each fault with its time.
+    pub(super) fn plan_faults(&mut self, scenario: &Scenario) -> Vec<(u64, Kind)> {
         let mut all = vec![];
         for _ in 0..scenario.faults {
             let at_ms = STEP_MS * self.rng.within(1, scenario.duration_ms / STEP_MS + 1);
             let n = self.rng.within(0, self.nodes.len() as u64) as usize;
             let for_ms = STEP_MS * self.rng.within(2, 120);
-            let kind = match self.rng.within(0, 10) {
-                0..=2 => Kind::Dies {
-                    n,
-                    back_ms: self.rng.chance(800).then_some(for_ms),
-                },
-                3 => Kind::Flaps { n },
-                4 => Kind::ZoneDies {
-                    zone: self.nodes[n].zone,
-                    back_ms: for_ms,
-                },
-                5 => Kind::CutOff { n, for_ms },
-                6 => Kind::Slandered { n, for_ms },
-                7 => Kind::Lags { n, for_ms },
-                8 => Kind::Unfit { n, for_ms },
-                _ => Kind::Removed { n },
-            };
-            self.expand(at_ms, kind, &mut all);
+            let mut add = |after_ms: u64, kind| all.push((at_ms + after_ms, kind));
+            match self.rng.within(0, 10) {
+                0..=2 => {
+                    let back_ms = self.rng.chance(800).then_some(for_ms);
+                    add(0, Kind::Dies { n, back_ms });
+                    if let Some(after_ms) = back_ms {
+                        add(after_ms, Kind::Back { n });
+                    }
+                }
+                // The node crashes and restarts repeatedly.
+                3 => {
+                    for flap in 0..FLAPS {
+                        add(2 * flap * FLAP_MS, Kind::Dies { n, back_ms: None });
+                        add((2 * flap + 1) * FLAP_MS, Kind::Back { n });
+                    }
+                }
+                // All nodes in its zone crash and restart.
+                4 => {
+                    let zone = self.nodes[n].zone;
+                    for n in (0..self.nodes.len()).filter(|n| self.nodes[*n].zone == zone) {
+                        add(0, Kind::Dies { n, back_ms: None });
+                        add(for_ms, Kind::Back { n });
+                    }
+                }
+                5 => add(0, Kind::CutOff { n, for_ms }),
+                6 => add(0, Kind::Slandered { n, for_ms }),
+                7 => add(0, Kind::Lags { n, for_ms }),
+                8 => add(0, Kind::Unfit { n, for_ms }),
+                _ => add(0, Kind::Removed { n }),
+            }
         }
         all
     }
 
-    /// Expands a fault into its individual crashes and restarts.
-    fn expand(&self, at_ms: u64, kind: Kind, all: &mut Vec<Fault>) {
-        let mut add = |at_ms, kind| all.push(Fault { at_ms, kind });
-        match kind {
-            Kind::Flaps { n } => {
-                for flap in 0..FLAPS {
-                    let dies_at = at_ms + 2 * flap * FLAP_MS;
-                    let back_ms = None;
-                    add(dies_at, Kind::Dies { n, back_ms });
-                    add(dies_at + FLAP_MS, Kind::Back { n });
-                }
-            }
-            Kind::ZoneDies { zone, back_ms } => {
-                for n in (0..self.nodes.len()).filter(|n| self.nodes[*n].zone == zone) {
-                    add(at_ms, Kind::Dies { n, back_ms: None });
-                    add(at_ms + back_ms, Kind::Back { n });
-                }
-            }
-            Kind::Dies { n, back_ms } => {
-                add(at_ms, kind);
-                if let Some(after) = back_ms {
-                    add(at_ms + after, Kind::Back { n });
-                }
-            }
-            _ => add(at_ms, kind),
-        }
-    }
-
     pub(super) fn inject(&mut self, kind: Kind) {
         let now_ms = self.now_ms;
-        let (n, has_arrived) = match kind {
-            Kind::Dies { n, .. }
-            | Kind::Flaps { n }
-            | Kind::CutOff { n, .. }
-            | Kind::Slandered { n, .. }
-            | Kind::Lags { n, .. }
-            | Kind::Unfit { n, .. }
-            | Kind::Removed { n }
-            | Kind::Back { n } => (n, self.nodes[n].arrives_ms <= now_ms),
-            Kind::ZoneDies { .. } => return,
-        };
-        if !has_arrived {
+        let (Kind::Dies { n, .. }
+        | Kind::CutOff { n, .. }
+        | Kind::Slandered { n, .. }
+        | Kind::Lags { n, .. }
+        | Kind::Unfit { n, .. }
+        | Kind::Removed { n }
+        | Kind::Back { n }) = kind;
+        if self.nodes[n].arrives_ms > now_ms {
             return;
         }
         self.emit(What::Fault {
@@ -115,14 +86,13 @@ impl World {
         });
         let node = &mut self.nodes[n];
         match kind {
-            Kind::Dies { .. } => self.stop(n),
+            Kind::Dies { .. } => node.is_up = false,
             Kind::Back { .. } => self.start(n),
             Kind::CutOff { for_ms, .. } => node.cut_until_ms = now_ms + for_ms,
             Kind::Slandered { for_ms, .. } => node.false_down_until_ms = now_ms + for_ms,
             Kind::Lags { for_ms, .. } => node.lags_until_ms = now_ms + for_ms,
             Kind::Unfit { for_ms, .. } => node.unfit_until_ms = now_ms + for_ms,
             Kind::Removed { .. } => self.remove(n),
-            Kind::Flaps { .. } | Kind::ZoneDies { .. } => {}
         }
     }
 

@@ -106,13 +106,7 @@ impl World {
         let Some(leader) = self.raft.leader.filter(|l| self.is_reachable(*l)) else {
             return;
         };
-        let members: Vec<usize> = self
-            .raft
-            .all_voters()
-            .union(&self.raft.learners)
-            .copied()
-            .collect();
-        for n in members {
+        for n in &self.raft.all_voters() | &self.raft.learners {
             if self.is_responsive(n) {
                 self.raft.acknowledged.insert(n, self.now_ms);
             }
@@ -142,8 +136,7 @@ impl World {
 
     /// Elects a new leader if the current one has lost its quorum.
     fn elect(&mut self) {
-        let leads = self.raft.leader.is_some_and(|l| self.is_reachable(l));
-        if leads && self.raft.has_majority(self, None) {
+        if self.raft.can_write(self) {
             self.raft.elects_at_ms = None;
             return;
         }
@@ -154,15 +147,9 @@ impl World {
         }
         // In a joint configuration, the candidates are the members of the new voter set.
         let eligible = self.raft.joint.as_ref().unwrap_or(&self.raft.voters);
-        let eligible: Vec<usize> = eligible
-            .iter()
-            .copied()
-            .filter(|n| self.is_responsive(*n))
-            .collect();
-        let next = eligible
-            .get(self.rng.within(0, eligible.len() as u64) as usize)
-            .copied();
-        if let Some(next) = next {
+        let mut eligible = Vec::from_iter(eligible.iter().copied());
+        eligible.retain(|n| self.is_responsive(*n));
+        if let Some(&next) = eligible.get(self.rng.within(0, eligible.len() as u64) as usize) {
             self.take_over(next);
         }
     }
@@ -174,7 +161,6 @@ impl World {
             if self.rng.chance(500) {
                 self.commit(&change);
             }
-            self.raft.pending = None;
             self.emit(What::Ends { term });
         }
         let raft = &mut self.raft;

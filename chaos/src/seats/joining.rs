@@ -23,7 +23,7 @@ const EPOCH_MS: i64 = 1_780_000_000_000;
 #[derive(Debug, Clone)]
 pub(super) struct Invitation {
     token: JoinToken,
-    genuine: bool,
+    pub(super) genuine: bool,
 }
 
 fn secret(index: usize) -> [u8; 32] {
@@ -40,10 +40,6 @@ impl Invitation {
             token: JoinToken::new(TOKENS[index].0, secret),
             genuine,
         }
-    }
-
-    pub(super) fn is_genuine(&self) -> bool {
-        self.genuine
     }
 }
 

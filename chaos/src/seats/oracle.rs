@@ -150,6 +150,10 @@ struct Checker {
 }
 
 impl Checker {
+    fn report(&mut self, violation: Violation) {
+        self.violations.push(violation);
+    }
+
     fn observe(&mut self, at_ms: u64, what: &What) {
         match what {
             What::Policy { voters, learners } => {
@@ -181,11 +185,9 @@ impl Checker {
                 self.up_since.remove(node);
                 self.down_since.entry(*node).or_insert(at_ms);
             }
-            What::Leads { node, term } => {
-                if !self.terms.insert(*term) {
-                    let (node, term) = (*node, *term);
-                    self.violations
-                        .push(Violation::TwoLeaders { at_ms, node, term });
+            &What::Leads { node, term } => {
+                if !self.terms.insert(term) {
+                    self.report(Violation::TwoLeaders { at_ms, node, term });
                 }
             }
             What::Begins {
@@ -216,10 +218,10 @@ impl Checker {
 
     fn enrolled(&mut self, at_ms: u64, node: usize, token: Option<&String>) {
         if self.removed.contains_key(&node) {
-            self.violations.push(Violation::CameBack { at_ms, node });
+            self.report(Violation::CameBack { at_ms, node });
         }
         if !self.invited.contains(&node) {
-            self.violations.push(Violation::Uninvited { at_ms, node });
+            self.report(Violation::Uninvited { at_ms, node });
         }
         self.enrolled.insert(node);
         let Some(token) = token else { return };
@@ -227,7 +229,7 @@ impl Checker {
         *used += 1;
         if used > uses {
             let (token, used, uses) = (token.clone(), *used, *uses);
-            self.violations.push(Violation::TokenOverused {
+            self.report(Violation::TokenOverused {
                 at_ms,
                 token,
                 used,
@@ -239,7 +241,7 @@ impl Checker {
     fn change_started(&mut self, at_ms: u64, term: u64, change: &str) {
         if !self.changing.insert(term) {
             let change = change.to_owned();
-            self.violations.push(Violation::TwoAtOnce { at_ms, change });
+            self.report(Violation::TwoAtOnce { at_ms, change });
         }
     }
 
@@ -258,8 +260,7 @@ impl Checker {
     fn check_quorum(&mut self, at_ms: u64, voters: &Nodes, up: usize) {
         if up <= voters.len() / 2 {
             let voters = voters.clone();
-            self.violations
-                .push(Violation::NoQuorum { at_ms, voters, up });
+            self.report(Violation::NoQuorum { at_ms, voters, up });
         }
     }
 
@@ -281,7 +282,7 @@ impl Checker {
         let is_odd = voters.len() % 2 == 1;
         if !is_odd || voters.len() > self.max_voters || learners.len() > self.max_learners + extra {
             let (voters, learners) = (voters.len(), learners.len());
-            self.violations.push(Violation::Seats {
+            self.report(Violation::Seats {
                 at_ms,
                 voters,
                 learners,
@@ -297,7 +298,7 @@ impl Checker {
         for node in nodes - &self.enrolled {
             let removed = self.removed.get(&node);
             if removed.is_none_or(|since| at_ms - since > grace_ms) {
-                self.violations.push(Violation::NotEnrolled { at_ms, node });
+                self.report(Violation::NotEnrolled { at_ms, node });
             }
         }
     }
@@ -315,8 +316,7 @@ impl Checker {
         let rest_ms = at_ms - self.changed_ms;
         let changes = self.changes;
         if rest_ms < MIN_STABLE_MS || changes > MAX_CHANGES {
-            self.violations
-                .push(Violation::Restless { changes, rest_ms });
+            self.report(Violation::Restless { changes, rest_ms });
         }
         let learners = self.learners.clone();
         self.check_enrolled(at_ms, &learners, 0);
@@ -329,7 +329,7 @@ impl Checker {
         let voters = self.voters.clone();
         let dead: Nodes = &voters - &alive;
         if voters.len() != wanted || !dead.is_empty() {
-            self.violations.push(Violation::NotConverged {
+            self.report(Violation::NotConverged {
                 voters,
                 wanted,
                 dead,
@@ -337,7 +337,7 @@ impl Checker {
             return;
         }
         if self.learners.len() > self.max_learners {
-            self.violations.push(Violation::Seats {
+            self.report(Violation::Seats {
                 at_ms,
                 voters: voters.len(),
                 learners: self.learners.len(),
@@ -354,8 +354,7 @@ impl Checker {
         let possible = zones(&mut alive.iter().filter(settled)).min(wanted);
         let zones = zones(&mut voters.iter());
         if zones < possible {
-            self.violations
-                .push(Violation::NotSpread { zones, possible });
+            self.report(Violation::NotSpread { zones, possible });
         }
     }
 }

@@ -75,8 +75,8 @@ impl World {
                 world.emit(What::Quiet);
             }
             let now_ms = world.now_ms;
-            for fault in faults.iter().filter(|f| f.at_ms == now_ms) {
-                world.inject(fault.kind);
+            for (_, kind) in faults.iter().filter(|(at_ms, _)| *at_ms == now_ms) {
+                world.inject(*kind);
             }
             world.step_nodes();
             world.step_joins();
@@ -176,10 +176,6 @@ impl World {
         self.nodes[n].is_up = true;
     }
 
-    pub(super) fn stop(&mut self, n: usize) {
-        self.nodes[n].is_up = false;
-    }
-
     /// Starts the nodes that are due, and updates gossip's view.
     fn step_nodes(&mut self) {
         for n in 0..self.nodes.len() {
@@ -215,7 +211,7 @@ impl World {
 
     fn arrive(&mut self, n: usize) {
         let node = &self.nodes[n];
-        let invited = node.invitation.is_genuine() && node.skew_ms == 0;
+        let invited = node.invitation.genuine && node.skew_ms == 0;
         let zone = node.zone;
         self.emit(What::Comes {
             node: n,

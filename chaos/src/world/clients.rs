@@ -2,10 +2,10 @@
 
 use super::network::Message;
 use super::registers;
-use super::{Due, REQUEST_TIMEOUT_MS, SHARED_TTL_MS, TTL_MS, World};
+use super::{REQUEST_TIMEOUT_MS, SHARED_TTL_MS, TTL_MS, Task, World};
 use crate::event::{Operation, Outcome, What};
 use hale_consensus::LedgerEvent;
-use hale_executor::journal::{self, Intent, JournalRecord};
+use hale_executor::journal::{self, JournalRecord};
 use hale_executor::plan;
 use hale_executor::run::Event;
 use hale_model::ledger::{
@@ -23,12 +23,8 @@ pub(super) enum Request {
     Close(ExecutionId, Fence),
     /// A report without a grant.
     Record(ExecutionId),
-    /// Acquires a shared lease.
-    AcquireShared,
-    /// Releases a shared lease.
-    ReleaseShared,
-    /// An operator freezes or thaws.
-    Operator,
+    /// A freeze, a thaw or a change to a shared lease, whose response has no effect.
+    Untracked,
     /// A client writes a key.
     Write,
     /// A client reads this key.
@@ -37,26 +33,28 @@ pub(super) enum Request {
 
 impl World {
     /// Sends a command to the node that this host considers the leader.
-    pub(super) fn submit(&mut self, host: usize, command: Command, ask: Request) {
+    pub(super) fn submit(&mut self, host: usize, command: Command, request: Request) {
         let Some(leader) = self.hosts[host].replica.leader else {
             return;
         };
+        let ask = self.track(host, operation(&command, &request), request);
+        let command = Box::new(command);
+        self.send(host, leader, Message::Propose { ask, command });
+    }
+
+    /// Registers a request, records its operation in the history, and returns its ID.
+    pub(super) fn track(&mut self, host: usize, op: Option<Operation>, request: Request) -> u64 {
         self.last_request += 1;
-        let number = self.last_request;
-        if let Some(operation) = operation(&command, &ask) {
+        let ask = self.last_request;
+        if let Some(operation) = op {
             self.emit(What::Asked {
-                ask: number,
+                ask,
                 host,
                 operation,
             });
         }
-        self.hosts[host].requests.insert(number, ask);
-        let command = Box::new(command);
-        let message = Message::Propose {
-            ask: number,
-            command,
-        };
-        self.send(host, leader, message);
+        self.hosts[host].requests.insert(ask, request);
+        ask
     }
 
     pub(super) fn request_lease(&mut self, host: usize, execution: ExecutionId, ask: u64) {
@@ -66,9 +64,8 @@ impl World {
         }
         // Schedule the client's timeout. The real response may arrive before or after it.
         let answer = Err(LedgerError::NoLeader(REQUEST_TIMEOUT_MS));
-        let boot = self.hosts[host].boot;
         let event = Event::Leased { ask, answer };
-        self.reply(REQUEST_TIMEOUT_MS, host, boot, execution, event);
+        self.reply(REQUEST_TIMEOUT_MS, host, execution, event);
     }
 
     pub(super) fn request_renewal(
@@ -85,22 +82,15 @@ impl World {
         };
         self.submit(host, command, Request::Renew(execution.clone(), ask));
         let answer = Err(LedgerError::NoLeader(REQUEST_TIMEOUT_MS));
-        let boot = self.hosts[host].boot;
         let event = Event::Renewed { ask, answer };
-        self.reply(REQUEST_TIMEOUT_MS, host, boot, execution, event);
+        self.reply(REQUEST_TIMEOUT_MS, host, execution, event);
     }
 
     pub(super) fn on_response(&mut self, host: usize, ask: u64, answer: Option<Answer>) {
         let Some(request) = self.hosts[host].requests.remove(&ask) else {
             return;
         };
-        let is_logged = !matches!(
-            request,
-            Request::Operator
-                | Request::Record(_)
-                | Request::AcquireShared
-                | Request::ReleaseShared
-        );
+        let is_logged = !matches!(request, Request::Untracked | Request::Record(_));
         let Some(answer) = answer else {
             if is_logged {
                 self.emit(What::Unanswered { ask });
@@ -124,11 +114,7 @@ impl World {
                 self.recorded(host, &execution, Some(fence), answer)
             }
             Request::Record(execution) => self.recorded(host, &execution, None, answer),
-            Request::Operator
-            | Request::AcquireShared
-            | Request::ReleaseShared
-            | Request::Write
-            | Request::Read(_) => {}
+            Request::Untracked | Request::Write | Request::Read(_) => {}
         }
     }
 
@@ -146,18 +132,14 @@ impl World {
             ttl_ms: SHARED_TTL_MS,
             id: id.clone(),
         };
-        self.submit(host, Command::Look(look), Request::AcquireShared);
-        let (boot, id) = (self.hosts[host].boot, id.clone());
-        self.after(for_ms, Due::ProbesDone { host, boot, id });
+        self.submit(host, Command::Look(look), Request::Untracked);
+        self.schedule(for_ms, host, Task::ProbesDone(id.clone()));
     }
 
-    pub(super) fn release_shared(&mut self, host: usize, boot: u32, id: ExecutionId) {
-        if !self.is_alive(host, boot) {
-            return;
-        }
+    pub(super) fn release_shared(&mut self, host: usize, id: ExecutionId) {
         self.emit(What::GivesBack { id: id.clone() });
         let node = self.hosts[host].key.node_id();
-        self.submit(host, Command::EndLook { node, id }, Request::ReleaseShared);
+        self.submit(host, Command::EndLook { node, id }, Request::Untracked);
     }
 
     fn recorded(
@@ -188,10 +170,10 @@ impl World {
         }
         if let Some(successor) = successor {
             let at = &mut self.hosts[host];
-            let (name, boot) = (successor.intent.plan.execution.to_string(), at.boot);
+            let name = successor.intent.plan.execution.to_string();
             at.journal
                 .insert(name, vec![(0, JournalRecord::Successor(successor))]);
-            self.after(1, Due::Recover { host, boot });
+            self.schedule(1, host, Task::Recover);
         }
         self.lose_power();
     }
@@ -202,12 +184,11 @@ impl World {
         let at = &mut self.hosts[host];
         let finished = journal::orphan(&lease, "simulated", &at.name, wall);
         at.outbox.insert(lease.execution, finished);
-        let boot = at.boot;
-        self.after(1, Due::SubmitReports { host, boot });
+        self.schedule(1, host, Task::SubmitReports);
     }
 
-    pub(super) fn submit_reports(&mut self, host: usize, boot: u32) {
-        if !self.is_alive(host, boot) || self.hosts[host].outbox.is_empty() {
+    pub(super) fn submit_reports(&mut self, host: usize) {
+        if self.hosts[host].outbox.is_empty() {
             return;
         }
         let waiting: Vec<_> = self.hosts[host].outbox.clone().into_iter().collect();
@@ -231,29 +212,16 @@ impl World {
             };
             self.submit(host, command, ask);
         }
-        self.after(2_000, Due::SubmitReports { host, boot });
+        self.schedule(2_000, host, Task::SubmitReports);
     }
 
     fn acquire(&self, host: usize, execution: &ExecutionId) -> Option<Acquire> {
         let host = &self.hosts[host];
         let run = host.runs.get(execution)?;
-        let Intent {
-            plan,
-            decision,
-            mode,
-            started_at,
-            ..
-        } = run.intent();
-        let body = plan::intent(
-            plan,
-            run.playbook(),
-            decision.as_ref(),
-            mode,
-            *started_at,
-            None,
-            None,
-        )
-        .ok()?;
+        let intent = run.intent();
+        let (plan, decision) = (&intent.plan, intent.decision.as_ref());
+        let (mode, at) = (&intent.mode, intent.started_at);
+        let body = plan::intent(plan, run.playbook(), decision, mode, at, None, None).ok()?;
         Some(Acquire {
             scope: plan.scope.clone(),
             holder: host.key.node_id(),
@@ -285,7 +253,7 @@ impl World {
             reason,
             entry,
         };
-        self.submit(host, command, Request::Operator);
+        self.submit(host, command, Request::Untracked);
     }
 
     pub(super) fn emit_ledger_event(&mut self, event: &LedgerEvent) {

@@ -2,7 +2,7 @@
 //! omitting one fault does not change the others.
 
 use super::playbooks::setup;
-use super::{Due, REQUEST_TIMEOUT_MS, Scenario, World};
+use super::{Due, REQUEST_TIMEOUT_MS, Scenario, Task, World};
 use crate::event::What;
 use hale_executor::grants::Grants;
 use hale_executor::journal::{self, Recovery};
@@ -57,7 +57,7 @@ impl World {
     pub(super) fn plan_faults(&mut self, scenario: &Scenario) {
         for number in 0..scenario.faults as usize {
             let fault = self.plan_fault(scenario.duration_ms);
-            if !self.without.contains(&number) {
+            if !scenario.without.contains(&number) {
                 self.at(fault.from_ms, Due::FaultStart(number));
                 self.at(fault.until_ms, Due::FaultEnd(number));
             }
@@ -119,19 +119,9 @@ impl World {
             });
         }
         match kind {
-            FaultKind::Crash(host) => {
-                if !self.is_active(|k| *k == FaultKind::Crash(host)) {
-                    self.restart(host);
-                }
-            }
+            FaultKind::Crash(host) => self.restart(host),
             FaultKind::ClockJump(host, ms) => self.hosts[host].wall_ms -= ms,
-            FaultKind::PowerLoss => {
-                for host in 0..self.hosts.len() {
-                    if !self.is_active(|k| *k == FaultKind::Crash(host)) {
-                        self.restart(host);
-                    }
-                }
-            }
+            FaultKind::PowerLoss => (0..self.hosts.len()).for_each(|host| self.restart(host)),
             FaultKind::Election => {}
             FaultKind::Freeze => {
                 if self.is_active(|k| *k == FaultKind::Freeze) {
@@ -233,7 +223,7 @@ impl World {
     }
 
     fn restart(&mut self, host: usize) {
-        if self.hosts[host].up {
+        if self.hosts[host].up || self.is_active(|k| *k == FaultKind::Crash(host)) {
             return;
         }
         let now_ms = self.now_ms;
@@ -241,22 +231,18 @@ impl World {
         at.up = true;
         at.boot += 1;
         at.booted_ms = now_ms;
-        let boot = at.boot;
-        self.after(100, Due::Recover { host, boot });
-        self.after(1, Due::SubmitReports { host, boot });
+        self.schedule(100, host, Task::Recover);
+        self.schedule(1, host, Task::SubmitReports);
     }
 
     /// Recovers the runs in a host's journal, once a leader can report the state of their leases.
-    pub(super) fn recover(&mut self, host: usize, boot: u32) {
-        if !self.is_alive(host, boot) {
-            return;
-        }
+    pub(super) fn recover(&mut self, host: usize) {
         let leader = self.reading_leader();
         let Some(leader) = leader.filter(|l| {
             let (to, back) = (self.can_send(host, *l), self.can_send(*l, host));
             to && back && self.hosts[host].replica.leader.is_some()
         }) else {
-            return self.after(1_000, Due::Recover { host, boot });
+            return self.schedule(1_000, host, Task::Recover);
         };
         let node = self.hosts[host].key.node_id();
         let own = |l: &&Lease| l.holder == node;
@@ -302,6 +288,6 @@ impl World {
                 }
             }
         }
-        self.after(1, Due::SubmitReports { host, boot });
+        self.schedule(1, host, Task::SubmitReports);
     }
 }

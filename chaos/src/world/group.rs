@@ -9,9 +9,9 @@
 //! openraft itself cannot run here, because a seed does not control its async task order. Its crash
 //! tests are in `node/consensus/`.
 
-use super::network::Message;
+use super::network::{Append, Install, Matched, Message};
 use super::registers::Confirming;
-use super::{Due, World};
+use super::{Due, Task, World};
 use crate::event::What;
 use hale_consensus::expiry::{self, Effect, Expiry};
 use hale_consensus::ledger::RULES;
@@ -76,6 +76,10 @@ pub(super) struct Replica {
 }
 
 impl Replica {
+    fn term_at(&self, position: usize) -> Option<u64> {
+        self.log.get(position).map(|slot| slot.term)
+    }
+
     fn last(&self) -> (u64, usize) {
         (self.log.last().map_or(0, |s| s.term), self.log.len())
     }
@@ -273,27 +277,19 @@ impl World {
 
     fn sync(&mut self, host: usize) {
         let at = &self.hosts[host];
-        let (boot, cuts, upto) = (at.boot, at.replica.cuts, at.replica.log.len());
+        let (cuts, upto) = (at.replica.cuts, at.replica.log.len());
         let ms = match at.disk_slow {
             true => self.rng.within(500, 4_000),
             false => self.rng.within(1, 15),
         };
-        self.after(
-            ms,
-            Due::Synced {
-                host,
-                boot,
-                cuts,
-                upto,
-            },
-        );
+        self.schedule(ms, host, Task::Synced { cuts, upto });
         if planted::is(Mistake::AckBeforeSync) {
             self.on_durable(host);
         }
     }
 
-    pub(super) fn synced(&mut self, host: usize, boot: u32, cuts: u32, upto: usize) {
-        if !self.is_alive(host, boot) || self.hosts[host].replica.cuts != cuts {
+    pub(super) fn synced(&mut self, host: usize, cuts: u32, upto: usize) {
+        if self.hosts[host].replica.cuts != cuts {
             return;
         }
         let replica = &mut self.hosts[host].replica;
@@ -317,13 +313,8 @@ impl World {
     fn acknowledge(&mut self, host: usize) {
         let replica = &self.hosts[host].replica;
         let (term, len) = (replica.term, replica.matched.min(replica.durable()));
-        let appended = Message::Appended {
-            term,
-            is_match: true,
-            len,
-        };
         if let Some(leader) = replica.leader {
-            self.send(host, leader, appended);
+            self.send(host, leader, Message::Appended(term, Ok(len)));
         }
     }
 
@@ -343,22 +334,22 @@ impl World {
                 replica.log[..replica.applied].to_vec(),
                 replica.chain.clone(),
             );
-            let snapshot = Message::Install {
+            let snapshot = Install {
                 term,
                 log,
                 state,
                 chain,
             };
-            return self.send(host, to, snapshot);
+            return self.send(host, to, Message::Install(snapshot));
         }
         let before = (next, next.checked_sub(1).map_or(0, |i| replica.log[i].term));
-        let message = Message::Append {
+        let message = Append {
             term,
             before,
             slots: replica.log[next..].to_vec(),
             commit: replica.commit,
         };
-        self.send(host, to, message);
+        self.send(host, to, Message::Append(message));
     }
 
     pub(super) fn heartbeat(&mut self, host: usize, term: u64) {
@@ -374,12 +365,7 @@ impl World {
         let replica = &mut self.hosts[to].replica;
         if term < replica.term {
             let term = replica.term;
-            let older = Message::Appended {
-                term,
-                is_match: false,
-                len: 0,
-            };
-            self.send(to, from, older);
+            self.send(to, from, Message::Appended(term, Err(0)));
             return false;
         }
         if term > replica.term || replica.leads {
@@ -390,47 +376,29 @@ impl World {
         !self.hosts[to].disk_full
     }
 
-    pub(super) fn append(
-        &mut self,
-        from: usize,
-        to: usize,
-        term: u64,
-        before: (usize, u64),
-        slots: Vec<Slot>,
-        commit: usize,
-    ) {
+    pub(super) fn append(&mut self, from: usize, to: usize, append: Append) {
+        let term = append.term;
         if !self.accept_leader(from, to, term) {
             return;
         }
         let replica = &mut self.hosts[to].replica;
-        let (at, previous_term) = before;
-        let is_match = at == 0
-            || replica
-                .log
-                .get(at - 1)
-                .is_some_and(|s| s.term == previous_term);
+        let (at, previous_term) = append.before;
+        let is_match = at == 0 || replica.term_at(at - 1) == Some(previous_term);
         if !is_match {
             // Back up to the first entry of the conflicting term.
             let last = replica.log.len().min(at).saturating_sub(1);
             let conflict_term = replica.log.get(last).map_or(0, |s| s.term);
-            let len = replica
-                .log
-                .iter()
-                .position(|s| s.term == conflict_term)
-                .unwrap_or(0);
-            let short = replica.log.len() < at;
-            let len = if short { replica.log.len() } else { len };
-            let rejection = Message::Appended {
-                term,
-                is_match: false,
-                len,
+            let first = replica.log.iter().position(|s| s.term == conflict_term);
+            let len = match replica.log.len() < at {
+                true => replica.log.len(),
+                false => first.unwrap_or(0),
             };
-            return self.send(to, from, rejection);
+            return self.send(to, from, Message::Appended(term, Err(len)));
         }
         let mut position = at;
         let mut has_appended = false;
-        for slot in slots {
-            let known = replica.log.get(position).map(|s| s.term);
+        for slot in append.slots {
+            let known = replica.term_at(position);
             if known.is_some_and(|t| t != slot.term) {
                 replica.log.truncate(position);
                 replica.cuts += 1;
@@ -447,7 +415,7 @@ impl World {
             position += 1;
         }
         replica.matched = replica.matched.max(position);
-        replica.commit = replica.commit.max(commit.min(replica.matched));
+        replica.commit = replica.commit.max(append.commit.min(replica.matched));
         match has_appended {
             true => self.sync(to),
             false => self.acknowledge(to),
@@ -455,27 +423,20 @@ impl World {
         self.apply(to);
     }
 
-    pub(super) fn install(
-        &mut self,
-        from: usize,
-        to: usize,
-        term: u64,
-        log: Vec<Slot>,
-        state: &[u8],
-        chain: Vec<Digest>,
-    ) {
-        if !self.accept_leader(from, to, term) {
+    pub(super) fn install(&mut self, from: usize, to: usize, install: Install) {
+        if !self.accept_leader(from, to, install.term) {
             return;
         }
+        let (log, state, chain) = (install.log, install.state, install.chain);
         let replica = &mut self.hosts[to].replica;
         let len = log.len();
         if len > replica.applied
-            && let Ok(ledger) = Ledger::decode(state)
+            && let Ok(ledger) = Ledger::decode(&state)
         {
             // A late snapshot must not discard the entries that follow it in the same log (Ongaro,
             // 2014, figure 5.3, step 6).
             let last = log.last().map(|s| s.term);
-            let is_same = replica.log.get(len - 1).map(|s| s.term) == last;
+            let is_same = replica.term_at(len - 1) == last;
             if is_same && replica.log.len() > len {
                 let tail = replica.log.split_off(len);
                 replica.log = log;
@@ -491,7 +452,7 @@ impl World {
             replica.snapshot = Some(Snapshot {
                 applied: len,
                 entries: replica.chain.len(),
-                state: state.to_vec(),
+                state,
             });
             let (frozen, last) = (replica.ledger.frozen().is_some(), replica.chain.last());
             if let (Some(hash), Some(index)) = (last.copied(), replica.chain.len().checked_sub(1)) {
@@ -515,14 +476,7 @@ impl World {
         self.acknowledge(to);
     }
 
-    pub(super) fn appended(
-        &mut self,
-        from: usize,
-        to: usize,
-        term: u64,
-        is_match: bool,
-        len: usize,
-    ) {
+    pub(super) fn appended(&mut self, from: usize, to: usize, term: u64, len: Matched) {
         let replica = &mut self.hosts[to].replica;
         if term > replica.term {
             return replica.follow(term);
@@ -530,10 +484,13 @@ impl World {
         if !replica.leads || term < replica.term {
             return;
         }
-        if !is_match {
-            replica.next[from] = replica.next[from].min(len);
-            return self.send_log(to, from);
-        }
+        let len = match len {
+            Ok(len) => len,
+            Err(len) => {
+                replica.next[from] = replica.next[from].min(len);
+                return self.send_log(to, from);
+            }
+        };
         replica.acked[from] = replica.acked[from].max(len.min(replica.log.len()));
         replica.next[from] = replica.next[from].max(replica.acked[from]);
         self.commit(to);
@@ -547,7 +504,7 @@ impl World {
         disks[host] = replica.durable();
         disks.sort_unstable_by(|a, b| b.cmp(a));
         let reached = disks[majority - 1];
-        let is_own = |len: usize| replica.log.get(len - 1).map(|s| s.term) == Some(replica.term);
+        let is_own = |len: usize| replica.term_at(len - 1) == Some(replica.term);
         if reached > replica.commit && is_own(reached) {
             replica.commit = reached;
         }
@@ -639,10 +596,9 @@ impl World {
     }
 
     fn notify_runs(&mut self, host: usize, frozen: bool) {
-        let boot = self.hosts[host].boot;
         let runs: Vec<_> = self.hosts[host].runs.keys().cloned().collect();
         for execution in runs {
-            self.reply(1, host, boot, execution, Event::Frozen(frozen));
+            self.reply(1, host, execution, Event::Frozen(frozen));
         }
     }
 
@@ -651,11 +607,10 @@ impl World {
             return;
         };
         let at = self.now_ms + self.until(host, due);
-        let boot = self.hosts[host].boot;
         let watched = &mut self.hosts[host].replica.expiry_at_ms;
         if watched.is_none_or(|w| at < w || w < self.now_ms) {
             *watched = Some(at);
-            self.at(at, Due::Expiry { host, boot });
+            self.schedule(at - self.now_ms, host, Task::Expiry);
         }
     }
 

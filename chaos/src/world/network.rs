@@ -12,26 +12,11 @@ const DUPLICATES_PER_MILLE: u64 = 20;
 #[derive(Debug, Clone)]
 pub(super) enum Message {
     /// Replicates a suffix of the leader's log.
-    Append {
-        term: u64,
-        /// The index and term of the preceding entry.
-        before: (usize, u64),
-        slots: Vec<Slot>,
-        commit: usize,
-    },
-    /// Reports a follower's durable length, or a log mismatch.
-    Appended {
-        term: u64,
-        is_match: bool,
-        len: usize,
-    },
+    Append(Append),
+    /// A follower's term and its response to `Append` or `Install`.
+    Appended(u64, Matched),
     /// A snapshot for a follower that is far behind.
-    Install {
-        term: u64,
-        log: Vec<Slot>,
-        state: Vec<u8>,
-        chain: Vec<hale_model::Digest>,
-    },
+    Install(Install),
     /// A command for the leader.
     Propose { ask: u64, command: Box<Command> },
     /// Requests the index that must be applied before a read.
@@ -44,6 +29,26 @@ pub(super) enum Message {
     ReadAt { ask: u64, index: usize },
     /// The result of a command, or `None` if the recipient could not accept it.
     Answered { ask: u64, answer: Option<Answer> },
+}
+
+/// A follower's durable length or, after a log mismatch, the length to retry from.
+pub(super) type Matched = Result<usize, usize>;
+
+#[derive(Debug, Clone)]
+pub(super) struct Append {
+    pub(super) term: u64,
+    /// The index and term of the preceding entry.
+    pub(super) before: (usize, u64),
+    pub(super) slots: Vec<Slot>,
+    pub(super) commit: usize,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Install {
+    pub(super) term: u64,
+    pub(super) log: Vec<Slot>,
+    pub(super) state: Vec<u8>,
+    pub(super) chain: Vec<hale_model::Digest>,
 }
 
 impl Message {
@@ -86,23 +91,9 @@ impl World {
             return;
         }
         match message {
-            Message::Append {
-                term,
-                before,
-                slots,
-                commit,
-            } => self.append(from, to, term, before, slots, commit),
-            Message::Appended {
-                term,
-                is_match,
-                len,
-            } => self.appended(from, to, term, is_match, len),
-            Message::Install {
-                term,
-                log,
-                state,
-                chain,
-            } => self.install(from, to, term, log, &state, chain),
+            Message::Append(append) => self.append(from, to, append),
+            Message::Appended(term, len) => self.appended(from, to, term, len),
+            Message::Install(install) => self.install(from, to, install),
             Message::Propose { ask, command } => self.propose(from, to, ask, *command),
             Message::ReadIndex { ask } => self.read_index(from, to, ask),
             Message::Confirm { term, round } => self.confirm(from, to, term, round),

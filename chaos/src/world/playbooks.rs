@@ -34,38 +34,21 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
     } else {
         "simulated_once"
     };
+    let run = |program| {
+        Action::Command(CommandStep {
+            argv: vec![program],
+            expect_exit: vec![0],
+            cwd: None,
+            stdin: None,
+            env: vec![],
+        })
+    };
     let command = |name: &str, undoes: Option<&str>| Step {
         undoes: undoes.map(str::to_owned),
-        ..step(
-            name,
-            Template::parse(name).map_or(
-                Action::Wait(WaitStep {
-                    duration: Duration::ZERO,
-                }),
-                |t| {
-                    Action::Command(CommandStep {
-                        argv: vec![t],
-                        expect_exit: vec![0],
-                        cwd: None,
-                        stdin: None,
-                        env: vec![],
-                    })
-                },
-            ),
-        )
+        ..step(name, Template::parse(name).ok().map(run))
     };
-    let check = |name: &str| {
-        let condition = Expr::parse("true");
-        step(
-            name,
-            condition.map_or(
-                Action::Wait(WaitStep {
-                    duration: Duration::ZERO,
-                }),
-                |condition| Action::Condition(ConditionStep { condition }),
-            ),
-        )
-    };
+    let condition = |condition| Action::Condition(ConditionStep { condition });
+    let check = |name: &str| step(name, Expr::parse("true").ok().map(condition));
     Playbook {
         // Both literals are valid names.
         name: PlaybookName::new(name).unwrap_or_else(|_| unreachable!("a literal")),
@@ -113,7 +96,9 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
     }
 }
 
-fn step(name: &str, action: Action) -> Step {
+fn step(name: &str, action: Option<Action>) -> Step {
+    let duration = Duration::ZERO;
+    let action = action.unwrap_or(Action::Wait(WaitStep { duration }));
     Step {
         timeout: Duration::from_secs(10),
         max_wait: Duration::from_secs(30),

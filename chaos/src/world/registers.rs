@@ -123,16 +123,8 @@ impl World {
         let Some(leader) = self.hosts[host].replica.leader else {
             return;
         };
-        self.last_request += 1;
-        let ask = self.last_request;
-        self.hosts[host].requests.insert(ask, Request::Read(key));
-        let key = name_of(key);
-        let operation = Operation::Read { key };
-        self.emit(What::Asked {
-            ask,
-            host,
-            operation,
-        });
+        let operation = Operation::Read { key: name_of(key) };
+        let ask = self.track(host, Some(operation), Request::Read(key));
         self.send(host, leader, Message::ReadIndex { ask });
     }
 
@@ -192,9 +184,6 @@ impl World {
 
     /// Completes the reads whose index has been applied.
     pub(super) fn complete_reads(&mut self, host: usize) {
-        if self.hosts[host].reads.is_empty() {
-            return;
-        }
         let at = &mut self.hosts[host];
         let applied = at.replica.applied;
         let ready: Vec<Read> = at.reads.extract_if(.., |r| r.index <= applied).collect();

@@ -1,7 +1,7 @@
 //! Opens incidents on the simulated hosts, and drives their runs with the real state machine.
 
 use super::playbooks::setup;
-use super::{Due, World};
+use super::{Task, World};
 use crate::event::What;
 use hale_executor::journal::Intent;
 use hale_executor::plan;
@@ -76,18 +76,17 @@ impl World {
         };
         if let Some(wake) = run.next_wake() {
             let ms = self.until(host, wake);
-            let (now, at, boot) = (self.now_ms, self.now_ms + ms, self.hosts[host].boot);
+            let (now, at) = (self.now_ms, self.now_ms + ms);
             let woken = &mut self.hosts[host].wakes;
             let next = woken.entry(execution.clone()).or_insert(0);
             if *next <= now || at < *next {
                 *next = at;
-                self.reply(ms, host, boot, execution.clone(), Event::Tick);
+                self.reply(ms, host, execution.clone(), Event::Tick);
             }
         }
     }
 
     fn perform(&mut self, host: usize, execution: &ExecutionId, effects: Vec<Effect>) {
-        let boot = self.hosts[host].boot;
         for effect in effects {
             let execution = execution.clone();
             match effect {
@@ -106,47 +105,31 @@ impl World {
                         false => self.rng.within(1, 20),
                     };
                     let event = Event::Journaled { seq, result };
-                    self.reply(ms, host, boot, execution, event);
+                    self.reply(ms, host, execution, event);
                 }
                 Effect::Acquire { ask } => self.request_lease(host, execution, ask),
                 Effect::Renew { ask, fence } => self.request_renewal(host, execution, ask, fence),
                 Effect::Guard(guard) => {
                     let (ticket, verdict) = (guard.ticket, Verdict::Clear);
-                    self.reply(1, host, boot, execution, Event::Guarded { ticket, verdict });
+                    self.reply(1, host, execution, Event::Guarded { ticket, verdict });
                 }
-                Effect::Perform(perform) => self.act(host, boot, execution, &perform),
-                Effect::Stop { ticket } => self.ended(host, boot, execution, ticket),
+                Effect::Perform(perform) => self.act(host, execution, &perform),
+                Effect::Stop { ticket } => self.ended(host, execution, ticket),
                 Effect::KillChildren | Effect::Progress(_) => {}
                 Effect::Finish(finished) => {
                     self.hosts[host].outbox.insert(execution.clone(), *finished);
                     self.hosts[host].runs.remove(&execution);
-                    self.after(1, Due::SubmitReports { host, boot });
+                    self.schedule(1, host, Task::SubmitReports);
                 }
             }
         }
     }
 
-    pub(super) fn reply(
-        &mut self,
-        ms: u64,
-        host: usize,
-        boot: u32,
-        execution: ExecutionId,
-        event: Event,
-    ) {
-        let event = Box::new(event);
-        self.after(
-            ms,
-            Due::ForRun {
-                host,
-                boot,
-                execution,
-                event,
-            },
-        );
+    pub(super) fn reply(&mut self, ms: u64, host: usize, execution: ExecutionId, event: Event) {
+        self.schedule(ms, host, Task::ForRun(execution, Box::new(event)));
     }
 
-    fn act(&mut self, host: usize, boot: u32, execution: ExecutionId, perform: &Perform) {
+    fn act(&mut self, host: usize, execution: ExecutionId, perform: &Perform) {
         let Perform { ticket, step, .. } = perform;
         if let Action::Command(_) = step.action {
             let run = self.hosts[host].runs.get(&execution);
@@ -167,12 +150,12 @@ impl World {
         let ticket = *ticket;
         let result = ActionResult::new(status, json!({}), "");
         let event = Event::Performed { ticket, result };
-        self.reply(ms, host, boot, execution, event);
+        self.reply(ms, host, execution, event);
     }
 
-    fn ended(&mut self, host: usize, boot: u32, execution: ExecutionId, ticket: u64) {
+    fn ended(&mut self, host: usize, execution: ExecutionId, ticket: u64) {
         let result = ActionResult::new(StepStatus::Interrupted, json!({}), "stopped");
         let event = Event::Performed { ticket, result };
-        self.reply(2, host, boot, execution, event);
+        self.reply(2, host, execution, event);
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
-        decode(&self.bytes(Method::GET, path, Body::empty()).await?)
+        decode(&read(self.open(path).await?).await?)
     }
 
     pub(crate) async fn send<T: DeserializeOwned>(
@@ -32,16 +32,12 @@ impl Client {
         path: &str,
         body: Value,
     ) -> Result<T, Problem> {
-        decode(&self.bytes(method, path, body.to_string().into()).await?)
+        decode(&read(self.call(method, path, body.to_string().into()).await?).await?)
     }
 
     /// Returns a successful response whose body has not been read.
     pub(crate) async fn open(&self, path: &str) -> Result<Response, Problem> {
         self.call(Method::GET, path, Body::empty()).await
-    }
-
-    async fn bytes(&self, method: Method, path: &str, body: Body) -> Result<Vec<u8>, Problem> {
-        read(self.call(method, path, body).await?).await
     }
 
     async fn call(&self, method: Method, path: &str, body: Body) -> Result<Response, Problem> {

@@ -6,7 +6,7 @@ use crate::router::Received;
 use crate::security::own_page;
 use crate::session::{cookie, set_cookie};
 use crate::view::{self, layout};
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::{Method, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use hale_api::console::Credentials;
@@ -23,11 +23,7 @@ const NEXT_COOKIE: &str = "hale_next";
 const NEXT_LIFETIME: Duration = Duration::from_secs(600);
 
 /// Shows the login form, or redeems a login link.
-pub(crate) async fn show(State(console): State<Arc<Console>>, request: Request) -> Response {
-    let received = match Received::read(request).await {
-        Ok(received) => received,
-        Err(problem) => return layout::bare_error(&problem),
-    };
+pub(crate) async fn show(State(console): State<Arc<Console>>, received: Received) -> Response {
     // A link checker's HEAD request must not use the link up.
     let code = (received.params.get("code")).filter(|_| received.head.method == Method::GET);
     match code.map(|code| console.api.redeem(code)) {
@@ -37,11 +33,7 @@ pub(crate) async fn show(State(console): State<Arc<Console>>, request: Request) 
     }
 }
 
-pub(crate) async fn submit(State(console): State<Arc<Console>>, request: Request) -> Response {
-    let received = match Received::read(request).await {
-        Ok(received) => received,
-        Err(problem) => return layout::bare_error(&problem),
-    };
+pub(crate) async fn submit(State(console): State<Arc<Console>>, received: Received) -> Response {
     let credentials = Credentials {
         token: received.params.text("token").to_owned(),
         claimed_name: None,
@@ -49,11 +41,7 @@ pub(crate) async fn submit(State(console): State<Arc<Console>>, request: Request
     log_in(&console, &received, credentials).await
 }
 
-pub(crate) async fn log_out(State(console): State<Arc<Console>>, request: Request) -> Response {
-    let received = match Received::read(request).await {
-        Ok(received) => received,
-        Err(problem) => return layout::bare_error(&problem),
-    };
+pub(crate) async fn log_out(State(console): State<Arc<Console>>, received: Received) -> Response {
     let (headers, is_tls) = (&received.head.headers, received.peer.is_tls);
     let session = console.sessions.find(headers);
     if let Some(Err(problem)) = session.as_ref().map(|s| received.check_form(&s.csrf_token)) {
@@ -121,10 +109,8 @@ async fn form(console: &Arc<Console>, received: &Received, problem: Option<Probl
         .get::<Value>("/v1/login")
         .await;
     let has_oidc = methods.is_ok_and(|methods| methods["oidc"] == true);
-    let (next, is_logged_in) = (
-        next(received),
-        console.sessions.find(&received.head.headers),
-    );
+    let next = next(received);
+    let is_logged_in = console.sessions.find(&received.head.headers);
     let body = html! {
         h1 { "Log in to Hale" }
         p.muted { "Node " (console.api.host()) }

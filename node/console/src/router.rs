@@ -7,7 +7,7 @@ use crate::view::layout::{self, Page};
 use crate::{Console, actions, assets, login, security};
 use axum::Router;
 use axum::body::to_bytes;
-use axum::extract::{FromRequestParts, RawPathParams, Request, State};
+use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request, State};
 use axum::http::request::Parts;
 use axum::http::{Method, header};
 use axum::middleware::map_response;
@@ -91,7 +91,7 @@ pub fn routes(api: LocalApi) -> Router {
         .route("/ui/login", get(login::show).post(login::submit))
         .route("/ui/logout", post(login::log_out));
     let serve_with = |handler: Handler| {
-        move |State(console): State<Arc<Console>>, request| serve(console, request, handler)
+        move |State(console): State<Arc<Console>>, received| serve(console, received, handler)
     };
     for (path, handler) in PAGES {
         router = router.route(path, get(serve_with(handler)));
@@ -119,8 +119,17 @@ pub(crate) struct Received {
     pub(crate) params: Params,
 }
 
+impl<S: Send + Sync> FromRequest<S> for Received {
+    type Rejection = Response;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, Response> {
+        let received = Self::read(request).await;
+        received.map_err(|problem| layout::bare_error(&problem))
+    }
+}
+
 impl Received {
-    pub(crate) async fn read(request: Request) -> Result<Self, Problem> {
+    async fn read(request: Request) -> Result<Self, Problem> {
         let (head, body) = request.into_parts();
         let peer = head.extensions.get::<Peer>().copied();
         let peer = peer.ok_or_else(|| Problem::internal("the request has no connection"))?;
@@ -161,11 +170,7 @@ impl Received {
     }
 }
 
-async fn serve(console: Arc<Console>, request: Request, handler: Handler) -> Response {
-    let mut received = match Received::read(request).await {
-        Ok(received) => received,
-        Err(problem) => return layout::bare_error(&problem),
-    };
+async fn serve(console: Arc<Console>, mut received: Received, handler: Handler) -> Response {
     let visit = match begin(&console, &mut received).await {
         Ok(visit) => Arc::new(visit),
         Err(problem) if is_logged_out(&problem) => {

@@ -38,18 +38,12 @@ struct Run {
     level: f64,
 }
 
-/// The series' recent level.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct RecentLevel {
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Learning {
+    /// The series' recent level.
     pub(super) level: f64,
     /// Its offset from the seasonal expectation.
     pub(super) shift: f64,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Learning {
-    level: f64,
-    shift: f64,
     noise: f64,
     chunks: u32,
     run: Option<Run>,
@@ -66,28 +60,13 @@ pub(super) struct Learning {
     bad_days: u8,
 }
 
-impl Default for Learning {
-    fn default() -> Self {
-        Self {
-            level: 0.0,
-            shift: 0.0,
-            noise: 0.0,
-            chunks: 0,
-            run: None,
-            adopted_until_ms: i64::MIN,
-            excluded_until_ms: i64::MIN,
-            day: i64::MIN,
-            day_s: 0.0,
-            tops: [0.0; 2],
-            before: [[0.0; DAYS]; 2],
-            days: 0,
-            usual: [0.0; 2],
-            bad_days: 0,
-        }
-    }
-}
-
 impl Learning {
+    pub(super) fn new() -> Self {
+        let mut new = Self::default();
+        new.reset_local_state();
+        new
+    }
+
     /// Merges a peer's noise and daily maxima, keeping the larger values.
     pub(super) fn merge(&mut self, other: &Self) {
         self.noise = self.noise.max(other.noise);
@@ -112,13 +91,6 @@ impl Learning {
         self.tops = [0.0; 2];
     }
 
-    pub(super) fn recent(&self) -> RecentLevel {
-        RecentLevel {
-            level: self.level,
-            shift: self.shift,
-        }
-    }
-
     /// Returns the mean absolute error, scaled to the standard deviation of a normal distribution.
     pub(super) fn noise(&self) -> f64 {
         1.2533 * self.noise
@@ -127,11 +99,7 @@ impl Learning {
     /// Returns the factor for distances that keeps a typical day below the warning threshold.
     pub(super) fn damping(&self, above: bool) -> f64 {
         let usual = f64::from(self.usual[usize::from(!above)]).min(MAX_DAMPED_SIGMA);
-        if usual > TARGET_DAILY_MAX {
-            TARGET_DAILY_MAX / usual
-        } else {
-            1.0
-        }
+        TARGET_DAILY_MAX / usual.max(TARGET_DAILY_MAX)
     }
 
     pub(super) fn is_excluded(&self, at: Timestamp) -> bool {
@@ -204,12 +172,8 @@ impl Learning {
     }
 
     fn expire_run(&mut self, now_ms: i64, after_s: f64) {
-        if self
-            .run
-            .is_some_and(|r| now_ms.saturating_sub(r.last_ms) as f64 / 1000.0 > after_s)
-        {
-            self.run = None;
-        }
+        self.run
+            .take_if(|r| now_ms.saturating_sub(r.last_ms) as f64 / 1000.0 > after_s);
     }
 
     pub(super) fn is_valid(&self) -> bool {
@@ -277,11 +241,10 @@ impl Baseline {
             self.learn_chunk(&chunk);
         }
         // During an anomaly, keep the earlier samples pending, because they may be its onset.
-        while self.learning.run.is_none() {
-            match self.pending.due(now.at.as_millis(), delay_s) {
-                Some(chunk) => self.learn_chunk(&chunk),
-                None => break,
-            }
+        while self.learning.run.is_none()
+            && let Some(chunk) = self.pending.due(now.at.as_millis(), delay_s)
+        {
+            self.learn_chunk(&chunk);
         }
     }
 
@@ -305,11 +268,7 @@ impl Baseline {
         let (start, median) = (chunk.start(), chunk.median());
         let step_s = self.input.step_s().max(1e-3);
         let duration_s = (chunk.span_s() + step_s).min(SLOT_S as f64);
-        let usual = if self.values.has_grid() {
-            self.season.usual(self.values.scale, start)
-        } else {
-            None
-        };
+        let usual = self.usual(start);
         self.learn_level(chunk, duration_s, usual);
         let expected = usual.map_or(self.learning.level, |u| u.expected + self.learning.shift);
         self.learn_noise(chunk, expected, duration_s);

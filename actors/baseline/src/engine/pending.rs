@@ -120,7 +120,7 @@ impl Pending {
                 return None;
             }
         }
-        let oldest = if len == CHUNKS { self.pop() } else { None };
+        let oldest = (len == CHUNKS).then(|| self.pop());
         self.chunks[usize::from(self.len)] = Chunk::new(now, x);
         self.len += 1;
         oldest
@@ -129,18 +129,14 @@ impl Pending {
     /// Removes and returns the oldest chunk if its delay has passed.
     pub(super) fn due(&mut self, now_ms: i64, delay_s: f64) -> Option<Chunk> {
         let age_s = now_ms.saturating_sub(self.chunks[0].from_ms) as f64 / 1000.0;
-        if self.len > 0 && age_s >= delay_s {
-            self.pop()
-        } else {
-            None
-        }
+        (self.len > 0 && age_s >= delay_s).then(|| self.pop())
     }
 
-    fn pop(&mut self) -> Option<Chunk> {
+    fn pop(&mut self) -> Chunk {
         let oldest = self.chunks[0];
         self.chunks.rotate_left(1);
         self.len -= 1;
-        Some(oldest)
+        oldest
     }
 
     /// Discards the chunks that overlap a period.

@@ -122,7 +122,7 @@ pub struct Views {
     pub is_unheard_of: bool,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Surprise {
     pub(super) profile: Profile,
     /// A bit for each cell a value was seen in, for this generation and the last.
@@ -168,23 +168,8 @@ fn lower_edge(scale: Scale, cell: usize) -> f64 {
 impl Surprise {
     pub(super) fn new() -> Self {
         Self {
-            profile: Profile::default(),
-            cells: [[0; CELLS / 64]; 2],
-            fresh: [[0; CELLS / 64]; FRESH_HOURS],
             fresh_since_ms: i64::MIN,
-            generation_days: 0,
-            level: 0.0,
-            started: false,
-            day_s: 0.0,
-            top: 0.0,
-            before: [0.0; HISTORY_DAYS],
-            days: 0,
-            usual: Usual::default(),
-            most: [0.0; 2],
-            mean_most: [0.0; 2],
-            known_days: 0,
-            is_time_known: false,
-            was_far: false,
+            ..Self::default()
         }
     }
 

@@ -42,6 +42,10 @@ impl Scale {
         cell_at(self.of(x)) as usize
     }
 
+    fn middle(self, cell: usize) -> f64 {
+        self.at((cell as f64 - CELLS as f64 / 2.0) / PER_UNIT)
+    }
+
     fn lower_edge(self, cell: usize) -> f64 {
         self.at((cell as f64 - CELLS as f64 / 2.0 - 0.5) / PER_UNIT)
     }
@@ -132,13 +136,6 @@ impl Kept {
             Self::Masses(masses) => masses,
         }
     }
-
-    fn masses_mut(&mut self) -> &mut [f32] {
-        match self {
-            Self::First(_) => &mut [],
-            Self::Masses(masses) => masses,
-        }
-    }
 }
 
 impl Values {
@@ -189,10 +186,9 @@ impl Values {
         self.weight *= f64::from(std::mem::take(&mut self.passed)).exp2();
         if self.weight > MAX_WEIGHT {
             let factor = 1.0 / self.weight;
-            self.kept
-                .masses_mut()
-                .iter_mut()
-                .for_each(|m| *m *= factor as f32);
+            if let Kept::Masses(masses) = &mut self.kept {
+                masses.iter_mut().for_each(|m| *m *= factor as f32);
+            }
             self.total *= factor;
             self.squares *= factor;
             self.weight = 1.0;
@@ -243,7 +239,7 @@ impl Values {
         self.kept = Kept::Masses(masses);
     }
 
-    fn add(&mut self, x: f64, n: f64, weight: f64) {
+    fn add_mass(&mut self, x: f64, weight: f64) {
         if ((x - self.scale.centre) / self.scale.unit).abs() > MAX_UNITS {
             let unit = (x - self.scale.centre).abs() / MAX_UNITS * 2.0;
             self.regrid(Scale { unit, ..self.scale });
@@ -252,6 +248,10 @@ impl Values {
         if let Kept::Masses(masses) = &mut self.kept {
             masses[cell] += weight as f32;
         }
+    }
+
+    fn add(&mut self, x: f64, n: f64, weight: f64) {
+        self.add_mass(x, weight);
         self.learned = self.learned.saturating_add(n.round() as u64);
         self.stale = self.stale.saturating_add(1);
         if self.stale >= 32 || u64::from(self.stale) * 16 >= self.learned {
@@ -267,17 +267,7 @@ impl Values {
             if weight <= 0.0 {
                 continue;
             }
-            let middle = other
-                .scale
-                .at((cell as f64 - CELLS as f64 / 2.0) / PER_UNIT);
-            if ((middle - self.scale.centre) / self.scale.unit).abs() > MAX_UNITS {
-                let unit = (middle - self.scale.centre).abs() / MAX_UNITS * 2.0;
-                self.regrid(Scale { unit, ..self.scale });
-            }
-            let cell = self.scale.cell(middle);
-            if let Kept::Masses(masses) = &mut self.kept {
-                masses[cell] += weight as f32;
-            }
+            self.add_mass(other.scale.middle(cell), weight);
         }
         // Combine the means and sums of squares (Chan, Golub and LeVeque, 1979).
         let (a, b) = (self.total, other.total * factor);
@@ -357,9 +347,7 @@ impl Values {
                 _ => break,
             }
         }
-        // From the middle of the first cell to the middle of the last.
-        let middle = |c: usize| self.scale.at((c as f64 - CELLS as f64 / 2.0) / PER_UNIT);
-        (middle(first) - middle(last)).abs()
+        (self.scale.middle(first) - self.scale.middle(last)).abs()
     }
 
     fn refresh(&mut self) {
@@ -426,27 +414,15 @@ impl Values {
         if let Kept::Masses(masses) = &mut self.kept {
             let old = std::mem::replace(masses, [0.0; CELLS]);
             for (cell, mass) in old.iter().enumerate().filter(|(_, m)| **m > 0.0) {
-                let middle = from.at((cell as f64 - CELLS as f64 / 2.0) / PER_UNIT);
-                masses[to.cell(middle)] += mass;
+                masses[to.cell(from.middle(cell))] += mass;
             }
         }
     }
 
     pub(super) fn is_valid(&self) -> bool {
         let q = &self.quantiles;
-        let all = [
-            self.mean,
-            self.scale.centre,
-            self.scale.unit,
-            self.last,
-            q.low,
-            q.p25,
-            q.p50,
-            q.p75,
-            q.p95,
-            q.p99,
-            q.high,
-        ];
+        let all = [self.mean, self.scale.centre, self.scale.unit, self.last];
+        let quantiles = [q.low, q.p25, q.p50, q.p75, q.p95, q.p99, q.high];
         // An extreme is either in range or the sentinel for "unset".
         let is_extreme = |x: &f64, none: f64| *x == none || x.abs() <= MAX_VALUE;
         let kept = match &self.kept {
@@ -460,7 +436,7 @@ impl Values {
                         .all(|m| (0.0..=MAX_MEASURE as f32).contains(m))
             }
         };
-        kept && are_within(MAX_VALUE, &all)
+        kept && are_within(MAX_VALUE, all.iter().chain(&quantiles))
             && self.least.iter().all(|x| is_extreme(x, f64::MAX))
             && self.most.iter().all(|x| is_extreme(x, f64::MIN))
             && is_extreme(&self.finest, f64::MAX)

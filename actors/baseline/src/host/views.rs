@@ -2,9 +2,7 @@
 
 use super::{HostBaselines, Series, SeriesFilter};
 use crate::{Episode, Explanation, Measured, Phase, Point, Sensitivity};
-use hale_model::{
-    Bounds, Harm, HostName, Sample, SeriesKey, SeriesKind, ServiceName, Severity, Timestamp,
-};
+use hale_model::{Bounds, Harm, HostName, SeriesKey, SeriesKind, ServiceName, Severity, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// A summary of one series, for display.
@@ -71,7 +69,8 @@ impl HostBaselines {
             explanation: series.latest.as_ref().map(|m| {
                 let mut explanation = Explanation::of(m);
                 explanation.add_seed_peers(&series.seeded_from);
-                explanation.add_jobs(self.now.map(|now| self.jobs.at(now)).unwrap_or_default());
+                let jobs = self.now.map(|now| self.jobs.at(now));
+                explanation.why.extend(jobs.unwrap_or_default());
                 explanation
             }),
             begun_from: series.seeded_from.clone(),
@@ -81,20 +80,12 @@ impl HostBaselines {
 
 impl Series {
     fn view(&self) -> SeriesView {
-        let Sample {
-            series,
-            service,
-            kind,
-            bounds,
-            harm,
-            ..
-        } = self.sample.clone();
         SeriesView {
-            series,
-            service,
-            kind,
-            bounds,
-            harm,
+            series: self.sample.series.clone(),
+            service: self.sample.service.clone(),
+            kind: self.sample.kind,
+            bounds: self.sample.bounds,
+            harm: self.sample.harm,
             latest: self.latest,
             sensitivity: self.sensitivity,
             phase: self.latest.map_or(Phase::Starting, |m| m.phase),

@@ -50,15 +50,12 @@ pub(super) fn form(v: &Visit, playbook: &PlaybookView) -> Markup {
 
 fn field(v: &Visit, parameter: &Value) -> Markup {
     let text = |key: &str| parameter[key].as_str().unwrap_or_default();
-    let (name, default) = (
-        format!("{PARAMETER}{}", text("name")),
-        &parameter["default"],
-    );
-    let default = (!default.is_null()).then(|| {
-        default
-            .as_str()
-            .map_or_else(|| default.to_string(), str::to_owned)
-    });
+    let name = format!("{PARAMETER}{}", text("name"));
+    let default = match &parameter["default"] {
+        Value::Null => None,
+        Value::String(text) => Some(text.clone()),
+        other => Some(other.to_string()),
+    };
     html! {
         label {
             span { code { (text("name")) } " " (text("description")) }

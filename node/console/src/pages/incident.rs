@@ -10,7 +10,7 @@ use crate::view::layout::Page;
 use crate::view::text::{clock, prose, relative, seconds, sentence, title, utc, words};
 use crate::view::{self, Tone, approval, badge, banner, incidents, section};
 use hale_api::explain::{self, hide_expressions};
-use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, RecordedDetails, Why};
+use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
 use hale_model::ledger::EntryKind;
 use hale_model::{IncidentState, Outcome, OutcomeStatus, Stage};
 use maud::{Markup, html};
@@ -106,17 +106,13 @@ fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>)
     let repeats_reason = |o: &Outcome| {
         o.reason == reason || (is_unmatched && o.reason.starts_with("No playbook matches"))
     };
-    let action = match (&view.execution, &view.recorded, outcome) {
+    let recorded_playbook = view.recorded.as_ref().map(|r| r.playbook.as_ref());
+    let action = match (&view.execution, recorded_playbook, outcome) {
         (Some(run), ..) => format!("Running {}", run.playbook),
         (_, Some(_), None) if !is_waiting => "No outcome is recorded".to_owned(),
-        (
-            _,
-            Some(RecordedDetails {
-                playbook: Some(name),
-                ..
-            }),
-            Some(_),
-        ) => explain::action(why, approval).replace("a playbook", name),
+        (_, Some(Some(name)), Some(_)) => {
+            explain::action(why, approval).replace("a playbook", name)
+        }
         _ => explain::action(why, approval),
     };
     let is_unmeasured = |stage, detail: &serde_json::Value| {

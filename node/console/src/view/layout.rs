@@ -48,11 +48,9 @@ impl Page {
     }
 
     /// Has the browser reload sooner, because some data is still being collected.
-    pub(crate) fn incomplete_if(self, is_incomplete: bool) -> Self {
-        Self {
-            is_incomplete,
-            ..self
-        }
+    pub(crate) fn incomplete_if(mut self, is_incomplete: bool) -> Self {
+        self.is_incomplete = is_incomplete;
+        self
     }
 }
 

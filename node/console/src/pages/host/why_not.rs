@@ -41,21 +41,13 @@ fn moment(text: Option<&str>, now: Timestamp) -> Result<Timestamp, Problem> {
     let Some(text) = text.filter(|text| !text.eq_ignore_ascii_case("now")) else {
         return Ok(now);
     };
-    let ago = text
-        .parse()
-        .map(|ago: ConfigDuration| now.minus(ago.0))
-        .ok();
-    let in_utc = || {
-        format!("{}Z", text.trim_end_matches("UTC").trim_end())
-            .parse()
-            .ok()
-    };
-    ago.or_else(|| text.parse().ok())
-        .or_else(in_utc)
-        .ok_or_else(|| {
-            let next = "enter a duration such as 10m, or a time such as 2026-02-12 11:26";
-            Problem::new(Code::BadRequest, "the time cannot be read", next)
-        })
+    if let Ok(ago) = text.parse::<ConfigDuration>() {
+        return Ok(now.minus(ago.0));
+    }
+    let in_utc = format!("{}Z", text.trim_end_matches("UTC").trim_end());
+    let parsed = text.parse::<Timestamp>().or_else(|_| in_utc.parse());
+    let next = "enter a duration such as 10m, or a time such as 2026-02-12 11:26";
+    parsed.map_err(|_| Problem::new(Code::BadRequest, "the time cannot be read", next))
 }
 
 async fn answer(v: &Visit, host: &HostName, at: Timestamp) -> Result<Markup, Problem> {

@@ -46,11 +46,8 @@ pub(super) async fn charts(v: &Visit, view: &IncidentView, runs: &[Run]) -> Mark
         label: "Detected".into(),
         is_action: false,
     };
-    let marks = Vec::from_iter(
-        [detected]
-            .into_iter()
-            .chain(runs.iter().filter_map(Run::mark)),
-    );
+    let mut marks = vec![detected];
+    marks.extend(runs.iter().filter_map(Run::mark));
     let content = html! {
         div.charts {
             @for series in &series {
