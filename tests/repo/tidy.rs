@@ -133,8 +133,11 @@ const IMPURE: &[&str] = &[
     "/receiver.rs",
     "/receiver/",
     "/discovery.rs",
+    "src/actions.rs",
     "src/actions/",
+    "src/guards.rs",
     "src/guards/",
+    "src/archive.rs",
     "src/archive/",
     "src/log/",
 ];
@@ -232,11 +235,12 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
 fn paths_are_opened_through_the_resolver() {
     let opens = r"fs::(read|read_to_string|read_dir|open|write)\(|\bFile::(open|create|options)|OpenOptions::|UnixStream::connect";
     let opens = Regex::new(opens).unwrap();
-    let fixed = Regex::new(r#""/(proc|sys|etc|dev)\b"#).unwrap();
+    // A system path, or the link of a descriptor that the resolver opened.
+    let fixed = Regex::new(r#""/(proc|sys|etc|dev)\b|\b(fd_link|pinned_path)\("#).unwrap();
     let mut wrong = vec![];
     for (path, text) in shipped_sources() {
         let is_in = |place: &&str| path.starts_with(&format!("actors/{place}"));
-        let is_exempt = is_in(&"host/src/path/") || OPENS_TRUSTED_PATHS.iter().any(is_in);
+        let is_exempt = is_in(&"host/src/path") || OPENS_TRUSTED_PATHS.iter().any(is_in);
         if is_exempt || !["host/", "executor/", "telemetry/"].iter().any(is_in) {
             continue;
         }

@@ -33,7 +33,7 @@ pub enum What {
         node: usize,
         /// Its failure domain.
         zone: usize,
-        /// Whether it may join: it has a valid token or is the founder, and its clock is correct.
+        /// Whether it may join: it has a valid token or is the first node, and its clock is correct.
         invited: bool,
     },
     /// A join token was created.
@@ -47,7 +47,7 @@ pub enum What {
     Enrolled {
         /// The node.
         node: usize,
-        /// The token that it used, or `None` for the founder.
+        /// The token that it used, or `None` for the first node.
         token: Option<String>,
     },
     /// A node was removed from the roster.

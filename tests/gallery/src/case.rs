@@ -48,6 +48,7 @@ impl Expect {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Spec {
     /// The fault, in one sentence.
+    #[cfg_attr(not(test), expect(dead_code, reason = "only validation reads it"))]
     pub(crate) about: String,
     /// The fixtures whose files the case uses. A later one overrides an earlier one.
     #[serde(default)]

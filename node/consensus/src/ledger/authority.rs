@@ -11,7 +11,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         Command::As(delegated) => {
             return delegated.proof != Proof::Leader && may_forward(from, &delegated.command);
         }
-        // Only the founder enrols directly. Later nodes are admitted with a token.
+        // Only the first node enrols directly. Later nodes are admitted with a token.
         Command::Enrol { .. }
         | Command::Expire { .. }
         | Command::ExpireToken { .. }

@@ -6,7 +6,7 @@ use hale_model::ledger::{Answer, EntryKind, EntryRef, Lease, Refusal, Signed};
 use hale_model::{Digest, Fence, HostName, NodeId, TokenId};
 
 impl Ledger {
-    /// Enrols a node. The founder signs its own entry; a member must sign any other.
+    /// Enrols a node. The first node signs its own entry; a member must sign any other.
     pub(super) fn enrol(
         &mut self,
         node: NodeId,

@@ -176,13 +176,11 @@ impl Fleet {
             true => ("POST", body),
             false => ("DELETE", json!({ "by": "a tester" }).to_string()),
         };
-        // A saturated machine may exceed the node's own timeout for reaching the leader.
-        wait_until("a write is committed", WAIT_TIMEOUT, || {
-            let response = client.send(method, "/v1/freeze", &json, body.as_bytes());
-            let response = response.unwrap_or_else(|e| panic!("{}: {e}", client.addr));
-            assert!([200, 503].contains(&response.status), "{}", response.text());
-            response.status == 200
-        })
+        let began = Instant::now();
+        let response = client.send(method, "/v1/freeze", &json, body.as_bytes());
+        let response = response.unwrap_or_else(|e| panic!("{}: {e}", client.addr));
+        assert_eq!(response.status, 200, "{}", response.text());
+        began.elapsed()
     }
 
     fn median(&self, of: usize) -> Duration {

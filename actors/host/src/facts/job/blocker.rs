@@ -165,8 +165,8 @@ mod tests {
             socket.display()
         );
         let mut target = Target::default();
-        let of_stranger = examine(Failure::Unreachable, &line, None, &target).await;
-        assert_eq!(of_stranger, Ok(Blocker::Unknown));
+        let of_other_user = examine(Failure::Unreachable, &line, None, &target).await;
+        assert_eq!(of_other_user, Ok(Blocker::Unknown));
         target.settings.insert("user".into(), "root".into());
         let blocker = || examine(Failure::Unreachable, &line, None, &target);
         assert_eq!(blocker().await, Ok(Blocker::Present));
