@@ -102,16 +102,11 @@ pub(crate) fn of(ctx: &Context) -> Metrics {
     out.last_log = m.last_log_index.unwrap_or(0);
     out.snapshot = m.snapshot.map_or(0, |id| id.index);
     out.purged = m.purged.map_or(0, |id| id.index);
-    if let Some(replication) = &m.replication {
-        for (id, matched) in replication {
-            let node = m
-                .membership_config
-                .membership()
-                .get_node(id)
-                .map(|p| p.node);
-            let index = matched.map_or(0, |id| id.index);
-            out.matched.extend(node.map(|n| (n, index)));
-        }
+    let membership = m.membership_config.membership();
+    for (id, matched) in m.replication.iter().flatten() {
+        let node = membership.get_node(id).map(|p| p.node);
+        let index = matched.map_or(0, |id| id.index);
+        out.matched.extend(node.map(|n| (n, index)));
     }
     drop(m);
     let acks = lock(&ctx.client.acks);

@@ -42,28 +42,7 @@ impl Default for Limits {
     }
 }
 
-macro_rules! counters {
-    ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        /// Counts since the gateway was started.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-        pub struct Counts {
-            $($(#[$doc])* pub $name: u64,)*
-        }
-
-        #[derive(Debug, Default)]
-        pub(crate) struct Counters {
-            $(pub(crate) $name: AtomicU64,)*
-        }
-
-        impl Counters {
-            pub(crate) fn counts(&self) -> Counts {
-                Counts { $($name: self.$name.load(Ordering::Relaxed),)* }
-            }
-        }
-    };
-}
-
-counters! {
+hale_transport::counters! {
     /// Outgoing requests that succeeded.
     answers_got,
     /// Outgoing requests that failed.

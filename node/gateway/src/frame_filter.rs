@@ -14,6 +14,8 @@ use crate::proto::{Field, field, only_field};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// The first part of every node's actor-system name.
+pub(crate) const NAME: &str = "hale";
 /// Bytes inspected per frame. Every frame other than a request or response must fit.
 pub(crate) const HEAD_BYTES: usize = 512;
 /// The maximum overhead that ractor_cluster adds to a request or response.
@@ -121,7 +123,7 @@ pub(crate) struct FrameFilter {
 
 /// Returns a node's actor-system name, derived from its authenticated ID.
 pub(crate) fn name_of(node: &hale_model::NodeId) -> String {
-    format!("hale@{node}")
+    format!("{NAME}@{node}")
 }
 
 /// Returns the size limit for any incoming frame.

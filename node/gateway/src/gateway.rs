@@ -3,7 +3,7 @@
 use crate::config::{Counters, Counts, Limits, count};
 use crate::error::GatewayError;
 use crate::events::{Events, GROUP, SCOPE};
-use crate::frame_filter::{FrameFilter, Refusal, max_frame_bytes, name_of};
+use crate::frame_filter::{FrameFilter, NAME, Refusal, max_frame_bytes};
 use crate::halves::FilteredStream;
 use crate::handler::{RequestHandler, Responder};
 use crate::listener;
@@ -71,10 +71,7 @@ impl Gateway {
             return Err(GatewayError::Second);
         }
         let started = Self::start_actors(me, cookie, responder, limits).await;
-        if started.is_err() {
-            IS_RUNNING.store(false, Ordering::SeqCst);
-        }
-        started
+        started.inspect_err(|_| IS_RUNNING.store(false, Ordering::SeqCst))
     }
 
     async fn start_actors(
@@ -87,15 +84,11 @@ impl Gateway {
         let cookie = cookie.iter().map(|b| format!("{b:02x}")).collect();
         // ractor_cluster mistakes a node with the same host and port for itself. Loopback ports can
         // coincide, so the host must be unique.
-        let (name, host) = name_of(&me)
-            .split_once('@')
-            .map(|(name, host)| (name.to_owned(), host.to_owned()))
-            .ok_or_else(|| failed(&"the node has no name"))?;
         let server = NodeServer::new(
             0,
             cookie,
-            name,
-            host,
+            NAME.to_owned(),
+            me.to_string(),
             Some(listener::reject_all()?),
             Some(NodeConnectionMode::Isolated),
         )
@@ -197,14 +190,10 @@ impl Gateway {
         let all = self.inner.table().all();
         all.iter().for_each(|s| self.inner.end(s));
         // The listener is a child of the server, and outlives it by a moment.
-        let children = self.inner.server.get_children();
+        let server = &self.inner.server;
+        let children = server.get_children();
         // An actor that exceeds the timeout is dropped with its runtime.
-        drop(
-            self.inner
-                .server
-                .stop_and_wait(None, Some(STOP_TIMEOUT))
-                .await,
-        );
+        drop(server.stop_and_wait(None, Some(STOP_TIMEOUT)).await);
         for child in children {
             drop(child.wait(Some(STOP_TIMEOUT)).await);
         }
@@ -303,17 +292,13 @@ impl Inner {
         Ok(session)
     }
 
-    async fn ask<O, F>(
+    async fn ask<F: Future<Output = Result<Stream, TransportError>>>(
         self: &Arc<Self>,
         to: NodeId,
-        open: O,
+        open: impl Fn() -> F,
         bytes: Vec<u8>,
         within: Duration,
-    ) -> Result<Vec<u8>, GatewayError>
-    where
-        O: Fn() -> F,
-        F: Future<Output = Result<Stream, TransportError>>,
-    {
+    ) -> Result<Vec<u8>, GatewayError> {
         let (len, limit) = (bytes.len(), self.limits.request_bytes);
         if len > limit {
             return Err(GatewayError::RequestTooLarge { len, limit });
@@ -369,16 +354,12 @@ impl Inner {
     }
 
     /// Returns a ready session, or `None` if the new one ended before it was ready.
-    async fn session<O, F>(
+    async fn session<F: Future<Output = Result<Stream, TransportError>>>(
         self: &Arc<Self>,
         to: NodeId,
         peer: &Peer,
-        open: &O,
-    ) -> Result<Option<Arc<Session>>, GatewayError>
-    where
-        O: Fn() -> F,
-        F: Future<Output = Result<Stream, TransportError>>,
-    {
+        open: &impl Fn() -> F,
+    ) -> Result<Option<Arc<Session>>, GatewayError> {
         if let Some(session) = self.table().ready(&to) {
             return Ok(Some(session));
         }
@@ -409,15 +390,11 @@ impl Inner {
     }
 
     /// Opens a session. Returns `None` after a retryable failure.
-    async fn open<O, F>(
+    async fn open<F: Future<Output = Result<Stream, TransportError>>>(
         self: &Arc<Self>,
         to: NodeId,
-        open: &O,
-    ) -> Result<Option<Arc<Session>>, GatewayError>
-    where
-        O: Fn() -> F,
-        F: Future<Output = Result<Stream, TransportError>>,
-    {
+        open: &impl Fn() -> F,
+    ) -> Result<Option<Arc<Session>>, GatewayError> {
         let mut stream = match open().await {
             Ok(stream) => stream,
             Err(TransportError::Pausing { left, .. }) => {

@@ -29,15 +29,11 @@ fn put<T: Serialize>(value: &T, mut buf: impl BufMut) -> Result<(), WireError> {
 }
 
 fn take<T: DeserializeOwned>(mut buf: impl Buf) -> Result<T, WireError> {
-    if buf.remaining() < 2 {
-        return Err(WireError::Short);
-    }
-    let len = usize::from(buf.get_u16());
+    let len = usize::from(buf.try_get_u16().map_err(|_| WireError::Short)?);
     if buf.remaining() < len {
         return Err(WireError::Short);
     }
-    let value = wire::decode(&buf.copy_to_bytes(len))?;
-    Ok(value)
+    wire::decode(&buf.copy_to_bytes(len))
 }
 
 impl Codec<Id> for WireCodec {

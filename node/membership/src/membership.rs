@@ -16,6 +16,7 @@ use crate::tuning::Tuning;
 use foca::{AccumulatingRuntime, Foca, OwnedNotification};
 use hale_model::{Keypair, NodeId, wire};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -158,12 +159,13 @@ struct FullState {
     profiles: Vec<Vec<u8>>,
 }
 
+type Swim = Foca<Id, WireCodec, SplitMix, Profiles>;
 type Runtime = AccumulatingRuntime<Id>;
 
 /// Tracks the liveness of members through gossip.
 pub struct Membership {
     settings: Settings,
-    foca: Foca<Id, WireCodec, SplitMix, Profiles>,
+    foca: Swim,
     runtime: Runtime,
     timers: Timers,
     rng: SplitMix,
@@ -262,7 +264,8 @@ impl Membership {
             Event::Packet { from, bytes } => self.packet(from, &bytes, &mut out),
             Event::Join(seeds) => self.join(seeds, &mut out),
             Event::Everything(bytes) => self.merge_state(&bytes, &mut out),
-            Event::Profile(profile) => self.change_profile(&profile),
+            Event::Profile(profile) if profile == self.profile => {}
+            Event::Profile(profile) => self.renew_profile(&profile),
             Event::Evict(node) => self.evict(&node, &mut out),
             Event::Leave => self.leave(&mut out),
         }
@@ -282,8 +285,7 @@ impl Membership {
     pub fn members(&self) -> Vec<Member> {
         let me = foca::Member::alive(*self.foca.identity());
         let mut all: Vec<_> = self
-            .foca
-            .iter_membership_state()
+            .known()
             // Skip this node's earlier incarnations.
             .filter(|m| m.id().contact.node != me.id().contact.node)
             .chain([&me])
@@ -308,12 +310,7 @@ impl Membership {
     /// Fails if the state is too large to encode.
     pub fn everything(&self) -> Result<Vec<u8>, MembershipError> {
         let me = foca::Member::alive(*self.foca.identity());
-        let members = self
-            .foca
-            .iter_membership_state()
-            .chain([&me])
-            .cloned()
-            .collect();
+        let members = self.known().chain([&me]).cloned().collect();
         Ok(wire::encode(&FullState {
             members,
             profiles: self.profiles.all(),
@@ -326,6 +323,15 @@ impl Membership {
             refused_profiles: self.profiles.refused(),
             ..self.counts
         }
+    }
+
+    /// Returns the members that foca remembers, including those that are down.
+    fn known(&self) -> impl Iterator<Item = &foca::Member<Id>> {
+        self.foca.iter_membership_state()
+    }
+
+    fn find(&self, node: &NodeId) -> Option<&foca::Member<Id>> {
+        self.known().find(|m| m.id().contact.node == *node)
     }
 
     fn handle_alarm(&mut self, alarm: Alarm, out: &mut Vec<Effect>) {
@@ -346,10 +352,7 @@ impl Membership {
     fn drive(
         &mut self,
         out: &mut Vec<Effect>,
-        act: impl FnOnce(
-            &mut Foca<Id, WireCodec, SplitMix, Profiles>,
-            &mut Runtime,
-        ) -> Result<(), foca::Error>,
+        act: impl FnOnce(&mut Swim, &mut Runtime) -> Result<(), foca::Error>,
     ) {
         if let Err(error) = act(&mut self.foca, &mut self.runtime) {
             tracing::debug!(%error, "gossip: rejected a packet or timer");
@@ -455,7 +458,7 @@ impl Membership {
     }
 
     fn rejoin(&mut self, out: &mut Vec<Effect>) {
-        let known = self.foca.iter_membership_state();
+        let known = self.known();
         let mut known: Vec<_> = known.map(|m| m.id().contact).collect();
         for _ in 0..REJOIN.1.min(known.len()) {
             let contact = known.swap_remove(self.rng.below(known.len()));
@@ -484,11 +487,7 @@ impl Membership {
 
     fn prune_profiles(&self) {
         let me = self.contact().node;
-        let known: std::collections::BTreeSet<_> = self
-            .foca
-            .iter_membership_state()
-            .map(|m| m.id().contact.node)
-            .collect();
+        let known: BTreeSet<_> = self.known().map(|m| m.id().contact.node).collect();
         self.profiles
             .retain(|node| *node == me || known.contains(node));
     }
@@ -527,13 +526,6 @@ impl Membership {
         self.profile = profile.clone();
         self.pending_profile = Some(bytes);
         Ok(())
-    }
-
-    fn change_profile(&mut self, profile: &Profile) {
-        if self.profile == *profile {
-            return;
-        }
-        self.renew_profile(profile);
     }
 
     fn renew_profile(&mut self, profile: &Profile) {
@@ -580,10 +572,7 @@ impl Membership {
     }
 
     fn evict(&mut self, node: &NodeId, out: &mut Vec<Effect>) {
-        let evicted = self
-            .foca
-            .iter_membership_state()
-            .find(|m| m.id().contact.node == *node);
+        let evicted = self.find(node);
         if let Some(evicted) = evicted.cloned() {
             let down = foca::Member::new(*evicted.id(), evicted.incarnation(), foca::State::Down);
             self.drive(out, |f, r| f.apply_many([down].into_iter(), true, r));

@@ -55,6 +55,11 @@ fn signing_bytes(number: (u64, u64), body: &[u8]) -> Vec<u8> {
 }
 
 impl Announcement {
+    fn is_authentic(&self) -> bool {
+        let message = signing_bytes(self.number, &self.body);
+        self.node.verify(&message, &self.signature).is_ok()
+    }
+
     /// Signs a profile and encodes it.
     pub(crate) fn sign(
         profile: &Profile,
@@ -157,32 +162,19 @@ impl Profiles {
         let profile = (has_capacity && is_timely && (inner.admit)(&signed.node))
             .then(|| wire::decode::<Profile>(&signed.body).ok())
             .flatten()
-            .filter(|_| {
-                signed
-                    .node
-                    .verify(
-                        &signing_bytes(signed.number, &signed.body),
-                        &signed.signature,
-                    )
-                    .is_ok()
-            });
+            .filter(|_| signed.is_authentic());
         let Some(profile) = profile else {
             inner.refused += 1;
             return None;
         };
-        let key = Key {
-            node: signed.node,
-            number: signed.number,
+        let Announcement { node, number, .. } = signed;
+        let stored = Stored {
+            number,
+            profile,
+            bytes: bytes.to_vec(),
         };
-        inner.known.insert(
-            signed.node,
-            Stored {
-                number: signed.number,
-                profile,
-                bytes: bytes.to_vec(),
-            },
-        );
-        Some(key)
+        inner.known.insert(node, stored);
+        Some(Key { node, number })
     }
 }
 

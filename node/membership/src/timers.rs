@@ -1,8 +1,8 @@
 //! The timer queue. Every timer fires, however late; overdue timers fire in foca's order.
 
 use crate::identity::{Contact, Id};
-use std::cmp::{Ordering, Reverse};
-use std::collections::BinaryHeap;
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The action to take when a timer fires.
@@ -21,29 +21,10 @@ pub(crate) enum Alarm {
     Rejoin,
 }
 
-#[derive(Debug, PartialEq, Eq)]
-struct Due {
-    at: Duration,
-    /// Keeps timers with the same deadline in insertion order.
-    number: u64,
-    alarm: Alarm,
-}
-
-impl Ord for Due {
-    fn cmp(&self, other: &Self) -> Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
-}
-
-impl PartialOrd for Due {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
-    heap: BinaryHeap<Reverse<Due>>,
+    /// By deadline and number, which keeps equal deadlines in insertion order.
+    queue: BTreeMap<(Duration, u64), Alarm>,
     number: u64,
     /// foca's gossip timer, which is kept apart because it does nothing while there are no updates.
     /// A new one makes the previous one obsolete.
@@ -57,39 +38,28 @@ impl Timers {
             return;
         }
         self.number += 1;
-        self.heap.push(Reverse(Due {
-            at,
-            number: self.number,
-            alarm,
-        }));
+        self.queue.insert((at, self.number), alarm);
     }
 
     /// Delays each timer by what `delay` returns for it.
     pub(crate) fn postpone(&mut self, delay: impl Fn(&Alarm) -> Duration) {
-        let postponed = self.heap.drain().map(|Reverse(due)| {
-            let at = due.at + delay(&due.alarm);
-            Reverse(Due { at, ..due })
-        });
-        self.heap = postponed.collect();
+        for ((at, number), alarm) in std::mem::take(&mut self.queue) {
+            self.queue.insert((at + delay(&alarm), number), alarm);
+        }
     }
 
     /// Returns when to wake up. Without updates, the gossip timer waits for another wake-up.
     pub(crate) fn next(&self, has_updates: bool) -> Option<Duration> {
-        let gossip = self
-            .gossip
-            .iter()
-            .filter(|_| has_updates)
-            .map(|(at, _)| *at);
-        gossip
-            .chain(self.heap.peek().map(|Reverse(due)| due.at))
-            .min()
+        let gossip = self.gossip.iter().filter(|_| has_updates);
+        let first = self.queue.keys().next().map(|(at, _)| *at);
+        gossip.map(|(at, _)| *at).chain(first).min()
     }
 
     /// Removes and returns the timers that are due at `now`.
     pub(crate) fn due(&mut self, now: Duration) -> Vec<Alarm> {
         let mut due = vec![];
         while self.next(false).is_some_and(|at| at <= now) {
-            due.extend(self.heap.pop().map(|Reverse(d)| d.alarm));
+            due.extend(self.queue.pop_first().map(|(_, alarm)| alarm));
         }
         due.extend(
             self.gossip

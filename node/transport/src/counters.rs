@@ -2,9 +2,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// Defines `Counters` with these atomic fields, and their snapshot `Counts`. The caller imports
+/// `AtomicU64` and `Ordering`.
+#[macro_export]
 macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        /// Counts since the endpoint was opened.
+        /// Counts since the start.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
         pub struct Counts {
             $($(#[$doc])* pub $name: u64,)*

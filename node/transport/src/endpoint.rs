@@ -3,7 +3,7 @@
 use crate::config::{Config, Lane, MAX_DATAGRAM_BYTES, Peer};
 use crate::counters::{Counters, Counts, count};
 use crate::error::TransportError;
-use crate::identity::{Identity, UNKNOWN_NODE, name_of, node_of};
+use crate::identity::{Identity, UNKNOWN_NODE, identity_error, name_of, node_of};
 use crate::limiter::HandshakeLimiter;
 use crate::link::{Link, Reason};
 use crate::pool::{Backoff, Pool, Quota};
@@ -82,7 +82,7 @@ impl Endpoint {
         let counters = Arc::new(Counters::default());
         let transport = Arc::new(windows::for_members(&config.limits));
         let tls = identity.server(&config, &counters)?;
-        let tls = QuicServerConfig::try_from(tls).map_err(no_suite)?;
+        let tls = QuicServerConfig::try_from(tls).map_err(identity_error)?;
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls));
         server
             .transport_config(Arc::new(windows::for_unauthenticated(&config.limits)))
@@ -90,7 +90,7 @@ impl Endpoint {
         let mut clients = BTreeMap::new();
         for lane in Lane::ALL {
             let tls = identity.client(lane, &config, &counters)?;
-            let tls = QuicClientConfig::try_from(tls).map_err(no_suite)?;
+            let tls = QuicClientConfig::try_from(tls).map_err(identity_error)?;
             let mut client = quinn::ClientConfig::new(Arc::new(tls));
             client.transport_config(transport.clone());
             clients.insert(lane, client);
@@ -243,13 +243,10 @@ impl Endpoint {
         self.0.dial_locks().retain(|(n, _), _| n != node);
         let of_node = self.0.pool().filtered(|(n, _)| n == node);
         // The peer's QUIC stack acknowledges the probe even though the application discards it.
-        let pending: Vec<(Link, u64)> = of_node
-            .into_iter()
-            .map(|l| (l.clone(), l.probe()))
-            .collect();
+        let probed: Vec<u64> = of_node.iter().map(Link::probe).collect();
         tokio::time::sleep(timeout).await;
         let mut is_responsive = false;
-        for (link, received) in pending {
+        for (link, received) in of_node.iter().zip(probed) {
             match link.received() > received {
                 true => is_responsive = true,
                 false => link.close(Reason::Stopping),
@@ -276,10 +273,6 @@ impl Endpoint {
             .close(VarInt::from_u32(Reason::Stopping as u32), b"stopping");
         let _ = tokio::time::timeout(Duration::from_secs(1), self.0.quinn.wait_idle()).await;
     }
-}
-
-fn no_suite(e: impl std::error::Error) -> TransportError {
-    TransportError::Identity(e.to_string())
 }
 
 impl Inner {
@@ -344,19 +337,14 @@ impl Inner {
                 return Ok(link);
             }
         };
-        match dialed {
-            Ok(link) => {
-                backoff.succeeded();
-                self.adopt(link.clone());
-                Ok(link)
-            }
-            Err(e) => {
-                let limits = &self.config.limits;
-                let now = self.started.elapsed();
-                backoff.failed(now, limits.initial_backoff, limits.max_backoff, jitter());
-                Err(e)
-            }
-        }
+        let link = dialed.inspect_err(|_| {
+            let limits = &self.config.limits;
+            let now = self.started.elapsed();
+            backoff.failed(now, limits.initial_backoff, limits.max_backoff, jitter());
+        })?;
+        backoff.succeeded();
+        self.adopt(link.clone());
+        Ok(link)
     }
 
     fn newest(&self, node: NodeId, lane: Lane) -> Option<Link> {
@@ -525,11 +513,8 @@ async fn accept(inner: Arc<Inner>) {
 /// Forwards incoming streams. While the queue is full, the peer blocks at its stream limit.
 async fn forward_streams(link: Link, to: mpsc::Sender<Stream>) {
     while let Ok((send, recv)) = link.connection.accept_bi().await {
-        if to
-            .send(Stream::accepted(link.clone(), send, recv))
-            .await
-            .is_err()
-        {
+        let stream = Stream::accepted(link.clone(), send, recv);
+        if to.send(stream).await.is_err() {
             return;
         }
     }

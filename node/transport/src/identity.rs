@@ -48,24 +48,20 @@ pub(crate) fn node_of(certificate: &CertificateDer<'_>) -> Result<NodeId, Error>
 
 /// A node's certificate with its key.
 pub(crate) struct Identity {
-    certificate: CertificateDer<'static>,
-    key: PrivatePkcs8KeyDer<'static>,
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
 }
 
 impl Identity {
     pub(crate) fn new(keypair: &Keypair) -> Result<Self, TransportError> {
-        let identity_error = |e: rcgen::Error| TransportError::Identity(e.to_string());
         let key = PrivatePkcs8KeyDer::from([&PKCS8_PREFIX[..], &keypair.seed()].concat());
         let signer = rcgen::KeyPair::from_pkcs8_der_and_sign_algo(&key, &rcgen::PKCS_ED25519)
             .map_err(identity_error)?;
         let params =
             rcgen::CertificateParams::new(vec!["node.hale".to_owned()]).map_err(identity_error)?;
-        let certificate = params
-            .self_signed(&signer)
-            .map_err(identity_error)?
-            .der()
-            .clone();
-        Ok(Self { certificate, key })
+        let certificate = params.self_signed(&signer).map_err(identity_error)?;
+        let (chain, key) = (vec![certificate.der().clone()], PrivateKeyDer::Pkcs8(key));
+        Ok(Self { chain, key })
     }
 
     /// Builds the TLS configuration that accepts connections on every lane.
@@ -82,10 +78,7 @@ impl Identity {
             .with_protocol_versions(&[&TLS13])
             .map_err(identity_error)?
             .with_client_cert_verifier(verifier)
-            .with_single_cert(
-                vec![self.certificate.clone()],
-                PrivateKeyDer::Pkcs8(self.key.clone_key()),
-            )
+            .with_single_cert(self.chain.clone(), self.key.clone_key())
             .map_err(identity_error)?;
         tls.alpn_protocols = Lane::ALL.map(|l| l.alpn(config.cluster)).into();
         // A resumed session presents no certificate, so an old ticket would readmit a node that was
@@ -111,10 +104,7 @@ impl Identity {
             .map_err(identity_error)?
             .dangerous()
             .with_custom_certificate_verifier(verifier)
-            .with_client_auth_cert(
-                vec![self.certificate.clone()],
-                PrivateKeyDer::Pkcs8(self.key.clone_key()),
-            )
+            .with_client_auth_cert(self.chain.clone(), self.key.clone_key())
             .map_err(identity_error)?;
         tls.alpn_protocols = vec![lane.alpn(config.cluster)];
         tls.resumption = Resumption::disabled();
@@ -124,7 +114,7 @@ impl Identity {
     }
 }
 
-fn identity_error(e: Error) -> TransportError {
+pub(crate) fn identity_error(e: impl std::error::Error) -> TransportError {
     TransportError::Identity(e.to_string())
 }
 
@@ -273,15 +263,12 @@ mod tests {
     fn a_certificate_contains_the_node_key() {
         let key = Keypair::from_seed(&[3; 32]);
         let identity = Identity::new(&key).unwrap();
-        assert_eq!(node_of(&identity.certificate).unwrap(), key.node_id());
+        assert_eq!(node_of(&identity.chain[0]).unwrap(), key.node_id());
     }
 
     #[test]
     fn malformed_certificates_are_rejected() {
-        let mut der = Identity::new(&Keypair::from_seed(&[3; 32]))
-            .unwrap()
-            .certificate
-            .to_vec();
+        let mut der = Identity::new(&Keypair::from_seed(&[3; 32])).unwrap().chain[0].to_vec();
         assert!(node_of(&CertificateDer::from(vec![])).is_err());
         der.truncate(90);
         assert!(node_of(&CertificateDer::from(der)).is_err());

@@ -79,13 +79,8 @@ impl<K: Ord + Copy, C: Pooled> Pool<K, C> {
     pub(crate) fn take_if(&mut self, predicate: impl Fn(&K, &C) -> bool) -> Vec<C> {
         let mut taken = vec![];
         self.open.retain(|key, connections| {
-            connections.retain(|(_, c)| {
-                let take = predicate(key, c);
-                if take {
-                    taken.push(c.clone());
-                }
-                !take
-            });
+            let matching = connections.extract_if(.., |(_, c)| predicate(key, c));
+            taken.extend(matching.map(|(_, c)| c));
             !connections.is_empty()
         });
         taken

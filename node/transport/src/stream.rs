@@ -175,10 +175,8 @@ impl Stream {
             Err(ReadExactError::FinishedEarly(_)) => return Err(self.refuse(WireError::Short)),
             Err(ReadExactError::ReadError(e)) => return Err(lost(e)),
         }
-        let header = match wire::frame_header(&head, self.link.cluster, self.link.frame_limit) {
-            Ok(header) => header,
-            Err(e) => return Err(self.refuse(e)),
-        };
+        let header = wire::frame_header(&head, self.link.cluster, self.link.frame_limit)
+            .map_err(|e| self.refuse(e))?;
         self.permit = None;
         if self.is_accepted && header.len > INITIAL_BUFFER_BYTES {
             // Otherwise a peer could hold an unfinished large frame on every stream. Responses need
@@ -190,18 +188,12 @@ impl Stream {
         bytes.extend_from_slice(&head);
         let frame_len = FRAME_HEADER_BYTES + header.len;
         while bytes.len() < frame_len {
-            match self
-                .recv
-                .read_chunk(frame_len - bytes.len(), true)
-                .await
-                .map_err(lost)?
-            {
-                Some(chunk) => {
-                    grow(&mut bytes, chunk.bytes.len(), frame_len);
-                    bytes.extend_from_slice(&chunk.bytes);
-                }
-                None => return Err(self.refuse(WireError::Short)),
-            }
+            let chunk = self.recv.read_chunk(frame_len - bytes.len(), true).await;
+            let Some(chunk) = chunk.map_err(lost)? else {
+                return Err(self.refuse(WireError::Short));
+            };
+            grow(&mut bytes, chunk.bytes.len(), frame_len);
+            bytes.extend_from_slice(&chunk.bytes);
         }
         count(&self.link.counters.frames_in);
         Ok(Some(Frame {

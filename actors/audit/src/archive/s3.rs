@@ -141,11 +141,8 @@ impl Bucket {
         struct Configuration {
             object_lock_enabled: Option<String>,
         }
-        match self.client.send(self.on_bucket(
-            Method::GET,
-            "read the Object Lock settings",
-            "object-lock",
-        )) {
+        let request = self.on_bucket(Method::GET, "read the Object Lock settings", "object-lock");
+        match self.client.send(request) {
             Ok(response) => {
                 let enabled = response.xml::<Configuration>()?.object_lock_enabled;
                 let date = response

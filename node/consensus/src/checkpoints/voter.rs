@@ -7,7 +7,7 @@ use crate::network::Reply;
 use crate::store::{blocking, write_file};
 use hale_audit::merkle::Tree;
 use hale_audit::note::{Note, SignatureLine};
-use hale_audit::voters::VoterSet;
+use hale_audit::voters::{Succession, VoterSet};
 use hale_model::sync::lock;
 use hale_model::{Keypair, NodeId};
 use serde::{Deserialize, Serialize};
@@ -64,12 +64,8 @@ impl Context {
     /// Returns the active or proposed set with this log key in which a node is a voter.
     fn set_of(&self, log_key: &NodeId, node: &NodeId) -> Option<VoterSet> {
         let ledger = self.ledger.read();
-        let sets = ledger
-            .cosigners()
-            .active
-            .iter()
-            .chain(&ledger.cosigners().proposed);
-        let mut sets = sets.map(|placed| &placed.set);
+        let Succession { active, proposed } = ledger.cosigners();
+        let mut sets = active.iter().chain(proposed).map(|placed| &placed.set);
         sets.find(|set| set.log_key == *log_key && set.voter(node).is_some())
             .cloned()
     }
@@ -94,20 +90,19 @@ impl Context {
         let set = set.ok_or("it is not a voter of this origin")?;
         let mut note = Note::new(&set.origin, tree);
         let remembered = blocking(|| self.remember(&note, &log_key));
-        match remembered.map_err(|e| format!("it cannot store its signing state: {e}"))? {
-            Ok(()) => {}
-            Err(refused) => {
-                if matches!(refused, Refused::Differs | Refused::Rewritten(_)) {
-                    // The requester has the log key, so the request stands for its signature.
-                    note.signatures
-                        .push(set.log_verifier().sign(&note, &log_key, 0));
-                    self.raise_conflict(
-                        &format!("this voter was asked to cosign a checkpoint, but {refused}"),
-                        &[note],
-                    );
-                }
-                return Err(refused.to_string());
+        let remembered =
+            remembered.map_err(|e| format!("it cannot store its signing state: {e}"))?;
+        if let Err(refused) = remembered {
+            if matches!(refused, Refused::Differs | Refused::Rewritten(_)) {
+                // The requester has the log key, so the request stands for its signature.
+                note.signatures
+                    .push(set.log_verifier().sign(&note, &log_key, 0));
+                self.raise_conflict(
+                    &format!("this voter was asked to cosign a checkpoint, but {refused}"),
+                    &[note],
+                );
             }
+            return Err(refused.to_string());
         }
         let voter = set
             .voter(&self.me.node)

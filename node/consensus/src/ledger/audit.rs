@@ -75,12 +75,8 @@ impl Ledger {
         self.check(&entry, EntryKind::Voters)?;
         let set = VoterSet::of(&entry.body).map_err(invalid("voter set"))?;
         let cosigners = self.cosigners();
-        if cosigners
-            .proposed
-            .as_ref()
-            .or(cosigners.active.as_ref())
-            .is_some_and(|p| p.set == set)
-        {
+        let (active, proposed) = (cosigners.active.as_ref(), cosigners.proposed.as_ref());
+        if proposed.or(active).is_some_and(|p| p.set == set) {
             return Ok(Applied::nothing());
         }
         if let Some(voter) = set
@@ -90,10 +86,7 @@ impl Ledger {
         {
             return Err(Refusal::UnknownNode(voter.node));
         }
-        let is_viable = cosigners
-            .active
-            .as_ref()
-            .is_some_and(|a| self.is_viable(&a.set));
+        let is_viable = active.is_some_and(|a| self.is_viable(&a.set));
         if is_viable && cosigners.predecessor(&set).is_none() {
             return bad_entry("a new origin cannot replace voters that can still cosign");
         }
@@ -165,16 +158,9 @@ impl Ledger {
         {
             return bad_entry("only a voter may report archived entries");
         }
-        for text in [
-            Some(&receipt.destination),
-            receipt.key.as_ref(),
-            receipt.version_id.as_ref(),
-        ] {
-            check::text(
-                "a receipt's field",
-                text.map_or("", String::as_str),
-                limits::MAX_RECEIPT_FIELD_BYTES,
-            )?;
+        let optional = receipt.key.iter().chain(&receipt.version_id);
+        for text in [&receipt.destination].into_iter().chain(optional) {
+            check::text("a receipt's field", text, limits::MAX_RECEIPT_FIELD_BYTES)?;
         }
         if receipt.first >= receipt.end || receipt.end > self.head.entries {
             return bad_entry("the receipt's range is not in the audit log");

@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::config::Config;
-use crate::network::Lane;
-use crate::network::{self, Acks, Alive, PeerTransport, RpcClient, TransportError};
+use crate::network::{self, Acks, Alive, Lane, PeerTransport, RpcClient, TransportError};
 use crate::proposer::Queue;
 use crate::types::Batch;
 use crate::{ChainStore, recovery};

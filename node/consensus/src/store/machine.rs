@@ -372,23 +372,13 @@ impl RaftStateMachine<Types> for Machine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         let installed = blocking(|| self.install(meta, snapshot.get_ref()));
-        installed.map_err(|e| {
-            fatal(
-                ErrorSubject::Snapshot(Some(meta.signature())),
-                ErrorVerb::Write,
-                e,
-            )
-        })
+        let subject = ErrorSubject::Snapshot(Some(meta.signature()));
+        installed.map_err(|e| fatal(subject, ErrorVerb::Write, e))
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
-        let found = self.snapshot.read().map_err(|e| {
-            fatal(
-                ErrorSubject::Snapshot(None),
-                ErrorVerb::Read,
-                io::Error::other(e),
-            )
-        })?;
+        let found = self.snapshot.read().map_err(io::Error::other);
+        let found = found.map_err(|e| fatal(ErrorSubject::Snapshot(None), ErrorVerb::Read, e))?;
         let snapshot = |(meta, state)| Snapshot {
             meta,
             snapshot: Box::new(Cursor::new(state)),

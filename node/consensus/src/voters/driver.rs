@@ -146,23 +146,20 @@ async fn apply(
     change: &Change,
     alive: &BTreeMap<NodeId, Alive>,
 ) -> Result<(), String> {
-    let text = |e: &dyn std::error::Error| e.to_string();
-    match change {
+    let changed = match change {
         Change::AddLearner(node) => {
             let peer = alive.get(node).map(|a| a.peer.clone());
             let peer: Peer = peer.ok_or("the node is no longer alive")?;
-            let added = running.raft.add_learner(node.raft_id(), peer, false).await;
-            added.map(drop).map_err(|e| text(&e))
+            running.raft.add_learner(node.raft_id(), peer, false).await
         }
         Change::RemoveLearner(node) => {
             let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.raft_id()]));
-            let changed = running.raft.change_membership(gone, false).await;
-            changed.map(drop).map_err(|e| text(&e))
+            running.raft.change_membership(gone, false).await
         }
         Change::SetVoters(voters) | Change::FinishJoint(voters) => {
             let ids: BTreeSet<u64> = voters.iter().map(NodeId::raft_id).collect();
-            let changed = running.raft.change_membership(ids, false).await;
-            changed.map(drop).map_err(|e| text(&e))
+            running.raft.change_membership(ids, false).await
         }
-    }
+    };
+    changed.map(drop).map_err(|e| e.to_string())
 }

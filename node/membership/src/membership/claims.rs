@@ -33,9 +33,7 @@ impl Membership {
 
     /// Classifies an identity against the current membership.
     fn classify(&self, id: &Id) -> Validity {
-        let node = id.contact.node;
-        let mut others = self.foca.iter_membership_state();
-        let known = others.find(|m| m.id().contact.node == node);
+        let known = self.find(&id.contact.node);
         self.classify_against(id, known.map(|m| m.id()))
     }
 
@@ -126,8 +124,7 @@ impl Membership {
     ) -> Option<Vec<foca::Member<Id>>> {
         // Index the members once, to avoid quadratic searches here and in foca.
         let known: BTreeMap<NodeId, foca::Member<Id>> = self
-            .foca
-            .iter_membership_state()
+            .known()
             .map(|m| (m.id().contact.node, m.clone()))
             .collect();
         let mut updates = vec![];

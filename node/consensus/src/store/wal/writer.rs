@@ -76,10 +76,8 @@ fn run(shared: &Shared) {
             }
         }
         for callback in job.callbacks {
-            callback(match &result {
-                Ok(()) => Ok(()),
-                Err(e) => Err(io::Error::new(e.kind(), e.to_string())),
-            });
+            let copy = |e: &io::Error| io::Error::new(e.kind(), e.to_string());
+            callback(result.as_ref().copied().map_err(copy));
         }
         if result.is_err() {
             return fail_pending(shared);
@@ -92,12 +90,9 @@ fn run(shared: &Shared) {
             spare = job.bytes;
         }
     }
-    if let Some(current) = current {
+    if let Some(Current { file, end, .. }) = current {
         // A failure is harmless, because replay skips the preallocated zeros.
-        let _ = current
-            .file
-            .set_len(current.end)
-            .and_then(|()| current.file.sync_all());
+        let _ = file.set_len(end).and_then(|()| file.sync_all());
     }
 }
 
