@@ -38,7 +38,7 @@ pub(crate) struct Browser {
 
 impl Browser {
     pub(crate) fn log_in(node: &Member) -> Self {
-        let client = node.open_client();
+        let client = node.anonymous_client();
         let (path, host) = (login_path(node), node.http);
         // `Client::send` keeps only the last of several `Set-Cookie` headers.
         let request = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");

@@ -10,7 +10,7 @@ mod walk;
 use super::attempt::blocking;
 use super::targets::{Allowance, Files, file_time, note_unapproved};
 use super::{Attempt, Stop, Tried};
-use crate::actions::ActionError::{self, Failed, Invalid};
+use crate::actions::ActionError::{self, Invalid};
 use crate::run::ActionResult;
 use hale_host::files::protection;
 use hale_host::path::Access;

@@ -70,7 +70,7 @@ impl UndoLog {
             entries.clone()
         };
         match &self.journal {
-            Some(journal) => journal(entries).await,
+            Some(journal) => journal(entries).await.map_err(ActionError::Failed),
             None => Ok(()),
         }
     }
