@@ -65,6 +65,11 @@ fn check_edited(from: &str, to: &str, expect: &Expect) {
     check(&VALID.replacen(from, to, 1), expect);
 }
 
+/// Checks the findings when `fields` replace the verification's `hold`.
+fn check_verification(fields: &str, expect: &Expect) {
+    check_edited("hold: 2s", fields, expect);
+}
+
 #[test]
 fn a_valid_playbook_has_no_findings() {
     check(VALID, &expect![[""]]);
@@ -90,9 +95,8 @@ fn unknown_fields_and_values_get_a_suggestion() {
                 did you mean `timeout`?
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    hold: 2s\n    expect_rows: 1",
+    check_verification(
+        "hold: 2s\n    expect_rows: 1",
         &expect![[r#"
             p.yaml:38:5: error: unknown field `expect_rows` in a step of type `http_check`
                 `expect_rows` belongs to `type: sql_query`; valid fields here: name, type, reason, when, expect, timeout, fail_action, max_wait, retries, retry_delay, hold, weight, recheck, measures, impact, reverses, undoes, url, method, expect_status, expect_body
@@ -166,24 +170,21 @@ fn an_invalid_value_is_reported_with_the_valid_ones() {
                 use MAJOR.MINOR.PATCH in quotes: "1.0.0"
         "#]],
     );
-    check_edited(
-        "hold: 2s",
+    check_verification(
         "hold: 2 parsecs",
         &expect![[r#"
             p.yaml:37:11: error: `hold` must be a duration of at most 3600 s, found the string `2 parsecs`
                 use a duration such as `90s` or `5m`, or `hold_seconds: 90`
         "#]],
     );
-    check_edited(
-        "hold: 2s",
+    check_verification(
         "timeout: 2d",
         &expect![[r#"
             p.yaml:37:14: error: `timeout` must be a duration of at most 3600 s, found the string `2d`
                 use a duration such as `90s` or `5m`, or `timeout_seconds: 90`
         "#]],
     );
-    check_edited(
-        "hold: 2s",
+    check_verification(
         "timeout: 2s\n    timeout_seconds: 3",
         &expect![[r#"
             p.yaml:38:5: error: `timeout` and `timeout_seconds` set the same field
@@ -226,89 +227,78 @@ fn an_invalid_value_is_reported_with_the_valid_ones() {
 
 #[test]
 fn expressions_are_checked_for_what_they_read() {
-    check_edited(
-        "    hold: 2s",
-        "    when: params.grace >",
+    check_verification(
+        "when: params.grace >",
         &expect![[r#"
             p.yaml:37:11: error: `params.grace >` is not a valid expression: at character 15: Syntax error: mismatched input '<EOF>' expecting expression
                 use CEL, for example `incident.sigma >= 3.0`, `has(service.unit)` or `steps.count.rows[0].idle > 0`
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: \"${params.grace > 3}\"",
+    check_verification(
+        "when: \"${params.grace > 3}\"",
         &expect![[r#"
             p.yaml:37:11: error: `when` is an expression, not a template
                 remove `${` and `}`
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: \"'[a]'.matches('[[]')\"",
+    check_verification(
+        "when: \"'[a]'.matches('[[]')\"",
         &expect![[r#"
             p.yaml:37:11: error: `[[]` is not a valid regular expression: unclosed character class
                 use RE2 syntax, without lookaround or backreferences; escape a parenthesis as `\(`
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: params.graze > 3",
+    check_verification(
+        "when: params.graze > 3",
         &expect![[r#"
             p.yaml:37:11: error: unknown parameter `graze`
                 did you mean `params.grace`?
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: incidnt.sigma > 3",
+    check_verification(
+        "when: incidnt.sigma > 3",
         &expect![[r#"
             p.yaml:37:11: error: unknown variable `incidnt`
                 did you mean `incident`?
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: incident.sigmma > 3",
+    check_verification(
+        "when: incident.sigmma > 3",
         &expect![[r#"
             p.yaml:37:11: error: unknown field `incident.sigmma`
                 did you mean `incident.sigma`?
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: result.status == 200",
+    check_verification(
+        "when: result.status == 200",
         &expect![[r#"
             p.yaml:37:11: error: unknown variable `result`
                 available variables: incident, facts, target, params, tags, steps, checks, service, secret, anomaly_sigma
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: steps.restrat.exit == 0",
+    check_verification(
+        "when: steps.restrat.exit == 0",
         &expect![[r#"
             p.yaml:37:11: error: unknown check or step `restrat`
                 did you mean `steps.restart`?
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: steps.it_answers.status == 200",
+    check_verification(
+        "when: steps.it_answers.status == 200",
         &expect![[r#"
             p.yaml:37:11: error: `it_answers` reads its own result
                 use `result` in `expect`
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    when: steps.stop.exit == 0",
+    check_verification(
+        "when: steps.stop.exit == 0",
         &expect![[r#"
             p.yaml:37:11: error: the result of `stop` is read before that step runs
                 move `stop` before this step
         "#]],
     );
-    check_edited(
-        "    hold: 2s",
-        "    expect: steps.restart.exit == 0 && result.status == 200",
+    check_verification(
+        "expect: steps.restart.exit == 0 && result.status == 200",
         &expect![[""]],
     );
 }
@@ -418,8 +408,7 @@ fn a_probe_must_be_short_and_read_only_and_have_an_expectation() {
                 remove it; a probe without a result counts neither for nor against the playbook
         "#]],
     );
-    check_edited(
-        "hold: 2s",
+    check_verification(
         "hold: 2s\n    weight: weak",
         &expect![[r#"
             p.yaml:38:13: error: `weight` applies only in `diagnose`

@@ -20,10 +20,10 @@ pub(crate) fn at(seconds: i64) -> Timestamp {
     Timestamp::from_millis(start.as_millis() + seconds * 1000)
 }
 
-fn log_line(step: &str, kind: &str, seconds: i64, result: serde_json::Value) -> LogLine {
+fn query_line(step: &str, seconds: i64, result: serde_json::Value) -> LogLine {
     LogLine {
         step: step.into(),
-        kind: kind.into(),
+        kind: "sql_query".into(),
         at: at(seconds),
         duration_ms: 247,
         status: StepStatus::Success,
@@ -141,24 +141,9 @@ pub(crate) fn report() -> ExecutionReport {
         fence: Some(Fence(7)),
         started_at: at(4),
         ended_at: at(28),
-        pre_check_log: vec![log_line(
-            "database_answers",
-            "sql_query",
-            4,
-            json!([{"one": 1}]),
-        )],
-        execution_log: vec![log_line(
-            "end_idle",
-            "sql_query",
-            6,
-            json!({"terminated": 89}),
-        )],
-        verification_log: vec![log_line(
-            "new_connection",
-            "sql_query",
-            20,
-            json!("success"),
-        )],
+        pre_check_log: vec![query_line("database_answers", 4, json!([{"one": 1}]))],
+        execution_log: vec![query_line("end_idle", 6, json!({"terminated": 89}))],
+        verification_log: vec![query_line("new_connection", 20, json!("success"))],
         rollback_log: vec![],
         outcome: Outcome {
             status: OutcomeStatus::Success,
@@ -225,17 +210,10 @@ pub(crate) fn lease(fence: u64, holder: u8) -> Lease {
 pub(crate) fn chain(runs: u64) -> Vec<Entry> {
     let (a, b) = (key(1), key(2));
     let mut chain = vec![];
-    let host = |n: &str| HostName::new(n).unwrap();
-    extend(
-        &mut chain,
-        0,
-        enrolment::sign(a.node_id(), &host("db-1"), &a),
-    );
-    extend(
-        &mut chain,
-        0,
-        enrolment::sign(b.node_id(), &host("db-2"), &a),
-    );
+    for (node, name) in [(&a, "db-1"), (&b, "db-2")] {
+        let host = HostName::new(name).unwrap();
+        extend(&mut chain, 0, enrolment::sign(node.node_id(), &host, &a));
+    }
     for i in 0..runs {
         let by = if i % 2 == 0 { &a } else { &b };
         let (fence, incident) = (10 + i, format!("inc_{i}"));

@@ -53,14 +53,24 @@ const EDITS: [(&str, Edit); 4] = [
     }),
 ];
 
+/// Verifies a file that must have no faults.
+#[track_caller]
+fn faultless(file: &[u8], trust: &Trust) -> Report {
+    let report = verify(file, trust);
+    assert_eq!(report.faults, []);
+    report
+}
+
+#[track_caller]
+fn assert_fails_only(file: &[u8], trust: &Trust, check: Check) {
+    assert_eq!(verify(file, trust).failed, [check].into());
+}
+
 #[test]
 fn no_minority_of_the_voters_can_forge_an_export() {
     let (honest, trust) = history();
-    let report = verify(&honest.export(), &trust);
-    assert_eq!(
-        (report.faults, report.assurance.basis),
-        (vec![], Basis::PinnedVoters)
-    );
+    let report = faultless(&honest.export(), &trust);
+    assert_eq!(report.assurance.basis, Basis::PinnedVoters);
     let minorities =
         (1..=5).flat_map(|a| (a..=5).map(move |b| Vec::from_iter(BTreeSet::from([a, b]))));
     for minority in minorities {
@@ -125,10 +135,8 @@ fn a_trust_file_follows_voter_changes_until_none_of_its_voters_is_left() {
         serde_json::to_vec(&log.prove(Some("inc_a"), &log.entries[log.entries.len() - 2..]))
             .unwrap();
     for file in [log.export(), proof] {
-        let Report {
-            faults, assurance, ..
-        } = verify(&file, &trust);
-        assert_eq!((faults, assurance.voter_changes), (vec![], 3));
+        let assurance = faultless(&file, &trust).assurance;
+        assert_eq!(assurance.voter_changes, 3);
         assert_eq!(
             (assurance.cosigners, assurance.fewest_voters),
             (vec![host(5), host(6)], Some(3))
@@ -145,18 +153,15 @@ fn a_replayed_export_is_caught_by_since_and_by_max_age() {
         since: Some(log.note().tree),
         ..trust.clone()
     };
-    assert_eq!(verify(&old, &since).failed, [Check::Since].into());
+    assert_fails_only(&old, &since, Check::Since);
     assert!(verify(&log.export(), &since).is_sound());
     let fresh = |seconds| Trust {
         not_before: Some(at(seconds)),
         ..trust.clone()
     };
     assert!(verify(&old, &fresh(60)).is_sound() && !verify(&old, &fresh(61)).is_sound());
-    let report = verify(&old, &pinned(&log));
-    assert_eq!(
-        (report.faults, report.assurance.pinned_later),
-        (vec![], Some(log.size()))
-    );
+    let report = faultless(&old, &pinned(&log));
+    assert_eq!(report.assurance.pinned_later, Some(log.size()));
 }
 
 #[test]
@@ -169,14 +174,10 @@ fn entries_after_the_checkpoint_fail_only_where_a_quorum_is_required() {
         .consistency(note.tree.size, log.size())
         .unwrap();
     let file = log.export_with(Some(&note), Some(consistency));
-    let Report {
-        faults, assurance, ..
-    } = verify(&file, &Trust::default());
-    assert_eq!(
-        (faults, assurance.basis, assurance.cosigned_entries),
-        (vec![], Basis::OneSigner, note.tree.size)
-    );
-    assert_eq!(verify(&file, &trust).failed, [Check::Quorum].into());
+    let assurance = faultless(&file, &Trust::default()).assurance;
+    assert_eq!(assurance.basis, Basis::OneSigner);
+    assert_eq!(assurance.cosigned_entries, note.tree.size);
+    assert_fails_only(&file, &trust, Check::Quorum);
 }
 
 #[test]
@@ -188,11 +189,8 @@ fn a_recovery_needs_a_new_trust_file_that_extends_the_old_one() {
         since: old.file.map(|file| file.pin),
         ..pinned(&log)
     };
-    let report = verify(&log.export(), &renewed);
-    assert_eq!(
-        (report.faults, report.assurance.new_origins),
-        (vec![], vec![log.size() - 1])
-    );
+    let report = faultless(&log.export(), &renewed);
+    assert_eq!(report.assurance.new_origins, vec![log.size() - 1]);
 }
 
 #[test]
@@ -208,10 +206,7 @@ fn a_pinned_key_anchors_only_an_origin_that_it_cosigned() {
         Basis::ListedVoters
     );
     log.start_origin(3);
-    assert_eq!(
-        verify(&log.export(), &founder).failed,
-        [Check::Quorum].into()
-    );
+    assert_fails_only(&log.export(), &founder, Check::Quorum);
 }
 
 #[test]
@@ -224,14 +219,11 @@ fn a_pinned_witness_must_cosign() {
     };
     let file = trust.file.as_mut().unwrap();
     (file.witnesses, file.required_witnesses) = (vec![witness.clone()], 1);
-    assert_eq!(verify(&log.export(), &trust).failed, [Check::Quorum].into());
+    assert_fails_only(&log.export(), &trust, Check::Quorum);
     let mut note = log.note();
     note.signatures.push(witness.sign(&note, &key(50), 1));
-    let report = verify(&log.export_with(Some(&note), None), &trust);
-    assert_eq!(
-        (report.faults, report.assurance.witnesses),
-        (vec![], vec![witness.name])
-    );
+    let report = faultless(&log.export_with(Some(&note), None), &trust);
+    assert_eq!(report.assurance.witnesses, vec![witness.name]);
 }
 
 #[test]
@@ -257,14 +249,11 @@ fn a_record_that_another_host_signed_is_refused_even_if_a_quorum_cosigned_it() {
         0,
         &json!({ "incident_context": { "host": "renamed" } }),
     );
-    let report = verify(&log.export(), &pinned(&log));
-    assert_eq!((report.faults, report.unregistered_hosts), (vec![], 1));
+    let report = faultless(&log.export(), &pinned(&log));
+    assert_eq!(report.unregistered_hosts, 1);
     let fence = log.begin(2, "inc_a");
     log.write(3, EntryKind::Record, fence, &json!({}));
-    assert_eq!(
-        verify(&log.export(), &pinned(&log)).failed,
-        [Check::Attribution].into()
-    );
+    assert_fails_only(&log.export(), &pinned(&log), Check::Attribution);
 }
 
 #[test]

@@ -36,9 +36,19 @@ fn keys(n: u8) -> Trust {
 }
 
 fn verify_entries(chain: &[Entry]) -> Report {
-    let mut v = Verifier::new(Trust::default());
+    verifier_after(chain, Trust::default()).finish()
+}
+
+fn verifier_after(chain: &[Entry], trust: Trust) -> Verifier {
+    let mut v = Verifier::new(trust);
     chain.iter().for_each(|e| v.entry(e));
-    v.finish()
+    v
+}
+
+#[track_caller]
+fn assert_first_fault(report: &Report, expected: &str) {
+    let faults = &report.faults;
+    assert!(faults[0].what.contains(expected), "{faults:?}");
 }
 
 #[test]
@@ -90,18 +100,11 @@ fn every_truncation_of_an_export_is_detected() {
 fn a_truncated_tail_with_the_original_checkpoint_is_detected() {
     let whole = chain(4);
     let c = checkpoint(&whole, 1);
-    let mut v = Verifier::new(Trust::default());
-    whole[..8].iter().for_each(|e| v.entry(e));
+    let mut v = verifier_after(&whole[..8], Trust::default());
     v.checkpoint(&c);
     let report = v.finish();
     assert!(!report.passes(Check::Checkpoint) && report.passes(Check::Chain));
-    assert!(
-        report.faults[0]
-            .what
-            .contains("covers 10 entries, but 8 are present"),
-        "{:?}",
-        report.faults
-    );
+    assert_first_fault(&report, "covers 10 entries, but 8 are present");
 }
 
 #[test]
@@ -139,7 +142,7 @@ fn a_removed_node_may_not_sign_any_more() {
     extend(&mut forged, 20, record(&key(2), "inc_open", 20));
     let report = verify_entries(&forged);
     assert_eq!(report.failed, [Check::Roster].into());
-    assert!(report.faults[0].what.contains("was removed earlier"));
+    assert_first_fault(&report, "was removed earlier");
     // Another member may close the removed node's open grants.
     extend(
         &mut c,
@@ -148,8 +151,7 @@ fn a_removed_node_may_not_sign_any_more() {
     );
     let report = verify_entries(&c);
     assert!(report.is_sound() && report.open_grants.is_empty());
-    let mut v = Verifier::new(Trust::default());
-    c.iter().for_each(|e| v.entry(e));
+    let mut v = verifier_after(&c, Trust::default());
     v.checkpoint(&checkpoint(&c, 2));
     assert!(!v.finish().passes(Check::Roster));
 }
@@ -176,20 +178,14 @@ fn a_node_may_remove_itself() {
 #[test]
 fn given_keys_replace_the_trust_in_the_first_enrolment() {
     let c = chain(1);
-    let verify_with = |k: u8| {
-        let mut v = Verifier::new(keys(k));
-        c.iter().for_each(|e| v.entry(e));
-        v.finish()
-    };
-    assert!(verify_with(1).is_sound());
-    assert!(!verify_with(9).passes(Check::Roster));
+    assert!(verifier_after(&c, keys(1)).finish().is_sound());
+    assert!(!verifier_after(&c, keys(9)).finish().passes(Check::Roster));
 }
 
 #[test]
 fn a_checkpoint_by_a_non_member_is_detected() {
     let c = chain(1);
-    let mut v = Verifier::new(Trust::default());
-    c.iter().for_each(|e| v.entry(e));
+    let mut v = verifier_after(&c, Trust::default());
     v.checkpoint(&checkpoint(&c, 9));
     assert!(!v.finish().passes(Check::Roster));
 }
@@ -203,11 +199,7 @@ fn an_open_grant_is_listed_and_a_second_close_is_a_fault() {
     assert_eq!(report.open_grants[0].incident.as_deref(), Some("inc_open"));
     extend(&mut c, 10, record(&key(1), "inc_0", 10));
     let report = verify_entries(&c);
-    assert!(
-        report.faults[0].what.contains("closes lease 10"),
-        "{:?}",
-        report.faults
-    );
+    assert_first_fault(&report, "closes lease 10");
 }
 
 #[test]
@@ -296,9 +288,7 @@ fn a_restore_by_an_unenrolled_key_is_reported() {
     assert!(report.is_sound(), "{:?}", report.faults);
     assert!(!report.recoveries[0].vouched);
     // A restore cannot add a key to an explicit list of trusted keys.
-    let mut v = Verifier::new(keys(1));
-    c.iter().for_each(|e| v.entry(e));
-    assert!(!v.finish().passes(Check::Roster));
+    assert!(!verifier_after(&c, keys(1)).finish().passes(Check::Roster));
     // A non-member cannot recover a quorum, a removed node cannot restore, and no node can sign
     // another's recovery.
     for forged in [

@@ -235,17 +235,60 @@ fn refusal(ledger: &mut Ledger, index: u64, command: Command) -> Refusal {
     }
 }
 
+fn expire_lease(fence: Fence, generation: u64) -> Command {
+    Command::Expire { fence, generation }
+}
+
+/// Returns the answer to a successful [`acquire`] request.
+fn grant_of(fence: Fence) -> Answer {
+    Answer::Granted {
+        fence,
+        ttl_ms: 30_000,
+    }
+}
+
+fn not_waiting(n: u8, state: ApprovalState) -> Refusal {
+    let id = approval_id(n);
+    Refusal::NotWaiting { id, state }
+}
+
+fn approval_state(ledger: &Ledger, n: u8) -> ApprovalState {
+    ledger.approval(&approval_id(n)).unwrap().state
+}
+
+#[track_caller]
+fn assert_granted(ledger: &mut Ledger, index: u64, command: Command) {
+    let answer = ledger.apply(index, command).answer;
+    assert!(matches!(answer, Answer::Granted { .. }), "{answer:?}");
+}
+
+#[track_caller]
+fn assert_bad_entry(ledger: &mut Ledger, index: u64, command: Command) {
+    let why = refusal(ledger, index, command);
+    assert!(matches!(why, Refusal::BadEntry(_)), "{why}");
+}
+
+#[track_caller]
+fn assert_full(ledger: &mut Ledger, index: u64, command: Command) {
+    let why = refusal(ledger, index, command);
+    assert!(matches!(why, Refusal::Full { .. }), "{why}");
+}
+
+#[track_caller]
+fn assert_unknown_node(ledger: &mut Ledger, index: u64, command: Command, node: NodeId) {
+    assert_eq!(refusal(ledger, index, command), Refusal::UnknownNode(node));
+}
+
+#[track_caller]
+fn assert_stale_fence(ledger: &mut Ledger, index: u64, command: Command, fence: Fence) {
+    assert_eq!(refusal(ledger, index, command), Refusal::StaleFence(fence));
+}
+
 #[test]
 fn a_grant_logs_its_intent_with_its_fencing_token() {
     let mut ledger = founded();
     let applied = ledger.apply(17, Command::Acquire(acquire(0, 0, 1, None)));
-    assert_eq!(
-        applied.answer,
-        Answer::Granted {
-            fence: Fence(17),
-            ttl_ms: 30_000
-        }
-    );
+    assert_eq!(applied.answer, grant_of(Fence(17)));
     let [entry] = &applied.entries[..] else {
         panic!()
     };
@@ -268,13 +311,7 @@ fn a_repeated_request_returns_the_same_grant() {
     let mut ledger = founded();
     let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
     let again = ledger.apply(10, Command::Acquire(acquire(0, 0, 1, None)));
-    assert_eq!(
-        again.answer,
-        Answer::Granted {
-            fence,
-            ttl_ms: 30_000
-        }
-    );
+    assert_eq!(again.answer, grant_of(fence));
     assert!(again.entries.is_empty(), "the intent is not written twice");
     let other_plan = Acquire {
         plan_digest: plan(9),
@@ -302,23 +339,11 @@ fn a_host_lease_blocks_its_services_until_it_expires() {
         ledger.apply(11, renew.clone()).answer,
         Answer::Renewed { generation: 1 }
     );
-    let stale = Command::Expire {
-        fence,
-        generation: 0,
-    };
-    assert_eq!(refusal(&mut ledger, 12, stale), Refusal::StaleFence(fence));
-    ledger.apply(
-        13,
-        Command::Expire {
-            fence,
-            generation: 1,
-        },
-    );
-    assert!(matches!(
-        ledger.apply(14, service).answer,
-        Answer::Granted { .. }
-    ));
-    assert_eq!(refusal(&mut ledger, 15, renew), Refusal::StaleFence(fence));
+    let stale = expire_lease(fence, 0);
+    assert_stale_fence(&mut ledger, 12, stale, fence);
+    ledger.apply(13, expire_lease(fence, 1));
+    assert_granted(&mut ledger, 14, service);
+    assert_stale_fence(&mut ledger, 15, renew, fence);
     // The holder can still close the expired grant.
     let applied = ledger.apply(16, close(fence, 0, "late"));
     assert!(matches!(applied.answer, Answer::Done { entry: Some(_) }));
@@ -328,10 +353,7 @@ fn a_host_lease_blocks_its_services_until_it_expires() {
 fn closing_a_grant_is_idempotent() {
     let mut ledger = founded();
     let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
-    assert_eq!(
-        refusal(&mut ledger, 10, close(fence, 1, "not mine")),
-        Refusal::StaleFence(fence)
-    );
+    assert_stale_fence(&mut ledger, 10, close(fence, 1, "not mine"), fence);
     let first = ledger.apply(11, close(fence, 0, "done"));
     let again = ledger.apply(12, close(fence, 0, "done"));
     assert_eq!(first.answer, again.answer);
@@ -371,13 +393,7 @@ fn another_node_can_abandon_only_an_expired_grant() {
         refusal(&mut ledger, 10, report.clone()),
         Refusal::BadSignature
     );
-    ledger.apply(
-        11,
-        Command::Expire {
-            fence,
-            generation: 0,
-        },
-    );
+    ledger.apply(11, expire_lease(fence, 0));
     assert!(matches!(
         ledger.apply(12, report).answer,
         Answer::Done { entry: Some(_) }
@@ -390,14 +406,8 @@ fn an_approval_is_given_for_one_plan_and_used_once() {
     let mut ledger = founded();
     ledger.apply(5, Command::AskApproval(approval_request(1, 0)));
     let run = |n| Command::Acquire(acquire(0, 0, n, Some(1)));
-    let state = ApprovalState::Waiting;
-    assert_eq!(
-        refusal(&mut ledger, 6, run(1)),
-        Refusal::NotWaiting {
-            id: approval_id(1),
-            state
-        }
-    );
+    let refused = refusal(&mut ledger, 6, run(1));
+    assert_eq!(refused, not_waiting(1, ApprovalState::Waiting));
     let wrong = Command::Answer {
         approval: approval_id(1),
         plan_digest: plan(2),
@@ -416,22 +426,10 @@ fn an_approval_is_given_for_one_plan_and_used_once() {
     };
     let refused = refusal(&mut ledger, 9, Command::Acquire(changed));
     assert!(matches!(refused, Refusal::PlanChanged { .. }));
-    assert!(matches!(
-        ledger.apply(10, run(1)).answer,
-        Answer::Granted { .. }
-    ));
-    assert_eq!(
-        ledger.approval(&approval_id(1)).unwrap().state,
-        ApprovalState::Used
-    );
-    let state = ApprovalState::Used;
-    assert_eq!(
-        refusal(&mut ledger, 11, run(2)),
-        Refusal::NotWaiting {
-            id: approval_id(1),
-            state
-        }
-    );
+    assert_granted(&mut ledger, 10, run(1));
+    assert_eq!(approval_state(&ledger, 1), ApprovalState::Used);
+    let refused = refusal(&mut ledger, 11, run(2));
+    assert_eq!(refused, not_waiting(1, ApprovalState::Used));
 }
 
 #[test]
@@ -444,15 +442,8 @@ fn an_expired_approval_cannot_be_decided() {
         entry: signed(EntryKind::Approval, 2, "expired"),
     };
     assert_eq!(ledger.apply(6, expired).entries.len(), 1);
-    let state = ApprovalState::Expired;
     let refused = refusal(&mut ledger, 7, answer(1, true));
-    assert_eq!(
-        refused,
-        Refusal::NotWaiting {
-            id: approval_id(1),
-            state
-        }
-    );
+    assert_eq!(refused, not_waiting(1, ApprovalState::Expired));
 }
 
 #[test]
@@ -465,15 +456,9 @@ fn a_freeze_blocks_new_grants_but_allows_closing() {
         refusal(&mut ledger, 7, request.clone()),
         Refusal::Frozen { .. }
     ));
-    assert!(matches!(
-        ledger.apply(8, close(fence, 0, "x")).answer,
-        Answer::Done { .. }
-    ));
+    done(&mut ledger, 8, close(fence, 0, "x"));
     ledger.apply(9, freeze(false));
-    assert!(matches!(
-        ledger.apply(10, request).answer,
-        Answer::Granted { .. }
-    ));
+    assert_granted(&mut ledger, 10, request);
 }
 
 #[test]
@@ -481,10 +466,7 @@ fn invalid_entries_are_refused() {
     let mut ledger = founded();
     let append = |entry| Command::Append { entry };
     let outsider = signed(EntryKind::Record, 9, "x");
-    assert_eq!(
-        refusal(&mut ledger, 5, append(outsider.clone())),
-        Refusal::UnknownNode(outsider.signer)
-    );
+    assert_unknown_node(&mut ledger, 5, append(outsider.clone()), outsider.signer);
     let good = signed(EntryKind::Record, 0, "x");
     let forged = Signed {
         signer: key(1).node_id(),
@@ -500,15 +482,9 @@ fn invalid_entries_are_refused() {
     let none = Signed::new(EntryKind::Record, b"no json".to_vec(), &key(0));
     let large = Signed::new(EntryKind::Record, vec![b' '; (1 << 20) + 1], &key(0));
     for entry in [kind, loose, twice, none, large] {
-        assert!(matches!(
-            refusal(&mut ledger, 5, append(entry)),
-            Refusal::BadEntry(_)
-        ));
+        assert_bad_entry(&mut ledger, 5, append(entry));
     }
-    assert!(matches!(
-        ledger.apply(5, append(good)).answer,
-        Answer::Done { .. }
-    ));
+    done(&mut ledger, 5, append(good));
 }
 
 #[test]

@@ -4,9 +4,16 @@ use crate::support::cluster::{Cluster, test_timeouts};
 use crate::support::*;
 use hale_consensus::{Consensus, Peer};
 use hale_model::NodeId;
-use hale_model::ledger::{Acquire, Answer, Budget, BudgetLimit, Command, EntryKind, LedgerError};
+use hale_model::ledger::{
+    Acquire, Answer, Budget, BudgetLimit, Command, EntryKind, EntryRef, LedgerError,
+};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Appends a record that node `n` signs and proposes.
+async fn append_on(cluster: &Cluster, n: usize, what: &str) -> EntryRef {
+    written(&cluster.node(n), append(n as u8, what)).await
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_loses_no_acknowledged_write() {
@@ -17,7 +24,7 @@ async fn failover_loses_no_acknowledged_write() {
         // Every node accepts writes and serves reads.
         for n in 0..3 {
             let what = format!("record {round} {n}");
-            records.push(written(&cluster.node(n), append(n as u8, &what)).await);
+            records.push(append_on(&cluster, n, &what).await);
         }
         let reader = (leader + 1) % 3;
         let seen = cluster
@@ -33,7 +40,7 @@ async fn failover_loses_no_acknowledged_write() {
         let survivor = cluster.leader().await;
         assert_ne!(survivor, leader);
         let what = format!("after {round}");
-        records.push(written(&cluster.node(survivor), append(survivor as u8, &what)).await);
+        records.push(append_on(&cluster, survivor, &what).await);
         cluster.start(leader).await;
     }
     cluster.converge().await;
@@ -58,11 +65,7 @@ async fn a_lagging_node_receives_a_snapshot_and_the_audit_log() {
     cluster.kill(behind).await;
     let leader = cluster.leader().await;
     for n in 0..150 {
-        written(
-            &cluster.node(leader),
-            append(leader as u8, &format!("record {n}")),
-        )
-        .await;
+        append_on(&cluster, leader, &format!("record {n}")).await;
     }
     let leader_node = cluster.node(cluster.leader().await);
     until("the log is purged", || leader_node.metrics().purged > 60).await;
@@ -72,7 +75,7 @@ async fn a_lagging_node_receives_a_snapshot_and_the_audit_log() {
     let restarted = cluster.node(behind);
     until("it came by snapshot", || restarted.metrics().snapshot > 60).await;
     drop(restarted);
-    written(&cluster.node(behind), append(behind as u8, "after")).await;
+    append_on(&cluster, behind, "after").await;
     cluster.converge().await;
     cluster.kill(behind).await;
     assert_eq!(verified(&cluster.chain(behind)).len(), 3 + 150 + 1);
@@ -137,12 +140,8 @@ async fn only_idempotent_commands_are_retried_after_a_lost_response() {
     let cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
     let (leader_node, follower) = (cluster.node(leader), cluster.node((leader + 1) % 3));
-    cluster
-        .net
-        .drops_responses
-        .lock()
-        .unwrap()
-        .insert(leader_node.node());
+    let muted = || cluster.net.drops_responses.lock().unwrap();
+    muted().insert(leader_node.node());
     let pending = tokio::spawn({
         let (follower, by) = (Arc::clone(&follower), ((leader + 1) % 3) as u8);
         async move { follower.propose(budget(by, 1)).await }
@@ -153,7 +152,7 @@ async fn only_idempotent_commands_are_retried_after_a_lost_response() {
     };
     until("the first value is set", || has_limit(&leader_node, 1)).await;
     leader_node.propose(budget(leader as u8, 2)).await.unwrap();
-    cluster.net.drops_responses.lock().unwrap().clear();
+    muted().clear();
     let result = pending.await.unwrap();
     assert!(
         matches!(result, Err(LedgerError::NoLeader(_))),
@@ -163,12 +162,7 @@ async fn only_idempotent_commands_are_retried_after_a_lost_response() {
     assert!(has_limit(&leader_node, 2) && has_limit(&follower, 2));
     // An idempotent command is still retried.
     let entries = leader_node.read_stale(|l| l.tip().entries);
-    cluster
-        .net
-        .drops_responses
-        .lock()
-        .unwrap()
-        .insert(leader_node.node());
+    muted().insert(leader_node.node());
     let pending = tokio::spawn({
         let (follower, by) = (Arc::clone(&follower), ((leader + 1) % 3) as u8);
         async move { follower.propose(append(by, "sent twice")).await }
@@ -177,7 +171,7 @@ async fn only_idempotent_commands_are_retried_after_a_lost_response() {
         leader_node.read_stale(|l| l.tip().entries) > entries
     })
     .await;
-    cluster.net.drops_responses.lock().unwrap().clear();
+    muted().clear();
     let result = pending.await.unwrap();
     assert!(matches!(result, Ok(Answer::Done { .. })), "{result:?}");
     assert_eq!(leader_node.read_stale(|l| l.tip().entries), entries + 1);
@@ -294,7 +288,7 @@ async fn a_non_voter_can_neither_lead_nor_depose_the_leader() {
         before.term
     );
     cluster.net.cut.lock().unwrap().clear();
-    written(&cluster.node(next), append(next as u8, "after all this")).await;
+    append_on(&cluster, next, "after all this").await;
     cluster.converge().await;
     assert_eq!(cluster.node(0).metrics().entries, 4);
 }
@@ -310,7 +304,7 @@ async fn an_implausible_term_is_ignored() {
             cluster.node(n).serve(from, &frame(&forged)).await;
         }
     }
-    written(&cluster.node(leader), append(leader as u8, "still here")).await;
+    append_on(&cluster, leader, "still here").await;
     assert!(cluster.node(leader).metrics().term < before.term + 100);
     cluster.converge().await;
 }

@@ -20,14 +20,21 @@ async fn start_error(dir: &Path) -> String {
     }
 }
 
+async fn request_lease(node: &Consensus, run: &str) -> Answer {
+    let command = Command::Acquire(acquire(0, "s", run));
+    node.propose(command).await.unwrap()
+}
+
+#[track_caller]
+fn assert_mentions(error: &str, parts: [&str; 2]) {
+    assert!(parts.into_iter().all(|p| error.contains(p)), "{error}");
+}
+
 #[tokio::test]
 async fn acknowledged_writes_survive_a_restart() {
     let dir = tempdir().unwrap();
     let first = node(dir.path()).await;
-    let granted = first
-        .propose(Command::Acquire(acquire(0, "s", "exe_1")))
-        .await
-        .unwrap();
+    let granted = request_lease(&first, "exe_1").await;
     let Answer::Granted { fence, .. } = granted else {
         panic!("{granted:?}")
     };
@@ -40,10 +47,7 @@ async fn acknowledged_writes_survive_a_restart() {
     assert!(matches!(second.found().await, Err(ConsensusError::Founded)));
     let again = second.propose(close(0, fence, "otherwise")).await.unwrap();
     assert_eq!(again, Answer::Refused(Refusal::AlreadyClosed(fence)));
-    let next = second
-        .propose(Command::Acquire(acquire(0, "s", "exe_2")))
-        .await
-        .unwrap();
+    let next = request_lease(&second, "exe_2").await;
     assert!(matches!(next, Answer::Granted { fence: f, .. } if f > fence));
     second.stop().await;
     let bodies = verified(&chain(dir.path()));
@@ -93,10 +97,7 @@ async fn an_expired_lease_stays_open_until_it_is_closed() {
     let node = node(dir.path()).await;
     let mut events = node.subscribe();
     let requested_at = std::time::Instant::now();
-    let granted = node
-        .propose(Command::Acquire(acquire(0, "s", "exe_1")))
-        .await
-        .unwrap();
+    let granted = request_lease(&node, "exe_1").await;
     let Answer::Granted { fence, ttl_ms } = granted else {
         panic!("{granted:?}")
     };
@@ -252,17 +253,11 @@ async fn a_truncated_raft_log_is_refused() {
     let bytes = std::fs::read(&path).unwrap();
     std::fs::write(&path, &bytes[..bytes.len() / 2]).unwrap();
     let error = start_error(dir.path()).await;
-    assert!(
-        error.contains("ledger/log") && error.contains("backup"),
-        "{error}"
-    );
+    assert_mentions(&error, ["ledger/log", "backup"]);
     // The audit log reveals the truncation even without the applied state.
     std::fs::remove_dir_all(dir.path().join("ledger/state")).unwrap();
     let error = start_error(dir.path()).await;
-    assert!(
-        error.contains("ledger/log") && error.contains("backup"),
-        "{error}"
-    );
+    assert_mentions(&error, ["ledger/log", "backup"]);
 }
 
 #[tokio::test]
@@ -270,10 +265,7 @@ async fn a_lost_log_is_refused() {
     let dir = with_history().await;
     std::fs::remove_dir_all(dir.path().join("ledger/log")).unwrap();
     let error = start_error(dir.path()).await;
-    assert!(
-        error.contains("ledger/log") && error.contains("vote"),
-        "{error}"
-    );
+    assert_mentions(&error, ["ledger/log", "vote"]);
 }
 
 #[tokio::test]
@@ -297,10 +289,7 @@ async fn a_damaged_state_is_refused_or_rebuilt() {
             }
             Err(e) => {
                 let error = e.to_string();
-                assert!(
-                    error.contains("ledger/state") && error.contains("backup"),
-                    "{error}"
-                );
+                assert_mentions(&error, ["ledger/state", "backup"]);
             }
         }
     }
@@ -313,10 +302,7 @@ async fn a_truncated_audit_log_is_refused() {
     std::fs::remove_dir_all(dir.path().join("chain")).unwrap();
     chain(dir.path()).append(&first_ten).unwrap();
     let error = start_error(dir.path()).await;
-    assert!(
-        error.contains("10 entries") && error.contains("backup"),
-        "{error}"
-    );
+    assert_mentions(&error, ["10 entries", "backup"]);
 }
 
 fn copy(from: &Path, to: &Path) {

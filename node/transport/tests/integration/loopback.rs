@@ -9,25 +9,39 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+fn start_echoing(config: Config) -> Endpoint {
+    let (endpoint, arrivals) = start(config);
+    echo(arrivals);
+    endpoint
+}
+
+fn with_two_connections(config: Config) -> Config {
+    let limits = Limits {
+        connections: 2,
+        ..Limits::default()
+    };
+    Config { limits, ..config }
+}
+
+/// Sends `payload` in one frame on the main lane and returns the response.
+async fn ask(from: &Endpoint, to: Peer, payload: &[u8]) -> Result<Vec<u8>, TransportError> {
+    from.ask(to, Lane::Main, &frame(payload), TIMEOUT).await
+}
+
+async fn in_time<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TIMEOUT, future).await.unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_connection_carries_requests_in_both_directions() {
     let members = roster(&[1, 2]);
-    let (a, arrivals_a) = start(config(1, &members));
-    let (b, arrivals_b) = start(config(2, &members));
-    echo(arrivals_a);
-    echo(arrivals_b);
+    let a = start_echoing(config(1, &members));
+    let b = start_echoing(config(2, &members));
     for i in 0..20u8 {
         let payload = vec![i; usize::from(i) * 9_000];
-        assert_eq!(
-            a.ask(peer(&b), Lane::Main, &frame(&payload), TIMEOUT)
-                .await
-                .unwrap(),
-            frame(&payload)
-        );
+        assert_eq!(ask(&a, peer(&b), &payload).await.unwrap(), frame(&payload));
     }
-    b.ask(peer(&a), Lane::Main, &frame(b"back"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&b, peer(&a), b"back").await.unwrap();
     // The reverse direction reuses the accepted connection.
     assert_eq!((a.counts().dialed, b.counts().dialed), (1, 0));
     b.ask(peer(&a), Lane::Bulk, &frame(b"snapshot"), TIMEOUT)
@@ -43,10 +57,7 @@ async fn datagrams_arrive_with_their_sender_and_are_bounded() {
     let (b, mut arrivals) = start(config(2, &members));
     let largest = vec![9; hale_transport::MAX_DATAGRAM_BYTES - 1];
     a.datagram(peer(&b), 3, &largest).await.unwrap();
-    let got = tokio::time::timeout(TIMEOUT, arrivals.datagrams.recv())
-        .await
-        .unwrap()
-        .unwrap();
+    let got = in_time(arrivals.datagrams.recv()).await.unwrap();
     assert_eq!(
         (got.from, got.kind, got.payload),
         (a.node(), 3, largest.clone())
@@ -64,9 +75,7 @@ async fn both_sides_reject_an_unknown_key() {
     let (a, _a) = start(config(1, &roster(&[1, 2])));
     let (outsider, _s) = start(config(9, &roster(&[1, 9])));
     // The client's handshake ends before the server rejects it, so only a request fails.
-    let result = outsider
-        .ask(peer(&a), Lane::Main, &frame(b"hello"), TIMEOUT)
-        .await;
+    let result = ask(&outsider, peer(&a), b"hello").await;
     assert!(result.is_err());
     until(|| a.counts().refused_keys == 1 && a.open_connections() == 0).await;
     // A server that presents another key than the dialed one is rejected.
@@ -100,8 +109,7 @@ async fn oversized_foreign_and_truncated_frames_are_rejected() {
         limits: Limits::default(),
         ..config(1, &members)
     });
-    let (b, arrivals) = start(config(2, &members));
-    echo(arrivals);
+    let b = start_echoing(config(2, &members));
     let large = frame(&vec![0; (1 << 20) + 1]);
     assert!(a.ask(peer(&b), Lane::Main, &large, TIMEOUT).await.is_err());
     until(|| b.counts().frames_oversized == 1).await;
@@ -118,9 +126,7 @@ async fn oversized_foreign_and_truncated_frames_are_rejected() {
             .is_err()
     );
     // The connection remains usable.
-    a.ask(peer(&b), Lane::Main, &frame(b"fine"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&a, peer(&b), b"fine").await.unwrap();
     assert_eq!(a.counts().dialed, 1);
 }
 
@@ -128,8 +134,7 @@ async fn oversized_foreign_and_truncated_frames_are_rejected() {
 async fn random_packets_do_not_affect_members() {
     let members = roster(&[1, 2]);
     let (a, _a) = start(config(1, &members));
-    let (b, arrivals) = start(config(2, &members));
-    echo(arrivals);
+    let b = start_echoing(config(2, &members));
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut state = 1u32;
     for len in 0..2_000 {
@@ -140,9 +145,7 @@ async fn random_packets_do_not_affect_members() {
         }
         let _ = socket.send_to(&bytes, b.local_addr().unwrap());
     }
-    a.ask(peer(&b), Lane::Main, &frame(b"still here"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&a, peer(&b), b"still here").await.unwrap();
     assert_eq!(b.open_connections(), 1);
 }
 
@@ -150,20 +153,13 @@ async fn random_packets_do_not_affect_members() {
 async fn a_removed_node_is_disconnected() {
     let members = roster(&[1, 2]);
     let (a, _a) = start(config(1, &members));
-    let (b, arrivals) = start(config(2, &members));
-    echo(arrivals);
-    a.ask(peer(&b), Lane::Main, &frame(b"in"), TIMEOUT)
-        .await
-        .unwrap();
+    let b = start_echoing(config(2, &members));
+    ask(&a, peer(&b), b"in").await.unwrap();
     members.lock().unwrap().retain(|n| *n != a.node());
     b.enforce_roster();
     assert_eq!(b.open_connections(), 0);
     until(|| a.open_connections() == 0).await;
-    assert!(
-        a.ask(peer(&b), Lane::Main, &frame(b"out"), TIMEOUT)
-            .await
-            .is_err()
-    );
+    assert!(ask(&a, peer(&b), b"out").await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -176,23 +172,16 @@ async fn reconnects_to_a_restarted_peer() {
         .build()
         .unwrap();
     let first = config(2, &members);
-    let b = runtime.spawn(async move {
-        let (b, arrivals) = start(first);
-        echo(arrivals);
-        b
-    });
+    let b = runtime.spawn(async move { start_echoing(first) });
     let at = peer(&b.await.unwrap());
-    a.ask(at, Lane::Main, &frame(b"one"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&a, at, b"one").await.unwrap();
     // The peer exits without closing its connections.
     runtime.shutdown_background();
     until(|| UdpSocket::bind(at.addr).is_ok()).await;
-    let (_b, arrivals) = start(Config {
+    let _b = start_echoing(Config {
         bind: at.addr,
         ..config(2, &members)
     });
-    echo(arrivals);
     let started = std::time::Instant::now();
     let wait = Duration::from_millis(300);
     while a.ask(at, Lane::Main, &frame(b"two"), wait).await.is_err() {
@@ -239,8 +228,7 @@ fn pair_with_long_handshake_timeout() -> (Endpoint, Endpoint) {
         },
         ..config(1, &members)
     });
-    let (peer, arrivals) = start(config(2, &members));
-    echo(arrivals);
+    let peer = start_echoing(config(2, &members));
     (client, peer)
 }
 
@@ -300,9 +288,7 @@ async fn dials_to_stale_addresses_do_not_block_the_current_one() {
         socket.set_nonblocking(true).unwrap();
         until(|| socket.peek(&mut [0]).is_ok()).await;
     }
-    a.ask(peer(&b), Lane::Main, &frame(b"one"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&a, peer(&b), b"one").await.unwrap();
     for result in dials {
         // Pending dials to stale addresses return the new connection.
         assert!(result.await.unwrap());
@@ -312,48 +298,26 @@ async fn dials_to_stale_addresses_do_not_block_the_current_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn open_connections_are_bounded() {
     let members = roster(&[1, 2, 3, 4, 5]);
-    let (a, arrivals) = start(Config {
-        limits: Limits {
-            connections: 2,
-            ..Limits::default()
-        },
-        ..config(1, &members)
-    });
-    echo(arrivals);
+    let a = start_echoing(with_two_connections(config(1, &members)));
     let mut others = vec![];
     for n in 2..=5 {
         let (other, _arrivals) = start(config(n, &members));
-        other
-            .ask(peer(&a), Lane::Main, &frame(b"hi"), TIMEOUT)
-            .await
-            .unwrap();
+        ask(&other, peer(&a), b"hi").await.unwrap();
         others.push((other, _arrivals));
     }
     assert!(a.open_connections() <= 2);
     assert_eq!(a.counts().evicted, 2);
     // An evicted peer reconnects automatically.
-    others[0]
-        .0
-        .ask(peer(&a), Lane::Main, &frame(b"again"), TIMEOUT)
+    ask(&others[0].0, peer(&a), b"again")
         .await
         .unwrap_or_default();
-    others[0]
-        .0
-        .ask(peer(&a), Lane::Main, &frame(b"again"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&others[0].0, peer(&a), b"again").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_of_plain_bytes_keeps_its_connection_busy() {
     let members = roster(&[1, 2, 3, 4]);
-    let (a, _arrivals) = start(Config {
-        limits: Limits {
-            connections: 2,
-            ..Limits::default()
-        },
-        ..config(1, &members)
-    });
+    let (a, _arrivals) = start(with_two_connections(config(1, &members)));
     let mut others = vec![];
     for n in 2..=4 {
         others.push(start(config(n, &members)));
@@ -403,10 +367,7 @@ async fn the_join_lane_can_be_closed_and_exports_a_shared_secret() {
     assert_eq!(link.peer(), a.node());
     let mut stream = link.open().await.unwrap();
     stream.send(1, b"token").await.unwrap();
-    let theirs: Stream = tokio::time::timeout(TIMEOUT, arrivals.streams.recv())
-        .await
-        .unwrap()
-        .unwrap();
+    let theirs: Stream = in_time(arrivals.streams.recv()).await.unwrap();
     assert_eq!(
         (theirs.lane(), theirs.peer()),
         (Lane::Join, outsider.node())
@@ -427,12 +388,7 @@ async fn the_join_lane_can_be_closed_and_exports_a_shared_secret() {
     assert_eq!(received.unwrap().unwrap().payload(), ledger);
     // The main lane still rejects unknown keys.
     let (impostor, _i) = start(config(8, &roster(&[1, 8])));
-    assert!(
-        impostor
-            .ask(peer(&a), Lane::Main, &frame(b"x"), TIMEOUT)
-            .await
-            .is_err()
-    );
+    assert!(ask(&impostor, peer(&a), b"x").await.is_err());
     open.store(false, Ordering::Relaxed);
     let (late, _l) = start(config(7, &roster(&[])));
     let rejected = async {
@@ -443,10 +399,5 @@ async fn the_join_lane_can_be_closed_and_exports_a_shared_secret() {
             .recv()
             .await
     };
-    assert!(
-        tokio::time::timeout(TIMEOUT, rejected)
-            .await
-            .unwrap()
-            .is_err()
-    );
+    assert!(in_time(rejected).await.is_err());
 }

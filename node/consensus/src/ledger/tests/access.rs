@@ -1,5 +1,6 @@
 //! Roles as the state machine enforces them against a node that skips or lies about its own checks.
 
+use super::levels::environment;
 use super::*;
 use hale_model::Keypair;
 use hale_model::access::*;
@@ -23,6 +24,14 @@ fn local(node: u8) -> Sender {
 }
 
 impl Sender {
+    /// Returns a sender that claims the same actor but signs with `key`.
+    fn with_key(&self, key: Option<Keypair>) -> Self {
+        Self {
+            key,
+            ..self.clone()
+        }
+    }
+
     fn entry(&self, kind: EntryKind, mut body: Value) -> Signed {
         static NONCE: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
         body["actor"] = json!(self.actor);
@@ -111,11 +120,15 @@ fn user(name: &str, role: Role, scope: Value) -> (User, Sender) {
     (user, sender)
 }
 
+/// Applies a change with the local token of node 0.
+#[track_caller]
+fn administer(ledger: &mut Ledger, change: AccessChange) {
+    local(0).change(ledger, change).unwrap();
+}
+
 fn added(ledger: &mut Ledger, name: &str, role: Role, scope: Value) -> Sender {
     let (user, sender) = user(name, role, scope);
-    local(0)
-        .change(ledger, AccessChange::UserAdded { user })
-        .unwrap();
+    administer(ledger, AccessChange::UserAdded { user });
     sender
 }
 
@@ -168,28 +181,13 @@ fn a_node_cannot_act_in_a_users_name_without_the_token() {
     let ada = added(&mut ledger, "ada", Role::Approver, json!({}));
     let bo = added(&mut ledger, "bo", Role::Viewer, json!({}));
     request(&mut ledger, None);
+    refused(ada.with_key(None).approve(&mut ledger), "misstates");
     refused(
-        Sender {
-            key: None,
-            ..ada.clone()
-        }
-        .approve(&mut ledger),
+        ada.with_key(bo.key.clone()).approve(&mut ledger),
         "misstates",
     );
     refused(
-        Sender {
-            key: bo.key.clone(),
-            ..ada.clone()
-        }
-        .approve(&mut ledger),
-        "misstates",
-    );
-    refused(
-        Sender {
-            key: Some(key(1)),
-            ..ada.clone()
-        }
-        .approve(&mut ledger),
+        ada.with_key(Some(key(1))).approve(&mut ledger),
         "unknown or was revoked",
     );
     let promoted = Actor {
@@ -236,10 +234,7 @@ fn a_node_cannot_act_in_a_users_name_without_the_token() {
         local(1).change(&mut ledger, AccessChange::Login { user: session }),
         "only the leader",
     );
-    assert_eq!(
-        ledger.approval(&approval_id(1)).unwrap().state,
-        ApprovalState::Waiting
-    );
+    assert_eq!(approval_state(&ledger, 1), ApprovalState::Waiting);
     assert!(ledger.frozen().is_none());
 }
 
@@ -264,13 +259,9 @@ fn a_signed_command_takes_effect_once_and_not_after_revocation_or_expiry() {
         issued_at: Timestamp::from_secs(0),
         expires_at: Some(expires_at),
     };
-    local(0).change(&mut ledger, rotation).unwrap();
+    administer(&mut ledger, rotation);
     refused(ada.send(&mut ledger, ada.freeze(false)), "revoked");
-    let late = Sender {
-        key: Some(key(9)),
-        ..ada.clone()
-    }
-    .prove(&ledger, ada.freeze(false));
+    let late = ada.with_key(Some(key(9))).prove(&ledger, ada.freeze(false));
     assert!(
         ledger.has_expired_proof(&late, expires_at)
             && !ledger.has_expired_proof(&late, Timestamp::from_secs(9))
@@ -289,14 +280,7 @@ fn a_scope_limits_what_a_role_may_approve() {
         (json!({"tags": {"team": "data"}}), false),
     ] {
         let (mut ledger, node) = (cluster(), key(0).node_id());
-        done(
-            &mut ledger,
-            10,
-            Command::Environment {
-                node,
-                environment: "production".into(),
-            },
-        );
+        done(&mut ledger, 10, environment(0, "production"));
         done(
             &mut ledger,
             11,
@@ -326,22 +310,15 @@ fn a_policy_needs_different_people_other_than_the_requester() {
         approvers: 2,
         exclude_requester: true,
     };
-    local(0)
-        .change(&mut ledger, AccessChange::PolicySet { policy })
-        .unwrap();
+    administer(&mut ledger, AccessChange::PolicySet { policy });
     request(&mut ledger, Some(&ada));
     refused(ada.approve(&mut ledger), "someone else");
     refused(local(2).approve(&mut ledger), "not a person");
     bo.approve(&mut ledger).unwrap();
     refused(bo.approve(&mut ledger), "already approved");
-    local(0)
-        .change(&mut ledger, AccessChange::UserRemoved { name: "bo".into() })
-        .unwrap();
+    administer(&mut ledger, AccessChange::UserRemoved { name: "bo".into() });
     cy.approve(&mut ledger).unwrap();
-    assert_eq!(
-        ledger.approval(&approval_id(1)).unwrap().state,
-        ApprovalState::Waiting
-    );
+    assert_eq!(approval_state(&ledger, 1), ApprovalState::Waiting);
     di.approve(&mut ledger).unwrap();
     let approval = ledger.approval(&approval_id(1)).unwrap();
     assert_eq!(
@@ -361,7 +338,7 @@ fn a_confined_local_token_reaches_only_its_host_and_an_admin_always_remains() {
         "first add an admin",
     );
     let ada = added(&mut ledger, "ada", Role::Admin, json!({}));
-    local(0).change(&mut ledger, confine()).unwrap();
+    administer(&mut ledger, confine());
     request(&mut ledger, None);
     refused(local(1).approve(&mut ledger), "limited to host host-1");
     refused(

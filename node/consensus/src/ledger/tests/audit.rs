@@ -216,14 +216,7 @@ fn an_entry_that_would_fail_verification_is_refused_from_rules_8_on() {
         "about host host-2",
     );
     let fence = granted(&mut ledger, 11, acquire(1, 0, 1, None));
-    done(
-        &mut ledger,
-        12,
-        Command::Expire {
-            fence,
-            generation: 0,
-        },
-    );
+    done(&mut ledger, 12, expire_lease(fence, 0));
     let close = |n, body| Command::Close {
         fence,
         holder: key(1).node_id(),

@@ -50,24 +50,23 @@ pub(super) fn exhausted_budget(ledger: &mut Ledger, index: u64, request: Acquire
     }
 }
 
+fn with_web_budget(limit: BudgetLimit) -> Ledger {
+    let mut ledger = cluster();
+    done(&mut ledger, 9, set("web", Some("web"), limit));
+    ledger
+}
+
+#[track_caller]
+fn assert_web_exhausted(ledger: &mut Ledger, index: u64, request: Acquire) {
+    assert_eq!(exhausted_budget(ledger, index, request), "web");
+}
+
 #[test]
 fn an_expired_grant_counts_until_it_is_closed() {
-    let mut ledger = cluster();
-    done(
-        &mut ledger,
-        9,
-        set("web", Some("web"), BudgetLimit::AtMost(1)),
-    );
+    let mut ledger = with_web_budget(BudgetLimit::AtMost(1));
     let fence = granted(&mut ledger, 10, request(0, 1, Some("web")));
-    let expire = Command::Expire {
-        fence,
-        generation: 0,
-    };
-    done(&mut ledger, 11, expire);
-    assert_eq!(
-        exhausted_budget(&mut ledger, 12, request(1, 2, Some("web"))),
-        "web"
-    );
+    done(&mut ledger, 11, expire_lease(fence, 0));
+    assert_web_exhausted(&mut ledger, 12, request(1, 2, Some("web")));
     granted(&mut ledger, 13, request(1, 3, Some("db")));
     granted(&mut ledger, 14, request(1, 4, None));
     done(&mut ledger, 15, close(fence, 0, "done"));
@@ -76,14 +75,9 @@ fn an_expired_grant_counts_until_it_is_closed() {
 
 #[test]
 fn a_percentage_counts_the_services_hosts_and_allows_at_least_one() {
-    let mut ledger = cluster();
-    let half = BudgetLimit::Percent(67);
-    done(&mut ledger, 9, set("web", Some("web"), half));
+    let mut ledger = with_web_budget(BudgetLimit::Percent(67));
     granted(&mut ledger, 10, request(0, 1, Some("web")));
-    assert_eq!(
-        exhausted_budget(&mut ledger, 11, request(1, 2, Some("web"))),
-        "web"
-    );
+    assert_web_exhausted(&mut ledger, 11, request(1, 2, Some("web")));
     for n in 0..3 {
         done(
             &mut ledger,
@@ -126,7 +120,7 @@ fn an_hourly_budget_is_refilled_grant_by_grant() {
             fence: first
         }]
     );
-    assert_eq!(refusal(&mut ledger, 15, refill), Refusal::StaleFence(first));
+    assert_stale_fence(&mut ledger, 15, refill, first);
     granted(&mut ledger, 16, request(1, 3, None));
     let dropped = done(&mut ledger, 17, drop_budget("all"));
     let marks = dropped.news.iter();
@@ -145,17 +139,9 @@ fn an_hourly_budget_is_refilled_grant_by_grant() {
 
 #[test]
 fn waiting_for_a_budget_blocks_only_requests_that_need_it() {
-    let mut ledger = cluster();
-    done(
-        &mut ledger,
-        9,
-        set("web", Some("web"), BudgetLimit::AtMost(1)),
-    );
+    let mut ledger = with_web_budget(BudgetLimit::AtMost(1));
     let fence = granted(&mut ledger, 10, request(0, 1, Some("web")));
-    assert_eq!(
-        exhausted_budget(&mut ledger, 11, request(1, 2, Some("web"))),
-        "web"
-    );
+    assert_web_exhausted(&mut ledger, 11, request(1, 2, Some("web")));
     // The scope that exe_2 requests is free, and exe_3 needs no budget.
     let same_scope = Acquire {
         scope: Scope::Custom("scope 2".into()),
@@ -180,23 +166,19 @@ fn budgets_and_services_out_of_bounds_are_refused() {
         BudgetLimit::Percent(101),
         BudgetLimit::PerHour(10_001),
     ] {
-        let refused = refusal(&mut ledger, 9, set("x", None, limit));
-        assert!(matches!(refused, Refusal::BadEntry(_)));
+        assert_bad_entry(&mut ledger, 9, set("x", None, limit));
     }
     for services in [&["b", "a"][..], &["a", "a"]] {
-        let refused = refusal(&mut ledger, 9, set_services(0, services));
-        assert!(matches!(refused, Refusal::BadEntry(_)));
+        assert_bad_entry(&mut ledger, 9, set_services(0, services));
     }
     let many: Vec<_> = (0..65).map(|n| format!("s{n:02}")).collect();
     let many: Vec<_> = many.iter().map(String::as_str).collect();
-    let refused = refusal(&mut ledger, 9, set_services(0, &many));
-    assert!(matches!(refused, Refusal::Full { .. }));
+    assert_full(&mut ledger, 9, set_services(0, &many));
     for n in 0..limits::MAX_BUDGETS {
         let command = set(&format!("b{n}"), None, BudgetLimit::AtMost(1));
         done(&mut ledger, 10, command);
     }
-    let refused = refusal(&mut ledger, 11, set("x", None, BudgetLimit::AtMost(1)));
-    assert!(matches!(refused, Refusal::Full { .. }));
+    assert_full(&mut ledger, 11, set("x", None, BudgetLimit::AtMost(1)));
 }
 
 #[test]

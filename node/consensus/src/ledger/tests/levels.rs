@@ -96,10 +96,7 @@ fn evidence_that_the_ledger_has_not_counted_is_refused() {
         set(0, &other_version),
         malformed,
     ] {
-        assert!(matches!(
-            refusal(&mut ledger, 12, invalid),
-            Refusal::BadEntry(_)
-        ));
+        assert_bad_entry(&mut ledger, 12, invalid);
     }
     assert_eq!(ledger.level(&name(), None, "staging"), None);
 }

@@ -97,8 +97,7 @@ fn at_the_limit_only_a_window_that_is_over_is_replaced() {
         done(&mut ledger, 9, set(0, &window(n)));
     }
     let one_more = window(limits::MAX_WINDOWS);
-    let why = refusal(&mut ledger, 10, set(0, &one_more));
-    assert!(matches!(why, Refusal::Full { .. }));
+    assert_full(&mut ledger, 10, set(0, &one_more));
     done(&mut ledger, 11, set(0, &ended(window(5))));
     ledger.take_touched().unwrap();
     done(&mut ledger, 12, set(0, &one_more));

@@ -41,14 +41,8 @@ fn a_released_scope_goes_to_the_oldest_request() {
     assert_eq!(request(&mut ledger, 14, 0, 0, 4), queued(0, 3, 2));
     assert_eq!(request(&mut ledger, 15, 2, 2, 3), queued(2, 2, 2));
     // A request that conflicts with no queued one is granted immediately.
-    assert!(matches!(
-        request(&mut ledger, 16, 0, 1, 5),
-        Answer::Granted { .. }
-    ));
-    assert!(matches!(
-        request(&mut ledger, 17, 1, 0, 2),
-        Answer::Granted { .. }
-    ));
+    granted(&mut ledger, 16, acquire(0, 1, 5, None));
+    granted(&mut ledger, 17, acquire(1, 0, 2, None));
     assert_eq!(queue(&ledger), ["exe_3", "exe_4"]);
 }
 
@@ -107,8 +101,7 @@ fn a_full_queue_does_not_block_a_free_scope() {
     for n in 0..limits::MAX_WAITING_PER_NODE {
         assert!(is_held(&ledger.apply(10, wait(1, n)).answer));
     }
-    let refused = refusal(&mut ledger, 11, wait(1, 999));
-    assert!(matches!(refused, Refusal::Full { .. }));
+    assert_full(&mut ledger, 11, wait(1, 999));
     assert!(is_held(&ledger.apply(12, wait(2, 998)).answer));
     assert_eq!(ledger.waiting().count(), limits::MAX_WAITING_PER_NODE + 1);
     assert!(
@@ -125,8 +118,7 @@ fn a_position_belongs_to_one_node_and_ends_with_its_removal() {
     request(&mut ledger, 10, 2, 0, 2);
     request(&mut ledger, 11, 1, 0, 3);
     let taken = Command::Acquire(acquire(1, 0, 2, None));
-    let refused = refusal(&mut ledger, 12, taken);
-    assert!(matches!(refused, Refusal::BadEntry(_)));
+    assert_bad_entry(&mut ledger, 12, taken);
     let applied = done(&mut ledger, 13, remove(2, 0));
     assert!(applied.news.contains(&LedgerEvent::WaitEnded(run(2))));
     assert_eq!(queue(&ledger), ["exe_3"]);

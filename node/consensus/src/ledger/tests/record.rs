@@ -97,28 +97,16 @@ fn invalid_reports_are_refused() {
         node: key(0).node_id(),
         editions: vec![(name(), plan(1)); MAX_EDITIONS + 1],
     };
-    assert!(matches!(
-        refusal(&mut ledger, 9, many),
-        Refusal::Full { .. }
-    ));
+    assert_full(&mut ledger, 9, many);
     let twice = Command::Editions {
         node: key(0).node_id(),
         editions: vec![(name(), plan(1)), (name(), plan(2))],
     };
-    assert!(matches!(
-        refusal(&mut ledger, 10, twice),
-        Refusal::BadEntry(_)
-    ));
+    assert_bad_entry(&mut ledger, 10, twice);
     let outsider = key(7).node_id();
-    assert_eq!(
-        refusal(&mut ledger, 11, version(7, 1)),
-        Refusal::UnknownNode(outsider)
-    );
+    assert_unknown_node(&mut ledger, 11, version(7, 1), outsider);
     ledger.rules = RULES_WITH_EDITIONS - 1;
-    assert!(matches!(
-        refusal(&mut ledger, 12, seen(Sighting::Agreed)),
-        Refusal::BadEntry(_)
-    ));
+    assert_bad_entry(&mut ledger, 12, seen(Sighting::Agreed));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Admission and removal of nodes.
 
+use super::budgets::set_services;
 use super::*;
 
 fn token_id(n: u8) -> TokenId {
@@ -7,11 +8,15 @@ fn token_id(n: u8) -> TokenId {
 }
 
 fn create(n: u8, uses: u32) -> Command {
+    create_with_ttl(n, uses, 60_000)
+}
+
+fn create_with_ttl(n: u8, uses: u32, ttl_ms: u64) -> Command {
     Command::CreateToken {
         id: token_id(n),
         verifier: plan(n),
         uses,
-        ttl_ms: 60_000,
+        ttl_ms,
         by: "ada".into(),
         expires_at_ms: 60_000,
         entry: signed(EntryKind::Token, 0, &format!("token {n}")),
@@ -74,8 +79,7 @@ fn an_expired_token_is_refused_and_can_be_evicted() {
     for n in 0..limits::MAX_TOKENS as u8 {
         done(&mut ledger, 10 + u64::from(n), create(n, 1));
     }
-    let refused = refusal(&mut ledger, 100, create(200, 1));
-    assert!(matches!(refused, Refusal::Full { .. }));
+    assert_full(&mut ledger, 100, create(200, 1));
     let expire = Command::ExpireToken { id: token_id(3) };
     assert!(done(&mut ledger, 101, expire).entries.is_empty());
     assert_eq!(
@@ -91,27 +95,7 @@ fn an_expired_token_is_refused_and_can_be_evicted() {
 fn tokens_out_of_bounds_are_refused() {
     let mut ledger = cluster();
     for (uses, ttl) in [(0, 60_000), (10_001, 60_000), (1, 999), (1, 2_592_000_001)] {
-        let Command::CreateToken {
-            id,
-            verifier,
-            by,
-            expires_at_ms,
-            entry,
-            ..
-        } = create(1, 1)
-        else {
-            unreachable!()
-        };
-        let command = Command::CreateToken {
-            id,
-            verifier,
-            uses,
-            ttl_ms: ttl,
-            by,
-            expires_at_ms,
-            entry,
-        };
-        let refused = refusal(&mut ledger, 9, command);
+        let refused = refusal(&mut ledger, 9, create_with_ttl(1, uses, ttl));
         assert!(matches!(refused, Refusal::BadEntry(_)), "{uses} {ttl}");
     }
 }
@@ -139,10 +123,7 @@ fn admission_requires_a_free_host_name_and_a_matching_entry() {
         host(5),
         enrolment::sign(key(6).node_id(), &host(5), &key(0)),
     );
-    assert!(matches!(
-        refusal(&mut ledger, 11, other),
-        Refusal::BadEntry(_)
-    ));
+    assert_bad_entry(&mut ledger, 11, other);
     let self_signed = with(host(5), enrolment::sign(node, &host(5), &key(5)));
     assert_eq!(
         refusal(&mut ledger, 12, self_signed),
@@ -157,14 +138,7 @@ fn a_removed_node_cannot_act_or_rejoin() {
     let mut ledger = cluster();
     done(&mut ledger, 9, create(1, 5));
     let (node, host) = (key(2).node_id(), host(2));
-    done(
-        &mut ledger,
-        10,
-        Command::Services {
-            node,
-            services: vec![ServiceName::new("a").unwrap()],
-        },
-    );
+    done(&mut ledger, 10, set_services(2, &["a"]));
     let applied = done(&mut ledger, 11, remove(2, 0));
     assert_eq!(applied.entries[0].kind, EntryKind::Removal);
     assert!(applied.news.contains(&LedgerEvent::Removed { node, host }));
@@ -172,7 +146,7 @@ fn a_removed_node_cannot_act_or_rejoin() {
     let late = Command::Append {
         entry: signed(EntryKind::Record, 2, "late"),
     };
-    assert_eq!(refusal(&mut ledger, 12, late), Refusal::UnknownNode(node));
+    assert_unknown_node(&mut ledger, 12, late, node);
     assert_eq!(
         refusal(&mut ledger, 13, admit(1, 2)),
         Refusal::WasRemoved(node)
@@ -183,14 +157,8 @@ fn a_removed_node_cannot_act_or_rejoin() {
     );
     let again = done(&mut ledger, 15, remove(2, 2));
     assert!(again.entries.is_empty() && again.news.is_empty());
-    let outsider = Command::Services {
-        node,
-        services: vec![],
-    };
-    assert_eq!(
-        refusal(&mut ledger, 16, outsider),
-        Refusal::UnknownNode(node)
-    );
+    let outsider = set_services(2, &[]);
+    assert_unknown_node(&mut ledger, 16, outsider, node);
 }
 
 #[test]
@@ -200,10 +168,7 @@ fn the_last_node_cannot_be_removed() {
     done(&mut ledger, 10, remove(2, 0));
     assert_eq!(refusal(&mut ledger, 11, remove(0, 0)), Refusal::LastNode);
     let outsider = remove(9, 0);
-    assert_eq!(
-        refusal(&mut ledger, 12, outsider),
-        Refusal::UnknownNode(key(9).node_id())
-    );
+    assert_unknown_node(&mut ledger, 12, outsider, key(9).node_id());
 }
 
 #[test]
@@ -227,7 +192,7 @@ fn an_orphaned_grant_blocks_its_scope_until_it_is_closed() {
         holder: key(2).node_id(),
         ttl_ms: 5_000,
     };
-    assert_eq!(refusal(&mut ledger, 12, renew), Refusal::StaleFence(fence));
+    assert_stale_fence(&mut ledger, 12, renew, fence);
     let own = refusal(&mut ledger, 13, close(fence, 2, "mine"));
     assert_eq!(own, Refusal::UnknownNode(key(2).node_id()));
     let next = Command::Acquire(acquire(0, 5, 2, None));
@@ -243,10 +208,7 @@ fn an_orphaned_grant_blocks_its_scope_until_it_is_closed() {
         entry: hale_audit::abandoned::sign(&lease, "removed", at, &key(0)),
     };
     done(&mut ledger, 15, report);
-    assert!(matches!(
-        ledger.apply(16, next).answer,
-        Answer::Granted { .. }
-    ));
+    assert_granted(&mut ledger, 16, next);
 }
 
 #[test]

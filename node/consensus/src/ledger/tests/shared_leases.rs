@@ -77,16 +77,7 @@ fn a_held_or_queued_exclusive_lease_blocks_shared_ones() {
 #[test]
 fn waiting_for_a_budget_does_not_block_shared_leases() {
     let mut ledger = cluster();
-    let budget = Budget {
-        name: "one".into(),
-        service: None,
-        limit: BudgetLimit::AtMost(1),
-    };
-    let set = Command::SetBudget {
-        budget,
-        by: "ada".into(),
-        entry: signed(EntryKind::Budget, 0, "one"),
-    };
+    let set = super::budgets::set("one", None, BudgetLimit::AtMost(1));
     done(&mut ledger, 10, set);
     let elsewhere = granted(&mut ledger, 11, acquire(0, 5, 1, None));
     let why = refused(&mut ledger, 12, Command::Acquire(acquire(1, 2, 2, None)));
