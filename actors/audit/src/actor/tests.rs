@@ -56,6 +56,10 @@ impl World {
         self.script.lock().unwrap().extend(responses);
     }
 
+    fn published_count(&self) -> usize {
+        self.published.lock().unwrap().len()
+    }
+
     async fn until(&self, what: impl Fn(&Self) -> bool) {
         for _ in 0..2_000 {
             if what(self) {
@@ -89,9 +93,7 @@ async fn a_record_is_retried_until_committed_and_published_once() {
     world.script([Err(LedgerError::NoLeader(500)), Err(LedgerError::Busy)]);
     let actor = world.start().await;
     send(&actor, report()).await;
-    world
-        .until(|w| w.published.lock().unwrap().len() == 1)
-        .await;
+    world.until(|w| w.published_count() == 1).await;
     world.until(|w| w.disk.lock().unwrap().is_empty()).await;
     let requests = world.requests.lock().unwrap().clone();
     assert_eq!(requests.len(), 3);
@@ -111,9 +113,7 @@ async fn an_already_closed_grant_counts_as_delivered() {
     world.script([Ok(Answer::Refused(Refusal::AlreadyClosed(Fence(7))))]);
     let actor = world.start().await;
     send(&actor, report()).await;
-    world
-        .until(|w| w.published.lock().unwrap().len() == 1)
-        .await;
+    world.until(|w| w.published_count() == 1).await;
     assert_eq!(world.requests.lock().unwrap().len(), 1);
 }
 
@@ -123,9 +123,7 @@ async fn a_record_with_an_unknown_grant_is_appended() {
     world.script([Ok(Answer::Refused(Refusal::StaleFence(Fence(7))))]);
     let actor = world.start().await;
     send(&actor, report()).await;
-    world
-        .until(|w| w.published.lock().unwrap().len() == 1)
-        .await;
+    world.until(|w| w.published_count() == 1).await;
     assert!(matches!(
         world.requests.lock().unwrap()[1],
         Command::Append { .. }
@@ -150,7 +148,7 @@ async fn pending_records_survive_a_restart_in_order() {
     world.requests.lock().unwrap().clear();
     let _actor = world.start().await;
     world
-        .until(|w| w.published.lock().unwrap().len() == 3 && w.disk.lock().unwrap().is_empty())
+        .until(|w| w.published_count() == 3 && w.disk.lock().unwrap().is_empty())
         .await;
     let published: Vec<_> = world
         .published
@@ -169,9 +167,7 @@ async fn a_permanently_refused_record_stays_on_disk_and_blocks_no_other() {
     let actor = world.start().await;
     send(&actor, report()).await;
     send(&actor, stopped_report(1)).await;
-    world
-        .until(|w| w.published.lock().unwrap().len() == 1)
-        .await;
+    world.until(|w| w.published_count() == 1).await;
     world.until(|w| w.disk.lock().unwrap().len() == 1).await;
     let status = ractor::call_t!(actor, Message::Status, 5_000).unwrap();
     assert_eq!((status.refused, status.recorded), (1, 1));

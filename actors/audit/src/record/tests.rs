@@ -14,6 +14,10 @@ fn signed_body(report: &ExecutionReport) -> Value {
     serde_json::from_slice(&sign(&record, &key()).body).unwrap()
 }
 
+fn mentions(value: &Value, text: &str) -> bool {
+    value.as_str().unwrap().contains(text)
+}
+
 #[test]
 fn the_record_of_a_remediated_incident_has_the_expected_fields() {
     let text = serde_json::to_string_pretty(&signed_body(&report())).unwrap();
@@ -171,12 +175,7 @@ fn a_manual_run_needs_no_decision() {
     r.mode = Mode::Manual { by: "ada".into() };
     let t = signed_body(&r);
     assert_eq!(t["decision"]["execution_mode"], "manual");
-    assert!(
-        t["decision"]["decision_rationale"]
-            .as_str()
-            .unwrap()
-            .contains("ada")
-    );
+    assert!(mentions(&t["decision"]["decision_rationale"], "ada"));
     assert_eq!(
         t["decision"]["playbook_selected"],
         "postgres_connection_pool_reset"
@@ -233,12 +232,7 @@ fn an_oversized_string_loses_its_middle() {
     r.execution_log[0].message = "ä".repeat(2 << 20);
     r.outcome.reason = "why ".repeat(1 << 20);
     let t = signed_body(&r);
-    assert!(
-        t["execution_log"][0]["message"]
-            .as_str()
-            .unwrap()
-            .contains("bytes omitted")
-    );
+    assert!(mentions(&t["execution_log"][0]["message"], "bytes omitted"));
     assert_eq!(t["execution_log"][0]["status"], "success");
 }
 

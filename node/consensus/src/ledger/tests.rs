@@ -235,6 +235,24 @@ fn refusal(ledger: &mut Ledger, index: u64, command: Command) -> Refusal {
     }
 }
 
+fn report_abandoned(fence: Fence, holder: NodeId, entry: Signed) -> Command {
+    Command::Close {
+        fence,
+        holder,
+        disposition: Disposition::Abandoned,
+        outcome: OutcomeStatus::Abandoned,
+        entry,
+    }
+}
+
+fn renew_lease(fence: Fence, by: u8) -> Command {
+    Command::Renew {
+        fence,
+        holder: key(by).node_id(),
+        ttl_ms: 5_000,
+    }
+}
+
 fn expire_lease(fence: Fence, generation: u64) -> Command {
     Command::Expire { fence, generation }
 }
@@ -330,11 +348,7 @@ fn a_host_lease_blocks_its_services_until_it_expires() {
         refusal(&mut ledger, 10, service.clone()),
         Refusal::Held { .. }
     ));
-    let renew = Command::Renew {
-        fence,
-        holder: key(0).node_id(),
-        ttl_ms: 5_000,
-    };
+    let renew = renew_lease(fence, 0);
     assert_eq!(
         ledger.apply(11, renew.clone()).answer,
         Answer::Renewed { generation: 1 }
@@ -382,13 +396,8 @@ fn closing_a_grant_is_idempotent() {
 fn another_node_can_abandon_only_an_expired_grant() {
     let mut ledger = founded();
     let fence = granted(&mut ledger, 9, acquire(0, 0, 1, None));
-    let report = Command::Close {
-        fence,
-        holder: key(0).node_id(),
-        disposition: Disposition::Abandoned,
-        outcome: OutcomeStatus::Abandoned,
-        entry: signed(EntryKind::Record, 2, "it never came back"),
-    };
+    let entry = signed(EntryKind::Record, 2, "it never came back");
+    let report = report_abandoned(fence, key(0).node_id(), entry);
     assert_eq!(
         refusal(&mut ledger, 10, report.clone()),
         Refusal::BadSignature

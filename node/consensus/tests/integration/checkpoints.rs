@@ -54,7 +54,7 @@ async fn one_origin_outlives_its_founder_and_a_change_of_voters() {
     until("the handover", || cluster.node(new).read_stale(is_active)).await;
     cluster.kill(leader).await;
     cluster.leader().await;
-    let entry = written(&cluster.node(new), append(new as u8, "after")).await;
+    let entry = append_on(&cluster, new, "after").await;
     let last = cluster.node(new).fresh_checkpoint().await.unwrap();
     assert_eq!(
         (last.origin, last.tree.size),

@@ -4,16 +4,9 @@ use crate::support::cluster::{Cluster, test_timeouts};
 use crate::support::*;
 use hale_consensus::{Consensus, Peer};
 use hale_model::NodeId;
-use hale_model::ledger::{
-    Acquire, Answer, Budget, BudgetLimit, Command, EntryKind, EntryRef, LedgerError,
-};
+use hale_model::ledger::{Acquire, Answer, Budget, BudgetLimit, Command, EntryKind, LedgerError};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Appends a record that node `n` signs and proposes.
-async fn append_on(cluster: &Cluster, n: usize, what: &str) -> EntryRef {
-    written(&cluster.node(n), append(n as u8, what)).await
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_loses_no_acknowledged_write() {
@@ -368,10 +361,7 @@ async fn concurrent_polls_are_limited_per_peer() {
     let cluster = Cluster::of(1, 5_000).await;
     let node = cluster.node(0);
     // A new leader upgrades the rules, and that change would end the polls early.
-    until("the rules", || {
-        node.read_stale(|l| l.rules() == hale_consensus::ledger::RULES)
-    })
-    .await;
+    until_rules_are_current(&node).await;
     let (member, after) = (key(9).node_id(), node.metrics().applied);
     let request = |from: NodeId, wait_ms| {
         let (node, frame) = (cluster.node(0), frame(&Forged::Follow(after, wait_ms)));

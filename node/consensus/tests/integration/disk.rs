@@ -1,12 +1,11 @@
 //! Recovery from a full disk. These tests need root to mount a small tmpfs.
 
 use crate::support::*;
-use hale_consensus::{Consensus, NoPeers};
+use hale_consensus::Consensus;
 use hale_model::ledger::LedgerError;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// A disk of 24 MiB.
@@ -45,12 +44,9 @@ impl Drop for SmallDisk {
 }
 
 async fn start(disk: &SmallDisk, reserve_bytes: u64) -> Consensus {
-    let chain = Arc::new(chain(disk.path()));
     let mut config = config(disk.path(), 0);
     config.reserve_bytes = reserve_bytes;
-    Consensus::start(config, chain, Arc::new(NoPeers))
-        .await
-        .unwrap()
+    start_alone(disk.path(), config).await.unwrap()
 }
 
 /// Retries a write until it succeeds, for about 20 s.

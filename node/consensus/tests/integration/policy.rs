@@ -1,6 +1,6 @@
 //! Expiry of tokens, queue positions and orphaned grants on the leader's clock.
 
-use crate::support::{acquire, key, node, signed, until, written};
+use crate::support::*;
 use hale_audit::{enrolment, removal};
 use hale_consensus::{Consensus, LedgerEvent, ledger};
 use hale_model::ledger::{Answer, Command, EntryKind};
@@ -43,10 +43,7 @@ async fn admit_second_node(node: &Consensus) {
 async fn a_leader_upgrades_the_rules() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
-    until("the rules", || {
-        node.read_stale(|l| l.rules() == ledger::RULES)
-    })
-    .await;
+    until_rules_are_current(&node).await;
     node.stop().await;
 }
 
@@ -69,10 +66,7 @@ async fn a_token_expires_after_its_ttl() {
 async fn a_queue_position_expires_without_retries() {
     let dir = tempdir().unwrap();
     let node = node(dir.path()).await;
-    until("the rules", || {
-        node.read_stale(|l| l.rules() == ledger::RULES)
-    })
-    .await;
+    until_rules_are_current(&node).await;
     let (mut events, queued_at) = (node.subscribe(), Instant::now());
     for run in ["exe_1", "exe_2"] {
         let mut request = acquire(0, "s", run);
@@ -91,10 +85,8 @@ async fn the_leader_closes_an_orphaned_grant_after_its_ttl() {
     let node = node(dir.path()).await;
     admit_second_node(&node).await;
     let second = key(1).node_id();
-    let granted = node
-        .propose(Command::Acquire(acquire(1, "s", "exe_1")))
-        .await;
-    let Ok(Answer::Granted { fence, .. }) = granted else {
+    let granted = request_lease(&node, 1, "exe_1").await;
+    let Answer::Granted { fence, .. } = granted else {
         panic!("{granted:?}")
     };
     let mut events = node.subscribe();

@@ -3,11 +3,10 @@
 use crate::support::cluster::Cluster;
 use crate::support::*;
 use hale_consensus::recovery::{self, Recovered, RecoveryError, Restoring, Survey};
-use hale_consensus::{ChainStore, Consensus, ConsensusError, NoPeers, Peer, StoreError};
+use hale_consensus::{ChainStore, ConsensusError, Peer, StoreError};
 use hale_model::ledger::{Answer, Command, EntryKind, Refusal};
 use hale_model::{Digest, HostName, Timestamp};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 const AT: Timestamp = Timestamp::from_millis(1_000);
 
@@ -41,11 +40,7 @@ async fn a_recovered_node_keeps_its_data_and_accepts_new_voters() {
     let mut cluster = Cluster::of(3, 5_000).await;
     let leader = cluster.leader().await;
     for n in 0..20 {
-        written(
-            &cluster.node(leader),
-            append(leader as u8, &format!("record {n}")),
-        )
-        .await;
+        append_on(&cluster, leader, &format!("record {n}")).await;
     }
     cluster.converge().await;
     for n in [1, 2, 0] {
@@ -111,10 +106,7 @@ async fn recovery_commits_and_counts_unconfirmed_entries() {
     cluster.converge().await;
     let before = cluster.node(leader).metrics().entries;
     let node = cluster.node(leader);
-    until("the rules", || {
-        node.read_stale(|l| l.rules() == hale_consensus::ledger::RULES)
-    })
-    .await;
+    until_rules_are_current(&node).await;
     for n in (0..3).filter(|n| *n != leader) {
         cluster.kill(n).await;
     }
@@ -149,11 +141,7 @@ async fn an_unrecoverable_directory_reports_the_cause() {
     assert!(!ledger(dir.path()).exists(), "no directory is created");
 
     // A node that was never in the Raft group has an empty log.
-    let idle = Consensus::start(
-        config(dir.path(), 0),
-        Arc::new(chain(dir.path())),
-        Arc::new(NoPeers),
-    );
+    let idle = start_alone(dir.path(), config(dir.path(), 0));
     idle.await.unwrap().stop().await;
     let outside = recover(dir.path(), 0);
     assert!(matches!(outside, Err(RecoveryError::Outside(_))));
@@ -181,18 +169,11 @@ async fn an_unrecoverable_directory_reports_the_cause() {
     let marker_bytes = std::fs::read(&marker).unwrap();
     cluster.start(0).await;
     cluster.kill(0).await;
-    std::fs::write(
-        ledger(cluster.dirs[1].path()).join("recovered.json"),
-        marker_bytes,
-    )
-    .unwrap();
+    let stray_marker = ledger(cluster.dirs[1].path()).join("recovered.json");
+    std::fs::write(&stray_marker, marker_bytes).unwrap();
     cluster.kill(1).await;
     cluster.start(1).await;
-    assert!(
-        !ledger(cluster.dirs[1].path())
-            .join("recovered.json")
-            .exists()
-    );
+    assert!(!stray_marker.exists());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -203,10 +184,8 @@ async fn a_restore_with_a_new_key_replaces_all_members() {
     for n in 0..20 {
         written(&node, append(leader as u8, &format!("record {n}"))).await;
     }
-    let held = node
-        .propose(Command::Acquire(acquire(1, "s", "exe_1")))
-        .await;
-    let Answer::Granted { fence: old, .. } = held.unwrap() else {
+    let held = request_lease(&node, 1, "exe_1").await;
+    let Answer::Granted { fence: old, .. } = held else {
         panic!("not granted")
     };
     let copy = node.copy().await.unwrap();
@@ -254,11 +233,7 @@ async fn a_restore_with_a_new_key_replaces_all_members() {
             Err(RecoveryError::Occupied(_))
         ));
     }
-    let alone = Consensus::start(
-        config(dir.path(), new),
-        Arc::new(chain(dir.path())),
-        Arc::new(NoPeers),
-    );
+    let alone = start_alone(dir.path(), config(dir.path(), new));
     let alone = alone.await.unwrap();
     assert!(alone.metrics().leads);
     let roster = alone.read(|l| l.roster().map(|(n, _)| *n).collect::<Vec<_>>());
@@ -295,7 +270,7 @@ async fn startup_fails_if_the_recovery_cannot_be_logged() {
         reserve_bytes: u64::MAX,
         ..config(&dir, 0)
     };
-    let started = Consensus::start(full, Arc::new(chain(&dir)), Arc::new(NoPeers)).await;
+    let started = start_alone(&dir, full).await;
     let error = started.err().unwrap();
     assert!(matches!(error, ConsensusError::Recovery(_)), "{error}");
     cluster.start(0).await;

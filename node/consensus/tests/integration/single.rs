@@ -9,8 +9,7 @@ use std::sync::Arc;
 use tempfile::tempdir;
 
 async fn start(dir: &Path, n: u8) -> Result<Consensus, ConsensusError> {
-    let chain = Arc::new(chain(dir));
-    Consensus::start(config(dir, n), chain, Arc::new(NoPeers)).await
+    start_alone(dir, config(dir, n)).await
 }
 
 async fn start_error(dir: &Path) -> String {
@@ -18,11 +17,6 @@ async fn start_error(dir: &Path) -> String {
         Ok(_) => panic!("it started"),
         Err(e) => e.to_string(),
     }
-}
-
-async fn request_lease(node: &Consensus, run: &str) -> Answer {
-    let command = Command::Acquire(acquire(0, "s", run));
-    node.propose(command).await.unwrap()
 }
 
 #[track_caller]
@@ -34,7 +28,7 @@ fn assert_mentions(error: &str, parts: [&str; 2]) {
 async fn acknowledged_writes_survive_a_restart() {
     let dir = tempdir().unwrap();
     let first = node(dir.path()).await;
-    let granted = request_lease(&first, "exe_1").await;
+    let granted = request_lease(&first, 0, "exe_1").await;
     let Answer::Granted { fence, .. } = granted else {
         panic!("{granted:?}")
     };
@@ -47,7 +41,7 @@ async fn acknowledged_writes_survive_a_restart() {
     assert!(matches!(second.found().await, Err(ConsensusError::Founded)));
     let again = second.propose(close(0, fence, "otherwise")).await.unwrap();
     assert_eq!(again, Answer::Refused(Refusal::AlreadyClosed(fence)));
-    let next = request_lease(&second, "exe_2").await;
+    let next = request_lease(&second, 0, "exe_2").await;
     assert!(matches!(next, Answer::Granted { fence: f, .. } if f > fence));
     second.stop().await;
     let bodies = verified(&chain(dir.path()));
@@ -97,7 +91,7 @@ async fn an_expired_lease_stays_open_until_it_is_closed() {
     let node = node(dir.path()).await;
     let mut events = node.subscribe();
     let requested_at = std::time::Instant::now();
-    let granted = request_lease(&node, "exe_1").await;
+    let granted = request_lease(&node, 0, "exe_1").await;
     let Answer::Granted { fence, ttl_ms } = granted else {
         panic!("{granted:?}")
     };
@@ -162,12 +156,9 @@ async fn an_undecided_approval_expires_and_is_logged() {
 #[tokio::test]
 async fn a_node_without_a_cluster_reports_no_leader() {
     let dir = tempdir().unwrap();
-    let chain = Arc::new(chain(dir.path()));
     let mut config = config(dir.path(), 0);
     config.timeouts.write = std::time::Duration::from_millis(200);
-    let node = Consensus::start(config, chain, Arc::new(NoPeers))
-        .await
-        .unwrap();
+    let node = start_alone(dir.path(), config).await.unwrap();
     assert!(!node.is_founded());
     let error = node.propose(append(0, "x")).await.unwrap_err();
     assert!(error.to_string().contains("no leader"), "{error}");

@@ -10,7 +10,7 @@
 pub mod cluster;
 
 use hale_audit::log::Options;
-use hale_consensus::{ChainStore, Config, Consensus, NoPeers, SegmentChain};
+use hale_consensus::{ChainStore, Config, Consensus, ConsensusError, NoPeers, SegmentChain};
 use hale_model::ledger::{
     Acquire, Answer, Command, Disposition, EntryKind, EntryRef, Scope, Signed,
 };
@@ -52,10 +52,7 @@ pub fn config(dir: &Path, n: u8) -> Config {
 
 /// Starts a single node in `dir`, and founds its cluster if it is new.
 pub async fn node(dir: &Path) -> Consensus {
-    let chain = Arc::new(chain(dir));
-    let node = Consensus::start(config(dir, 0), chain, Arc::new(NoPeers))
-        .await
-        .unwrap();
+    let node = start_alone(dir, config(dir, 0)).await.unwrap();
     if !node.is_founded() {
         node.found().await.unwrap();
     }
@@ -125,4 +122,24 @@ pub async fn until(what: &str, mut condition: impl FnMut() -> bool) {
         );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+}
+
+/// Appends a record that node `n` signs and proposes.
+pub async fn append_on(cluster: &cluster::Cluster, n: usize, what: &str) -> EntryRef {
+    written(&cluster.node(n), append(n as u8, what)).await
+}
+
+/// Starts a node without peers, with its audit log in `dir`.
+pub async fn start_alone(dir: &Path, config: Config) -> Result<Consensus, ConsensusError> {
+    Consensus::start(config, Arc::new(chain(dir)), Arc::new(NoPeers)).await
+}
+
+pub async fn request_lease(node: &Consensus, by: u8, run: &str) -> Answer {
+    let command = Command::Acquire(acquire(by, "s", run));
+    node.propose(command).await.unwrap()
+}
+
+pub async fn until_rules_are_current(node: &Consensus) {
+    let is_current = || node.read_stale(|l| l.rules() == hale_consensus::ledger::RULES);
+    until("the rules", is_current).await;
 }

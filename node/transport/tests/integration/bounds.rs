@@ -10,24 +10,14 @@ use tokio::io::AsyncWriteExt;
 /// Opens another connection with a member's key.
 async fn connect_member(a: &Endpoint, n: u8, members: &Roster) -> (Endpoint, Arrivals) {
     let (member, arrivals) = start(config(n, members));
-    member
-        .ask(peer(a), Lane::Main, &frame(b"hi"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&member, peer(a), b"hi").await.unwrap();
     (member, arrivals)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_dials_evict_only_the_same_members_connections() {
     let members = roster(&[1, 2, 3]);
-    let (a, arrivals) = start(Config {
-        limits: Limits {
-            connections: 8,
-            ..Limits::default()
-        },
-        ..config(1, &members)
-    });
-    echo(arrivals);
+    let a = start_echoing(with_connection_limit(8, config(1, &members)));
     let (honest, _h) = connect_member(&a, 3, &members).await;
     // Each endpoint adds a connection with the same key.
     let mut greedy = vec![];
@@ -37,10 +27,7 @@ async fn repeated_dials_evict_only_the_same_members_connections() {
     let per_peer = Limits::default().per_peer;
     until(|| a.open_connections() == 1 + per_peer).await;
     assert_eq!(a.counts().evicted, 12 - per_peer as u64);
-    honest
-        .ask(peer(&a), Lane::Main, &frame(b"still here"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&honest, peer(&a), b"still here").await.unwrap();
     assert_eq!(honest.counts().dialed, 1);
 }
 
@@ -50,8 +37,7 @@ async fn joining_nodes_have_low_limits_and_evict_only_each_other() {
     let mut open = config(1, &members);
     open.trust.joins = Arc::new(|| true);
     open.limits.joiners = 3;
-    let (a, arrivals) = start(open);
-    echo(arrivals);
+    let a = start_echoing(open);
     let (honest, _h) = connect_member(&a, 2, &members).await;
     let mut joiners = vec![];
     for n in 50..60 {
@@ -83,10 +69,7 @@ async fn joining_nodes_have_low_limits_and_evict_only_each_other() {
         open.push((read, write));
         assert!(open.len() <= 4, "a joining node has {} streams", open.len());
     }
-    honest
-        .ask(peer(&a), Lane::Main, &frame(b"still here"), TIMEOUT)
-        .await
-        .unwrap();
+    ask(&honest, peer(&a), b"still here").await.unwrap();
     assert_eq!(honest.counts().dialed, 1);
 }
 
@@ -132,12 +115,6 @@ async fn unfinished_large_frames_do_not_block_other_traffic() {
     // Each truncated frame releases the permit to the next.
     drop(partial);
     for reader in readers {
-        assert!(
-            tokio::time::timeout(TIMEOUT, reader)
-                .await
-                .unwrap()
-                .unwrap()
-                .is_err()
-        );
+        assert!(in_time(reader).await.unwrap().is_err());
     }
 }

@@ -9,29 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-fn start_echoing(config: Config) -> Endpoint {
-    let (endpoint, arrivals) = start(config);
-    echo(arrivals);
-    endpoint
-}
-
-fn with_two_connections(config: Config) -> Config {
-    let limits = Limits {
-        connections: 2,
-        ..Limits::default()
-    };
-    Config { limits, ..config }
-}
-
-/// Sends `payload` in one frame on the main lane and returns the response.
-async fn ask(from: &Endpoint, to: Peer, payload: &[u8]) -> Result<Vec<u8>, TransportError> {
-    from.ask(to, Lane::Main, &frame(payload), TIMEOUT).await
-}
-
-async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TIMEOUT, future).await.unwrap()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_connection_carries_requests_in_both_directions() {
     let members = roster(&[1, 2]);
@@ -298,7 +275,7 @@ async fn dials_to_stale_addresses_do_not_block_the_current_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn open_connections_are_bounded() {
     let members = roster(&[1, 2, 3, 4, 5]);
-    let a = start_echoing(with_two_connections(config(1, &members)));
+    let a = start_echoing(with_connection_limit(2, config(1, &members)));
     let mut others = vec![];
     for n in 2..=5 {
         let (other, _arrivals) = start(config(n, &members));
@@ -317,7 +294,7 @@ async fn open_connections_are_bounded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_of_plain_bytes_keeps_its_connection_busy() {
     let members = roster(&[1, 2, 3, 4]);
-    let (a, _arrivals) = start(with_two_connections(config(1, &members)));
+    let (a, _arrivals) = start(with_connection_limit(2, config(1, &members)));
     let mut others = vec![];
     for n in 2..=4 {
         others.push(start(config(n, &members)));

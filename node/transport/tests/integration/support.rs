@@ -3,7 +3,7 @@
 #![allow(unreachable_pub, reason = "helpers of a test program")]
 
 use hale_model::{Keypair, NodeId, wire};
-use hale_transport::{Arrivals, Config, Endpoint, Limits, Peer, Trust};
+use hale_transport::{Arrivals, Config, Endpoint, Lane, Limits, Peer, TransportError, Trust};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -78,4 +78,27 @@ pub async fn until(condition: impl Fn() -> bool) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     panic!("timed out waiting for the condition");
+}
+
+pub fn start_echoing(config: Config) -> Endpoint {
+    let (endpoint, arrivals) = start(config);
+    echo(arrivals);
+    endpoint
+}
+
+/// Sends `payload` in one frame on the main lane and returns the response.
+pub async fn ask(from: &Endpoint, to: Peer, payload: &[u8]) -> Result<Vec<u8>, TransportError> {
+    from.ask(to, Lane::Main, &frame(payload), TIMEOUT).await
+}
+
+pub async fn in_time<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TIMEOUT, future).await.unwrap()
+}
+
+pub fn with_connection_limit(connections: usize, config: Config) -> Config {
+    let limits = Limits {
+        connections,
+        ..Limits::default()
+    };
+    Config { limits, ..config }
 }

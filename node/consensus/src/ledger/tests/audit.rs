@@ -217,13 +217,7 @@ fn an_entry_that_would_fail_verification_is_refused_from_rules_8_on() {
     );
     let fence = granted(&mut ledger, 11, acquire(1, 0, 1, None));
     done(&mut ledger, 12, expire_lease(fence, 0));
-    let close = |n, body| Command::Close {
-        fence,
-        holder: key(1).node_id(),
-        disposition: Disposition::Abandoned,
-        outcome: OutcomeStatus::Abandoned,
-        entry: by(n, EntryKind::Record, body),
-    };
+    let close = |n, body| report_abandoned(fence, key(1).node_id(), by(n, EntryKind::Record, body));
     assert_refused(
         &mut ledger,
         close(2, json!({ "outcome": "success" })),

@@ -63,9 +63,8 @@ const VARIANTS: usize = 44;
 
 /// Returns one command of each kind, from node 0.
 fn all() -> Vec<Command> {
-    let (id, by) = (TokenId::of([1; 5]), || "ada".to_owned());
+    let id = roster::token_id(1);
     let token = || signed(EntryKind::Token, 0, "token");
-    let budget = || signed(EntryKind::Budget, 0, "budget");
     let mut all = golden::commands();
     all.extend([
         Command::Voters { entry: token() },
@@ -74,55 +73,23 @@ fn all() -> Vec<Command> {
             note: String::new(),
         },
         audit::archived(0, 0, 1),
-        Command::CreateToken {
-            id: id.clone(),
-            verifier: plan(1),
-            uses: 1,
-            ttl_ms: 60_000,
-            by: by(),
-            expires_at_ms: 0,
-            entry: token(),
-        },
-        Command::RevokeToken {
-            id: id.clone(),
-            by: by(),
-            entry: token(),
-        },
-        Command::ExpireToken { id: id.clone() },
+        roster::create(1, 1),
+        roster::revoke(1),
+        Command::ExpireToken { id },
         Command::FleetIncident(fleet::down(1)),
         Command::PlannedStop {
             node: key(0).node_id(),
             is_stopped: true,
         },
-        Command::Admit {
-            token: id,
-            node: key(5).node_id(),
-            host: host(5),
-            entry: enrolment::sign(key(5).node_id(), &host(5), &key(0)),
-        },
+        roster::admit(1, 5),
         remove(2, 0),
         Command::ExpireWait {
             execution: ExecutionId::new("exe_1").unwrap(),
             generation: 1,
         },
-        Command::SetBudget {
-            budget: Budget {
-                name: "web".into(),
-                service: None,
-                limit: BudgetLimit::AtMost(1),
-            },
-            by: by(),
-            entry: budget(),
-        },
-        Command::DropBudget {
-            name: "web".into(),
-            by: by(),
-            entry: budget(),
-        },
-        Command::Services {
-            node: key(0).node_id(),
-            services: vec![],
-        },
+        budgets::set("web", None, BudgetLimit::AtMost(1)),
+        budgets::drop_budget("web"),
+        budgets::set_services(0, &[]),
         Command::Refill {
             budget: "web".into(),
             fence: Fence(1),
@@ -139,21 +106,10 @@ fn all() -> Vec<Command> {
             tags: Default::default(),
         },
         recovered(0, Cause::QuorumLost, &[1]),
-        Command::Editions {
-            node: key(0).node_id(),
-            editions: vec![],
-        },
-        Command::Seen {
-            node: key(0).node_id(),
-            playbook: PlaybookName::new("restart").unwrap(),
-            service: None,
-            what: Sighting::WentAway,
-        },
+        record::version(0, 1),
+        record::seen(Sighting::WentAway),
         Command::Look(shared_leases::request(0, 0, 1)),
-        Command::EndLook {
-            node: key(0).node_id(),
-            id: shared_leases::request(0, 0, 1).id,
-        },
+        shared_leases::end(1, 0),
         Command::ExpireLook { fence: Fence(1) },
         signals::claim(0, 0),
         levels::environment(0, "staging"),
@@ -196,13 +152,8 @@ fn a_lease_cannot_be_requested_for_another_node() {
 
 #[test]
 fn a_member_may_report_another_nodes_abandoned_grant() {
-    let report = Command::Close {
-        fence: Fence(1),
-        holder: key(1).node_id(),
-        disposition: Disposition::Abandoned,
-        outcome: OutcomeStatus::Abandoned,
-        entry: signed(EntryKind::Record, 0, "abandoned"),
-    };
+    let entry = signed(EntryKind::Record, 0, "abandoned");
+    let report = report_abandoned(Fence(1), key(1).node_id(), entry);
     assert!(may_forward(&key(0).node_id(), &report));
     assert!(!may_forward(&key(1).node_id(), &report));
 }

@@ -19,7 +19,7 @@ pub(super) fn set(name: &str, target: Option<&str>, limit: BudgetLimit) -> Comma
     }
 }
 
-fn drop_budget(name: &str) -> Command {
+pub(super) fn drop_budget(name: &str) -> Command {
     Command::DropBudget {
         name: name.into(),
         by: "ada".into(),

@@ -1,5 +1,6 @@
 //! Checks the ledger's invariants under random command sequences.
 
+use super::roster::token_id;
 use super::*;
 use hale_audit::verify::{Trust, Verifier};
 use hale_model::ledger::{BudgetLimit, WaitsFor};
@@ -176,10 +177,6 @@ fn service(n: u8) -> Option<ServiceName> {
         .map(|s| ServiceName::new(*s).unwrap())
 }
 
-fn token_id(n: u8) -> TokenId {
-    TokenId::of([n; 5])
-}
-
 fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Command {
     let fence = |pick: usize| {
         let known = fences.len().saturating_sub(1);
@@ -203,23 +200,14 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             service: service(run % 3),
             ..acquire(by, on, run, approval)
         }),
-        Step::Renew { pick, by } => Command::Renew {
-            fence: fence(pick),
-            holder: key(by).node_id(),
-            ttl_ms: 5_000,
-        },
-        Step::Expire { pick, generation } => Command::Expire {
-            fence: fence(pick),
-            generation,
-        },
+        Step::Renew { pick, by } => renew_lease(fence(pick), by),
+        Step::Expire { pick, generation } => expire_lease(fence(pick), generation),
         Step::Close { pick, by } => close(fence(pick), by, &format!("close {}", fence(pick))),
-        Step::Report { pick, by } => Command::Close {
-            fence: fence(pick),
-            holder: holder(pick, by),
-            disposition: Disposition::Abandoned,
-            outcome: OutcomeStatus::Abandoned,
-            entry: signed(EntryKind::Record, by, &format!("report {}", fence(pick))),
-        },
+        Step::Report { pick, by } => report_abandoned(
+            fence(pick),
+            holder(pick, by),
+            signed(EntryKind::Record, by, &format!("report {}", fence(pick))),
+        ),
         Step::Append { by, what } => Command::Append {
             entry: signed(EntryKind::Record, by, &format!("append {what}")),
         },
@@ -231,15 +219,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             entry: signed(EntryKind::Approval, 0, "superseded"),
         },
         Step::Freeze(frozen) => freeze(frozen),
-        Step::CreateToken { n, uses } => Command::CreateToken {
-            id: token_id(n),
-            verifier: plan(n),
-            uses,
-            ttl_ms: 60_000,
-            by: by(),
-            expires_at_ms: 0,
-            entry: signed(EntryKind::Token, 0, &format!("token {n}")),
-        },
+        Step::CreateToken { n, uses } => roster::create(n, uses),
         Step::EndToken { n, revoke: true } => Command::RevokeToken {
             id: token_id(n),
             by: by(),
@@ -266,11 +246,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             by: by(),
             entry: signed(EntryKind::Budget, 0, &format!("set {n}")),
         },
-        Step::DropBudget { n } => Command::DropBudget {
-            name: format!("budget {n}"),
-            by: by(),
-            entry: signed(EntryKind::Budget, 0, &format!("drop {n}")),
-        },
+        Step::DropBudget { n } => budgets::drop_budget(&format!("budget {n}")),
         Step::Services { node, services } => Command::Services {
             node: key(node).node_id(),
             services: (0..2)
@@ -282,10 +258,7 @@ fn command(step: &Step, index: u64, fences: &[Fence], ledger: &Ledger) -> Comman
             budget: format!("budget {n}"),
             fence: fence(pick),
         },
-        Step::Editions { node, text } => Command::Editions {
-            node: key(node).node_id(),
-            editions: vec![(PlaybookName::new("restart").unwrap(), plan(text))],
-        },
+        Step::Editions { node, text } => record::version(node, text),
         Step::Seen { node, of } => Command::Seen {
             node: key(node).node_id(),
             playbook: PlaybookName::new("restart").unwrap(),

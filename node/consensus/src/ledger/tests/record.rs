@@ -14,7 +14,7 @@ pub(super) fn version(of: u8, version: u8) -> Command {
     }
 }
 
-fn seen(what: Sighting) -> Command {
+pub(super) fn seen(what: Sighting) -> Command {
     Command::Seen {
         node: key(0).node_id(),
         playbook: name(),

@@ -1,5 +1,6 @@
 //! Recovery from one node's copy of the ledger.
 
+use super::shared_leases::refused;
 use super::*;
 use hale_audit::verify::{Trust, Verifier};
 
@@ -37,22 +38,16 @@ fn recovery_removes_lost_nodes_and_orphans_their_grants() {
     assert!(again.entries.is_empty());
     assert_eq!(again.answer, applied.answer);
     // Commands from a lost node are refused.
-    let back = ledger.apply(22, append(1, "back"));
-    assert!(matches!(
-        back.answer,
-        Answer::Refused(Refusal::UnknownNode(_))
-    ));
+    let why = refused(&mut ledger, 22, append(1, "back"));
+    assert!(matches!(why, Refusal::UnknownNode(_)));
 }
 
 #[test]
 fn only_the_restoring_node_may_enrol_itself() {
     let mut ledger = restored(5);
     let all = [0, 1, 2];
-    let outsider = ledger.apply(20, recovered(6, Cause::Restored, &all));
-    assert!(matches!(
-        outsider.answer,
-        Answer::Refused(Refusal::UnknownNode(_))
-    ));
+    let why = refused(&mut ledger, 20, recovered(6, Cause::Restored, &all));
+    assert!(matches!(why, Refusal::UnknownNode(_)));
     let applied = ledger.apply(20, recovered(5, Cause::Restored, &all));
     assert!(matches!(applied.answer, Answer::Done { entry: Some(_) }));
     let left: Vec<_> = ledger.roster().map(|(n, h)| (*n, h.clone())).collect();
@@ -73,11 +68,8 @@ fn only_the_restoring_node_may_enrol_itself() {
 fn a_restore_cannot_take_a_remaining_members_host_name() {
     let ledger = founded();
     let mut ledger = ledger.restored(key(5).node_id(), host(1)).unwrap();
-    let refused = ledger.apply(20, recovered(5, Cause::Restored, &[0]));
-    assert!(matches!(
-        refused.answer,
-        Answer::Refused(Refusal::HostTaken { .. })
-    ));
+    let why = refused(&mut ledger, 20, recovered(5, Cause::Restored, &[0]));
+    assert!(matches!(why, Refusal::HostTaken { .. }));
 }
 
 #[test]
@@ -97,11 +89,8 @@ fn the_entry_must_match_the_command() {
         (vec![by], other(recovered(0, Cause::QuorumLost, &[0]))),
     ] {
         let mut ledger = founded();
-        let applied = ledger.apply(20, Command::Recovered { by, lost, entry });
-        assert!(matches!(
-            applied.answer,
-            Answer::Refused(Refusal::BadEntry(_))
-        ));
+        let why = refused(&mut ledger, 20, Command::Recovered { by, lost, entry });
+        assert!(matches!(why, Refusal::BadEntry(_)));
     }
 }
 

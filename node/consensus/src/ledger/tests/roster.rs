@@ -3,11 +3,11 @@
 use super::budgets::set_services;
 use super::*;
 
-fn token_id(n: u8) -> TokenId {
+pub(super) fn token_id(n: u8) -> TokenId {
     TokenId::of([0, 0, 0, 0, n])
 }
 
-fn create(n: u8, uses: u32) -> Command {
+pub(super) fn create(n: u8, uses: u32) -> Command {
     create_with_ttl(n, uses, 60_000)
 }
 
@@ -23,7 +23,7 @@ fn create_with_ttl(n: u8, uses: u32, ttl_ms: u64) -> Command {
     }
 }
 
-fn revoke(n: u8) -> Command {
+pub(super) fn revoke(n: u8) -> Command {
     Command::RevokeToken {
         id: token_id(n),
         by: "ada".into(),
@@ -31,7 +31,7 @@ fn revoke(n: u8) -> Command {
     }
 }
 
-fn admit(token: u8, n: u8) -> Command {
+pub(super) fn admit(token: u8, n: u8) -> Command {
     let node = key(n).node_id();
     Command::Admit {
         token: token_id(token),
@@ -187,11 +187,7 @@ fn an_orphaned_grant_blocks_its_scope_until_it_is_closed() {
     assert!(!ledger.lease(fence).unwrap().live);
     let approval = ledger.approval(&approval_id(1)).unwrap();
     assert_eq!(approval.state, ApprovalState::Superseded);
-    let renew = Command::Renew {
-        fence,
-        holder: key(2).node_id(),
-        ttl_ms: 5_000,
-    };
+    let renew = renew_lease(fence, 2);
     assert_stale_fence(&mut ledger, 12, renew, fence);
     let own = refusal(&mut ledger, 13, close(fence, 2, "mine"));
     assert_eq!(own, Refusal::UnknownNode(key(2).node_id()));
@@ -200,13 +196,8 @@ fn an_orphaned_grant_blocks_its_scope_until_it_is_closed() {
     assert!(matches!(held, Answer::Refused(Refusal::Held { .. })));
     let lease = ledger.lease(fence).unwrap().clone();
     let at = Timestamp::from_millis(0);
-    let report = Command::Close {
-        fence,
-        holder: lease.holder,
-        disposition: Disposition::Abandoned,
-        outcome: OutcomeStatus::Abandoned,
-        entry: hale_audit::abandoned::sign(&lease, "removed", at, &key(0)),
-    };
+    let entry = hale_audit::abandoned::sign(&lease, "removed", at, &key(0));
+    let report = report_abandoned(fence, lease.holder, entry);
     done(&mut ledger, 15, report);
     assert_granted(&mut ledger, 16, next);
 }

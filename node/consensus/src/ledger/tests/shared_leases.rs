@@ -22,14 +22,15 @@ fn acquire_shared(ledger: &mut Ledger, index: u64, request: Look) -> Fence {
     }
 }
 
-fn refused(ledger: &mut Ledger, index: u64, command: Command) -> Refusal {
+/// Returns the refusal of a command that may change the state, for example by queuing.
+pub(super) fn refused(ledger: &mut Ledger, index: u64, command: Command) -> Refusal {
     match ledger.apply(index, command).answer {
         Answer::Refused(why) => why,
         other => panic!("{other:?}"),
     }
 }
 
-fn end(n: u8, by: u8) -> Command {
+pub(super) fn end(n: u8, by: u8) -> Command {
     Command::EndLook {
         node: key(by).node_id(),
         id: request(by, 0, n).id,

@@ -33,6 +33,16 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
+/// Opens a log and writes `count` entries of 1 MiB, syncing after each.
+fn with_large_entries(dir: &Path, count: u64) -> Wal {
+    let wal = Wal::open(dir).unwrap();
+    for n in 0..count {
+        wal.append(vec![entry(n, 1 << 20)]).unwrap();
+        wal.sync_and_wait().unwrap();
+    }
+    wal
+}
+
 #[test]
 fn entries_and_metadata_survive_a_reopen() {
     let dir = tempfile::tempdir().unwrap();
@@ -76,11 +86,7 @@ fn an_out_of_sequence_entry_is_refused() {
 #[test]
 fn purging_deletes_segments_and_keeps_later_entries() {
     let dir = tempfile::tempdir().unwrap();
-    let wal = Wal::open(dir.path()).unwrap();
-    for n in 0..48 {
-        wal.append(vec![entry(n, 1 << 20)]).unwrap();
-        wal.sync_and_wait().unwrap();
-    }
+    let wal = with_large_entries(dir.path(), 48);
     let count = files(dir.path()).len();
     assert!(count >= 6, "{count} segments");
     assert_eq!(indexes(&wal).len(), 48);
@@ -111,11 +117,7 @@ fn purging_deletes_segments_and_keeps_later_entries() {
 #[test]
 fn a_failed_deletion_leaves_no_gap() {
     let dir = tempfile::tempdir().unwrap();
-    let wal = Wal::open(dir.path()).unwrap();
-    for n in 0..40 {
-        wal.append(vec![entry(n, 1 << 20)]).unwrap();
-        wal.sync_and_wait().unwrap();
-    }
+    let wal = with_large_entries(dir.path(), 40);
     // Moving the file away makes its deletion fail.
     let (second, aside) = (writer::path(dir.path(), 2), dir.path().join("aside"));
     fs::rename(&second, &aside).unwrap();
@@ -142,13 +144,7 @@ fn an_open_log_locks_its_directory() {
 #[test]
 fn a_missing_segment_is_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
-    {
-        let wal = Wal::open(dir.path()).unwrap();
-        for n in 0..30 {
-            wal.append(vec![entry(n, 1 << 20)]).unwrap();
-            wal.sync_and_wait().unwrap();
-        }
-    }
+    drop(with_large_entries(dir.path(), 30));
     let files = files(dir.path());
     assert!(files.len() >= 3);
     for file in &files[..files.len() - 1] {
