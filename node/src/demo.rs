@@ -47,18 +47,14 @@ pub(crate) enum DemoError {
     /// An operation on a file, process or socket failed.
     #[error("cannot {what}")]
     Io {
-        /// The operation.
         what: String,
-        /// The cause.
         #[source]
         source: std::io::Error,
     },
     /// An API request failed.
     #[error("request {path} to a demo node failed")]
     Node {
-        /// The request path.
         path: String,
-        /// The cause.
         #[source]
         source: reqwest::Error,
     },
@@ -145,7 +141,10 @@ async fn show(
             false => screen.skipped(fault.name(), "PostgreSQL cannot be started on this machine"),
         }
     }
-    let mut outcome = Outcome::new(formed);
+    let mut outcome = Outcome {
+        formed,
+        ..Outcome::default()
+    };
     let has_failover = world.fleet.members.len() >= MIN_FAILOVER_NODES;
     for (left, fault) in (0..faults.len()).rev().zip(faults) {
         let with_loss = has_failover && left == 0;

@@ -139,7 +139,6 @@ impl Drop for NetworkRuntime {
 /// A bound cluster port that does not serve requests yet.
 pub(crate) struct BoundPort {
     threads: NetworkRuntime,
-    endpoint: Endpoint,
     arrivals: Arrivals,
     network: PeerNetwork,
     advertised: SocketAddr,
@@ -208,13 +207,12 @@ impl BoundPort {
             None => bound,
         };
         let network = PeerNetwork {
-            endpoint: endpoint.clone(),
+            endpoint,
             members: Arc::default(),
             book,
         };
         Ok(Self {
             threads,
-            endpoint,
             arrivals,
             network,
             advertised,
@@ -278,13 +276,13 @@ impl BoundPort {
             gateway: OnceLock::new(),
             left: watch::Sender::new(false),
         });
-        let (endpoint, weak) = (self.endpoint.clone(), Arc::downgrade(&shared));
+        let (endpoint, weak) = (self.network.endpoint.clone(), Arc::downgrade(&shared));
         let driver = gossip::Driver {
             network: self.network,
             members,
             cluster: self.cluster,
             gossip,
-            dials: gossip::dials(),
+            dials: Arc::new(Semaphore::new(gossip::MAX_DIALS)),
             forget: Arc::new(move |node| {
                 let (endpoint, weak, node) = (endpoint.clone(), weak.clone(), *node);
                 // Gossip can be wrong and a member can lie, so it must not cut a working Raft

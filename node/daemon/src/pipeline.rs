@@ -111,6 +111,16 @@ struct Context {
     rebuilding: tokio::sync::Mutex<()>,
 }
 
+impl Context {
+    fn read_stale<T>(&self, view: impl FnOnce(&hale_consensus::Ledger) -> T) -> T {
+        self.deps.consensus.read_stale(view)
+    }
+
+    fn publish(&self, event: hale_model::TimelineEvent) {
+        self.deps.feed.publish(event);
+    }
+}
+
 impl Pipeline {
     /// Starts the actors in reverse order, so that each finds its successor.
     pub(crate) async fn start(deps: Dependencies) -> Result<Self, PipelineError> {
@@ -195,7 +205,7 @@ impl Pipeline {
 
 /// Checks the settings that would keep the pipeline from starting.
 pub(crate) fn check(config: &Config) -> Result<(), PipelineError> {
-    Notifier::check(&config.notify).map_err(|e| PipelineError(e.to_string()))?;
+    hale_notify::check(&config.notify).map_err(|e| PipelineError(e.to_string()))?;
     endpoint(config).map(drop)
 }
 

@@ -4,6 +4,7 @@ use crate::demo::service;
 use crate::demo::world::World;
 use crate::demo::{DemoError, cannot};
 use hale_model::Stage;
+use std::io::Write;
 use std::time::Duration;
 
 /// A fault of the demo.
@@ -35,7 +36,6 @@ impl Fault {
         }
     }
 
-    /// Describes the fault.
     pub(super) fn description(self) -> &'static str {
         match self {
             Self::HungService => {
@@ -80,7 +80,6 @@ impl Fault {
         self != Self::ExhaustedPool || world.postgres.is_some()
     }
 
-    /// Injects the fault.
     pub(super) async fn inject(self, world: &mut World) -> Result<(), DemoError> {
         match self {
             Self::HungService => service::hang(&world.dir),
@@ -89,10 +88,7 @@ impl Fault {
                 let line = "DEBUG reports: cache entry 4711 was looked at again, nothing changed\n";
                 let written = tokio::task::spawn_blocking(move || {
                     let mut log = std::fs::OpenOptions::new().append(true).open(path)?;
-                    std::io::Write::write_all(
-                        &mut log,
-                        line.repeat(RUNAWAY_BYTES / line.len()).as_bytes(),
-                    )
+                    log.write_all(line.repeat(RUNAWAY_BYTES / line.len()).as_bytes())
                 });
                 let exited = |_| DemoError::Failed("the demo's log writer exited early".into());
                 let written = written.await.map_err(exited)?;
@@ -120,7 +116,7 @@ impl Fault {
                 (bytes > 0 && bytes < HEALTHY_LOG_BYTES, text)
             }
             Self::ExhaustedPool => {
-                let busy_left = world.busy_sessions_left().await;
+                let busy_left = world.busy_sessions_left();
                 let Some(cluster) = &world.postgres else {
                     return (false, "no PostgreSQL".into());
                 };

@@ -26,7 +26,6 @@ const VARIABLES: [&str; 7] = [
     "HALE_JOIN_TOKEN",
 ];
 
-/// One node.
 pub(super) struct Member {
     pub(super) host: String,
     pub(super) data_dir: PathBuf,
@@ -123,7 +122,7 @@ impl Member {
     }
 
     /// Kills the process with SIGKILL.
-    fn kill(&mut self) {
+    pub(super) fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             process.kill().ok();
             process.wait().ok();
@@ -271,17 +270,11 @@ learn_first = "5s"
         Ok(())
     }
 
-    /// Starts a node.
     fn start(&mut self, number: usize) -> Result<(), DemoError> {
         let member = &mut self.members[number];
         let mut command = member.command(&self.program, &member.args)?;
         member.process = Some(command.spawn().map_err(cannot("start a node"))?);
         Ok(())
-    }
-
-    /// Kills a node with SIGKILL.
-    pub(super) fn kill(&mut self, number: usize) {
-        self.members[number].kill();
     }
 
     /// Restarts a killed node and waits until it is ready.

@@ -89,7 +89,7 @@ impl Loss {
         let Some(victim) = victim.filter(|v| *v != world.affected) else {
             return Ok(None);
         };
-        world.fleet.kill(victim);
+        world.fleet.members[victim].kill();
         let killed = Instant::now();
         let others = world.fleet.members.iter().enumerate();
         let others = others.filter(|(n, _)| *n != victim);

@@ -60,9 +60,10 @@ impl Chains {
 }
 
 /// The results of the whole demo.
+#[derive(Default)]
 pub(super) struct Outcome {
     /// The time to form the cluster, or `None` for a single node.
-    formed: Option<Duration>,
+    pub(super) formed: Option<Duration>,
     pub(super) healings: Vec<Healing>,
     pub(super) survival: Option<Survival>,
     pub(super) chain: Value,
@@ -70,16 +71,6 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    pub(super) fn new(formed: Option<Duration>) -> Self {
-        Self {
-            formed,
-            healings: Vec::new(),
-            survival: None,
-            chain: Value::Null,
-            chains: Chains::default(),
-        }
-    }
-
     /// Returns whether every fault was fixed, any failover succeeded and the audit log verifies.
     pub(super) fn is_good(&self, with_loss: bool) -> bool {
         let survived = self.survival.as_ref().map_or(!with_loss, Survival::is_good);

@@ -70,7 +70,7 @@ impl Cluster {
              -c max_connections={MAX_CONNECTIONS} -c fsync=off -c shared_buffers=16MB \
              -c logging_collector=off"
         );
-        let log = cluster.data.join("server.log");
+        let log = cluster.log();
         cluster.run(
             "pg_ctl",
             &[
@@ -180,20 +180,15 @@ impl Cluster {
             "PostgreSQL accepted more connections than its limit".into(),
         ))
     }
+}
 
-    /// Stops the server.
-    pub(super) fn stop(&mut self) {
+impl Drop for Cluster {
+    fn drop(&mut self) {
         self.leaked.clear();
         if self.data.join("postmaster.pid").exists() {
             self.run("pg_ctl", &["-m", "immediate", "-t", "5", "stop"])
                 .ok();
         }
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 

@@ -6,6 +6,7 @@ use crate::demo::ports::FreePorts;
 use crate::demo::postgres::{self, Cluster};
 use crate::demo::screen::Screen;
 use crate::demo::{DemoError, cannot, service};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,13 +14,11 @@ use std::time::Duration;
 pub(super) struct World {
     /// The scratch directory.
     pub(super) dir: PathBuf,
-    /// The shop's port.
     pub(super) shop_port: u16,
     /// PostgreSQL, if it is installed.
     pub(super) postgres: Option<Cluster>,
     busy: Option<tokio::task::JoinHandle<bool>>,
     writer: Option<tokio::task::JoinHandle<()>>,
-    /// The nodes.
     pub(super) fleet: Fleet,
     /// The index of the node that hosts the services.
     pub(super) affected: usize,
@@ -92,11 +91,8 @@ impl World {
                 let Ok(mut log) = std::fs::OpenOptions::new().append(true).open(&path) else {
                     return;
                 };
-                std::io::Write::write_all(
-                    &mut log,
-                    format!("INFO reports: row {n} done\n").as_bytes(),
-                )
-                .ok();
+                log.write_all(format!("INFO reports: row {n} done\n").as_bytes())
+                    .ok();
             }
         }));
         Ok(())
@@ -117,7 +113,7 @@ impl World {
     }
 
     /// Returns whether the active session is still running.
-    pub(super) async fn busy_sessions_left(&self) -> bool {
+    pub(super) fn busy_sessions_left(&self) -> bool {
         self.busy.as_ref().is_some_and(|task| !task.is_finished())
     }
 

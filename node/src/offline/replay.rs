@@ -57,7 +57,7 @@ pub(crate) fn baseline(
         let table = Table::read(&input.join(name), &about)?;
         bar.suspend(|| warn(&table.warnings));
         for (target, series) in output_names(name, &table.series).iter().zip(&table.series) {
-            let out = scored(&File { name, series }, &about, options)?;
+            let out = scored(name, series, &about, options)?;
             let target = output.join(target);
             fs::create_dir_all(target.parent().unwrap_or(output)).map_err(io_error(output))?;
             fs::write(&target, out).map_err(io_error(&target))?;
@@ -96,16 +96,8 @@ fn output_names(name: &Path, all: &[Series]) -> Vec<PathBuf> {
             .iter()
             .chain(series.labels.iter().map(|(_, value)| value));
         let part = parts.map(String::as_str).collect::<Vec<_>>().join("-");
-        let part = part.chars().take(100);
-        let part: String = part
-            .map(|c| {
-                if c.is_ascii_alphanumeric() || c == '-' {
-                    c
-                } else {
-                    '_'
-                }
-            })
-            .collect();
+        let part: String = part.chars().take(100).collect();
+        let part = part.replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
         match taken.insert(part.clone()) {
             true => name.with_extension(format!("{part}.csv")),
             false => name.with_extension(format!("{part}.{n}.csv")),
@@ -114,37 +106,27 @@ fn output_names(name: &Path, all: &[Series]) -> Vec<PathBuf> {
     all.iter().enumerate().map(output).collect()
 }
 
-/// One series of a CSV file.
-struct File<'a> {
-    name: &'a Path,
-    series: &'a Series,
-}
-
 /// Calls `take` with each input row and its score.
 fn each_row(
-    file: &File<'_>,
+    name: &Path,
+    series: &Series,
     metadata: &SeriesMetadata,
     options: Options,
     mut take: impl FnMut(&Row, &ReplayRow),
 ) -> Result<(), ReplayError> {
     let zone = metadata.tz.as_deref().unwrap_or("UTC");
     let local = LocalTime::named(zone).map_err(|source| ReplayError::Zone {
-        file: file.name.display().to_string(),
+        file: name.display().to_string(),
         source,
     })?;
-    let sample = metadata.sample(file.name);
+    let sample = metadata.sample(name);
     let window = Duration::from_secs(7 * 86_400);
     let mut replay = Replay::new(sample, options.sensitivity, local, window);
     replay.set_profile(options.profile);
-    let mut rows: Vec<&Row> = file.series.rows.iter().collect();
+    let mut rows: Vec<&Row> = series.rows.iter().collect();
     // A recording with a few late rows keeps its order, so that the output matches it line by line.
-    if 100
-        * rows
-            .windows(2)
-            .filter(|pair| pair[1].at < pair[0].at)
-            .count()
-        > rows.len()
-    {
+    let late = rows.windows(2).filter(|pair| pair[1].at < pair[0].at);
+    if 100 * late.count() > rows.len() {
         rows.sort_by_key(|row| row.at);
     }
     for row in rows {
@@ -154,13 +136,14 @@ fn each_row(
 }
 
 fn scored(
-    file: &File<'_>,
+    name: &Path,
+    series: &Series,
     metadata: &SeriesMetadata,
     options: Options,
 ) -> Result<String, ReplayError> {
     let mut out =
         String::from("timestamp,value,anomaly_score,alert,severity,sigma,expected,low,high\n");
-    each_row(file, metadata, options, |written, row| {
+    each_row(name, series, metadata, options, |written, row| {
         let Row { when, value, .. } = written;
         let severity = row.severity.map_or("", |s| s.as_str());
         let alert = u8::from(row.alert);
@@ -191,9 +174,8 @@ pub(crate) fn plot_command(
     }
     warn(&table.warnings);
     let series = table.series.first().ok_or_else(|| no_values(file))?;
-    let input = File { name, series };
     let mut points = Vec::new();
-    each_row(&input, &metadata.of(name), options, |written, row| {
+    each_row(name, series, &metadata.of(name), options, |written, row| {
         points.push(Point {
             at: written.at,
             value: written.number,
@@ -228,7 +210,7 @@ pub(crate) fn fuzzed(text: &str) {
     for metadata in [SeriesMetadata::default(), counter] {
         let table = Table::parse(name, text.as_bytes(), &metadata).unwrap_or_default();
         for series in &table.series {
-            if let Ok(out) = scored(&File { name, series }, &metadata, Options::default()) {
+            if let Ok(out) = scored(name, series, &metadata, Options::default()) {
                 assert_eq!(out.lines().count(), 1 + series.rows.len());
             }
         }
@@ -244,13 +226,10 @@ pub(crate) fn baseline_command(
 ) -> Result<ExitCode, ReplayError> {
     let bar = bar(json);
     let (count, rows) = baseline(input, output, options, &bar)?;
-    let RowCounts {
-        rows_read,
-        rows_skipped,
-    } = rows;
     let line = match json {
         true => serde_json::json!({
-            "series": count, "output": output, "rows_read": rows_read, "rows_skipped": rows_skipped,
+            "series": count, "output": output, "rows_read": rows.rows_read,
+            "rows_skipped": rows.rows_skipped,
         })
         .to_string(),
         false => format!(

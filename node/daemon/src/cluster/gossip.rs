@@ -6,7 +6,6 @@ use super::raft_transport::PeerNetwork;
 use hale_membership::{Contact, Effect, Event, Membership};
 use hale_model::{NodeId, wire};
 use hale_transport::{Lane, Peer};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -19,18 +18,13 @@ pub(crate) const EXCHANGE: u8 = 0x20;
 const QUEUE_CAPACITY: usize = 1024;
 /// Maximum number of packets waiting for a connection. Dials to unreachable nodes take a while to
 /// time out and must not accumulate.
-const MAX_DIALS: usize = 64;
+pub(super) const MAX_DIALS: usize = 64;
 /// Maximum number of concurrent incoming state exchanges. Each can be several megabytes.
 const MAX_EXCHANGES: usize = 2;
 /// Timeout for a state exchange.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the view is published while the membership does not change.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Returns the semaphore that limits packets waiting for a connection.
-pub(crate) fn dials() -> Arc<Semaphore> {
-    Arc::new(Semaphore::new(MAX_DIALS))
-}
 
 /// A message to the driver task.
 pub(crate) enum Message {
@@ -123,9 +117,8 @@ pub(crate) async fn run(
                 Event::Everything(theirs)
             }
         };
-        let is_change = !matches!(event, Event::Tick | Event::Packet { .. });
+        let mut changed = !matches!(event, Event::Tick | Event::Packet { .. });
         let left = matches!(event, Event::Leave);
-        let mut changed = is_change;
         let effects = membership.on(started.elapsed(), event);
         for effect in effects {
             changed |= !matches!(effect, Effect::Send { .. });
@@ -200,9 +193,4 @@ fn peer(contact: Contact) -> Peer {
         node: contact.node,
         addr: contact.addr,
     }
-}
-
-/// Returns the contact for a node at its presumed address.
-pub(crate) fn contact(node: NodeId, addr: SocketAddr) -> Contact {
-    Contact { node, addr }
 }

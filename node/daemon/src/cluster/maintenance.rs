@@ -1,7 +1,6 @@
 //! Background tasks of a cluster member: finding peers while isolated, advertising the audit log's
 //! head, saving peer addresses and disconnecting removed members.
 
-use super::gossip::contact;
 use super::{NodeInfo, Shared};
 use crate::support::next_tick;
 use hale_consensus::LedgerEvent;
@@ -67,7 +66,7 @@ fn known_contacts(shared: &Shared) -> Vec<Contact> {
         .all()
         .into_iter()
         .filter(|(node, _)| *node != me && shared.consensus.read_stale(|l| l.is_enrolled(node)))
-        .map(|(node, addr)| contact(node, addr))
+        .map(|(node, addr)| Contact { node, addr })
         .collect();
     while contacts.len() > MAX_CONTACTS {
         let index = (jitter() * contacts.len() as f64) as usize;
@@ -100,7 +99,7 @@ async fn dial_seeds(shared: &Shared) {
             let is_other = node != shared.key.node_id();
             if is_other && shared.consensus.read_stale(|l| l.is_enrolled(&node)) {
                 shared.network.book.update([(node, addr)], |_| true);
-                let join = Event::Join(vec![contact(node, addr)]);
+                let join = Event::Join(vec![Contact { node, addr }]);
                 shared.gossip.send(join).await;
             }
         }

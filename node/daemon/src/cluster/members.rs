@@ -89,26 +89,17 @@ impl Members {
         view.members
             .iter()
             .filter(alive)
-            .map(|m| Alive {
-                peer: Peer {
-                    node: m.contact.node,
-                    addr: m.contact.addr.to_string(),
-                },
-                zone: m
-                    .profile
-                    .as_ref()
-                    .map(|p| p.zone.clone())
-                    .unwrap_or_default(),
-                since: view
-                    .since
-                    .get(&m.contact.node)
-                    .map(Instant::elapsed)
-                    .unwrap_or_default(),
-                release: m
-                    .profile
-                    .as_ref()
-                    .map(|p| p.version.clone())
-                    .unwrap_or_default(),
+            .map(|m| {
+                let (profile, since) = (m.profile.as_ref(), view.since.get(&m.contact.node));
+                Alive {
+                    peer: Peer {
+                        node: m.contact.node,
+                        addr: m.contact.addr.to_string(),
+                    },
+                    zone: profile.map(|p| p.zone.clone()).unwrap_or_default(),
+                    since: since.map(Instant::elapsed).unwrap_or_default(),
+                    release: profile.map(|p| p.version.clone()).unwrap_or_default(),
+                }
             })
             .collect()
     }

@@ -197,9 +197,7 @@ impl Shared {
         });
         Ok(Chunks { status, body })
     }
-}
 
-impl Shared {
     /// Sends a request to the node of a host.
     pub(crate) async fn call_node(
         &self,

@@ -59,7 +59,7 @@ impl Context {
     /// Reports an incident that ended without a measured recovery. Its page stays open.
     pub(super) async fn on_closed(self: Arc<Self>, incident: Incident, doubt: Doubt) {
         tracing::warn!(incident = %incident.id, "incident closed without recovery: {doubt}");
-        self.deps.feed.publish(timeline::closed(&incident, &doubt));
+        self.publish(timeline::closed(&incident, &doubt));
         self.resolving.forget(&incident.id);
         let window = Arc::clone(&self).covering_window(incident.service.clone());
         if window.await.is_some() {

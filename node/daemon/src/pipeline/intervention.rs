@@ -32,12 +32,7 @@ impl Context {
         self: Arc<Self>,
         query: InterventionQuery,
     ) -> Result<Option<ExecutionId>, String> {
-        let end = self
-            .deps
-            .consensus
-            .read(|ledger| ledger.tip().entries)
-            .await;
-        let end = end.map_err(|e| e.to_string())?;
+        let end = self.read_ledger(|ledger| ledger.tip().entries).await?;
         let mut attempts = 1;
         loop {
             let (this, query) = (Arc::clone(&self), query.clone());

@@ -49,7 +49,7 @@ impl Context {
     async fn register(&self, services: Vec<hale_model::ServiceName>) {
         let node = self.deps.key.node_id();
         let is_registered = |l: &hale_consensus::Ledger| l.services(&node) == services;
-        while !self.deps.consensus.read_stale(is_registered) {
+        while !self.read_stale(is_registered) {
             let command = Command::Services {
                 node,
                 services: services.clone(),
@@ -66,7 +66,7 @@ impl Context {
     /// approvals, and the freeze.
     pub(super) fn resync(&self) {
         let me = self.deps.key.node_id();
-        let (approvals, leases, frozen) = self.deps.consensus.read_stale(|l| {
+        let (approvals, leases, frozen) = self.read_stale(|l| {
             let approvals: Vec<_> = l.approvals().filter(|a| a.node == me).cloned().collect();
             let leases: Vec<_> = l.leases().filter(|l| l.holder == me).cloned().collect();
             (approvals, leases, l.frozen().is_some())
@@ -129,7 +129,7 @@ impl Context {
                 ..
             } => self.apply_closed_notes(),
             LedgerEvent::Approval { id, node, .. } if node == self.deps.key.node_id() => {
-                let found = self.deps.consensus.read_stale(|l| l.approval(&id).cloned());
+                let found = self.read_stale(|l| l.approval(&id).cloned());
                 if let Some(approval) = found {
                     if approval.answered_by.is_some() {
                         let answered =
@@ -154,9 +154,7 @@ impl Context {
                     service: None,
                 };
                 let detail = serde_json::json!({"frozen": frozen, "by": by, "reason": reason});
-                self.deps
-                    .feed
-                    .publish(subject.event(now(), Stage::Frozen, text, detail));
+                self.publish(subject.event(now(), Stage::Frozen, text, detail));
                 self.slots.executor.send(executor::Message::Frozen(frozen));
             }
             _ => {}
@@ -190,28 +188,16 @@ impl Context {
             }
         };
         let detail = serde_json::json!({"approval": approval.id, "state": approval.state});
-        self.deps
-            .feed
-            .publish(subject.event(now(), Stage::Answered, text, detail));
+        self.publish(subject.event(now(), Stage::Answered, text, detail));
     }
 
     /// Notifies of an approval request after a short delay, unless the incident has resolved by
     /// then.
     fn notify_if_still_waiting(&self, approval: &hale_model::ledger::Approval) {
-        let (notifier, consensus, approval) = (
-            self.notifier.clone(),
-            Arc::clone(&self.deps.consensus),
-            approval.clone(),
-        );
-        let delay = self
-            .deps
-            .config
-            .current()
-            .telemetry
-            .interval
-            .0
-            .saturating_mul(2)
-            .min(MAX_APPROVAL_NOTIFY_DELAY);
+        let (notifier, approval) = (self.notifier.clone(), approval.clone());
+        let consensus = Arc::clone(&self.deps.consensus);
+        let interval = self.deps.config.current().telemetry.interval.0;
+        let delay = interval.saturating_mul(2).min(MAX_APPROVAL_NOTIFY_DELAY);
         tokio::spawn(async move {
             tokio::time::sleep(delay).await;
             let state = consensus.read_stale(|l| l.approval(&approval.id).map(|a| a.state));

@@ -15,7 +15,7 @@ impl Context {
         self: Arc<Self>,
         service: Option<ServiceName>,
     ) -> Option<Window> {
-        self.deps.consensus.read_stale(|ledger| {
+        self.read_stale(|ledger| {
             let active = ledger.windows(now());
             let covering = active.filter(|w| w.covers(&self.deps.host, service.as_ref()));
             covering.max_by_key(|window| window.until).cloned()
@@ -26,7 +26,7 @@ impl Context {
     pub(super) fn report_held(&self, Decided { incident, decision }: &Decided) {
         tracing::info!(incident = %incident.id, "{}", decision.rationale);
         for event in timeline::held(incident, decision) {
-            self.deps.feed.publish(event);
+            self.publish(event);
         }
     }
 }

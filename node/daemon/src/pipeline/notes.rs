@@ -25,11 +25,7 @@ impl Context {
             n.signature == incident.signature
                 && n.closed.as_ref().is_none_or(|c| incident.opened_at <= c.at)
         };
-        if self
-            .deps
-            .consensus
-            .read_stale(|l| l.notes().any(is_covered))
-        {
+        if self.read_stale(|l| l.notes().any(is_covered)) {
             return;
         }
         let note = Note {
@@ -67,7 +63,7 @@ impl Context {
 
     /// Resets the recurrence count of incidents whose note was closed.
     pub(super) fn apply_closed_notes(&self) {
-        let closed: BTreeMap<_, _> = self.deps.consensus.read_stale(|l| {
+        let closed: BTreeMap<_, _> = self.read_stale(|l| {
             let own = l.notes().filter(|n| n.host == self.deps.host);
             own.filter_map(|n| Some((n.signature, n.closed.as_ref()?.at)))
                 .collect()

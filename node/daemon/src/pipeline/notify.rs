@@ -69,11 +69,6 @@ impl Notifier {
         })))
     }
 
-    /// Validates a configuration without sending anything.
-    pub(crate) fn check(config: &NotifyConfig) -> Result<(), NotifyError> {
-        hale_notify::check(config)
-    }
-
     /// Replaces the configuration. After an error, the old one stays in force.
     pub(crate) fn reconfigure(&self, config: &NotifyConfig) -> Result<(), NotifyError> {
         self.0.engine.reconfigure(config)

@@ -31,11 +31,7 @@ impl Context {
             }
             change = self.deps.consensus.next_change();
             let loaded = self.deps.library.snapshot();
-            if self
-                .deps
-                .consensus
-                .read_stale(|l| l.publication() != loaded.publication())
-            {
+            if self.read_stale(|l| l.publication() != loaded.publication()) {
                 self.reload_playbooks().await;
             }
             drop(loaded);
@@ -55,7 +51,7 @@ impl Context {
         let _rebuilding = self.rebuilding.lock().await;
         let previous = self.deps.library.snapshot();
         let config = self.deps.config.current().playbooks.clone();
-        let published = Arc::new(self.deps.consensus.read_stale(PublishedFiles::of));
+        let published = Arc::new(self.read_stale(PublishedFiles::of));
         let data_dir = self.deps.data_dir.clone();
         let rebuilt = spawn_blocking(move || {
             let (library, report) = previous.with_published(Arc::clone(&published), &config);

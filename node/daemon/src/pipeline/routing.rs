@@ -5,7 +5,7 @@ use super::notify::Alert;
 use super::timeline::{self, Subject};
 use crate::support::now;
 use hale_audit::actor::Recorded;
-use hale_decision::actor::Decided;
+use hale_decision::actor::{Decided, Message};
 use hale_decision::incident::Change;
 use hale_executor::actor as executor;
 use hale_executor::journal::Finished;
@@ -31,13 +31,8 @@ impl Context {
         self.senders.observe(batch.at, &batch.samples);
         self.checks.observe(batch.at, &batch.samples);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);
-        if self
-            .slots
-            .baseline
-            .call(HANDOFF_TIMEOUT, observe)
-            .await
-            .is_none()
-        {
+        let accepted = self.slots.baseline.call(HANDOFF_TIMEOUT, observe).await;
+        if accepted.is_none() {
             tracing::warn!("the baseline actor did not accept a collection cycle");
         }
     }
@@ -67,14 +62,9 @@ impl Context {
     }
 
     pub(super) async fn on_observed(self: Arc<Self>, observed: Observed) {
-        let observe = |reply| hale_decision::actor::Message::Observe(Box::new(observed), reply);
-        if self
-            .slots
-            .decision
-            .call(HANDOFF_TIMEOUT, observe)
-            .await
-            .is_none()
-        {
+        let observe = |reply| Message::Observe(Box::new(observed), reply);
+        let accepted = self.slots.decision.call(HANDOFF_TIMEOUT, observe).await;
+        if accepted.is_none() {
             tracing::warn!("the decision actor did not accept a collection cycle");
         }
     }
@@ -95,14 +85,14 @@ impl Context {
         match change {
             Change::Opened(incident) => {
                 tracing::info!(incident = %incident.id, severity = incident.severity.as_str(), "{}", incident.title);
-                self.deps.feed.publish(timeline::detected(&incident));
+                self.publish(timeline::detected(&incident));
                 self.notifier.update(&incident).await;
             }
             Change::Updated(incident) => self.notifier.update(&incident).await,
             Change::Closed(incident, doubt) => self.on_closed(incident, doubt).await,
             Change::Resolved(incident) => {
                 tracing::info!(incident = %incident.id, "incident resolved");
-                self.deps.feed.publish(timeline::resolved(&incident));
+                self.publish(timeline::resolved(&incident));
                 let recovered = Alert::of(&incident, "The signals are normal again.");
                 self.notifier.resolve(recovered).await;
                 self.exclude_from_baselines(&incident, incident.opened_at, incident.updated_at);
@@ -118,15 +108,11 @@ impl Context {
 
     /// Excludes the period of an incident from the baselines of its anomalous series.
     fn exclude_from_baselines(&self, incident: &Incident, from: Timestamp, until: Timestamp) {
-        let filters: Vec<hale_baseline::SeriesFilter> = incident
-            .anomalies
-            .iter()
-            .map(|a| hale_baseline::SeriesFilter {
+        for a in &incident.anomalies {
+            let filter = hale_baseline::SeriesFilter {
                 series: Some(a.reading.series.metric.clone()),
                 service: a.reading.service.as_ref().map(ToString::to_string),
-            })
-            .collect();
-        for filter in filters {
+            };
             self.slots
                 .baseline
                 .send(hale_baseline::actor::Message::Exclude {
@@ -150,7 +136,7 @@ impl Context {
         let changed_at = self.changed_at.lock().await;
         self.limit_to_level(&incident, &mut decision, &changed_at);
         for event in timeline::decided(&incident, &decision) {
-            self.deps.feed.publish(event);
+            self.publish(event);
         }
         tracing::info!(
             incident = %incident.id,
@@ -166,42 +152,27 @@ impl Context {
         self.open_note(&incident, &decision);
         let decided =
             |reply| executor::Message::Decided(Box::new(incident), Box::new(decision), reply);
-        if self
-            .slots
-            .executor
-            .call(HANDOFF_TIMEOUT, decided)
-            .await
-            .is_none()
-        {
+        let accepted = self.slots.executor.call(HANDOFF_TIMEOUT, decided).await;
+        if accepted.is_none() {
             tracing::error!("the executor did not accept a decision");
         }
     }
 
     pub(super) async fn on_progress(self: Arc<Self>, progress: Progress) {
-        let Progress {
-            at,
-            stage,
-            incident,
-            host,
-            service,
-            text,
-            mut detail,
-            execution,
-        } = progress;
-        if execution.is_some() {
-            self.shadow.run_started(&incident, service.as_ref());
-        }
-        if let (Some(map), Some(execution)) = (detail.as_object_mut(), execution) {
-            map.insert("execution".into(), serde_json::json!(execution));
+        let mut detail = progress.detail;
+        if let Some(execution) = progress.execution {
+            self.shadow
+                .run_started(&progress.incident, progress.service.as_ref());
+            if let Some(map) = detail.as_object_mut() {
+                map.insert("execution".into(), serde_json::json!(execution));
+            }
         }
         let subject = Subject {
-            incident: Some(incident),
-            host,
-            service,
+            incident: Some(progress.incident),
+            host: progress.host,
+            service: progress.service,
         };
-        self.deps
-            .feed
-            .publish(subject.event(at, stage, text, detail));
+        self.publish(subject.event(progress.at, progress.stage, progress.text, detail));
     }
 
     pub(super) async fn on_finished(self: Arc<Self>, finished: Finished) -> Result<(), String> {
@@ -211,29 +182,20 @@ impl Context {
         self.report_attention(&finished.report);
         match finished.report.outcome.status {
             _ if finished.report.continues_as_approval() => {}
-            OutcomeStatus::Success => {
-                let succeeded = hale_decision::actor::Message::Succeeded(id);
-                self.slots.decision.send(succeeded);
-            }
-            OutcomeStatus::Aborted => {
-                let declined = hale_decision::actor::Message::Declined(id);
-                self.slots.decision.send(declined);
-            }
+            OutcomeStatus::Success => self.slots.decision.send(Message::Succeeded(id)),
+            OutcomeStatus::Aborted => self.slots.decision.send(Message::Declined(id)),
             OutcomeStatus::Failed | OutcomeStatus::RolledBack => {
-                let ineffective = hale_decision::actor::Message::Ineffective(id);
-                self.slots.decision.send(ineffective);
+                self.slots.decision.send(Message::Ineffective(id))
             }
             // All steps ran, verification failed, and there was nothing to roll back.
             OutcomeStatus::Escalated
                 if !finished.report.verification_log.is_empty()
                     && finished.report.rollback_log.is_empty() =>
             {
-                let ineffective = hale_decision::actor::Message::Ineffective(id);
-                self.slots.decision.send(ineffective);
+                self.slots.decision.send(Message::Ineffective(id))
             }
             OutcomeStatus::Escalated if finished.report.execution_log.is_empty() => {
-                let gave_up = hale_decision::actor::Message::GaveUp(id);
-                self.slots.decision.send(gave_up);
+                self.slots.decision.send(Message::GaveUp(id))
             }
             _ => {}
         }
@@ -255,9 +217,7 @@ impl Context {
             self.deps
                 .cache
                 .store_outcome(&record, EntryRef::clone(entry));
-            self.deps
-                .feed
-                .publish(timeline::recorded(&record, entry, &self.deps.host));
+            self.publish(timeline::recorded(&record, entry, &self.deps.host));
         }
         tracing::info!(
             incident = %record.incident_id,

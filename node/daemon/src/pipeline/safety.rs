@@ -107,10 +107,7 @@ impl Context {
     /// During a rolling upgrade, replaces the status that 0.5.0 cannot read. The reason keeps the
     /// detail.
     pub(super) fn downgrade_for_old_nodes(&self, mut report: ExecutionReport) -> ExecutionReport {
-        let rules = self
-            .deps
-            .consensus
-            .read_stale(hale_consensus::Ledger::rules);
+        let rules = self.read_stale(hale_consensus::Ledger::rules);
         if report.outcome.status == OutcomeStatus::WouldHaveRun && rules < RULES_WITH_SAFETY {
             report.outcome.status = OutcomeStatus::Escalated;
         }

@@ -169,11 +169,6 @@ pub(super) fn recorded(record: &Record, entry: &EntryRef, host: &HostName) -> Ti
     subject.event(record.timestamp_end, Stage::Recorded, text, detail)
 }
 
-fn failed_gates(decision: &Decision) -> impl Iterator<Item = &str> {
-    let failed = decision.gates.iter().filter(|gate| !gate.passed);
-    failed.map(|gate| gate.name.as_str())
-}
-
 fn match_text(decision: &Decision) -> String {
     let Some(best) = decision.chosen() else {
         return "no playbook matches".into();
@@ -196,7 +191,8 @@ fn route_text(decision: &Decision) -> String {
         Route::Escalate => "escalating",
     };
     let mut text = format!("{route}: confidence {confidence}");
-    let failed: Vec<&str> = failed_gates(decision).collect();
+    let failed = decision.gates.iter().filter(|gate| !gate.passed);
+    let failed: Vec<&str> = failed.map(|gate| gate.name.as_str()).collect();
     if !failed.is_empty() {
         let _ = write!(text, ", blocked by {}", failed.join(", "));
     }

@@ -215,13 +215,9 @@ impl FleetWatch {
                 .read_stale(|ledger| undelivered::event(ledger, id, stored.opened_at)),
             _ => None,
         };
+        let is_critical = matches!(&reported, Some(e) if e.level == Level::Critical);
         let (severity, level) = match stored.fault {
-            _ if reported
-                .as_ref()
-                .is_some_and(|e| e.level == Level::Critical) =>
-            {
-                (Severity::Critical, Level::Critical)
-            }
+            _ if is_critical => (Severity::Critical, Level::Critical),
             FleetFault::HostDown(_) | FleetFault::QuorumLost | FleetFault::DiskFull => {
                 (Severity::Critical, Level::Critical)
             }

@@ -8,11 +8,14 @@ use crate::storage::store::{Part, StoreError};
 use hale_audit::actor::{Audit, Outbox, OutboxAnswer};
 use hale_baseline::SeriesView;
 use hale_baseline::actor::BaselineActor;
+use hale_consensus::Ledger;
 use hale_decision::actor::{ConsumersAsked, DecisionActor, DiagnosisAsked, Endpoint, PolicyAsked};
 use hale_executor::actor::{self as executor, Executor};
 use hale_executor::journal::JournalWrite;
 use hale_model::ledger::{Answer, Command, LedgerError};
-use hale_model::{Diagnosis, PlaybookName, Reading, Sample, ServiceName, Timestamp};
+use hale_model::{
+    Diagnosis, Incident, IncidentId, PlaybookName, Reading, Sample, ServiceName, Timestamp,
+};
 use hale_telemetry::{ConsumersQuery, Telemetry};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,110 +31,101 @@ type QuietCycle = (Timestamp, Vec<Sample>);
 impl Context {
     pub(super) fn telemetry(self: &Arc<Self>) -> Child {
         let context = Arc::clone(self);
-        Child::new(
-            "telemetry",
-            &self.slots.telemetry,
-            || Telemetry,
-            move || hale_telemetry::Arguments {
-                config: context.deps.config.current().telemetry.clone(),
-                hand_on: context_port(&context, Self::on_batch),
-                quiet_cycle: context_port(&context, |context, cycle: QuietCycle| async move {
-                    context.checks.observe_quiet(cycle.0, &cycle.1);
-                }),
-                log_positions: Some(context.deps.log_positions.clone()),
-            },
-        )
+        let arguments = move || hale_telemetry::Arguments {
+            config: context.deps.config.current().telemetry.clone(),
+            hand_on: context_port(&context, Self::on_batch),
+            quiet_cycle: context_port(&context, |context, cycle: QuietCycle| async move {
+                context.checks.observe_quiet(cycle.0, &cycle.1);
+            }),
+            log_positions: Some(context.deps.log_positions.clone()),
+        };
+        Child::new("telemetry", &self.slots.telemetry, || Telemetry, arguments)
     }
 
     pub(super) fn baseline(self: &Arc<Self>) -> Child {
         let context = Arc::clone(self);
+        let arguments = move || hale_baseline::actor::Arguments {
+            config: context.deps.config.current().baseline.clone(),
+            next: context_port(&context, Self::on_observed),
+            load: context_port(&context, |context, ()| async move {
+                context.load(Part::Baselines).await
+            }),
+            save: context_port(&context, |context, rows| async move {
+                context.save(Part::Baselines, rows).await
+            }),
+        };
         Child::new(
             "baseline",
             &self.slots.baseline,
             || BaselineActor,
-            move || hale_baseline::actor::Arguments {
-                config: context.deps.config.current().baseline.clone(),
-                next: context_port(&context, Self::on_observed),
-                load: context_port(&context, |context, ()| async move {
-                    context.load(Part::Baselines).await
-                }),
-                save: context_port(&context, |context, rows| async move {
-                    context.save(Part::Baselines, rows).await
-                }),
-            },
+            arguments,
         )
     }
 
     pub(super) fn decision(self: &Arc<Self>, endpoint: Option<Endpoint>) -> Child {
         let context = Arc::clone(self);
+        let arguments = move || {
+            let ports = hale_decision::actor::Ports {
+                decided: context_port(&context, Self::on_decided),
+                changed: context_port(&context, Self::on_incident_change),
+                escalate: context_port(&context, Self::on_unattended),
+                history: context_port(&context, |context, request: HistoryRequest| async move {
+                    let (playbook, service) = request;
+                    context.levels(|levels| levels.history(&playbook, service.as_ref()))
+                }),
+                policy: context_port(&context, |context, request: PolicyAsked| async move {
+                    let service = request.service.as_ref();
+                    let mut policy = context.levels(|l| l.of(&request.playbook, service).1);
+                    let checks = service.and_then(|service| context.checks.get(service));
+                    policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
+                    let (senders, config) = (&context.senders, context.deps.config.current());
+                    policy.unverified =
+                        senders.unverified(request.readings, service, &config).await;
+                    policy
+                }),
+                maintenance: context_port(&context, Self::covering_window),
+                diagnose: context_port(&context, Self::diagnose),
+                consumers: context_port(&context, Self::consumers),
+                load: context_port(&context, |context, ()| async move {
+                    context
+                        .load_named(Part::Incidents)
+                        .await
+                        .unwrap_or_default()
+                }),
+                save: context_port(
+                    &context,
+                    |context, incidents: Vec<hale_decision::actor::Kept>| async move {
+                        let rows = incidents
+                            .into_iter()
+                            .map(|(k, v)| (k.into_bytes(), v))
+                            .collect();
+                        let saved = context.save(Part::Incidents, rows).await;
+                        saved
+                            .inspect_err(|e| tracing::error!("failed to save incidents: {e}"))
+                            .is_ok()
+                    },
+                ),
+            };
+            hale_decision::actor::Arguments {
+                settings: hale_decision::incident::Settings::default(),
+                software: context.deps.config.current().software(),
+                playbooks: context.deps.library.snapshot().entries(),
+                endpoint: endpoint.clone(),
+                ports,
+            }
+        };
         Child::new(
             "decision",
             &self.slots.decision,
             || DecisionActor,
-            move || {
-                let ports = hale_decision::actor::Ports {
-                    decided: context_port(&context, Self::on_decided),
-                    changed: context_port(&context, Self::on_incident_change),
-                    escalate: context_port(&context, Self::on_unattended),
-                    history: context_port(
-                        &context,
-                        |context, request: HistoryRequest| async move {
-                            let (playbook, service) = request;
-                            context.levels(|levels| levels.history(&playbook, service.as_ref()))
-                        },
-                    ),
-                    policy: context_port(&context, |context, request: PolicyAsked| async move {
-                        let service = request.service.as_ref();
-                        let mut policy = context.levels(|l| l.of(&request.playbook, service).1);
-                        let checks = service.and_then(|service| context.checks.get(service));
-                        policy.checks_pass = checks.is_some_and(|c| c.failing_at.is_none());
-                        let (senders, config) = (&context.senders, context.deps.config.current());
-                        policy.unverified =
-                            senders.unverified(request.readings, service, &config).await;
-                        policy
-                    }),
-                    maintenance: context_port(&context, Self::covering_window),
-                    diagnose: context_port(&context, Self::diagnose),
-                    consumers: context_port(&context, Self::consumers),
-                    load: context_port(&context, |context, ()| async move {
-                        let rows = context.load(Part::Incidents).await.unwrap_or_default();
-                        rows.into_iter()
-                            .filter_map(|(k, v)| Some((String::from_utf8(k).ok()?, v)))
-                            .collect()
-                    }),
-                    save: context_port(
-                        &context,
-                        |context, incidents: Vec<hale_decision::actor::Kept>| async move {
-                            let rows = incidents
-                                .into_iter()
-                                .map(|(k, v)| (k.into_bytes(), v))
-                                .collect();
-                            let saved = context.save(Part::Incidents, rows).await;
-                            saved
-                                .inspect_err(|e| tracing::error!("failed to save incidents: {e}"))
-                                .is_ok()
-                        },
-                    ),
-                };
-                hale_decision::actor::Arguments {
-                    settings: hale_decision::incident::Settings::default(),
-                    software: context.deps.config.current().software(),
-                    playbooks: context.deps.library.snapshot().entries(),
-                    endpoint: endpoint.clone(),
-                    ports,
-                }
-            },
+            arguments,
         )
     }
 
     async fn diagnose(self: Arc<Self>, request: DiagnosisAsked) -> Option<Diagnosis> {
-        let DiagnosisAsked {
-            incident,
-            playbooks,
-            enough,
-        } = request;
-        let incident = Box::new(incident);
-        let message = |reply| executor::Message::Diagnose(incident, playbooks, enough, reply);
+        let (incident, playbooks) = (Box::new(request.incident), request.playbooks);
+        let message =
+            |reply| executor::Message::Diagnose(incident, playbooks, request.enough, reply);
         self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await
     }
 
@@ -156,19 +150,15 @@ impl Context {
 
     pub(super) fn executor(self: &Arc<Self>) -> Child {
         let context = Arc::clone(self);
-        Child::new(
-            "executor",
-            &self.slots.executor,
-            || Executor,
-            move || executor::Arguments {
-                config: context.executor_config(),
-                host: context.deps.host.clone(),
-                environment: context.deps.config.current().node.environment.clone(),
-                playbooks: context.deps.library.snapshot().playbooks(),
-                keypair: context.deps.key.clone(),
-                ports: context.executor_ports(),
-            },
-        )
+        let arguments = move || executor::Arguments {
+            config: context.executor_config(),
+            host: context.deps.host.clone(),
+            environment: context.deps.config.current().node.environment.clone(),
+            playbooks: context.deps.library.snapshot().playbooks(),
+            keypair: context.deps.key.clone(),
+            ports: context.executor_ports(),
+        };
+        Child::new("executor", &self.slots.executor, || Executor, arguments)
     }
 
     fn executor_ports(self: &Arc<Self>) -> executor::Ports {
@@ -186,45 +176,27 @@ impl Context {
                     .await
             }),
             load_journal: context_port(self, |context, ()| async move {
-                let rows = context.load(Part::Journal).await?;
-                Ok(rows
-                    .into_iter()
-                    .filter_map(|(k, v)| Some((String::from_utf8(k).ok()?, v)))
-                    .collect())
+                context.load_named(Part::Journal).await
             }),
             finished: context_port(self, Self::on_finished),
             changing: context_port(self, Self::on_changing),
             intervention: context_port(self, Self::intervention),
             progress: context_port(self, Self::on_progress),
             leases: context_port(self, |context, ()| async move {
-                let leases = context
-                    .deps
-                    .consensus
-                    .read(|l| l.leases().cloned().collect())
-                    .await;
-                leases.map_err(|e| e.to_string())
+                context.read_ledger(|l| l.leases().cloned().collect()).await
             }),
             frozen: context_port(self, |context, ()| async move {
-                let frozen = context.deps.consensus.read(|l| l.frozen().is_some()).await;
-                frozen.map_err(|e| e.to_string())
+                context.read_ledger(|l| l.frozen().is_some()).await
             }),
             approvals: context_port(self, |context, ()| async move {
-                let approvals = context
-                    .deps
-                    .consensus
-                    .read(|l| l.approvals().cloned().collect())
-                    .await;
-                approvals.map_err(|e| e.to_string())
-            }),
-            incident: context_port(self, |context, id| async move {
-                let message = |reply| hale_decision::actor::Message::Incident(id, reply);
                 context
-                    .slots
-                    .decision
-                    .call(CALL_TIMEOUT, message)
+                    .read_ledger(|l| l.approvals().cloned().collect())
                     .await
-                    .flatten()
             }),
+            incident: context_port(
+                self,
+                |context, id| async move { context.incident(id).await },
+            ),
             readings: context_port(self, Self::readings),
             secrets: context_port(self, |context, name: String| async move {
                 Secrets::new(&context.deps.config.current()).resolve(&name)
@@ -259,18 +231,14 @@ impl Context {
 
     pub(super) fn audit(self: &Arc<Self>) -> Child {
         let context = Arc::clone(self);
-        Child::new(
-            "audit",
-            &self.slots.audit,
-            || Audit,
-            move || hale_audit::actor::Arguments {
-                key: context.deps.key.clone(),
-                ledger: context_port(&context, Self::propose),
-                outbox: context_port(&context, Self::outbox),
-                recorded: context_port(&context, Self::on_recorded),
-                retry: hale_audit::actor::Retry::default(),
-            },
-        )
+        let arguments = move || hale_audit::actor::Arguments {
+            key: context.deps.key.clone(),
+            ledger: context_port(&context, Self::propose),
+            outbox: context_port(&context, Self::outbox),
+            recorded: context_port(&context, Self::on_recorded),
+            retry: hale_audit::actor::Retry::default(),
+        };
+        Child::new("audit", &self.slots.audit, || Audit, arguments)
     }
 
     async fn propose(self: Arc<Self>, command: Command) -> Result<Answer, LedgerError> {
@@ -284,6 +252,23 @@ impl Context {
             Outbox::Remove { key } => self.save(Part::Outbox, vec![(key, None)]).await,
         };
         done.map(|()| Vec::new())
+    }
+
+    pub(super) async fn read_ledger<T>(&self, view: fn(&Ledger) -> T) -> Result<T, String> {
+        let read = self.deps.consensus.read(view).await;
+        read.map_err(|e| e.to_string())
+    }
+
+    pub(super) async fn incident(&self, id: IncidentId) -> Option<Incident> {
+        let message = |reply| hale_decision::actor::Message::Incident(id, reply);
+        self.slots.decision.call(CALL_TIMEOUT, message).await?
+    }
+
+    /// Loads the rows whose keys are text.
+    async fn load_named(&self, part: Part) -> Result<Vec<(String, Vec<u8>)>, String> {
+        let rows = self.load(part).await?.into_iter();
+        let named = rows.filter_map(|(k, v)| Some((String::from_utf8(k).ok()?, v)));
+        Ok(named.collect())
     }
 
     async fn load(&self, part: Part) -> Result<Vec<(Vec<u8>, Vec<u8>)>, String> {

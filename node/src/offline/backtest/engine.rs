@@ -114,7 +114,7 @@ fn run_host(
     };
     let learn = Duration::from_secs_f64(settings.learn_days.clamp(0.0, 1e5) * DAY_S);
     let counted_from = first.at.plus(learn);
-    report.add_host(Host {
+    report.hosts.push(Host {
         host: host.to_owned(),
         series: series.len(),
         samples: steps.len(),
@@ -201,7 +201,7 @@ impl Run<'_> {
             self.last_alerts
                 .insert(series.clone(), (observed.at, severity));
             if is_new {
-                self.report.alert(Alert {
+                self.report.alerts.push(Alert {
                     at: observed.at,
                     host: observed.host.to_string(),
                     series: series.to_string(),
@@ -245,33 +245,20 @@ impl Run<'_> {
 
     /// Reports the incidents that are still open when the history ends.
     fn finish(mut self) {
-        let open: Vec<(Incident, Vec<Decision>)> = std::mem::take(&mut self.open_incidents)
-            .into_values()
-            .collect();
-        for (incident, decisions) in open {
+        for (incident, decisions) in std::mem::take(&mut self.open_incidents).into_values() {
             self.report_incident(&incident, &decisions);
         }
     }
 
     fn report_incident(&mut self, incident: &Incident, decisions: &[Decision]) {
         // The node would have acted on the first decision with the highest route.
-        let rank = |d: &Decision| match d.route {
-            Route::Execute => 2,
-            Route::Ask => 1,
-            Route::Escalate => 0,
-        };
-        let mut acted: Option<&Decision> = None;
-        for decision in decisions {
-            if acted.is_none_or(|a| rank(decision) > rank(a)) {
-                acted = Some(decision);
-            }
-        }
+        let acted = decisions.iter().min_by_key(|d| std::cmp::Reverse(d.route));
         let outcome = match acted.map(|d| d.route) {
             Some(Route::Execute) => Outcome::Acted,
             Some(Route::Ask) => Outcome::Asked,
             Some(Route::Escalate) | None => Outcome::Escalated,
         };
-        self.report.incident(IncidentSummary {
+        self.report.incidents.push(IncidentSummary {
             opened_at: incident.opened_at,
             resolved_at: incident.resolved_at,
             host: incident.host.to_string(),

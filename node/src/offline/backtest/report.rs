@@ -113,18 +113,6 @@ pub(crate) struct Report {
 const WEEK_MS: f64 = 7.0 * 86_400_000.0;
 
 impl Report {
-    pub(super) fn add_host(&mut self, host: Host) {
-        self.hosts.push(host);
-    }
-
-    pub(super) fn alert(&mut self, alert: Alert) {
-        self.alerts.push(alert);
-    }
-
-    pub(super) fn incident(&mut self, incident: IncidentSummary) {
-        self.incidents.push(incident);
-    }
-
     pub(super) fn finish(&mut self) {
         self.alerts.sort_by_key(|a| a.at);
         self.incidents.sort_by_key(|i| i.opened_at);

@@ -101,7 +101,15 @@ impl Table {
             path: path.to_owned(),
             why,
         })?;
-        let parsed = layout::find(&text).and_then(|layout| Reader::new(layout, about).table());
+        let table = Table::default();
+        let parsed = layout::find(&text).and_then(|layout| {
+            Reader {
+                layout,
+                about,
+                table,
+            }
+            .table()
+        });
         let mut table = parsed.map_err(|(line, why)| RecordedError::Row {
             path: path.to_owned(),
             line,
@@ -120,16 +128,7 @@ struct Reader<'a> {
     table: Table,
 }
 
-impl<'a> Reader<'a> {
-    fn new(layout: Layout, about: &'a SeriesMetadata) -> Self {
-        let table = Table::default();
-        Self {
-            layout,
-            about,
-            table,
-        }
-    }
-
+impl Reader<'_> {
     fn table(mut self) -> Result<Table, Problem> {
         self.remove_other_rows();
         if self.layout.records.is_empty() {
@@ -236,15 +235,10 @@ impl<'a> Reader<'a> {
     }
 
     fn times(&mut self) -> Result<Vec<Timestamp>, Problem> {
-        let Layout {
-            records,
-            time_column,
-            clock_column,
-            ..
-        } = &self.layout;
-        let text = |record: &Record| match clock_column {
-            Some(clock) => format!("{} {}", record.cell(*time_column), record.cell(*clock)),
-            None => record.cell(*time_column).to_owned(),
+        let (layout, records) = (&self.layout, &self.layout.records);
+        let text = |record: &Record| match layout.clock_column {
+            Some(clock) => format!("{} {}", record.cell(layout.time_column), record.cell(clock)),
+            None => record.cell(layout.time_column).to_owned(),
         };
         let serials: Option<Vec<_>> = records.iter().map(|r| times::serial(&text(r))).collect();
         if let Some(serials) =

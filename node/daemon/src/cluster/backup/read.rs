@@ -215,13 +215,11 @@ impl<R: Read> Source<R> {
         self.fill(&mut head)?;
         let [kind, len @ ..] = head;
         let len = u32::from_be_bytes(len) as usize;
-        if len
-            > if kind == PRUNED {
-                MAX_SUMMARY_BYTES
-            } else {
-                MAX_PAYLOAD_BYTES
-            }
-        {
+        let limit = match kind {
+            PRUNED => MAX_SUMMARY_BYTES,
+            _ => MAX_PAYLOAD_BYTES,
+        };
+        if len > limit {
             let what = format!("a frame of {len} bytes exceeds the limit");
             return Err(BackupError::Damaged { at, what });
         }

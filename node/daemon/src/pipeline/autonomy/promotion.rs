@@ -6,9 +6,9 @@
 
 use super::levels::Levels;
 use super::shadow::Evidence;
+use crate::pipeline::Context;
 use crate::pipeline::ledger_events::REPORT_RETRY_DELAY;
 use crate::pipeline::reload::ChangedAt;
-use crate::pipeline::{CALL_TIMEOUT, Context};
 use crate::support::now;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::{
@@ -58,7 +58,7 @@ impl Context {
     /// Calls `view` with the levels according to the local copy of the ledger.
     pub(in crate::pipeline) fn levels<T>(&self, view: impl FnOnce(Levels<'_>) -> T) -> T {
         let (config, library) = (&*self.deps.config.current(), &*self.deps.library.snapshot());
-        self.deps.consensus.read_stale(|ledger| {
+        self.read_stale(|ledger| {
             view(Levels {
                 config,
                 library,
@@ -119,12 +119,7 @@ impl Context {
     async fn report_tags(&self) -> Result<(), LedgerError> {
         let node = self.deps.key.node_id();
         let tags = self.deps.config.current().telemetry.tags.clone();
-        if self
-            .deps
-            .consensus
-            .read_stale(|l| l.tags(&node).cloned().unwrap_or_default())
-            != tags
-        {
+        if self.read_stale(|l| l.tags(&node).cloned().unwrap_or_default()) != tags {
             self.submit("this host's tags", Command::Tags { node, tags })
                 .await?;
         }
@@ -135,7 +130,7 @@ impl Context {
         let node = self.deps.key.node_id();
         let environment = self.deps.config.current().node.environment.clone();
         let is_known = |l: &Ledger| l.environment(&node) == Some(&environment);
-        if !self.deps.consensus.read_stale(is_known) {
+        if !self.read_stale(is_known) {
             self.submit(
                 "this node's environment",
                 Command::Environment { node, environment },
@@ -148,7 +143,7 @@ impl Context {
     /// Reports playbook digests, because an earned level belongs to one revision.
     async fn report_digests(&self) -> Result<(), LedgerError> {
         let digests = lock(&self.pending.digests).clone();
-        let unknown: Vec<_> = self.deps.consensus.read_stale(|l| {
+        let unknown: Vec<_> = self.read_stale(|l| {
             let is_unknown = |(name, digest): &_| l.edition(name) != Some(*digest);
             digests.clone().into_iter().filter(is_unknown).collect()
         });
@@ -255,13 +250,7 @@ impl Context {
     ) -> Vec<Evidence> {
         let (mut evidence, id) = (self.shadow.finished(report), &report.incident.id);
         if self.resolving.finished(report) {
-            let message = |reply| hale_decision::actor::Message::Incident(id.clone(), reply);
-            let incident = self
-                .slots
-                .decision
-                .call(CALL_TIMEOUT, message)
-                .await
-                .flatten();
+            let incident = self.incident(id.clone()).await;
             // It may have resolved during the verification.
             let resolved_at = incident.and_then(|i| i.resolved_at);
             evidence.extend(resolved_at.and_then(|at| self.resolving.resolved(id, at)));

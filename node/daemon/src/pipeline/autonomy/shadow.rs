@@ -99,11 +99,7 @@ impl ShadowTracker {
             Some(c) if !c.run_started => {}
             _ => return vec![],
         }
-        let removed = all.remove(incident);
-        removed
-            .map(|c| c.evidence(Sighting::WentAway))
-            .into_iter()
-            .collect()
+        Vec::from_iter(all.remove(incident).map(|c| c.evidence(Sighting::WentAway)))
     }
 
     /// Returns the evidence from a finished run.
@@ -132,13 +128,7 @@ impl ShadowTracker {
                         && c.service == plan.service
                         && report.ended_at.since(c.opened_at) < MANUAL_RUN_WINDOW
                 };
-                let related: Vec<IncidentId> = all
-                    .iter()
-                    .filter(|(_, c)| is_related(c))
-                    .map(|(id, _)| id.clone())
-                    .collect();
-                let related = related.iter().filter_map(|id| all.remove(id));
-                let related: Vec<Chosen> = related.collect();
+                let related = all.extract_if(.., |_, c| is_related(c)).map(|(_, c)| c);
                 own.into_iter()
                     .filter(|c| c.is_shadow)
                     .chain(related)

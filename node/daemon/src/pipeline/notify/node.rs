@@ -38,10 +38,8 @@ impl Node {
     /// Reads the saved queue, if there is one.
     pub(super) fn load(&self) -> Option<Vec<u8>> {
         let saved = std::fs::read(&self.path);
-        if let Some(error) = saved
-            .as_ref()
-            .err()
-            .filter(|e| e.kind() != ErrorKind::NotFound)
+        if let Err(error) = &saved
+            && error.kind() != ErrorKind::NotFound
         {
             let path = self.path.display();
             tracing::error!(%error, %path, "cannot read the saved notification queue");

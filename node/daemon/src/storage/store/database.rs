@@ -33,10 +33,8 @@ impl Counters {
 
     fn read(bytes: &[u8]) -> Option<Self> {
         let (writes, rest) = bytes.split_first_chunk()?;
-        let (writes, rows) = (
-            u64::from_be_bytes(*writes),
-            u64::from_be_bytes(rest.try_into().ok()?),
-        );
+        let writes = u64::from_be_bytes(*writes);
+        let rows = u64::from_be_bytes(rest.try_into().ok()?);
         Some(Self { writes, rows })
     }
 }
@@ -129,10 +127,7 @@ impl Database {
     /// Checks a partition's rows against its counters, and the counters against the witness file.
     fn verify(&self, part: Part) -> Result<Counters, StoreError> {
         let name = part.name();
-        let damaged = |what: String| StoreError::Damaged {
-            path: self.path.clone(),
-            what,
-        };
+        let damaged = |what| self.damaged(what);
         let rows = self.scan(part)?.len() as u64;
         let count = match self.tree(part).get(COUNT_KEY) {
             Ok(None) => Counters::default(),
@@ -172,15 +167,17 @@ impl Database {
             Ok(()) if sum == &Digest::of(writes).as_bytes()[..CHECKSUM_BYTES] => {
                 Ok(u64::from_be_bytes(writes.try_into().unwrap_or_default()))
             }
-            Ok(()) => Err(StoreError::Damaged {
-                path: self.path.clone(),
-                what: "checksum mismatch in the file `written`".into(),
-            }),
+            Ok(()) => Err(self.damaged("checksum mismatch in the file `written`".into())),
         }
     }
 
     pub(super) fn tree(&self, part: Part) -> &sled::Tree {
         &self.trees[part as usize]
+    }
+
+    fn damaged(&self, what: String) -> StoreError {
+        let path = self.path.clone();
+        StoreError::Damaged { path, what }
     }
 
     fn write_error(&self, e: impl std::error::Error + Send + Sync + 'static) -> StoreError {
@@ -225,27 +222,17 @@ impl Database {
         };
         all.filter(|row| !is_counter(row))
             .map(|row| {
-                let (key, value) = row.map_err(|e| StoreError::Damaged {
-                    path: self.path.clone(),
-                    what: e.to_string(),
-                })?;
+                let (key, value) = row.map_err(|e| self.damaged(e.to_string()))?;
                 Ok((key.to_vec(), self.strip_checksum(part, &value)?))
             })
             .collect()
     }
 
     fn strip_checksum(&self, part: Part, bytes: &[u8]) -> Result<Vec<u8>, StoreError> {
-        let damaged = || StoreError::Damaged {
-            path: self.path.clone(),
-            what: format!("checksum mismatch in a value of `{}`", part.name()),
-        };
+        let damaged = || self.damaged(format!("checksum mismatch in a value of `{}`", part.name()));
         let (sum, value) = bytes.split_at_checked(CHECKSUM_BYTES).ok_or_else(damaged)?;
         let is_valid = Digest::of(value).as_bytes()[..CHECKSUM_BYTES] == *sum;
-        if is_valid {
-            Ok(value.to_vec())
-        } else {
-            Err(damaged())
-        }
+        is_valid.then(|| value.to_vec()).ok_or_else(damaged)
     }
 }
 
