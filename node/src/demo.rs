@@ -26,7 +26,6 @@ use world::World;
 /// The smallest cluster that survives the loss of a node.
 const MIN_FAILOVER_NODES: usize = 3;
 
-/// The options of `hale demo`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DemoOptions {
     /// Print only the result, as one JSON object.
@@ -51,14 +50,12 @@ pub(crate) enum DemoError {
         #[source]
         source: std::io::Error,
     },
-    /// An API request failed.
     #[error("request {path} to a demo node failed")]
     Node {
         path: String,
         #[source]
         source: reqwest::Error,
     },
-    /// Any other failure.
     #[error("{0}")]
     Failed(String),
     /// A signal stopped the demo.

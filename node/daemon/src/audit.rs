@@ -101,10 +101,8 @@ impl AuditLog {
         self: &Arc<Self>,
         work: impl FnOnce(&Self, &Segments) -> Result<T, hale_audit::AuditError> + Send + 'static,
     ) -> Result<T, String> {
-        let (this, log) = (
-            Arc::clone(self),
-            self.chain.segments().map_err(|e| e.to_string())?,
-        );
+        let this = Arc::clone(self);
+        let log = self.chain.segments().map_err(|e| e.to_string())?;
         let result = tokio::task::spawn_blocking(move || work(&this, &log)).await;
         result
             .map_err(|e| e.to_string())?
@@ -114,13 +112,8 @@ impl AuditLog {
     /// Returns the state of each archive, for a log of `entries` entries.
     pub(crate) fn views(&self, entries: u64) -> Vec<ArchiveView> {
         let view = |(archive, progress): (&Archive, &Mutex<Progress>)| {
-            let (progress, bucket) = (
-                lock(progress),
-                self.config
-                    .s3
-                    .as_ref()
-                    .filter(|_| archive.retention().is_some()),
-            );
+            let progress = lock(progress);
+            let bucket = archive.retention().and(self.config.s3.as_ref());
             let archived = progress.is_known.then(|| progress.archived());
             ArchiveView {
                 destination: archive.destination().to_owned(),

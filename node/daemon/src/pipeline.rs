@@ -47,10 +47,8 @@ use tokio::task::JoinSet;
 
 /// Timeout for a query to an actor.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for stopping an actor.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The pipeline's dependencies.
 #[derive(Clone)]
 pub(crate) struct Dependencies {
     pub(crate) config: SharedConfig,
@@ -67,7 +65,6 @@ pub(crate) struct Dependencies {
     pub(crate) api_url: String,
 }
 
-/// The slot of each actor.
 #[derive(Clone)]
 pub(crate) struct Slots {
     pub(crate) telemetry: Slot<hale_telemetry::Message>,
@@ -177,7 +174,6 @@ impl Pipeline {
         })
     }
 
-    /// Returns the handle for notifications.
     pub(crate) fn notifier(&self) -> Notifier {
         self.notifier.clone()
     }

@@ -7,10 +7,8 @@ use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The API client for one node.
 #[derive(Clone)]
 pub(super) struct NodeClient {
     http: reqwest::Client,
@@ -45,7 +43,6 @@ impl NodeClient {
         token.clone_into(&mut self.token);
     }
 
-    /// Returns the base URL.
     pub(super) fn root(&self) -> &str {
         &self.root
     }
@@ -111,8 +108,8 @@ impl NodeClient {
         let response = request.send().await.and_then(|r| r.error_for_status());
         let text = response.map_err(failed(path))?.text().await;
         let text = text.map_err(failed(path))?;
-        let values = text.lines().filter_map(|l| l.split_once(' '));
-        let found = values.into_iter().find(|(n, _)| *n == name);
+        let mut values = text.lines().filter_map(|l| l.split_once(' '));
+        let found = values.find(|(n, _)| *n == name);
         Ok(found.and_then(|(_, value)| value.parse().ok()))
     }
 

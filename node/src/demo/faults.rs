@@ -7,7 +7,6 @@ use hale_model::Stage;
 use std::io::Write;
 use std::time::Duration;
 
-/// A fault of the demo.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     /// A service process hangs: it keeps its port and answers nothing.
@@ -48,7 +47,6 @@ impl Fault {
         }
     }
 
-    /// Returns the affected service.
     pub(super) fn service(self) -> &'static str {
         match self {
             Self::HungService => "shop",

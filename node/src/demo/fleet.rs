@@ -90,7 +90,6 @@ impl Member {
         Ok(command)
     }
 
-    /// Waits until the node is ready.
     async fn ready(&mut self) -> Result<(), DemoError> {
         let began = Instant::now();
         while began.elapsed() < READY_TIMEOUT {
@@ -129,7 +128,6 @@ impl Member {
         }
     }
 
-    /// Returns the resident memory in bytes.
     pub(super) fn resident_bytes(&self) -> Option<u64> {
         let pid = self.process.as_ref()?.id();
         let kib = hale_host::proc::of(pid as i32).status().ok()?.vmrss?;
@@ -283,7 +281,6 @@ learn_first = "5s"
         self.members[number].ready().await
     }
 
-    /// Returns all host names except one.
     pub(super) fn hosts_except(&self, number: usize) -> Vec<&str> {
         let others = self
             .members
@@ -315,7 +312,6 @@ learn_first = "5s"
         ends.join("\n  ")
     }
 
-    /// Stops all nodes.
     pub(super) fn stop(&mut self) {
         let mut running: Vec<Child> = self
             .members

@@ -127,7 +127,6 @@ async fn watch(others: Vec<(String, NodeClient)>, killed: Instant) -> Option<Ele
     None
 }
 
-/// Reports that the leader was killed.
 pub(super) fn report_kill(world: &World, loss: &Loss, screen: &mut Screen, broken: Instant) {
     let text = format!(
         "the leader, {}, with SIGKILL while the playbook runs",
@@ -136,7 +135,6 @@ pub(super) fn report_kill(world: &World, loss: &Loss, screen: &mut Screen, broke
     screen.step(broken.elapsed(), "killed", Style::Bad, &text);
 }
 
-/// Reports the result of the election.
 pub(super) fn report_election(led: Option<&Election>, screen: &mut Screen, broken: Instant) {
     match led {
         Some(Election { host, after }) => {

@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio_postgres::{Client, NoTls};
 
-/// The connection limit.
 pub(super) const MAX_CONNECTIONS: u32 = 40;
 
 /// A running cluster; dropping it stops it.
@@ -88,7 +87,6 @@ impl Cluster {
         Ok(Some(cluster))
     }
 
-    /// The server's log.
     pub(super) fn log(&self) -> PathBuf {
         self.data.join("server.log")
     }

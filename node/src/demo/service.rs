@@ -11,7 +11,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
-/// Returns the path of the service's PID file.
 pub(super) fn pid_file(dir: &Path) -> PathBuf {
     dir.join("shop.pid")
 }

@@ -14,18 +14,10 @@ use hale_model::{Sample, Timestamp};
 use indicatif::ProgressBar;
 use std::path::PathBuf;
 
-/// An error in running a backtest.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BacktestError {
     #[error(transparent)]
     Recorded(#[from] RecordedError),
-    #[error("{path}, line {line}: {why}")]
-    Line {
-        path: PathBuf,
-        /// The line number, starting at 1.
-        line: usize,
-        why: String,
-    },
     #[error("no series found in {0}; a backtest needs at least one")]
     NoSeries(String),
     #[error("cannot query {url}: {why}")]
@@ -70,7 +62,6 @@ impl Recorded {
     }
 }
 
-/// The settings of a backtest.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     pub(crate) baseline: hale_baseline::BaselineConfig,
@@ -95,11 +86,7 @@ pub(crate) async fn run(
             (dir.display().to_string(), series)
         }
         Source::Otlp(file) => (file.display().to_string(), otlp::read(file)?),
-        Source::Prometheus(range) => {
-            let history = prometheus::read(range, bar).await?;
-            warnings = history.warnings;
-            (history.server, history.series)
-        }
+        Source::Prometheus(range) => prometheus::read(range, bar, &mut warnings).await?,
     };
     if series.iter().all(|s| s.rows.is_empty()) {
         let warned = warnings

@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// An error in reading recorded series.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecordedError {
     #[error("cannot access {path}")]

@@ -18,7 +18,6 @@ const WITNESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// A witness that failed is skipped for this long, so that it does not delay every checkpoint.
 const FAILURE_DELAY: Duration = Duration::from_secs(10);
 
-/// The configured witnesses.
 pub(crate) struct Witnesses(Vec<Arc<Witness>>);
 
 struct Witness {
@@ -95,10 +94,7 @@ impl Witness {
         let result = tokio::time::timeout(WITNESS_TIMEOUT, self.submit(note)).await;
         let result =
             result.unwrap_or_else(|_| Err(format!("no response within {WITNESS_TIMEOUT:?}")));
-        let failure = result
-            .as_ref()
-            .err()
-            .map(|cause| (Instant::now(), cause.clone()));
+        let failure = result.clone().err().map(|cause| (Instant::now(), cause));
         let earlier = std::mem::replace(&mut *lock(&self.failure), failure);
         if let (Err(cause), None) = (&result, earlier) {
             tracing::warn!(
@@ -151,10 +147,8 @@ impl Witness {
     }
 
     async fn post(&self, old: u64, note: &Note) -> Result<(StatusCode, String), String> {
-        let (log, new) = (
-            self.chain.segments().map_err(|e| e.to_string())?,
-            note.tree.size,
-        );
+        let log = self.chain.segments().map_err(|e| e.to_string())?;
+        let new = note.tree.size;
         let proof = tokio::task::spawn_blocking(move || log.tree().consistency(old, new)).await;
         let proof = proof
             .map_err(|e| e.to_string())?

@@ -81,14 +81,12 @@ impl AddressBook {
 
     /// Returns a node's last known address.
     pub(crate) fn addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
-        let known = lock(&self.known);
-        known.get(node).copied()
+        lock(&self.known).get(node).copied()
     }
 
     /// Returns all known addresses.
     pub fn all(&self) -> Vec<(NodeId, SocketAddr)> {
-        let known = lock(&self.known);
-        known.iter().map(|(n, a)| (*n, *a)).collect()
+        lock(&self.known).iter().map(|(n, a)| (*n, *a)).collect()
     }
 
     /// Adds addresses, drops the nodes that `keep` rejects, and saves the book if it changed.

@@ -42,7 +42,6 @@ const END_BYTES: usize = 32 + 64;
 const MAX_PAYLOAD_BYTES: usize = MAX_BODY_BYTES + HEADER_BYTES;
 /// Maximum payload of a summary, which is smaller than its segment.
 const MAX_SUMMARY_BYTES: usize = 32 << 20;
-/// Size of a chunk of the ledger state.
 const STATE_CHUNK_BYTES: usize = 256 << 10;
 /// Maximum size of the ledger state, the same as for a Raft snapshot.
 const MAX_STATE_BYTES: u64 = 64 << 20;
@@ -107,7 +106,6 @@ pub enum BackupError {
     Write(#[source] std::io::Error),
 }
 
-/// An error in creating a backup.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
     #[error("cannot read the audit log")]

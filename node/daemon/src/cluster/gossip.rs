@@ -21,7 +21,6 @@ const QUEUE_CAPACITY: usize = 1024;
 pub(super) const MAX_DIALS: usize = 64;
 /// Maximum number of concurrent incoming state exchanges. Each can be several megabytes.
 const MAX_EXCHANGES: usize = 2;
-/// Timeout for a state exchange.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the view is published while the membership does not change.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);

@@ -22,7 +22,6 @@ pub(crate) const HELLO: u8 = 0x40;
 const RESPONSE: u8 = 0x41;
 /// How long a joining node may take to send its request.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for one join attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Delay between passes over all seeds.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -73,7 +72,6 @@ pub enum JoinError {
     InvalidResponse { seed: String, why: String },
 }
 
-/// The inputs for joining a cluster.
 pub(crate) struct JoinParams<'a> {
     pub(crate) data: &'a DataDir,
     pub(crate) key: &'a Keypair,
@@ -162,7 +160,6 @@ async fn try_seed(
     endpoint: &Endpoint,
     seed: &str,
 ) -> Result<(SocketAddr, Welcome), AttemptError> {
-    let retry = |e: &dyn std::fmt::Display| AttemptError::Retry(e.to_string());
     let found = tokio::net::lookup_host(seed).await;
     let found = found.map_err(|e| AttemptError::Retry(format!("cannot resolve the name: {e}")))?;
     let mut last = AttemptError::Retry("the name resolves to no address".into());
@@ -171,7 +168,7 @@ async fn try_seed(
             tokio::time::timeout(ATTEMPT_TIMEOUT, send_hello(params, endpoint, addr)).await;
         match result {
             Err(_) => last = AttemptError::Retry(format!("timed out after {ATTEMPT_TIMEOUT:?}")),
-            Ok(Err(e)) => last = retry(&e),
+            Ok(Err(e)) => last = AttemptError::Retry(e),
             Ok(Ok((response, exported))) => {
                 return verify_response(params, seed, response, &exported).map(|w| (addr, w));
             }
@@ -296,13 +293,9 @@ pub(super) async fn serve(shared: &Shared, mut stream: Stream) {
         Ok(_permit) => {
             let handled = handle_hello(shared, &stream, peer, frame.payload());
             let handled = tokio::time::timeout(ATTEMPT_TIMEOUT, handled).await;
-            handled.unwrap_or_else(|_| {
-                Err(Rejection::Unavailable("the join request timed out".into()))
-            })
+            handled.unwrap_or_else(|_| Err(unavailable("the join request timed out")))
         }
-        Err(_) => Err(Rejection::Unavailable(
-            "too many concurrent join requests".into(),
-        )),
+        Err(_) => Err(unavailable("too many concurrent join requests")),
     };
     let response = response.unwrap_or_else(|why| {
         tracing::warn!(node = %peer.short(), %why, "rejected a join request");
@@ -351,17 +344,13 @@ async fn handle_hello(
     hello.check(now().as_millis())?;
     let id = TokenId::new(hello.token.clone())
         .map_err(|_| Rejection::UnknownToken(hello.token.clone()))?;
-    let exported = stream
-        .link()
-        .export(EXPORT_LABEL)
-        .map_err(|e| Rejection::Unavailable(e.to_string()))?;
-    let token = shared.consensus.read_stale(|l| l.token(&id).cloned());
-    let token = match token {
+    let exported = stream.link().export(EXPORT_LABEL).map_err(unavailable)?;
+    let token = match shared.consensus.read_stale(|l| l.token(&id).cloned()) {
         Some(token) => Some(token),
         // The token may be too new for the local copy of the ledger.
         None => {
             let read = shared.consensus.read(|l| l.token(&id).cloned()).await;
-            read.map_err(|e| Rejection::Unavailable(e.to_string()))?
+            read.map_err(unavailable)?
         }
     };
     let token = token.ok_or_else(|| Rejection::UnknownToken(hello.token.clone()))?;
@@ -379,12 +368,11 @@ async fn handle_hello(
         admit(shared, peer, &hello, id).await?;
     }
     let copy = shared.consensus.copy().await;
-    let copy = copy.map_err(|e| Rejection::Unavailable(e.to_string()))?;
+    let copy = copy.map_err(unavailable)?;
     let me = shared.key.node_id();
     let mut contacts = vec![(me, shared.advertised)];
     let others = shared.members.others(&me);
     contacts.extend(others.iter().take(MAX_CONTACTS).map(|c| (c.node, c.addr)));
-    let unavailable = |e: wire::WireError| Rejection::Unavailable(e.to_string());
     let welcome = Welcome {
         cluster: shared.cluster,
         clock_ms: now().as_millis(),
@@ -395,6 +383,10 @@ async fn handle_hello(
     let proven =
         Proven::new(&welcome, &token.verifier, End::Member, &exported).map_err(unavailable)?;
     Ok(Answer::Welcome(proven))
+}
+
+fn unavailable(why: impl ToString) -> Rejection {
+    Rejection::Unavailable(why.to_string())
 }
 
 async fn admit(
@@ -429,6 +421,6 @@ async fn admit(
             tracing::info!(node = %node.short(), host = %hello.host, token = %token, "admitted a new member");
             Ok(())
         }
-        Err(e) => Err(Rejection::Unavailable(e.to_string())),
+        Err(e) => Err(unavailable(e)),
     }
 }

@@ -18,7 +18,6 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay between removal attempts during that wait.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// An error in removing a member.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LeaveError {
     #[error(transparent)]
@@ -49,16 +48,6 @@ struct NoCampaignGuard<'a> {
     has_left: bool,
 }
 
-impl<'a> NoCampaignGuard<'a> {
-    fn new(consensus: &'a Consensus) -> Self {
-        consensus.stand_down();
-        Self {
-            consensus,
-            has_left: false,
-        }
-    }
-}
-
 impl Drop for NoCampaignGuard<'_> {
     fn drop(&mut self) {
         if !self.has_left {
@@ -68,7 +57,6 @@ impl Drop for NoCampaignGuard<'_> {
 }
 
 impl Shared {
-    /// Removes a member from the cluster.
     pub(crate) async fn remove(
         &self,
         node: NodeId,
@@ -103,7 +91,11 @@ impl Shared {
             let next = self.consensus.transfer_leadership(None).await?;
             tracing::info!(to = %next.short(), "transferred leadership");
         }
-        let mut guard = NoCampaignGuard::new(&self.consensus);
+        self.consensus.stand_down();
+        let mut guard = NoCampaignGuard {
+            consensus: &self.consensus,
+            has_left: false,
+        };
         let started = Instant::now();
         let removed = loop {
             let removed = self.remove(me, &self.host, caller, reason.clone()).await;

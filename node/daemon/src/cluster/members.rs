@@ -26,7 +26,6 @@ impl Members {
         sync::read(&self.0)
     }
 
-    /// Replaces the view.
     pub(crate) fn set(&self, members: Vec<Member>, counts: Counts) {
         let mut view = sync::write(&self.0);
         let now = Instant::now();
@@ -104,7 +103,6 @@ impl Members {
             .collect()
     }
 
-    /// Returns the gossip counters.
     pub(crate) fn counts(&self) -> Counts {
         self.read().counts
     }

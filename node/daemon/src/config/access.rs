@@ -1,5 +1,6 @@
 //! The `[api]` and `[oidc]` sections.
 
+use super::embeddings::is_local;
 use super::error::{ConfigError, invalid};
 use hale_api::Certificate;
 use hale_model::access::{Role, Selector};
@@ -7,8 +8,7 @@ use hale_model::{ConfigDuration, ServiceName};
 use reqwest::Url;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The `[api]` section.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -100,10 +100,11 @@ impl GroupRole {
 /// Parses a URL to which credentials may be sent: HTTPS, or HTTP on loopback.
 pub(crate) fn private_url(text: &str) -> Option<Url> {
     let url = Url::parse(text).ok()?;
-    let host = url.host_str()?.trim_matches(['[', ']']);
-    let is_loopback =
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    (url.scheme() == "https" || (url.scheme() == "http" && is_loopback)).then_some(url)
+    (url.scheme() == "https" || (url.scheme() == "http" && is_local(&url))).then_some(url)
+}
+
+fn unreadable(field: &str, path: &Path, cause: impl std::fmt::Display) -> ConfigError {
+    invalid(field, format!("cannot read {}: {cause}", path.display()))
 }
 
 impl OidcConfig {
@@ -152,12 +153,8 @@ impl OidcConfig {
                     format!("{name} is not set in the node's environment"),
                 )
             })?,
-            (_, Some(path)) => std::fs::read_to_string(path).map_err(|e| {
-                invalid(
-                    "oidc.client_secret_file",
-                    format!("cannot read {}: {e}", path.display()),
-                )
-            })?,
+            (_, Some(path)) => std::fs::read_to_string(path)
+                .map_err(|e| unreadable("oidc.client_secret_file", path, e))?,
             (None, None) => return Ok(None),
         };
         Ok(Some(secret.trim().to_owned()))
@@ -166,12 +163,8 @@ impl OidcConfig {
     /// Reads the additional trusted certificates.
     pub(crate) fn trusted(&self) -> Result<Vec<reqwest::Certificate>, ConfigError> {
         let read = |path| {
-            crate::support::tls::read_certificates(path).map_err(|e| {
-                invalid(
-                    "oidc.ca_file",
-                    format!("cannot read {}: {e}", path.display()),
-                )
-            })
+            crate::support::tls::read_certificates(path)
+                .map_err(|e| unreadable("oidc.ca_file", path, e))
         };
         self.ca_file.as_deref().map_or(Ok(vec![]), read)
     }

@@ -5,7 +5,8 @@ mod client;
 #[cfg(any(test, fuzzing))]
 pub(crate) use client::vectors;
 
-use client::{Client, is_local};
+use client::Client;
+pub(super) use client::is_local;
 use hale_decision::actor::Endpoint;
 use hale_decision::ranking::external::MAX_DIMENSIONS;
 use hale_model::ConfigDuration;
@@ -16,14 +17,12 @@ use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Upper limit of `timeout`.
 const MAX_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of an OpenAI-compatible embeddings endpoint.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EmbeddingsConfig {
-    /// The URL of the endpoint.
     url: String,
     /// The name of the model at that endpoint.
     model: String,

@@ -4,39 +4,26 @@ use std::path::PathBuf;
 
 /// The reason why a configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum ConfigError {
-    /// The file cannot be read.
     #[error("failed to read configuration file {path}")]
     Read {
-        /// The file.
         path: PathBuf,
-        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The file is not valid TOML or does not match the schema.
     #[error(
         "failed to parse configuration file {path} (see `hale node --help` for an example and deploy/hale.toml for all fields)"
     )]
     Parse {
-        /// The file.
         path: PathBuf,
-        /// The position and the cause.
         #[source]
         source: Box<toml::de::Error>,
     },
-    /// A field has an invalid value.
     #[error("invalid configuration: {field}: {why}")]
-    Field {
-        /// The path of the field.
-        field: String,
-        /// The problem and the expected value.
-        why: String,
-    },
-    /// The `[telemetry]` section is invalid.
+    Field { field: String, why: String },
     #[error("invalid configuration in section `telemetry`")]
     Telemetry(#[source] hale_telemetry::Error),
-    /// The `[baseline]` section is invalid.
     #[error("invalid configuration in section `baseline`")]
     Baseline(#[source] hale_baseline::BaselineError),
 }

@@ -13,7 +13,6 @@ const INTERVALS: std::ops::RangeInclusive<Duration> =
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct HeartbeatConfig {
-    /// The URL.
     url: Option<String>,
     /// The environment variable that contains the URL, which is a secret.
     url_env: Option<String>,

@@ -43,7 +43,6 @@ impl SharedConfig {
         self.current.send_replace(Arc::new(config));
     }
 
-    /// Records a completed reload.
     pub(crate) fn record_success(&self, needs_restart: &[&str]) {
         let mut status = lock(&self.status);
         status.loaded_at = Some(now());
@@ -52,7 +51,6 @@ impl SharedConfig {
         status.needs_restart = needs_restart.iter().map(|key| (*key).into()).collect();
     }
 
-    /// Records a rejected reload.
     pub(crate) fn record_failure(&self, error: String) {
         lock(&self.status).error = Some(error);
     }

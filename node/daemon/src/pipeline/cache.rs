@@ -29,7 +29,6 @@ pub(crate) fn reading_of(view: &SeriesView) -> Option<Reading> {
     })
 }
 
-/// Maximum number of cached outcomes.
 const MAX_OUTCOMES: usize = 1024;
 /// A series without a sample for this long is dropped.
 const SERIES_TTL: Duration = Duration::from_secs(2 * 3600);
@@ -46,7 +45,6 @@ pub(crate) struct CachedOutcome {
     pub(crate) entry: EntryRef,
 }
 
-/// The collection counters.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Collection {
     pub(crate) at: Option<Timestamp>,
@@ -91,7 +89,6 @@ impl Cache {
         cache
     }
 
-    /// Stores an incident's outcome.
     pub(crate) fn store_outcome(&self, record: &Record, entry: EntryRef) {
         let mut outcomes = lock(&self.outcomes);
         outcomes.insert(
@@ -154,7 +151,6 @@ impl Cache {
         all
     }
 
-    /// Returns the collection counters.
     pub(crate) fn collection(&self) -> Collection {
         lock(&self.latest).collection
     }

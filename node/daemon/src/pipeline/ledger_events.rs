@@ -105,14 +105,7 @@ impl Context {
                         service: Some(service.to_string()),
                     };
                     let until = granted_at.plus(ACTION_EXCLUSION_PERIOD);
-                    self.slots
-                        .baseline
-                        .send(hale_baseline::actor::Message::Exclude {
-                            filter,
-                            from: granted_at,
-                            until,
-                            reply: None,
-                        });
+                    self.exclude(filter, granted_at, until);
                 }
             }
             LedgerEvent::Closed { lease, .. } if lease.holder == self.deps.key.node_id() => {

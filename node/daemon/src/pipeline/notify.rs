@@ -24,7 +24,7 @@ use hale_model::sync::lock;
 use hale_model::{HostName, Incident, IncidentId, PlaybookName, ServiceName, Severity};
 use hale_notify::Engine;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The number of recent incidents that are remembered.
@@ -102,14 +102,14 @@ impl Notifier {
     /// Notes an open incident, whose record or approval may follow.
     pub(crate) fn observe(&self, incident: &Incident) {
         if incident.resolved_at.is_none() {
-            self.traces().observe(incident);
+            lock(&self.0.traces).observe(incident);
             self.remember(&Alert::of(incident, ""), false);
         }
     }
 
     /// Notes an incident's trace evidence, and sends it if an earlier notice lacked its downstream.
     pub(crate) async fn update(&self, incident: &Incident) {
-        let late = self.traces().update(incident);
+        let late = lock(&self.0.traces).update(incident);
         if let Some(text) = late {
             self.submit(self.notice(NoticeKind::Update, Alert::of(incident, text)))
                 .await;
@@ -239,7 +239,7 @@ impl Notifier {
         next: String,
     ) {
         let id = unknown.incident.clone();
-        let known = || self.incidents().get(id.as_ref()?).cloned();
+        let known = || lock(&self.0.incidents).get(id.as_ref()?).cloned();
         let alert = known().map_or(unknown, |known| known.alert);
         let opens = kind.opens();
         let notice = self.notice(kind, Alert { text, ..alert });
@@ -269,7 +269,7 @@ impl Notifier {
 
     fn notice(&self, kind: NoticeKind, mut alert: Alert) -> Notice {
         if kind.opens() {
-            self.traces().annotate(&mut alert);
+            lock(&self.0.traces).annotate(&mut alert);
         }
         alert.into_notice(kind, &self.0.environment, now())
     }
@@ -280,7 +280,7 @@ impl Notifier {
 
     fn remember(&self, alert: &Alert, is_recovered: bool) {
         let Some(id) = &alert.incident else { return };
-        let mut incidents = self.incidents();
+        let mut incidents = lock(&self.0.incidents);
         let known = Known {
             alert: alert.clone(),
             is_recovered,
@@ -289,13 +289,5 @@ impl Notifier {
         if incidents.len() > MAX_KNOWN_INCIDENTS {
             incidents.pop_first();
         }
-    }
-
-    fn traces(&self) -> MutexGuard<'_, traces::Traces> {
-        lock(&self.0.traces)
-    }
-
-    fn incidents(&self) -> MutexGuard<'_, BTreeMap<IncidentId, Known>> {
-        lock(&self.0.incidents)
     }
 }

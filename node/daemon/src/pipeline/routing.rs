@@ -5,6 +5,7 @@ use super::notify::Alert;
 use super::timeline::{self, Subject};
 use crate::support::now;
 use hale_audit::actor::Recorded;
+use hale_baseline::SeriesFilter;
 use hale_decision::actor::{Decided, Message};
 use hale_decision::incident::Change;
 use hale_executor::actor as executor;
@@ -109,19 +110,22 @@ impl Context {
     /// Excludes the period of an incident from the baselines of its anomalous series.
     fn exclude_from_baselines(&self, incident: &Incident, from: Timestamp, until: Timestamp) {
         for a in &incident.anomalies {
-            let filter = hale_baseline::SeriesFilter {
+            let filter = SeriesFilter {
                 series: Some(a.reading.series.metric.clone()),
                 service: a.reading.service.as_ref().map(ToString::to_string),
             };
-            self.slots
-                .baseline
-                .send(hale_baseline::actor::Message::Exclude {
-                    filter,
-                    from,
-                    until,
-                    reply: None,
-                });
+            self.exclude(filter, from, until);
         }
+    }
+
+    pub(super) fn exclude(&self, filter: SeriesFilter, from: Timestamp, until: Timestamp) {
+        let message = hale_baseline::actor::Message::Exclude {
+            filter,
+            from,
+            until,
+            reply: None,
+        };
+        self.slots.baseline.send(message);
     }
 
     pub(super) async fn on_decided(self: Arc<Self>, decided: Decided) {

@@ -53,7 +53,6 @@ impl Subject {
     }
 }
 
-/// Returns the event for a new incident.
 pub(super) fn detected(incident: &Incident) -> TimelineEvent {
     let mut text = incident.title.clone();
     let lead = incident.lead();
@@ -79,7 +78,6 @@ pub(super) fn detected(incident: &Incident) -> TimelineEvent {
     Subject::of(incident).event(incident.updated_at, Stage::Detected, text, detail)
 }
 
-/// Returns the event for a resolved incident.
 pub(super) fn resolved(incident: &Incident) -> TimelineEvent {
     let seconds = incident.updated_at.since(incident.opened_at).as_secs_f64();
     let text = format!(

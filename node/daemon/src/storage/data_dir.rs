@@ -94,15 +94,7 @@ impl DataDir {
         let started = Instant::now();
         loop {
             match lock.try_lock() {
-                Ok(()) => {
-                    let path = path.to_owned();
-                    let data = Self { path, _lock: lock };
-                    if !data.join("cluster.id").exists() {
-                        data.adopt_modes()?;
-                        write_private(&data.join(DISCOVER_BY_DEFAULT), b"")?;
-                    }
-                    return Ok(data);
-                }
+                Ok(()) => break,
                 Err(fs::TryLockError::WouldBlock) if started.elapsed() < LOCK_TIMEOUT => {
                     std::thread::park_timeout(Duration::from_millis(20));
                 }
@@ -112,6 +104,13 @@ impl DataDir {
                 Err(fs::TryLockError::Error(e)) => return Err(io_error(&lock_path)(e)),
             }
         }
+        let path = path.to_owned();
+        let data = Self { path, _lock: lock };
+        if !data.join("cluster.id").exists() {
+            data.adopt_modes()?;
+            write_private(&data.join(DISCOVER_BY_DEFAULT), b"")?;
+        }
+        Ok(data)
     }
 
     /// Returns whether 0.5.0 wrote the directory and no mode has been set since.
@@ -180,7 +179,6 @@ impl DataDir {
         stored_cluster(&self.path)
     }
 
-    /// Stores the ID of the node's cluster.
     pub(crate) fn set_cluster(&self, id: u64) -> Result<(), DataDirError> {
         write_private(&self.join("cluster.id"), format!("{id:016x}\n").as_bytes())
     }
@@ -203,7 +201,6 @@ impl DataDir {
         write_private(&self.join("left"), b"")
     }
 
-    /// Returns whether the node has left its cluster.
     pub(crate) fn has_left(&self) -> bool {
         self.join("left").exists()
     }

@@ -1,19 +1,19 @@
 //! Reads a file of OTLP/JSON metrics, with one export request per line or one in the whole file.
 
-use super::{BacktestError, Recorded};
-use crate::offline::recorded::io_error;
+use super::Recorded;
+use crate::offline::recorded::{RecordedError, io_error};
 use hale_telemetry::sources::otlp::History;
 use serde::de::IgnoredAny;
 use std::fs;
 use std::path::Path;
 
-pub(super) fn read(path: &Path) -> Result<Vec<Recorded>, BacktestError> {
+pub(super) fn read(path: &Path) -> Result<Vec<Recorded>, RecordedError> {
     let contents = fs::read_to_string(path).map_err(io_error(path))?;
     parse(path, &contents)
 }
 
-pub(super) fn parse(path: &Path, contents: &str) -> Result<Vec<Recorded>, BacktestError> {
-    let parse_error = |line: usize, e: &serde_json::Error| BacktestError::Line {
+pub(super) fn parse(path: &Path, contents: &str) -> Result<Vec<Recorded>, RecordedError> {
+    let parse_error = |line: usize, e: &serde_json::Error| RecordedError::Row {
         path: path.to_owned(),
         line: line.max(1),
         why: format!(

@@ -18,7 +18,6 @@ use std::time::Duration;
 pub(crate) struct Asked {
     /// The server's base URL, such as `http://prometheus:9090`.
     pub(crate) url: Secret,
-    /// The bearer token.
     pub(crate) token: Option<Secret>,
     /// PromQL expressions or selectors.
     pub(crate) queries: Vec<String>,
@@ -31,14 +30,6 @@ pub(crate) struct Asked {
 const POINTS_PER_REQUEST: i64 = 10_000;
 /// Maximum number of values in all responses.
 const MAX_VALUES: usize = 50_000_000;
-
-/// The result of the queries.
-pub(super) struct History {
-    /// The server's URL, without credentials.
-    pub(super) server: String,
-    pub(super) series: Vec<Recorded>,
-    pub(super) warnings: Vec<String>,
-}
 
 /// The series read so far.
 #[derive(Default)]
@@ -70,7 +61,12 @@ struct Series {
     values: Vec<(f64, String)>,
 }
 
-pub(super) async fn read(range: &Asked, bar: &ProgressBar) -> Result<History, BacktestError> {
+/// Returns the server's URL without credentials, and the series.
+pub(super) async fn read(
+    range: &Asked,
+    bar: &ProgressBar,
+    warnings: &mut Vec<String>,
+) -> Result<(String, Vec<Recorded>), BacktestError> {
     let mut client = Client::new(&range.url, range.token.clone())?;
     if range.from > range.until {
         return Err(client.error("--from is later than --until; swap them"));
@@ -95,16 +91,10 @@ pub(super) async fn read(range: &Asked, bar: &ProgressBar) -> Result<History, Ba
         let metric = metric.escape_debug();
         format!("the server has no type for {metric}, so it is read as a gauge; for a counter, query its rate()")
     });
-    Ok(History {
-        server: client.name(),
-        warnings: client
-            .warnings
-            .into_iter()
-            .chain(failure)
-            .chain(untyped)
-            .collect(),
-        series: all.series.into_values().map(Recorded::sorted).collect(),
-    })
+    let server = client.name();
+    warnings.extend(client.warnings.into_iter().chain(failure).chain(untyped));
+    let series = all.series.into_values().map(Recorded::sorted);
+    Ok((server, series.collect()))
 }
 
 async fn query_all(

@@ -96,7 +96,6 @@ pub(crate) struct Counts {
     pub(crate) minutes_per_host_week: f64,
 }
 
-/// The complete report.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Report {
     pub(crate) hosts: Vec<Host>,

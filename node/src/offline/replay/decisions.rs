@@ -37,7 +37,6 @@ pub(crate) struct DecisionReplayArgs {
 /// Number of incidents that pass the first stage before any of them enters the second.
 const BATCH_INCIDENTS: usize = 256;
 
-/// An error in replaying incidents.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DecisionsError {
     #[error(transparent)]
@@ -55,10 +54,9 @@ pub(crate) enum DecisionsError {
     Vectors(#[from] Unusable),
 }
 
-/// The number of replayed incidents and their latencies.
+/// The latencies of the replayed incidents.
 #[derive(Debug, Default)]
 struct Timings {
-    incidents: usize,
     /// In microseconds: the first stage of every incident, and both stages where the second ran.
     first_stage: Vec<u64>,
     both: Vec<u64>,
@@ -128,10 +126,7 @@ async fn decide(
 ) -> Result<(String, Timings), DecisionsError> {
     bar.inc_length(incidents.len() as u64);
     let mut out = String::new();
-    let mut timings = Timings {
-        incidents: incidents.len(),
-        ..Timings::default()
-    };
+    let mut timings = Timings::default();
     for batch in incidents.chunks(BATCH_INCIDENTS) {
         // Run the first stage for the whole batch first: the embedding model evicts the CPU caches
         // and would slow it down.
@@ -168,18 +163,18 @@ fn micros(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Returns the median, or `None` if there are no values.
 fn median(mut times: Vec<u64>) -> Option<u64> {
     times.sort_unstable();
     times.get(times.len() / 2).copied()
 }
 
 fn print_summary(timings: Timings, output: &Path, json: bool) {
-    let first_stage_only = timings.incidents - timings.both.len();
+    let incidents = timings.first_stage.len();
+    let first_stage_only = incidents - timings.both.len();
     let [glance, both] = [timings.first_stage, timings.both].map(median);
     let line = if json {
         serde_json::json!({
-            "incidents": timings.incidents, "output": output, "at_a_glance": first_stage_only,
+            "incidents": incidents, "output": output, "at_a_glance": first_stage_only,
             "median_glance_us": glance, "median_both_us": both,
         })
         .to_string()
@@ -192,7 +187,7 @@ fn print_summary(timings: Timings, output: &Path, json: bool) {
         format!(
             "{} incidents replayed into {}\n{first_stage_only} were decided by the first stage; \
              median latency {} for the first stage, {} with the embedding model",
-            timings.incidents,
+            incidents,
             output.display(),
             took(glance),
             took(both)

@@ -12,7 +12,6 @@ const TOP: f64 = 30.0;
 /// Number of columns. Rows that share a column are drawn as their minimum and maximum.
 const COLUMNS: usize = 1100;
 
-/// One point of the plot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Point {
     pub(super) at: Timestamp,
@@ -28,7 +27,6 @@ struct Column {
     band: Option<(f64, f64)>,
 }
 
-/// Renders the plot.
 pub(super) fn svg(name: &str, rows: &[Point]) -> String {
     let finite = || rows.iter().filter(|r| r.value.is_finite());
     let Some((first, last)) = finite()

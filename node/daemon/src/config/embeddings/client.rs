@@ -105,7 +105,7 @@ pub(crate) fn vectors(body: &[u8]) -> Answer {
 }
 
 /// Returns whether a URL points to this host.
-pub(super) fn is_local(url: &Url) -> bool {
+pub(crate) fn is_local(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 const TERM: Duration = Duration::from_secs(30);
 /// The holder stops reading this long after it last asked for a renewal that was granted.
 pub(super) const HOLDER_TERM: Duration = Duration::from_secs(25);
-/// The interval between renewals.
 pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(8);
 
 /// A node that waits for the lease.
