@@ -7,8 +7,8 @@ use super::world::{STEP_MS, World};
 /// A kind of fault. Its `Debug` form appears in the event log.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
-    /// The node crashes, and restarts after `back_ms` if that is set.
-    Dies { n: usize, back_ms: Option<u64> },
+    /// The node crashes.
+    Dies { n: usize },
     /// The node is unreachable.
     CutOff { n: usize, for_ms: u64 },
     /// Gossip wrongly reports the node as down.
@@ -39,7 +39,7 @@ impl World {
             match self.rng.within(0, 10) {
                 0..=2 => {
                     let back_ms = self.rng.chance(800).then_some(for_ms);
-                    add(0, Kind::Dies { n, back_ms });
+                    add(0, Kind::Dies { n });
                     if let Some(after_ms) = back_ms {
                         add(after_ms, Kind::Back { n });
                     }
@@ -47,7 +47,7 @@ impl World {
                 // The node crashes and restarts repeatedly.
                 3 => {
                     for flap in 0..FLAPS {
-                        add(2 * flap * FLAP_MS, Kind::Dies { n, back_ms: None });
+                        add(2 * flap * FLAP_MS, Kind::Dies { n });
                         add((2 * flap + 1) * FLAP_MS, Kind::Back { n });
                     }
                 }
@@ -55,7 +55,7 @@ impl World {
                 4 => {
                     let zone = self.nodes[n].zone;
                     for n in (0..self.nodes.len()).filter(|n| self.nodes[*n].zone == zone) {
-                        add(0, Kind::Dies { n, back_ms: None });
+                        add(0, Kind::Dies { n });
                         add(for_ms, Kind::Back { n });
                     }
                 }
@@ -71,7 +71,7 @@ impl World {
 
     pub(super) fn inject(&mut self, kind: Kind) {
         let now_ms = self.now_ms;
-        let (Kind::Dies { n, .. }
+        let (Kind::Dies { n }
         | Kind::CutOff { n, .. }
         | Kind::Slandered { n, .. }
         | Kind::Lags { n, .. }

@@ -42,7 +42,7 @@ impl Browser {
         let (path, host) = (login_path(node), node.http);
         // `Client::send` keeps only the last of several `Set-Cookie` headers.
         let request = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
-        let response = String::from_utf8(client.raw(request.as_bytes())).unwrap();
+        let response = client.raw(request.as_bytes());
         assert!(
             response.starts_with("HTTP/1.1 303"),
             "cannot log in: {response}"
