@@ -181,12 +181,13 @@ fn a_paused_service_is_resumed_only_with_approval_or_keep_running() {
 }
 
 #[test]
-fn a_running_service_that_closes_its_port_is_repaired_only_if_it_does_not_reopen_it() {
-    for reopens in [true, false] {
+fn a_running_service_that_closes_its_port_is_restarted_only_after_its_reopen_timeout() {
+    for (reopens, timeout) in [(true, "5m"), (false, "2s")] {
         let scratch = Scratch::new();
         let process = Guarded::spawn(Command::new("sleep").arg("600"));
         let pid_file = scratch.write("echo.pid", process.pid().to_string());
-        let config = mode("auto") + &format!("[services.echo]\npid_file = {pid_file:?}\n");
+        let config = mode("auto")
+            + &format!("[services.echo]\npid_file = {pid_file:?}\nreopen_timeout = {timeout:?}\n");
         let restart = command("restart", &[&Scene::note(&scratch), "restarted"]);
         let mut scene = start(scratch, playbook().step(restart), &config);
         let mut events = scene.node.events();
@@ -194,7 +195,7 @@ fn a_running_service_that_closes_its_port_is_repaired_only_if_it_does_not_reopen
         // Closes the port that the node checks.
         scene.service = Service::start(&broken);
         if reopens {
-            let is_waiting = || scene.node.log().contains("to reopen its port");
+            let is_waiting = || scene.node.log().contains("to reopen port");
             wait_until("the run waits", WAIT_TIMEOUT, is_waiting);
             scene.service = Service::start_on(port, &broken);
         }
