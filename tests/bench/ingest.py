@@ -348,7 +348,9 @@ def main() -> None:
     parser.add_argument("--samples-per-cycle", type=int, default=1, help="for remote write")
     args = parser.parse_args()
     if not shutil.which(args.hale) or not shutil.which("prometheus"):
-        raise SystemExit("the benchmark needs prometheus, and Hale from `cargo build --profile dist`")
+        raise SystemExit(
+            "the benchmark needs prometheus, and Hale from `cargo build --profile dist`"
+        )
     print(
         "| Load | Series | Hale, samples per CPU-second | Prometheus | Ratio | Hale, peak memory | Prometheus |"
     )

@@ -7,6 +7,10 @@ use std::sync::Once;
 
 #[path = "../../../node/api/tests/integration/fake.rs"]
 mod fake;
+#[path = "../../../node/api/tests/integration/fake_identities.rs"]
+mod fake_identities;
+#[path = "../../../node/api/tests/integration/fake_notifications.rs"]
+mod fake_notifications;
 #[path = "../../../node/api/tests/integration/hostile.rs"]
 mod hostile;
 #[path = "../../../node/api/tests/integration/fixtures.rs"]
