@@ -430,12 +430,7 @@ fn damage_each_file(damage: &[usize]) {
         flip(&copy.join(short), damage);
         let before = std::fs::read(copy.join(short)).unwrap();
         let message = start_damaged(&mut damaged, short);
-        writeln!(
-            std::io::stderr(),
-            "{} {damage:?}: {message}",
-            short.display()
-        )
-        .unwrap();
+        eprintln!("{} {damage:?}: {message}", short.display());
         if message.starts_with("refused") && !short.starts_with("state") {
             assert_evidence_is_kept(&copy.join(short), &before);
         }
