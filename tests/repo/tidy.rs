@@ -58,6 +58,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("cel", &["playbooks/src/expr.rs", "playbooks/src/expr/"]),
     ("strsim", &["playbooks/src/finding.rs"]),
     ("serde_saphyr", &["playbooks/src/"]),
+    ("hickory_proto", &["actors/host/src/facts/dns/query.rs"]),
     ("x509_cert", &["actors/host/src/tls/x509.rs"]),
     ("procfs", &["actors/host/"]),
     ("tonic", &["actors/telemetry/src/receivers/http/"]),

@@ -1,6 +1,9 @@
 //! Sends one DNS query over UDP (RFC 1035, section 4).
 
 use crate::ReadError;
+use hickory_proto::ProtoError;
+use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::{DNSClass, Name, RecordType};
 use serde::Serialize;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -9,15 +12,8 @@ use tokio::net::UdpSocket;
 const ATTEMPTS: usize = 2;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(600);
 const MAX_ADDRESSES: usize = 32;
-const MAX_LABEL_BYTES: usize = 63;
 /// Each query has its own connected socket, so the ID can be constant.
-const ID: [u8; 2] = *b"ha";
-const HEADER_BYTES: usize = 12;
-const TYPE_A: u8 = 1;
-const TYPE_TXT: u8 = 16;
-const TYPE_AAAA: u8 = 28;
-const CLASS_INTERNET: u8 = 1;
-const CLASS_CHAOS: u8 = 3;
+const ID: u16 = u16::from_be_bytes(*b"ha");
 
 /// The outcome of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
@@ -36,35 +32,28 @@ pub enum Status {
 
 /// A name, its type and its class.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Question<'a>(&'a str, u8, u8);
+pub(super) struct Question<'a>(&'a str, RecordType, DNSClass);
 
 impl<'a> Question<'a> {
     /// Servers answer or refuse this question by themselves.
-    pub(super) const VERSION: Self = Self("version.bind", TYPE_TXT, CLASS_CHAOS);
+    pub(super) const VERSION: Self = Self("version.bind", RecordType::TXT, DNSClass::CH);
 
     pub(super) fn ipv4(name: &'a str) -> Self {
-        Self(name, TYPE_A, CLASS_INTERNET)
+        Self(name, RecordType::A, DNSClass::IN)
     }
 
     pub(super) fn ipv6(name: &'a str) -> Self {
-        Self(name, TYPE_AAAA, CLASS_INTERNET)
+        Self(name, RecordType::AAAA, DNSClass::IN)
     }
 
-    fn encode(self) -> Result<Vec<u8>, ReadError> {
+    fn encode(self) -> Result<Vec<u8>, ProtoError> {
         let Self(name, kind, class) = self;
-        // Recursion is desired, and there is one question.
-        let mut message = [&ID[..], &[1, 0, 0, 1, 0, 0, 0, 0, 0, 0]].concat();
-        for label in name.trim_end_matches('.').split('.') {
-            if !(1..=MAX_LABEL_BYTES).contains(&label.len()) {
-                return Err(ReadError::Malformed(format!(
-                    "`{name}` is not a valid DNS name"
-                )));
-            }
-            message.push(label.len() as u8);
-            message.extend(label.as_bytes());
-        }
-        message.extend([0, 0, kind, 0, class]);
-        Ok(message)
+        let labels = name.trim_end_matches('.').split('.').map(str::as_bytes);
+        let mut query = Query::query(Name::from_labels(labels)?, kind);
+        query.set_query_class(class);
+        let mut message = Message::new(ID, MessageType::Query, OpCode::Query);
+        message.metadata.recursion_desired = true;
+        message.add_query(query).to_vec()
     }
 }
 
@@ -73,7 +62,8 @@ pub(super) async fn send(
     server: SocketAddr,
     question: Question<'_>,
 ) -> Result<(Status, Vec<IpAddr>), ReadError> {
-    let message = question.encode()?;
+    let invalid = |_| ReadError::Malformed(format!("`{}` is not a valid DNS name", question.0));
+    let message = question.encode().map_err(invalid)?;
     let failed = |e| ReadError::Unreadable(format!("failed to query {server}: {e}"));
     let socket = UdpSocket::bind((server.ip(), 0)).await.map_err(failed)?;
     socket.connect(server).await.map_err(failed)?;
@@ -92,54 +82,24 @@ pub(super) async fn send(
 }
 
 fn decode(response: &[u8]) -> Option<(Status, Vec<IpAddr>)> {
-    let (header, mut rest) = response.split_first_chunk::<HEADER_BYTES>()?;
-    match header[3] & 0xf {
-        _ if !header.starts_with(&ID) => return None,
-        0 => {}
-        3 => return Some((Status::NotFound, vec![])),
-        _ => return Some((Status::Failed, vec![])),
-    }
-    let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
-    for _ in 0..count(4) {
-        rest = after_name(rest)?.get(4..)?;
-    }
-    let mut addresses = vec![];
-    for _ in 0..count(6) {
-        // The type, class, TTL and length precede the data.
-        let (fixed, tail) = after_name(rest)?.split_first_chunk::<10>()?;
-        let (data, tail) =
-            tail.split_at_checked(u16::from_be_bytes([fixed[8], fixed[9]]).into())?;
-        match fixed {
-            [0, TYPE_A, ..] => addresses.push(IpAddr::from(<[u8; 4]>::try_from(data).ok()?)),
-            [0, TYPE_AAAA, ..] => addresses.push(IpAddr::from(<[u8; 16]>::try_from(data).ok()?)),
-            _ => {}
-        }
-        rest = tail;
-    }
+    let response = Message::from_vec(response).ok()?;
+    let answers = response.answers.iter();
+    let mut addresses: Vec<_> = answers.filter_map(|r| r.data.ip_addr()).collect();
     addresses.sort();
     addresses.truncate(MAX_ADDRESSES);
-    let status = if addresses.is_empty() {
-        Status::NotFound
-    } else {
-        Status::Resolved
-    };
-    Some((status, addresses))
-}
-
-/// Skips a name, which ends with an empty label or a pointer.
-fn after_name(mut bytes: &[u8]) -> Option<&[u8]> {
-    loop {
-        match *bytes.first()? {
-            0 => return bytes.get(1..),
-            0xc0.. => return bytes.get(2..),
-            length => bytes = bytes.get(1 + usize::from(length)..)?,
-        }
+    match response.metadata.response_code {
+        _ if response.metadata.id != ID => None,
+        ResponseCode::NoError if !addresses.is_empty() => Some((Status::Resolved, addresses)),
+        ResponseCode::NoError | ResponseCode::NXDomain => Some((Status::NotFound, vec![])),
+        _ => Some((Status::Failed, vec![])),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const HEADER_BYTES: usize = 12;
 
     /// unbound's responses: an alias with its address, and `NXDOMAIN`.
     const ALIAS: &[u8] = b"ha\x81\x80\0\x01\0\x02\0\0\0\0\x03www\x07example\0\0\x01\0\x01\
