@@ -3,7 +3,7 @@
 use super::{Attempt, Tried};
 use crate::actions::ActionError::{self, Failed, Invalid};
 use crate::run::ActionResult;
-use hale_host::clients::postgres::{DEFAULT_NAME, Instance, Query};
+use hale_host::clients::postgres::{DEFAULT_NAME, Owner, Query};
 use hale_host::clients::{Error, MAX_RESULT_BYTES, MAX_ROWS, Rows};
 use hale_playbooks::steps::sql_query::SqlStep;
 use hale_playbooks::{Env, Template};
@@ -23,9 +23,9 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
     };
     let stop = attempt.stop.clone();
     let (server, rows) = if step.as_owner {
-        let instance = instance(step, attempt.env)?;
-        let rows = Box::pin(instance.run(&query, stop)).await;
-        ("the local server".to_owned(), rows)
+        let owner = owner(step, attempt.env)?;
+        let rows = Box::pin(owner.run(&query, stop)).await;
+        ("the server".to_owned(), rows)
     } else {
         let databases = &attempt.tools.clients.postgres;
         let name = databases
@@ -41,11 +41,11 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &SqlStep) -> Tried {
 }
 
 /// Returns the server and the database of a step with `as_owner`.
-pub(super) fn instance(step: &SqlStep, env: &Env) -> Result<Instance, ActionError> {
+pub(super) fn owner(step: &SqlStep, env: &Env) -> Result<Owner, ActionError> {
     let text = |value: Option<&Template>| value.map(|v| super::text(v, env)).transpose();
     let (port, dbname) = (text(step.port.as_ref())?, text(step.dbname.as_ref())?);
     let dbname = dbname.as_deref().unwrap_or(DEFAULT_NAME);
-    Instance::of_target(&crate::facts::target(env), port.as_deref(), dbname).map_err(|error| {
+    Owner::of_target(&crate::facts::target(env), port.as_deref(), dbname).map_err(|error| {
         Failed(format!(
             "failed to find the local PostgreSQL server: {error}"
         ))

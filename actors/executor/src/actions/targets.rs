@@ -291,10 +291,7 @@ impl Tools {
                 );
                 url.map(|url| vec![url.clone()])
             }
-            Server::LocalPostgres(step) => {
-                let instance = super::sql_query::instance(step, env)?;
-                Some(vec![instance.socket().display().to_string()])
-            }
+            Server::LocalPostgres(step) => Some(super::sql_query::owner(step, env)?.server()),
             Server::Mysql => (self.clients.mysql(&target()))
                 .map(|found| [vec![found.server.client], found.server.connect].concat()),
             Server::Redis => {

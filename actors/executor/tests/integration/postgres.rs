@@ -333,6 +333,17 @@ async fn the_owner_runs_generated_statements_in_any_database_of_its_own_server()
     let options = json!(["-h", socket.parent(), format!("--port={port}")]);
     let read = run(json!({ "psql_connect": options }), "TABLE public.%I", false).await;
     assert_eq!(first(&read)["name"], "shop");
+    // Peer authentication rejects this role, so these statements go through TCP.
+    cluster.sql("CREATE USER admin SUPERUSER");
+    let tcp = json!({ "psql_connect": ["-w", "-h", "127.0.0.1", format!("-p{port}"), "-Uadmin"] });
+    let select = r"SELECT user, name, '\! :a''b' AS text FROM public.%I";
+    let read = run(tcp.clone(), select, false).await;
+    assert_eq!(first(&read)["user"], "admin");
+    assert_eq!(first(&read)["name"], "shop");
+    assert_eq!(first(&read)["text"], r"\! :a'b");
+    let refused = run(tcp.clone(), "DROP TABLE public.%I", false).await;
+    assert!(refused.message.contains("read-only"), "{refused:?}");
+    first(&run(tcp, "VACUUM public.%I", true).await);
     let other = json!({ "psql_connect": options, "user": "daemon" });
     let refused = run(other, "SELECT 1", false).await;
     assert!(refused.message.contains("another account"), "{refused:?}");

@@ -4,14 +4,11 @@
 //! listens on, by a path that no other account has redirected, and it sends no password.
 
 use super::{CONNECT_TIMEOUT, Failure, Query};
-use crate::clients::{Error, Refusal, Rows, options};
-use crate::facts::Target;
+use crate::clients::{Error, Refusal, Rows};
 use crate::path::{self, Access, Last};
 use crate::{ReadError, Stop, account, proc};
-use hale_model::products::POSTGRESQL_PORT;
 use serde_json::Value;
 use std::io::{self, ErrorKind};
-use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,7 +21,7 @@ use tokio_postgres::{Client, Config, NoTls};
 pub const DEFAULT_NAME: &str = "postgres";
 const SOCKET_PREFIX: &str = ".s.PGSQL.";
 /// The owner of a database must not choose the functions that a superuser calls.
-const SESSION_OPTIONS: &str = "-c search_path=pg_catalog -c role=none";
+pub(super) const SESSION_OPTIONS: &str = "-c search_path=pg_catalog -c role=none";
 /// Any account can run a server, so its responses are bounded.
 const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 
@@ -34,8 +31,6 @@ pub struct Instance {
     socket: PathBuf,
     /// The account that must own the socket, if it is known.
     uid: Option<u32>,
-    /// The role, unless it is named after the account.
-    role: Option<String>,
     database: String,
 }
 
@@ -45,7 +40,6 @@ impl Instance {
         Self {
             socket: socket.into(),
             uid: None,
-            role: None,
             database: DEFAULT_NAME.into(),
         }
     }
@@ -74,35 +68,22 @@ impl Instance {
         )))
     }
 
-    /// Returns a database of the server that the target's `user` runs. The socket directory, the
-    /// role and, without `port`, the port are those in the target's `psql_connect`.
-    ///
-    /// # Errors
-    /// If the settings name no server of that account on this host.
-    pub fn of_target(target: &Target, port: Option<&str>, database: &str) -> Result<Self, Error> {
-        let options = options(target, "psql_connect").unwrap_or_default();
-        let user = target.text("user").unwrap_or(DEFAULT_NAME);
+    /// Returns a database of the server that an account runs.
+    pub(super) fn of_account(
+        user: &str,
+        directory: Option<&str>,
+        port: u16,
+        database: &str,
+    ) -> Result<Self, Error> {
         let uid = account::Names::of_users().id(user);
         let uid = uid.ok_or_else(|| unknown(format!("there is no local user `{user}`")))?;
-        let port = match port.or(psql_option(&options, "-p", "--port")) {
-            Some(text) => text
-                .parse()
-                .map_err(|e| ReadError::malformed("the port", e))?,
-            None => crate::clients::own_port(target).unwrap_or(POSTGRESQL_PORT),
-        };
-        let socket = match psql_option(&options, "-h", "--host") {
-            Some(host) if host.starts_with('/') => format!("{host}/{SOCKET_PREFIX}{port}").into(),
-            Some(host) if !is_local(host)? => {
-                return Err(unknown(format!(
-                    "`psql_connect` names another host, {host}"
-                )));
-            }
-            _ => find_socket(port, uid)?,
+        let socket = match directory {
+            Some(directory) => format!("{directory}/{SOCKET_PREFIX}{port}").into(),
+            None => find_socket(port, uid)?,
         };
         Ok(Self {
             socket,
             uid: Some(uid),
-            role: psql_option(&options, "-U", "--username").map(str::to_owned),
             database: database.to_owned(),
         })
     }
@@ -157,13 +138,11 @@ impl Instance {
 
     async fn connect(&self) -> Result<Client, Error> {
         let (stream, uid) = self.open().await?;
-        let role = self.role.clone().or_else(|| account::name(uid));
+        let role = account::name(uid);
         let role = role.as_deref().unwrap_or(DEFAULT_NAME);
         match self.log_in(stream, role).await {
             // `initdb --username=postgres` creates no role for the account.
-            Err(Error::Connect(Refusal::Denied, _))
-                if self.role.is_none() && role != DEFAULT_NAME =>
-            {
+            Err(Error::Connect(Refusal::Denied, _)) if role != DEFAULT_NAME => {
                 self.log_in(self.open().await?.0, DEFAULT_NAME).await
             }
             result => result,
@@ -211,23 +190,6 @@ impl Instance {
 
 fn unknown(why: String) -> Error {
     Error::Connect(Refusal::Unknown, why)
-}
-
-/// Returns the last value of an option in any of its forms: `-p 1`, `-p1`, `--port 1`, `--port=1`.
-fn psql_option<'a>(options: &'a [String], short: &str, long: &str) -> Option<&'a str> {
-    options.iter().enumerate().rev().find_map(|(at, word)| {
-        match word.strip_prefix(long).or(word.strip_prefix(short))? {
-            "" => options.get(at + 1).map(String::as_str),
-            attached => Some(attached.trim_start_matches('=')),
-        }
-    })
-}
-
-fn is_local(host: &str) -> Result<bool, ReadError> {
-    Ok(match host.parse::<IpAddr>() {
-        Ok(address) => address.is_loopback() || proc::net::own_addresses()?.contains(&address),
-        Err(_) => host == "localhost",
-    })
 }
 
 /// Returns an account's socket for a port. Another account can bind the same name in `/tmp`.

@@ -84,18 +84,27 @@ impl<'a> Query<'a> {
         if !self.generates {
             return Ok(own);
         }
+        let mut last = Rows::default();
+        for generated in self.generated(&own)? {
+            last = generated.in_transaction(client).await?;
+        }
+        Ok(last)
+    }
+
+    /// Returns the statements in the result of this query.
+    pub(super) fn generated<'r>(&self, own: &'r Rows) -> Result<Vec<Query<'r>>, Error> {
         if own.count > own.rows.len() as u64 {
             return Err(Error::Failed("too many statements; add a LIMIT".into()));
         }
-        let mut last = Rows::default();
+        let mut all = vec![];
         for row in &own.rows {
             let missing = || Error::Failed("the column `statement` has no text".into());
             let text = row["statement"].as_str().ok_or_else(missing)?;
             let mut generated = Query::read_only(text, vec![], self.timeout);
             generated.writes = self.writes;
-            last = generated.in_transaction(client).await?;
+            all.push(generated);
         }
-        Ok(last)
+        Ok(all)
     }
 
     /// Leaves no transaction open, whatever the result.
