@@ -36,6 +36,53 @@ fn only_the_host_crate_reads_the_kernels_state() {
     report("read it with `hale_host::proc`:", &wrong);
 }
 
+/// The prefixes of the files that may use the file system directly.
+const DIRECT_FILE_ACCESS: &[&str] = &[
+    // Steps that write, through descriptors that `hale_host::path` has opened.
+    "actors/executor/src/actions/file/",
+    "actors/executor/src/actions/path/",
+    "actors/executor/src/actions/sysctl.rs",
+    // Hale's configuration, playbooks and credentials.
+    "actors/aws/src/adapters.rs",
+    "actors/telemetry/src/receivers/access.rs",
+    "actors/telemetry/src/sources/kubernetes/sensor/credentials.rs",
+    "node/daemon/src/config/",
+    "node/daemon/src/daemon/setup.rs",
+    "node/daemon/src/library/",
+    "node/daemon/src/pipeline/secrets.rs",
+    "node/daemon/src/support/tls.rs",
+    // Hale's data directory, backups and audit archive.
+    "actors/audit/",
+    "actors/telemetry/src/sources/journal/sensor/position.rs",
+    "actors/telemetry/src/sources/logs/sensor/positions.rs",
+    "node/daemon/src/cluster/",
+    "node/daemon/src/daemon/standalone.rs",
+    "node/daemon/src/pipeline/notify/node.rs",
+    "node/daemon/src/pipeline/safety.rs",
+    "node/daemon/src/storage/",
+];
+
+#[test]
+fn only_the_host_crate_reads_the_hosts_files() {
+    let is_checked = |path: &str| {
+        (path.starts_with("actors/") || path.starts_with("node/daemon/"))
+            && path.contains("/src/")
+            && is_outside_host(path)
+            && !DIRECT_FILE_ACCESS.iter().any(|own| path.starts_with(own))
+    };
+    let reads = [
+        r"\bfs::(read\w*|(symlink_)?metadata|canonicalize|(try_)?exists|open|l?stat)\b",
+        r"\bFile::(open|options)\b|\bOpenOptions\b",
+        r"\.((try_)?exists|symlink_metadata|canonicalize|read_dir|read_link)\(\)",
+        // `Metadata` and `File` have these methods too, so the receiver must look like a path.
+        r"(path|\b(path|join|Path::new)\([^()]*\))\.(is_file|is_dir|is_symlink|metadata)\(\)",
+    ];
+    let mut wrong = find(&reads.join("|"), is_checked);
+    // These name Hale's own directories.
+    wrong.retain(|line| !line.contains("data_dir.join(") && !line.contains("own.canonicalize()"));
+    report("read it with `hale_host::path`:", &wrong);
+}
+
 #[test]
 fn only_the_host_crate_connects_to_databases() {
     // The demo plays the application that leaks connections.

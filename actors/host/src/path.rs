@@ -82,6 +82,32 @@ pub fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     resolve(path, Last::Follow)?.metadata().cloned()
 }
 
+/// Returns whether a path is known to lead to a regular file.
+pub fn is_file(path: impl AsRef<Path>) -> bool {
+    metadata(path).is_ok_and(|found| found.is_file())
+}
+
+/// Returns whether a path is known to lead nowhere. An unreadable path is not absent.
+pub fn is_absent(path: impl AsRef<Path>) -> bool {
+    metadata(path).is_err_and(|error| crate::ReadError::io("", &error).is_absent())
+}
+
+/// Returns a file's metadata without checking the links on the way, only to recognize the file.
+///
+/// # Errors
+/// If the file does not exist or cannot be reached.
+pub fn identify(path: impl AsRef<Path>) -> io::Result<Metadata> {
+    std::fs::metadata(path)
+}
+
+/// Returns the text of a symbolic link.
+///
+/// # Errors
+/// As for [`resolve`] and [`Resolved::link_target`].
+pub fn link_target(path: impl AsRef<Path>) -> io::Result<PathBuf> {
+    resolve(path, Last::Keep)?.link_target()
+}
+
 /// Returns the entries of a directory. Their paths start with `directory` as it was given, so that
 /// its links are checked again when an entry is opened.
 ///

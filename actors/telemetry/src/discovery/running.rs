@@ -76,8 +76,8 @@ pub fn behind_alias(unit: &str) -> Option<String> {
     ];
     // The first match applies. A link out of these directories is a linked unit file, not an alias.
     let mut files = places.iter().map(|place| Path::new(place).join(unit));
-    let file = files.find(|file| file.symlink_metadata().is_ok())?;
-    let target = std::fs::read_link(file).ok()?;
+    let file = files.find(|file| !hale_host::path::is_absent(file))?;
+    let target = hale_host::path::link_target(file).ok()?;
     let place = target.parent()?;
     if !place.as_os_str().is_empty() && !place.ends_with("systemd/system") {
         return None;

@@ -125,7 +125,10 @@ impl Scan {
             kind,
             pid,
             process: candidate.name.clone(),
-            program: process.exe().ok().filter(|path| path.exists()),
+            program: process
+                .exe()
+                .ok()
+                .filter(|path| hale_host::path::is_file(path)),
             account,
             is_enabled: unit.as_deref().is_some_and(is_enabled),
             unit,

@@ -88,7 +88,7 @@ fn roots(evidence: &Evidence, query: &ConsumersQuery) -> Vec<PathBuf> {
 
 fn same_file_system(a: &Path, b: &Path) -> bool {
     use std::os::unix::fs::MetadataExt;
-    let device = |p: &Path| std::fs::symlink_metadata(p).map(|m| m.dev()).ok();
+    let device = |p: &Path| hale_host::path::metadata(p).map(|m| m.dev()).ok();
     device(a).is_some() && device(a) == device(b)
 }
 

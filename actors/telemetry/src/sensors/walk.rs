@@ -45,7 +45,7 @@ pub(crate) fn walk(roots: &[PathBuf], budget: Budget) -> Walk {
     let mut left = budget.entries;
     let mut seen = HashMap::new();
     for root in roots {
-        let Ok(meta) = std::fs::symlink_metadata(root) else {
+        let Ok(meta) = path::metadata(root) else {
             continue;
         };
         let mut queue = VecDeque::from([(root.clone(), 0, None)]);

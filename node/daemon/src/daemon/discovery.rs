@@ -125,6 +125,6 @@ fn system_log(configured: &Config) -> Option<Value> {
     let mut files = SYSLOG_FILES
         .iter()
         .filter(|_| configured.telemetry.syslog.is_none());
-    let path = files.find(|path| Path::new(path).is_file())?;
+    let path = files.find(|path| hale_host::path::is_file(path))?;
     Some(json!({ "telemetry": { "logs": [{ "path": path, "syslog": true }] } }))
 }

@@ -11,7 +11,7 @@ use hale_playbooks::steps::inspect::{InspectStep, Source};
 use hale_playbooks::{Env, Expr, Prepared};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::fs::{self, Metadata};
+use std::fs::Metadata;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -268,7 +268,7 @@ impl Walk<'_> {
         let mut bytes = vec![];
         let mut read = || {
             let mut file = found.open()?;
-            let real = fs::read_link(hale_host::proc::fd_link(&file))?;
+            let real = hale_host::path::link_target(hale_host::proc::fd_link(&file))?;
             let is_own =
                 |own: &PathBuf| real.starts_with(own.canonicalize().as_ref().unwrap_or(own));
             if !real.starts_with(OWN_CONFIG) && !self.protected.iter().any(is_own) {

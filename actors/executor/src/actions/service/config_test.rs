@@ -187,7 +187,8 @@ impl Service {
                 .get("WorkingDirectory")
                 .trim_start_matches(['!', '-']),
         );
-        let directory = Some(directory).filter(|d| d.is_absolute() && d.is_dir());
+        let directory = Some(directory)
+            .filter(|d| d.is_absolute() && hale_host::path::metadata(d).is_ok_and(|m| m.is_dir()));
         Some(ConfigTest {
             argv,
             directory: directory.map(Path::to_owned).unwrap_or_default(),
@@ -286,10 +287,10 @@ fn missing_runtime_directory(unit: &Properties, output: &str) -> Option<String> 
     let mut paths = unit
         .list("RuntimeDirectory")
         .map(|name| format!("/run/{name}"));
-    paths.find(|path| output.contains(path) && !Path::new(path).exists())
+    paths.find(|path| output.contains(path) && hale_host::path::is_absent(path))
 }
 
 fn is_installed(program: &str, search_path: Option<&String>) -> bool {
     let mut directories = search_path.into_iter().flat_map(|path| path.split(':'));
-    directories.any(|directory| Path::new(directory).join(program).is_file())
+    directories.any(|directory| hale_host::path::is_file(Path::new(directory).join(program)))
 }

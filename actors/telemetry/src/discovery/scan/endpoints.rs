@@ -79,7 +79,8 @@ impl Tables {
         if uid == 0 || !is_alone {
             return Endpoints::default();
         }
-        let is_owned = |path: &&PathBuf| std::fs::metadata(path).is_ok_and(|m| m.uid() == uid);
+        let is_owned =
+            |path: &&PathBuf| hale_host::path::metadata(path).is_ok_and(|m| m.uid() == uid);
         let unix = self.unix.values().filter(is_owned);
         (tcp.collect(), unix.cloned().collect())
     }

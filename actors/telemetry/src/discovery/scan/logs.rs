@@ -64,7 +64,7 @@ fn written_logs(kind: Kind, open: &OpenFiles) -> impl Iterator<Item = PathBuf> {
         // Between rotation and reopening, the descriptor refers to the renamed file.
         let is_rotated = name.contains(".log.") || name.contains(".log-");
         let is_own = own.iter().flatten().any(|own| own.target == *path);
-        (*fd == messages || is_error_log) && !is_rotated && !is_own && path.is_file()
+        (*fd == messages || is_error_log) && !is_rotated && !is_own && path::is_file(path)
     };
     let logs = open.written.iter().filter(is_log);
     logs.map(|(_, path)| path.clone())

@@ -1,6 +1,7 @@
 //! Finds the systemd unit that exists to run a server.
 
 use crate::discovery::running;
+use hale_host::path;
 use hale_host::proc::{self, ProcessDir};
 use hale_model::products::{self, Product};
 use std::path::Path;
@@ -31,15 +32,15 @@ fn is_alone(process: ProcessDir, unit: &str) -> Option<bool> {
 
 /// Returns whether a unit is started at boot.
 pub fn is_enabled(unit: &str) -> bool {
-    let entries = std::fs::read_dir(UNIT_DIRECTORY).into_iter().flatten();
-    entries.flatten().any(|entry| {
-        let is_wants = entry.file_name().to_string_lossy().ends_with(".wants");
-        is_wants && entry.path().join(unit).is_symlink()
+    let mut entries = path::list(UNIT_DIRECTORY).into_iter().flatten();
+    entries.any(|entry| {
+        let is_wants = entry.to_string_lossy().ends_with(".wants");
+        is_wants && path::link_target(entry.join(unit)).is_ok()
     })
 }
 
 /// Returns whether a unit is masked.
 pub fn is_masked(unit: &str) -> bool {
-    let link = std::fs::read_link(Path::new(UNIT_DIRECTORY).join(unit));
+    let link = path::link_target(Path::new(UNIT_DIRECTORY).join(unit));
     link.is_ok_and(|target| target == Path::new("/dev/null"))
 }

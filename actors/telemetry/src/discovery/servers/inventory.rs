@@ -103,7 +103,10 @@ fn is_same(a: &Server, b: &Server) -> bool {
 }
 
 fn is_removed(server: &Server) -> bool {
-    let is_uninstalled = server.program.as_ref().is_some_and(|path| !path.exists());
+    let is_uninstalled = server
+        .program
+        .as_ref()
+        .is_some_and(hale_host::path::is_absent);
     let is_off = |unit: &str| is_masked(unit) || server.is_enabled && !is_enabled(unit);
     is_uninstalled || server.unit.as_deref().is_some_and(is_off)
 }

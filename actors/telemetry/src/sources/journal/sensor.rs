@@ -55,7 +55,7 @@ impl State {
 
 /// Returns whether journald runs on this host.
 pub fn is_running() -> bool {
-    Path::new("/run/systemd/journal/socket").exists()
+    hale_host::path::metadata("/run/systemd/journal/socket").is_ok()
 }
 
 impl Journald {
@@ -68,7 +68,7 @@ impl Journald {
     ) -> Self {
         let directory = config.directory.clone();
         let store = Store::open(state_dir.map(|d| d.join(CURSOR_FILE)), directory.clone());
-        let machine_id = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
+        let machine_id = hale_host::path::read_to_string("/etc/machine-id").unwrap_or_default();
         let state = Arc::new(Mutex::new(State {
             filter: Filter {
                 router,

@@ -1,8 +1,8 @@
 //! Finds the settings and the client program for a running MariaDB or MySQL server.
 
 use crate::discovery::servers::Server;
+use hale_host::path;
 use serde_json::{Value, json};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// Returns the entry of `[[telemetry.mysql]]` that monitors a server.
@@ -35,21 +35,8 @@ pub(crate) fn client(server: &Server) -> Option<PathBuf> {
 }
 
 /// Returns whether no other user can replace a file or a link that leads to it.
-fn is_protected(path: &Path) -> bool {
-    const GROUP_WRITE: u32 = 0o020;
-    const WORLD_WRITE: u32 = 0o002;
-    const STICKY: u32 = 0o1000;
-    let own = rustix::process::geteuid().as_raw();
-    let is_safe = |part: &Path| {
-        std::fs::symlink_metadata(part).is_ok_and(|m| {
-            let others = if m.gid() == 0 { 0 } else { GROUP_WRITE } | WORLD_WRITE;
-            let is_shared = m.mode() & others != 0 && !m.is_symlink();
-            let is_sticky = m.is_dir() && m.mode() & STICKY != 0;
-            [0, own].contains(&m.uid()) && (!is_shared || is_sticky)
-        })
-    };
-    let target = path.canonicalize();
-    target.is_ok_and(|t| t.is_file() && t.ancestors().chain(path.ancestors()).all(is_safe))
+fn is_protected(file: &Path) -> bool {
+    path::is_file(file) && path::control(file).is_ok_and(|control| control.is_root_alone())
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(super) async fn register(deps: Dependencies, address: Option<IpAddr>) {
 /// Returns an EC2 instance's ID: the firmware's on Nitro, or else cloud-init's.
 fn instance_id() -> Option<String> {
     let firmware = hale_host::proc::system::asset_tag();
-    let cloud_init = std::fs::read_to_string(CLOUD_INIT_ID_FILE);
+    let cloud_init = hale_host::path::read_to_string(CLOUD_INIT_ID_FILE);
     firmware.into_iter().chain(cloud_init).find_map(|text| {
         let digits = text.trim().strip_prefix("i-")?;
         let is_id =

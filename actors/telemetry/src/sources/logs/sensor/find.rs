@@ -89,7 +89,7 @@ fn expand(pattern: &str) -> Vec<Candidate> {
     }
     let file = |path: PathBuf| {
         // This only identifies the file. Opening it checks the links, and reports a refusal.
-        let meta = std::fs::metadata(&path);
+        let meta = path::identify(&path);
         Candidate::new(path, meta)
     };
     paths.into_iter().filter_map(file).collect()
@@ -103,7 +103,7 @@ fn logs_in(config: &LogConfig) -> std::io::Result<Vec<Candidate>> {
         .as_ref()
         .filter(|_| directory == Path::new(SHARED_DIRECTORY));
     let own = [1, 2].map(|fd| hale_host::proc::own().descriptor_link(fd));
-    let own = own.map(|fd| std::fs::metadata(fd).ok().map(|meta| FileId::of(&meta)));
+    let own = own.map(|fd| path::identify(fd).ok().map(|meta| FileId::of(&meta)));
     let is_log = |c: &Candidate| {
         let name = name_of(&c.path);
         glob_match::glob_match(LOG_NAMES, &name)
@@ -158,7 +158,9 @@ fn why_none(pattern: &str) -> String {
         Err(e) if e.kind() == std::io::ErrorKind::PermissionDenied => {
             format!("cannot read {}: {e}", directory.display())
         }
-        _ if path.is_dir() => format!("it is a directory; name its files, as in {pattern}/*.log"),
+        _ if path::list(path).is_ok() => {
+            format!("it is a directory; name its files, as in {pattern}/*.log")
+        }
         _ => "no file matches".to_owned(),
     }
 }
