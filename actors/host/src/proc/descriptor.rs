@@ -52,9 +52,18 @@ impl Descriptor {
         file::metadata(&self.link().to_string_lossy())
     }
 
-    /// Reads the metadata if this is still open and a regular file. A stale or disconnected mount
-    /// has no files; otherwise it would fail every scan of the host.
+    /// Reads the metadata if this is still open and a regular file.
     pub fn regular_file(&self) -> Result<Option<Metadata>, ReadError> {
+        Ok(self.named_file()?.filter(Metadata::is_file))
+    }
+
+    /// Reads the file's owner if this is still open and has a path.
+    pub fn owner(&self) -> Result<Option<u32>, ReadError> {
+        Ok(self.named_file()?.map(|found| found.uid()))
+    }
+
+    /// A stale or disconnected mount has no files; otherwise it would fail every scan of the host.
+    fn named_file(&self) -> Result<Option<Metadata>, ReadError> {
         let is_dead = |e: &std::io::Error| {
             matches!(
                 Errno::from_io_error(e),
@@ -62,7 +71,7 @@ impl Descriptor {
             )
         };
         match self.target.is_absolute().then(|| fs::metadata(self.link())) {
-            Some(Ok(found)) if found.is_file() => Ok(Some(found)),
+            Some(Ok(found)) => Ok(Some(found)),
             Some(Err(e)) if !is_dead(&e) => {
                 Err(ReadError::io(self.link().display(), &e)).if_visible()
             }

@@ -85,8 +85,8 @@ fn scan(unit: &str, shown: &Properties) -> Result<Scan, ReadError> {
             continue;
         }
         let activity = match scripts::activity(&process, &paths) {
-            None => open_files::activity(&process, &command, &paths),
-            found => Ok(found),
+            Ok(None) => open_files::activity(&process, &command, &paths),
+            found => found,
         };
         match activity.optional().map(Option::flatten) {
             Ok(Some(activity)) => {

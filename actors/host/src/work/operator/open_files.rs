@@ -7,10 +7,9 @@
 
 use super::scripts;
 use super::unit_paths::UnitPaths;
-use crate::proc::{self, Descriptor, Process};
+use crate::proc::{self, Process};
 use crate::{Optional, ReadError};
 use hale_model::products::roles;
-use std::os::unix::fs::MetadataExt;
 
 /// Describes what a process does with a unit's files. For a unit that is active without a process,
 /// only known file tools count, because its servers may have been started manually.
@@ -41,17 +40,21 @@ pub(super) fn activity(
     if is_automatic && !parent_of(process).is_some_and(is_recent) {
         return Ok(None);
     }
-    let counts = |fd: &&Descriptor| match is_automatic {
-        true => paths.is_primary_data(&fd.target) && fd.is_writable(),
-        false => paths.is_data_file(&fd.target, fd.metadata().ok().map(|m| m.uid())),
-    };
     // Any host has processes that the node cannot inspect. Only a file tool among them is a doubt.
     let open = match is_tool {
         true => directory.descriptors()?,
         false => directory.descriptors().if_visible()?.unwrap_or_default(),
     };
-    let found = open.iter().find(counts);
-    Ok(found.map(|fd| format!("has {} open", fd.target.display())))
+    for fd in open {
+        let counts = match is_automatic {
+            true => paths.is_primary_data(&fd.target) && fd.is_writable(),
+            false => paths.is_data_file(&fd.target, fd.owner()?),
+        };
+        if counts {
+            return Ok(Some(format!("has {} open", fd.target.display())));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns whether a command line runs a known file tool, directly or through an interpreter.

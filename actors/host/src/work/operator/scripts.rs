@@ -4,7 +4,9 @@
 use super::script_text::stops_and_starts;
 use super::unit_paths::UnitPaths;
 use crate::proc::{self, Process};
-use std::io::Read;
+use crate::{Optional, ReadError};
+use std::io::{ErrorKind, Read};
+use std::path::Path;
 
 const EDITORS: [&str; 10] = [
     "vi",
@@ -25,20 +27,26 @@ const INTERPRETERS: [&str; 9] = [
 const MAX_SCRIPT_BYTES: u64 = 64 << 10;
 
 /// Describes what a script or editor does with a unit.
-pub(super) fn activity(process: &Process, paths: &UnitPaths) -> Option<String> {
-    let words = proc::of(process.pid).arguments().ok()?;
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let (program, arguments) = words.split_first()?;
-    let program = program.trim_start_matches('-').rsplit('/').next()?;
+pub(super) fn activity(process: &Process, paths: &UnitPaths) -> Result<Option<String>, ReadError> {
+    let words = proc::of(process.pid).arguments().if_visible()?;
+    let words: Vec<&str> = words.iter().flatten().map(String::as_str).collect();
+    let Some((program, arguments)) = words.split_first() else {
+        return Ok(None);
+    };
+    let program = crate::files::name(program.trim_start_matches('-'));
     if EDITORS.contains(&program) && !paths.predates_outage(process.start_time()) {
-        let file = arguments.iter().find(|a| paths.is_named_in(a))?;
-        return Some(format!("has {file} open in an editor"));
+        let file = arguments.iter().find(|a| paths.is_named_in(a));
+        return Ok(file.map(|file| format!("has {file} open in an editor")));
     }
-    let language = language(program)?;
-    let text = script_text(process.pid, language, arguments)?;
+    let Some(language) = language(program) else {
+        return Ok(None);
+    };
+    // Any host has scripts that the node may not read, so a denial is not a doubt.
+    let text = script_text(process.pid, language, arguments).if_visible()?;
+    let text = text.unwrap_or_default();
     let passed: Vec<&str> = arguments.iter().copied().filter(|a| *a != text).collect();
-    stops_and_starts(&text, &passed, paths)
-        .then(|| "stops the unit and starts it again later".to_owned())
+    Ok(stops_and_starts(&text, &passed, paths)
+        .then(|| "stops the unit and starts it again later".to_owned()))
 }
 
 /// Returns the language of an interpreter: `python` for `python3.11`.
@@ -49,7 +57,7 @@ pub(super) fn language(program: &str) -> Option<&str> {
 
 /// Returns the script that an interpreter runs: an inline text, or the start of a file, which may
 /// be its standard input.
-fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
+fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Result<String, ReadError> {
     let inline_option = if matches!(language, "perl" | "ruby") {
         'e'
     } else {
@@ -69,18 +77,29 @@ fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Option<String> {
     let reads_stdin = |at: &usize| is_shell && arguments[..*at].contains(&"-s");
     let file = match at.filter(|at| !reads_stdin(at)) {
         Some(at) if arguments[at].starts_with('-') => {
-            return arguments.get(at + 1).map(|text| (*text).to_owned());
+            return Ok(arguments.get(at + 1).copied().unwrap_or_default().into());
         }
         Some(at) => proc::of(pid).cwd_link().join(arguments[at]),
         None => proc::of(pid).descriptor_link(0),
     };
+    read_script(&file).map_err(|error| ReadError::io(file.display(), &error))
+}
+
+/// Reads the start of a script. A terminal, a pipe or an argument that is not a path has no text.
+fn read_script(file: &Path) -> std::io::Result<String> {
     let mut text = vec![];
-    crate::path::open(file)
-        .ok()?
-        .take(MAX_SCRIPT_BYTES)
-        .read_to_end(&mut text)
-        .ok()?;
-    Some(String::from_utf8_lossy(&text).into_owned())
+    match crate::path::open(file) {
+        Err(e)
+            if matches!(
+                e.kind(),
+                ErrorKind::InvalidInput | ErrorKind::InvalidFilename
+            ) =>
+        {
+            0
+        }
+        opened => opened?.take(MAX_SCRIPT_BYTES).read_to_end(&mut text)?,
+    };
+    Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
 #[cfg(test)]
@@ -88,6 +107,16 @@ mod tests {
     use super::*;
     use std::os::unix::process::CommandExt;
     use std::process::Command;
+
+    #[test]
+    fn an_unreadable_script_is_not_empty() {
+        let read = |file: &str| script_text(std::process::id() as i32, "sh", &[file]);
+        // Nothing is mapped at address 0, so the read fails with EIO.
+        assert!(read("/proc/self/mem").if_visible().is_err());
+        assert!(read("/no/such/script").unwrap_err().is_absent());
+        assert_eq!(read("/dev/null").unwrap(), "");
+        assert_eq!(read(&"x".repeat(300)).unwrap(), "");
+    }
 
     #[test]
     fn a_script_is_read_where_its_interpreter_finds_it() {
@@ -103,7 +132,7 @@ mod tests {
             .unwrap();
         let pid = deploy.id() as i32;
         let process = proc::of(pid).stat().unwrap();
-        let activity = |unit| activity(&process, &UnitPaths::parse(unit, ""));
+        let activity = |unit| activity(&process, &UnitPaths::parse(unit, "")).unwrap();
         // The child has this test's command line until it executes the shell.
         while !proc::of(pid).cmdline().unwrap().starts_with("sh ") {
             std::thread::yield_now();
