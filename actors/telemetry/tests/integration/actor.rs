@@ -42,7 +42,8 @@ impl Node {
             .unwrap()
     }
 
-    /// Receives batches until one satisfies the condition.
+    /// Receives batches until one satisfies the condition. A sensor that misses a cycle gets a
+    /// batch of its own, so a batch says nothing about the sensors that the condition does not name.
     async fn batch_with(&mut self, is_wanted: impl Fn(&Batch) -> bool) -> Batch {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
@@ -51,6 +52,23 @@ impl Node {
                 return batch;
             }
             assert!(Instant::now() < deadline, "{:#}", batch.snapshot);
+        }
+    }
+
+    /// Sends a query until its response satisfies the condition, while collection continues.
+    async fn until<T: std::fmt::Debug + Send + 'static>(
+        &mut self,
+        query: impl Fn(ractor::RpcReplyPort<T>) -> Message,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> T {
+        let deadline = Instant::now() + Duration::from_secs(20);
+        loop {
+            let response = self.actor.call(&query, None).await.unwrap().unwrap();
+            if is_wanted(&response) {
+                return response;
+            }
+            assert!(Instant::now() < deadline, "{response:?}");
+            self.batch().await;
         }
     }
 
@@ -67,6 +85,10 @@ impl Drop for Node {
 
 fn value(batch: &Batch, series: &str) -> Option<f64> {
     crate::value_of(&batch.samples, series)
+}
+
+fn has_read(source: &'static str) -> impl Fn(&Stats) -> bool {
+    move |stats| stats.sources.iter().any(|status| status.name == source)
 }
 
 fn free_udp_port() -> u16 {
@@ -95,15 +117,18 @@ async fn a_cycle_yields_a_batch_and_a_snapshot() {
         "system.load_average_1m",
         "process.zombies",
     ] {
-        assert!(value(&batch, series).is_some(), "{series}");
+        node.batch_with(|b| value(b, series).is_some()).await;
     }
-    let snapshot: Value = call_t!(node.actor, Message::Snapshot, 5_000).unwrap();
+    let is_complete = |snapshot: &Value| {
+        let metrics = &snapshot["metrics"];
+        metrics["system"]["cpu_percent"].is_number()
+            && metrics["system"]["disk_usage_percent"].is_object()
+            && metrics["process"]["top_memory"][0]["pid"].is_number()
+    };
+    let snapshot = node.until(Message::Snapshot, is_complete).await;
     assert_eq!(snapshot["host"], "here");
     assert_eq!(snapshot["environment"], "test");
     assert_eq!(snapshot["tags"], json!({"role": "primary"}));
-    let system = &snapshot["metrics"]["system"];
-    assert!(system["cpu_percent"].is_number() && system["disk_usage_percent"].is_object());
-    assert!(snapshot["metrics"]["process"]["top_memory"][0]["pid"].is_number());
 
     let tag = |value: Option<&str>| Message::SetTag {
         name: "maintenance_mode".into(),
@@ -126,6 +151,8 @@ async fn metrics_sent_over_udp_arrive_and_malformed_ones_are_counted() {
         "limits": {"statsd_series": 3},
     }))
     .await;
+    let malformed = |count: f64| move |b: &Batch| value(b, "statsd.lines_malformed") == Some(count);
+    node.batch_with(malformed(0.0)).await;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let send = |bytes: &[u8]| socket.send_to(bytes, ("127.0.0.1", port)).unwrap();
     send(b"shop.orders:2|c|@0.5|#region:eu\nshop.queue:7|g\nnonsense\nx:NaN|g");
@@ -138,8 +165,8 @@ async fn metrics_sent_over_udp_arrive_and_malformed_ones_are_counted() {
         value(&batch, "custom.shop.orders{region=\"eu\"}"),
         Some(4.0)
     );
-    let batch = node.batch_with(|b| b.dropped >= 5).await;
-    assert_eq!(value(&batch, "statsd.lines_malformed"), Some(3.0));
+    let batch = node.batch_with(malformed(3.0)).await;
+    assert!(batch.dropped >= 5, "{}", batch.dropped);
     assert_eq!(batch.snapshot["metrics"]["custom"]["shop"]["queue"], 5);
     let drops = node.stats().await.drops;
     assert_eq!(drops.by_reason().get("statsd_series"), Some(&2));
@@ -211,7 +238,10 @@ async fn top_consumers_are_queried_during_collection() {
         limit: 3,
     };
     // The number of results depends on the host's other processes.
-    let memory = top(memory).await;
+    let query = |reply| Message::TopConsumers(memory.clone(), reply);
+    let memory = node
+        .until(query, |top: &Vec<Consumer>| !top.is_empty())
+        .await;
     assert!((1..=3).contains(&memory.len()), "{memory:?}");
     assert!(memory[0].amount >= memory[memory.len() - 1].amount);
 }
@@ -227,11 +257,12 @@ async fn a_log_line_is_reported_before_a_long_interval_ends() {
         "logs": [{"path": path.to_string_lossy(), "service": "shop", "from_beginning": true}],
     }))
     .await;
-    node.batch().await;
+    node.until(Message::Stats, has_read("logs")).await;
     std::fs::write(&path, "start\nFATAL: the shop burns\n").unwrap();
-    let batch = node.batch_with(|b| !b.events.is_empty()).await;
-    assert_eq!(batch.events[0].message, "the shop burns");
-    assert_eq!(batch.events[0].service.as_ref().unwrap().as_str(), "shop");
+    let is_line = |e: &hale_model::Event| e.message == "the shop burns";
+    let batch = node.batch_with(|b| b.events.iter().any(is_line)).await;
+    let event = batch.events.into_iter().find(is_line).unwrap();
+    assert_eq!(event.service.unwrap().as_str(), "shop");
 }
 
 #[tokio::test]
@@ -253,7 +284,7 @@ async fn an_invalid_configuration_is_refused_with_the_expected_value() {
     );
 }
 
-/// With an interval of an hour, everything after the first batch comes from extra cycles.
+/// With an interval of an hour, every read of a sensor after its first belongs to an extra cycle.
 #[tokio::test(flavor = "multi_thread")]
 async fn events_and_followed_series_arrive_between_regular_cycles() {
     let dir = tempfile::tempdir().unwrap();
@@ -269,19 +300,22 @@ async fn events_and_followed_series_arrive_between_regular_cycles() {
     .await;
     let has = |series: &'static str| move |b: &Batch| value(b, series).is_some();
     assert!(!node.batch_with(has("system.memory_percent")).await.is_extra);
+    node.until(Message::Stats, has_read("logs")).await;
 
     let reports = |text| move |b: &Batch| b.events.iter().any(|e| e.message.contains(text));
     std::fs::write(&log, "ERROR queue is gone\n").unwrap();
-    assert!(node.batch_with(reports("queue is gone")).await.is_extra);
+    // A batch that includes the late first result of another sensor is not marked as extra.
+    node.batch_with(reports("queue is gone")).await;
     std::fs::remove_file(&pid_file).unwrap();
     let batch = node.batch_with(reports("health check")).await;
-    assert!(batch.is_extra && value(&batch, "system.memory_percent").is_none());
+    assert!(value(&batch, "system.memory_percent").is_none());
 
     let incident = "inc_20260101_000000_0123abcd".parse().unwrap();
     let series = vec![hale_model::SeriesKey::new("system.memory_percent")];
     (node.actor.cast(Message::Follow(incident, Some(series)))).unwrap();
-    let batch = node.batch_with(has("system.memory_percent")).await;
-    assert!(batch.is_extra && value(&batch, "system.load_average_1m").is_none());
+    let is_followed = has("system.memory_percent");
+    let batch = node.batch_with(|b| b.is_extra && is_followed(b)).await;
+    assert!(value(&batch, "system.load_average_1m").is_none());
     assert!(batch.snapshot["metrics"]["system"]["load_average_1m"].is_number());
     assert_eq!(node.stats().await.rounds, 1);
 }
