@@ -344,9 +344,9 @@ async fn the_owner_runs_generated_statements_in_any_database_of_its_own_server()
     let refused = run(tcp.clone(), "DROP TABLE public.%I", false).await;
     assert!(refused.message.contains("read-only"), "{refused:?}");
     first(&run(tcp, "VACUUM public.%I", true).await);
-    let other = json!({ "psql_connect": options, "user": "daemon" });
+    let other = json!({ "port": port, "user": "daemon" });
     let refused = run(other, "SELECT 1", false).await;
-    assert!(refused.message.contains("another account"), "{refused:?}");
+    assert!(refused.message.contains("no Unix socket"), "{refused:?}");
 }
 
 #[tokio::test]

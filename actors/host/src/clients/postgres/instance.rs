@@ -69,20 +69,11 @@ impl Instance {
     }
 
     /// Returns a database of the server that an account runs.
-    pub(super) fn of_account(
-        user: &str,
-        directory: Option<&str>,
-        port: u16,
-        database: &str,
-    ) -> Result<Self, Error> {
+    pub(super) fn of_account(user: &str, port: u16, database: &str) -> Result<Self, Error> {
         let uid = account::Names::of_users().id(user);
         let uid = uid.ok_or_else(|| unknown(format!("there is no local user `{user}`")))?;
-        let socket = match directory {
-            Some(directory) => format!("{directory}/{SOCKET_PREFIX}{port}").into(),
-            None => find_socket(port, uid)?,
-        };
         Ok(Self {
-            socket,
+            socket: find_socket(port, uid)?,
             uid: Some(uid),
             database: database.to_owned(),
         })

@@ -14,7 +14,7 @@ use serde_json::Value;
 /// A database, as the target's `user` reaches it with the target's `psql_connect`.
 #[derive(Debug, Clone)]
 pub struct Owner {
-    /// The local server, if the options name only a socket directory and a port.
+    /// The local server, if the options name at most a port.
     instance: Option<Instance>,
     user: String,
     options: Vec<String>,
@@ -23,21 +23,17 @@ pub struct Owner {
 
 impl Owner {
     /// Reads a target's settings. `port` overrides them.
-    ///
-    /// # Errors
-    /// If they name a local server that the account does not run.
     pub fn of_target(target: &Target, port: Option<&str>, database: &str) -> Result<Self, Error> {
         let mut options = options(target, "psql_connect").unwrap_or_default();
-        options.extend(port.map(|port| format!("--port={port}")));
-        let user = target.text("user").unwrap_or(DEFAULT_NAME);
-        let mut instance = None;
-        if let Some((directory, port)) = socket_options(&options) {
-            let port = port.or(own_port(target)).unwrap_or(POSTGRESQL_PORT);
-            let local = Instance::of_account(user, directory, port, database)?;
-            let directory = local.socket().with_file_name("");
-            options = vec![format!("-h{}", directory.display()), format!("-p{port}")];
-            instance = Some(local);
+        let is_local = options.is_empty() || options.len() == 2 && options[0] == "-p";
+        let own = own_port(target).unwrap_or(POSTGRESQL_PORT).to_string();
+        if let Some(port) = port.or(options.is_empty().then_some(own.as_str())) {
+            options.extend(["-p".to_owned(), port.to_owned()]);
         }
+        let user = target.text("user").unwrap_or(DEFAULT_NAME);
+        let port: Option<u16> = options.last().and_then(|port| port.parse().ok());
+        let find = |port| Instance::of_account(user, port, database);
+        let instance = port.filter(|_| is_local).map(find).transpose()?;
         Ok(Self {
             instance,
             user: user.into(),
@@ -53,9 +49,6 @@ impl Owner {
     }
 
     /// Runs a statement with `pg_catalog` as its search path.
-    ///
-    /// # Errors
-    /// If there is no connection, the statement fails or a stop request cancels it.
     pub async fn run(&self, query: &Query<'_>, stop: Stop) -> Result<Rows, Error> {
         if let Some(instance) = &self.instance {
             match instance.run(query, stop.clone()).await {
@@ -91,45 +84,23 @@ impl Owner {
         let runner = runner.max_output_bytes(MAX_RESULT_BYTES);
         let output = runner.run_with_input(&argv, script(query).as_bytes()).await;
         let output = output.map_err(ReadError::from)?;
-        match output.exit {
+        let rows: Result<Vec<Value>, _> = output.stdout.lines().map(serde_json::from_str).collect();
+        let count = output.stdout.lines().count() as u64;
+        match (output.exit, rows) {
             _ if output.was_stopped => Err(Error::Interrupted),
-            Some(0) => parse_rows(&output.stdout)
-                .filter(|_| output.dropped_bytes == 0)
-                .ok_or_else(|| {
-                    Error::Failed("psql printed too much, or the statement is not a query".into())
-                }),
+            (Some(0), Ok(rows)) if output.dropped_bytes == 0 => Ok(Rows::new(rows, count, count)),
+            (Some(0), _) => Err(Error::Failed("psql's output is too long or invalid".into())),
             _ => Err(Error::Failed(shortened(output.stderr.trim()))),
         }
     }
-}
-
-/// Returns the socket directory and the port, unless there are other options.
-fn socket_options(options: &[String]) -> Option<(Option<&str>, Option<u16>)> {
-    let (mut directory, mut port, mut words) = (None, None, options.iter());
-    while let Some(word) = words.next() {
-        let name = ["-h", "--host", "-p", "--port"]
-            .into_iter()
-            .find(|name| word.starts_with(*name))?;
-        let value = match word.strip_prefix(name)? {
-            "" => words.next()?.as_str(),
-            attached => attached.trim_start_matches('='),
-        };
-        match name {
-            "-p" | "--port" => port = Some(value.parse().ok()?),
-            _ => directory = Some(value.starts_with('/').then_some(value)?),
-        }
-    }
-    Some((directory, port))
 }
 
 /// Returns the input that makes psql print each row as JSON.
 fn script(query: &Query<'_>) -> String {
     let mut text = query.text.trim().trim_end_matches(';').to_owned();
     let start = text.to_ascii_uppercase();
-    if ["SELECT", "WITH", "TABLE", "VALUES"]
-        .iter()
-        .any(|word| start.starts_with(*word))
-    {
+    let queries = ["SELECT", "WITH", "TABLE", "VALUES"];
+    if queries.iter().any(|word| start.starts_with(*word)) {
         text = format!("WITH result AS ({text}\n) SELECT to_jsonb(result.*) FROM result");
     }
     if !query.bind.is_empty() {
@@ -153,11 +124,4 @@ fn literal(value: &Value) -> String {
     // psql would drop the rest of a line after a NUL. The server rejects the escaped one.
     let escaped = text.replace('\\', r"\\").replace('\0', r"\000");
     format!("E'{}'", escaped.replace('\'', "''"))
-}
-
-fn parse_rows(output: &str) -> Option<Rows> {
-    let rows = output.lines().map(|line| serde_json::from_str(line).ok());
-    let rows = rows.collect::<Option<Vec<Value>>>()?;
-    let count = rows.len() as u64;
-    Some(Rows::new(rows, count, count))
 }
