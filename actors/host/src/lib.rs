@@ -16,6 +16,7 @@ pub mod files;
 pub mod health;
 pub mod http;
 pub mod journal;
+pub mod known_good;
 pub mod path;
 pub mod proc;
 pub mod programs;

@@ -10,6 +10,7 @@ pub mod access;
 pub mod bytes;
 pub mod canonical;
 pub mod chain;
+pub mod change;
 pub mod config_test;
 pub mod crypto;
 pub mod decision;
@@ -49,6 +50,7 @@ pub mod timeline;
 pub mod trace;
 pub mod wire;
 
+pub use change::Change;
 pub use crypto::{Digest, Hasher, Keypair, NodeId, Signature};
 pub use decision::{
     Confidence, Decision, Diagnosis, EarlyStop, Finding, Gate, Match, Route, Share,
