@@ -43,6 +43,8 @@ pub struct Header {
     pub impact: Impact,
     /// See [`Playbook::remedy`].
     pub remedy: Remedy,
+    /// See [`Playbook::is_ranked`].
+    pub is_ranked: bool,
     /// Whether the first step restarts the unit of the incident's service.
     pub begins_with_a_restart: bool,
     /// The names of the `recheck` probes.
@@ -96,6 +98,7 @@ impl From<&Playbook> for Header {
             proof: p.proof,
             impact: p.effective_impact(),
             remedy: p.remedy,
+            is_ranked: p.is_ranked,
             begins_with_a_restart: p.target.is_empty()
                 && p.steps.first().is_some_and(restarts_its_service),
             rechecked: probes(|probe| probe.ripens),

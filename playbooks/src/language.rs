@@ -54,6 +54,9 @@ pub struct Playbook {
     /// The kind of remedy, for ranking. Not part of the digest.
     #[serde(skip)]
     pub remedy: Remedy,
+    /// Whether it can be a candidate for an incident. Not part of the digest.
+    #[serde(skip)]
+    pub is_ranked: bool,
     /// The declared programs; see [`Self::requirements`]. They decide where it is offered and not
     /// what a run does, so they are not part of the digest.
     #[serde(skip)]
@@ -113,6 +116,12 @@ pub struct Signature {
     pub events: Vec<crate::EventPattern>,
     /// Regular expressions (RE2 syntax, case-insensitive) over log templates and messages.
     pub logs: Vec<String>,
+    /// The parts of a service whose change nominates the playbook, if evidence ties it to the fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<hale_model::change::Part>,
+    /// The exhausted resources whose measured holder nominates the playbook.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<String>,
 }
 
 /// An anomalous series.

@@ -116,7 +116,8 @@ fn metadata(root: &Node, findings: &mut Findings) {
             findings.warning(at, format!("the description is long ({length} characters) and will weakly match unrelated incidents"), instead);
         }
     }
-    if meta.get("signature").is_none_or(|s| s.entries().is_empty()) {
+    let is_ranked = meta.get("ranked").is_none_or(Node::is_true);
+    if is_ranked && meta.get("signature").is_none_or(|s| s.entries().is_empty()) {
         let instead = "add `signature:` with `series:` (metric, direction), `events:` or `logs:`";
         findings.warning(
             meta.at,

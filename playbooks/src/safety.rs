@@ -50,6 +50,7 @@ fn rests_on_log_text(playbook: &Playbook) -> bool {
     playbook.max_route == Route::Execute
         && !(signature.logs.is_empty() && signature.series.is_empty())
         && signature.events.is_empty()
+        && signature.changes.is_empty()
         && series.all(|series| SeriesKey::is_derived_from_logs(&series.metric))
         && !playbook.diagnose.iter().any(examines_the_system)
 }

@@ -211,6 +211,12 @@ const METADATA: &[Field] = &[
         "The series, events and log lines of a matching incident.",
     ),
     may(
+        "ranked",
+        Want::Bool,
+        "Whether the playbook can be a candidate for an incident. If not, it runs only by name. \
+         Default true.",
+    ),
+    may(
         "max_route",
         Want::OneOf(&["execute", "ask", "escalate"]),
         "The highest automation level: run (`execute`), request approval (`ask`) or notify \
@@ -273,6 +279,29 @@ const SIGNATURE: &[Field] = &[
         Want::List(&Want::Regex),
         "Case-insensitive regular expressions that match other programs' log lines.",
     ),
+    may(
+        "changes",
+        Want::List(&Want::OneOf(PARTS)),
+        "Parts of a service. The playbook is a candidate exactly when evidence ties a change of \
+         one of them to the fault.",
+    ),
+    may(
+        "holders",
+        NAMES,
+        "Resources, as `facts.holders` names them. The playbook is a candidate whatever the text \
+         says when one of them is exhausted and has a holder.",
+    ),
+];
+
+const PARTS: &[&str] = &[
+    "release",
+    "definition",
+    "configuration",
+    "permissions",
+    "directory",
+    "mount",
+    "network",
+    "role",
 ];
 
 const SERIES: &[Field] = &[

@@ -73,6 +73,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
         proof: meta.field("proof").unwrap_or_default(),
         impact: impact(meta).unwrap_or_default(),
         remedy: remedy(meta),
+        is_ranked: meta.field("ranked").unwrap_or(true),
         requires: crate::requirements::declared(meta),
         target: fields::read(root, "target", Want::Map(&Want::Bound), None)?,
         diagnose: probes(root)?,
@@ -139,7 +140,10 @@ fn signature(node: &Node) -> Signature {
         },
     });
     let events = node.list("events");
+    let part = |part: &Node| serde_json::from_value(part.json()).ok();
     Signature {
+        changes: node.list("changes").iter().filter_map(part).collect(),
+        holders: node.field("holders").unwrap_or_default(),
         series: series.collect(),
         events: events.iter().map(crate::EventPattern::of).collect(),
         logs: node.field("logs").unwrap_or_default(),

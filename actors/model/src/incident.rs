@@ -1,5 +1,6 @@
 //! Incidents: related anomalies and events with their evidence.
 
+use crate::change::Change;
 use crate::crypto::Digest;
 use crate::id::{HostName, IncidentId, ServiceName};
 use crate::reading::{Anomaly, Severity};
@@ -66,6 +67,15 @@ pub struct Incident {
     pub events: Vec<Event>,
     /// The top consumers of the scarce resource.
     pub top_consumers: Vec<Consumer>,
+    /// Why the service fails, with the error that shows it. Absent if Hale found no cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// What has changed since the service was last known to be good, and shortly before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Change>,
+    /// The units, jobs or clients that hold an exhausted resource.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<Consumer>,
     /// Example traces and the failing downstream. Absent unless the service sends traces that show
     /// failed or slow requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -61,6 +61,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         requires: vec![],
         impact: hale_playbooks::Impact::Routine,
         remedy: hale_playbooks::Remedy::default(),
+        is_ranked: true,
         idempotent,
         services: vec![],
         aliases: vec![],

@@ -89,7 +89,7 @@ fn unattended_playbooks_have_checks_and_verification() {
             p.name
         );
         assert!(
-            p.signature != hale_playbooks::Signature::default(),
+            !p.is_ranked || p.signature != hale_playbooks::Signature::default(),
             "{}",
             p.name
         );

@@ -99,6 +99,9 @@ pub(crate) fn incident() -> Incident {
                 tolerated: false,
             }),
         }),
+        cause: None,
+        changes: vec![],
+        holders: vec![],
         top_consumers: vec![Consumer {
             resource: "disk".into(),
             name: "pg_wal".into(),
