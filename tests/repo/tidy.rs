@@ -223,7 +223,6 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "host/src/account.rs",
     "host/src/programs.rs",
     "host/src/unit/intentionally_stopped.rs",
-    "telemetry/src/discovery/scan/unit.rs",
     // The node's own files.
     "executor/src/actions/command/transient/channel.rs",
     "telemetry/src/receivers/access.rs",
