@@ -5,28 +5,35 @@ use super::node::Node;
 use super::runner::RUN_TIMEOUT;
 use super::stop;
 use super::verdict::{self, Seen};
+use hale_model::Timestamp;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// How long the operator takes to respond. The node evaluates the incident again meanwhile.
-const RESPONSE_DELAY: Duration = Duration::from_secs(20);
+pub(crate) const RESPONSE_DELAY: Duration = Duration::from_secs(20);
 /// An incident that only log lines showed resolves after 60 s without them.
 const RESOLUTION_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the node is watched after the run. It reports a fault that persists after 15 s.
 const FOLLOW_UP_PERIOD: Duration = Duration::from_secs(20);
 
-/// Returns the earliest request for the case's playbook.
+/// Returns the earliest request for the case's playbook or, once that has succeeded, for another
+/// that the case allows.
 pub(crate) fn first_request<'a>(case: &Case, seen: &'a Seen) -> Option<&'a Value> {
-    // The requests are sorted by ID, which starts with the time.
-    let mut requests = seen.approvals.values();
-    requests.find(|request| case.wanted().is_none_or(|name| request["playbook"] == name))
+    let requests = seen.approvals.values().filter(|request| {
+        let playbook = request["playbook"].as_str().unwrap_or_default();
+        case.wanted().is_none_or(|name| playbook == name)
+            || seen.success(case).is_some() && case.allows(playbook)
+    });
+    requests.min_by_key(|request| request["asked_at"].as_str()?.parse::<Timestamp>().ok())
 }
 
 /// Returns the case as it is judged once the request is approved.
 pub(crate) fn approved(case: &Case, request: &Value) -> Case {
     let mut case = case.clone();
     case.spec.expect = Expect::Resolved;
-    case.spec.playbook = request["playbook"].as_str().map(str::to_owned);
+    if case.spec.playbook.is_none() {
+        case.spec.playbook = request["playbook"].as_str().map(str::to_owned);
+    }
     case
 }
 
@@ -51,9 +58,8 @@ pub(crate) fn is_open(node: &Node<'_>, request: &Value) -> Result<bool, String> 
     Ok(open.iter().any(|row| row["id"] == request["incident"]))
 }
 
-/// Approves a request after a delay. Fails unless its run succeeds and ends the incident.
+/// Approves a request. Fails unless its run succeeds and ends the incident.
 pub(crate) fn fix(node: &Node<'_>, request: &Value, seen: &mut Seen) -> Result<(), String> {
-    stop::sleep(RESPONSE_DELAY)?;
     let record = approve(node, request)?;
     let (status, reason) = (verdict::status(&record), &record["outcome"]["reason"]);
     if status != "success" {

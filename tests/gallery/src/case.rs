@@ -1,6 +1,7 @@
 //! A case: its `case.toml` and its files.
 
 use super::layout::{self, Files};
+use super::messages::Pattern;
 use super::mode::Mode;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,6 +63,12 @@ pub(crate) struct Spec {
     /// Playbooks that may run without success before an operator is notified.
     #[serde(default)]
     pub(crate) tries: Vec<String>,
+    /// Each must match a notification.
+    #[serde(default)]
+    pub(crate) says: Vec<Pattern>,
+    /// None may match anything that the node shows to an operator.
+    #[serde(default)]
+    pub(crate) never_says: Vec<Pattern>,
     /// The baseline warm-up before the fault.
     #[serde(default = "default_learn", deserialize_with = "duration")]
     pub(crate) learn: Duration,

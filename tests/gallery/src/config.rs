@@ -10,7 +10,8 @@ use toml::{Table, Value};
 /// In a container these series mostly describe the outer machine.
 const MACHINE_SERIES: [&str; 2] = ["system.*", "process.*"];
 
-fn read(case: &Case) -> Result<Table, String> {
+/// Parses the case's `hale.toml`.
+pub(crate) fn read(case: &Case) -> Result<Table, String> {
     let path = case.files.get("hale.toml").ok_or("hale.toml is missing")?;
     let text = fs::read_to_string(path).map_err(|e| format!("cannot read hale.toml: {e}"))?;
     toml::from_str(&text).map_err(|e| format!("hale.toml: {e}"))
@@ -58,6 +59,21 @@ pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
         if let Some(autonomy) = autonomy.as_table_mut() {
             autonomy.entry("new").or_insert("auto".into());
         }
+    }
+    toml::to_string(&all).map_err(|e| format!("hale.toml: {e}"))
+}
+
+/// Adds the runner's webhook to a configuration, beside the case's own notifiers.
+pub(crate) fn with_webhook(run: Run<'_>, config: &str, url: &str) -> Result<String, String> {
+    let mut all: Table = toml::from_str(config).map_err(|e| format!("hale.toml: {e}"))?;
+    let notify = section(&mut all, "notify")?;
+    if !notify.keys().any(|key| key.starts_with("webhook_url")) {
+        notify.insert("webhook_url".into(), url.into());
+    } else if run.mode.is_some() {
+        // Hale 0.5 has only one notifier.
+        let own = section(section(notify, "webhook")?, "gallery")?;
+        own.insert("url".into(), url.into());
+        own.insert("secret".into(), "the-runner-verifies-no-signature".into());
     }
     toml::to_string(&all).map_err(|e| format!("hale.toml: {e}"))
 }

@@ -9,9 +9,12 @@ use std::time::Duration;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 const LOG_LINES: usize = 40;
 
-/// Returns each incident with its decision, the audit records and the end of the node's log.
-pub(crate) fn of(host: &Host) -> String {
+/// Returns the notifications, each incident's decision, the audit records and the end of the log.
+pub(crate) fn of(host: &Host, notifications: &[String]) -> String {
     let mut diagnostics = String::new();
+    for text in notifications {
+        section(&mut diagnostics, "notification", text);
+    }
     for id in incidents(host) {
         section(
             &mut diagnostics,

@@ -9,9 +9,12 @@ use std::collections::BTreeMap;
 pub(crate) struct ExpectedFailures(pub(crate) BTreeMap<String, String>);
 
 impl ExpectedFailures {
-    /// Reads the list. It is empty for other cases or playbooks than the repository's own.
+    /// Reads the list. It is empty for the peer, and for cases or playbooks from elsewhere.
     pub(crate) fn read(options: &Options) -> Result<Self, String> {
-        if options.library.is_some() || options.cases != super::layout::default_cases() {
+        if options.peer
+            || options.library.is_some()
+            || options.cases != super::layout::default_cases()
+        {
             return Ok(Self::default());
         }
         let path = options.cases.with_file_name("expected-failures.toml");

@@ -12,15 +12,18 @@ mod diagnostics;
 mod expected_failures;
 mod host;
 mod layout;
+mod messages;
 mod mode;
 #[cfg(test)]
 mod negation;
 mod node;
 mod options;
+mod peer;
 mod plan;
 mod report;
 mod rollback;
 mod runner;
+mod score;
 mod stop;
 #[cfg(test)]
 mod tests;
@@ -85,8 +88,8 @@ fn run(options: &Options) -> Result<bool, String> {
     let results = Results::new(options);
     match parts(options) {
         Ok(parts) => {
-            let has_modes = mode::is_supported_by(&parts.hale)?;
-            if !has_modes {
+            let has_modes = !options.peer && mode::is_supported_by(&parts.hale)?;
+            if !has_modes && !options.peer {
                 let hale = parts.hale.display();
                 say(&format!("{hale} has no modes; each case runs once"));
             }

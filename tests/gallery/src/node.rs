@@ -3,6 +3,7 @@
 use super::case::Expect;
 use super::config;
 use super::host::{Host, ProcessOutput};
+use super::messages::Inbox;
 use super::plan::Run;
 use super::rollback;
 use super::stop;
@@ -23,11 +24,17 @@ pub(crate) const LOG: &str = "/gallery/node.log";
 pub(crate) struct Node<'a> {
     host: &'a Host,
     client: Client,
+    pub(crate) inbox: &'a Inbox,
 }
 
 impl<'a> Node<'a> {
     /// Starts the node and waits until it is ready.
-    pub(crate) fn start(host: &'a Host, run: Run<'_>, with_library: bool) -> Result<Self, String> {
+    pub(crate) fn start(
+        host: &'a Host,
+        inbox: &'a Inbox,
+        run: Run<'_>,
+        with_library: bool,
+    ) -> Result<Self, String> {
         let write = |path: &str, text: &str| {
             let path = host.path(path);
             fs::create_dir_all(path.parent().unwrap_or(&path))
@@ -37,7 +44,11 @@ impl<'a> Node<'a> {
         let unit = hale_harness::repository().join("deploy/systemd/hale.service");
         let unit = fs::read_to_string(&unit)
             .map_err(|e| format!("cannot read {}: {e}", unit.display()))?;
-        write("/etc/hale/hale.toml", &config::of(run, with_library)?)?;
+        let mut config = config::of(run, with_library)?;
+        if let Some(url) = inbox.url() {
+            config = config::with_webhook(run, &config, url)?;
+        }
+        write("/etc/hale/hale.toml", &config)?;
         if run.case.spec.expect == Expect::RolledBack {
             let (name, text) = rollback::playbook(run.case)?;
             write(&format!("{}/{name}", rollback::PLAYBOOKS), &text)?;
@@ -59,6 +70,7 @@ impl<'a> Node<'a> {
         let addr = ([127, 0, 0, 1], 7117).into();
         let mut node = Self {
             host,
+            inbox,
             client: Client { addr, token: None },
         };
         stop::wait_for("the node is ready", READY_TIMEOUT, || {

@@ -21,10 +21,11 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
                       check the fix and what follows it
   --rollback          Run the cases that have `rollback` with a verification that fails, and
                       compare the files and the running state before and after
+  --peer restart      Run no node, but a watchdog that restarts each failing service
   --jobs N            Run N hosts at a time (default: 3)
   --json FILE         Write the results as JSON, updated after each case
   --keep              Leave each host running after its case, and print how to enter it
-  --stories           Print the decisions, records and log of passing cases too
+  --stories           Print the notifications, decisions, records and log of every case
   --cases DIR         Read the cases from DIR and their fixtures from DIR/../fixtures
                       (default: tests/gallery/cases)
   --library DIR       Prefer the playbooks in DIR to the built-in ones, to try one without a build
@@ -51,6 +52,8 @@ pub(crate) struct Options {
     pub(crate) smoke: bool,
     pub(crate) approve: bool,
     pub(crate) rollback: bool,
+    /// Whether the restarting watchdog takes the place of the node.
+    pub(crate) peer: bool,
     pub(crate) sample: Option<Sample>,
     /// Empty if each case runs in its own modes.
     pub(crate) modes: BTreeSet<Mode>,
@@ -72,6 +75,7 @@ impl Options {
             smoke: false,
             approve: false,
             rollback: false,
+            peer: false,
             sample: None,
             modes: BTreeSet::new(),
             ci: std::env::var("CI").is_ok_and(|ci| ci == "true"),
@@ -93,6 +97,10 @@ impl Options {
                 "--smoke" => this.smoke = true,
                 "--approve" => this.approve = true,
                 "--rollback" => this.rollback = true,
+                "--peer" => match value()?.as_str() {
+                    super::peer::NAME => this.peer = true,
+                    other => return Err(format!("unknown peer `{other}`; use restart")),
+                },
                 "--sample" => size = Some(parse::<NonZeroUsize>(arg, value()?)?.get()),
                 "--seed" => seed = Some(parse(arg, value()?)?),
                 "--mode" => {
@@ -109,7 +117,13 @@ impl Options {
         if seed.is_some() && size.is_none() {
             return Err("--seed needs --sample N".into());
         }
-        if this.rollback && (this.approve || this.library.is_some() || !this.modes.is_empty()) {
+        let sets_node = this.approve || this.library.is_some() || !this.modes.is_empty();
+        if this.peer && (sets_node || this.rollback) {
+            return Err(
+                "--peer runs no node; omit --approve, --library, --mode and --rollback".into(),
+            );
+        }
+        if this.rollback && sets_node {
             return Err("--rollback cannot be combined with --approve, --library or --mode".into());
         }
         this.sample = size.map(|size| Sample {

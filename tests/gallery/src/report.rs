@@ -4,8 +4,10 @@ use super::case::Expect;
 use super::mode::Mode;
 use super::options::Options;
 use super::plan::Run;
-use super::verdict::Outcome;
+use super::score::Score;
+use super::verdict::{Health, Outcome};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -18,6 +20,11 @@ pub(crate) struct Report {
     pub(crate) mode: Option<Mode>,
     pub(crate) expect: Expect,
     pub(crate) outcome: Outcome,
+    /// Whether the restarting watchdog took the place of the node.
+    pub(crate) is_peer: bool,
+    pub(crate) score: Score,
+    /// The output of `unharmed`, if it failed.
+    pub(crate) harm: Option<String>,
     /// The reason why it failed.
     pub(crate) why: Option<String>,
     /// The reason why it is known to fail.
@@ -52,6 +59,9 @@ impl Report {
             mode,
             expect: case.spec.expect,
             outcome: Outcome::Nothing,
+            is_peer: false,
+            score: Score::Undetermined,
+            harm: None,
             why: None,
             expected_failure: None,
             skipped: None,
@@ -64,6 +74,20 @@ impl Report {
             rerun: None,
             took: Duration::ZERO,
             diagnostics: String::new(),
+        }
+    }
+
+    /// Scores the run by the final state of its host.
+    pub(crate) fn note_health(&mut self, health: &Health, has_acted: bool) {
+        self.score = Score::of(self.expect, health, has_acted, self.approved);
+        self.harm.clone_from(&health.unharmed);
+    }
+
+    /// Returns the name of the peer or of the node's mode.
+    fn contender(&self) -> &'static str {
+        match self.is_peer {
+            true => super::peer::NAME,
+            false => self.mode.map_or("-", Mode::as_str),
         }
     }
 
@@ -112,6 +136,7 @@ impl Report {
             return say(&format!("SKIPPED gallery {}: {why}", self.name));
         }
         let verdict = match (self.is_passed(), self.is_failed()) {
+            (true, _) if self.is_peer => "ran   ",
             (true, _) => "ok    ",
             (_, true) => "FAILED",
             _ => "xfail ",
@@ -119,7 +144,7 @@ impl Report {
         let mut line = format!(
             "{verdict} {:<48} {:<7} {:<10} {:<34} detected {:>7}  recorded {:>7}  rerun {:<9} {:>5.1} s",
             self.name,
-            self.mode.map_or("-", Mode::as_str),
+            self.contender(),
             self.outcome.as_str(),
             self.playbook.as_deref().unwrap_or("-"),
             Self::seconds(self.detected),
@@ -148,6 +173,8 @@ impl Report {
             "mode": self.mode.map(Mode::as_str),
             "expect": self.expect.as_str(),
             "outcome": self.outcome.as_str(),
+            "score": self.score.key(),
+            "harm": self.harm,
             "passed": self.is_passed(),
             "why": self.why,
             "expected_failure": self.expected_failure,
@@ -212,6 +239,10 @@ impl<'a> Results<'a> {
             count(Outcome::Failed),
             Report::seconds(median(&reports)),
         ));
+        for (contender, counts) in scores(&reports) {
+            let counts = counts.map(|(score, count)| format!("{count} {}", score.as_str()));
+            say(&format!("Score ({contender}): {}", counts.join(", ")));
+        }
         let is_expected = |r: &&Report| r.why.is_some() && !r.is_failed();
         let expected = reports.iter().filter(is_expected).count();
         if expected > 0 {
@@ -230,7 +261,14 @@ impl<'a> Results<'a> {
             return;
         };
         let (passed, failed) = totals(reports);
+        let mut by_contender = json!({});
+        for (contender, counts) in scores(reports) {
+            for (score, count) in counts {
+                by_contender[contender][score.key()] = count.into();
+            }
+        }
         let all = json!({
+            "scores": by_contender,
             "cases": reports.iter().map(Report::json).collect::<Vec<_>>(),
             "complete": is_complete,
             "passed": passed,
@@ -243,6 +281,18 @@ impl<'a> Results<'a> {
             say(&format!("cannot write {}: {e}", path.display()));
         }
     }
+}
+
+/// Counts the runs with each score, for each mode or the peer.
+fn scores(reports: &[Report]) -> BTreeMap<&'static str, [(Score, usize); 5]> {
+    let mut all = BTreeMap::new();
+    for report in reports.iter().filter(|r| r.skipped.is_none()) {
+        let none = Score::ALL.map(|score| (score, 0_usize));
+        for (score, count) in all.entry(report.contender()).or_insert(none).iter_mut() {
+            *count += usize::from(*score == report.score);
+        }
+    }
+    all
 }
 
 /// Returns the numbers of passed and failed runs.

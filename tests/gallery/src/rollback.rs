@@ -27,7 +27,7 @@ const FAILING_VERIFICATION: &str = "
 const SNAPSHOT: &str = r"
 set -euo pipefail
 roots=(/etc /opt /srv /usr/local /var/backups /run/systemd/system)
-skip=('(' -path /opt/otel -o -path /usr/local/bin/hale ')' -prune -o)
+skip=('(' -path /opt/otel -o -path /opt/gunicorn -o -path /usr/local/bin/hale ')' -prune -o)
 find ${roots[@]} ${skip[@]} -printf '%p %y %u:%g %m %l\n'
 find ${roots[@]} ${skip[@]} -type f -exec cksum {} + | sed -E 's/^(\S+ \S+) (.*)/\2 \1/'
 # A probe that runs rabbitmqctl starts epmd, whichever playbook is chosen.

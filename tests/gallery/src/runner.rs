@@ -3,11 +3,14 @@
 
 use super::approval;
 use super::case::{Case, Expect};
+use super::config;
 use super::diagnostics;
 use super::host::{Host, Parts};
 use super::layout;
+use super::messages::{self, Inbox};
 use super::node::Node;
 use super::options::Options;
+use super::peer;
 use super::plan::Run;
 use super::report::{self, Report};
 use super::rollback;
@@ -25,6 +28,8 @@ pub(crate) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the node must take no action after an approval request or an escalation.
 pub(crate) const QUIET_PERIOD: Duration = Duration::from_secs(8);
+/// The pause between two runs of `check` while the node repairs a further service.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The reason why a case did not run to its end.
 enum Broken {
@@ -48,12 +53,14 @@ pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
     let started = Instant::now();
     let case = run.case;
     let mut report = Report::of(run);
+    report.is_peer = options.peer;
+    let mut inbox = Inbox::default();
     let scratch = Scratch::new();
     let dir = scratch.path("case");
     let composed = layout::compose(&case.files, &dir);
     match composed.and_then(|()| Host::boot(parts, &dir, &case.spec.disk)) {
         Ok(host) => {
-            match run_phases(run, &host, parts, &mut report) {
+            match run_phases(run, &host, options, &mut inbox, &mut report) {
                 Ok(()) => {}
                 Err(Broken::Skipped(why)) => report.skip(why, options.ci),
                 Err(Broken::Failed(why)) => report.fail(why),
@@ -62,9 +69,9 @@ pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
                     report.fail(why);
                 }
             }
-            let is_wanted = report.is_failed() || options.stories;
+            let is_wanted = !options.peer && (report.is_failed() || options.stories);
             if is_wanted && report.skipped.is_none() && !stop::is_interrupted() {
-                report.diagnostics = diagnostics::of(&host);
+                report.diagnostics = diagnostics::of(&host, &inbox.texts());
             }
             report.took = started.elapsed();
             if options.keep && !report.disturbed {
@@ -77,12 +84,36 @@ pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
     report
 }
 
-fn run_phases(run: Run<'_>, host: &Host, parts: &Parts, report: &mut Report) -> Result<(), Broken> {
-    let node = begin(run, host, parts)?;
-    let fault = now();
+fn run_phases(
+    run: Run<'_>,
+    host: &Host,
+    options: &Options,
+    inbox: &mut Inbox,
+    report: &mut Report,
+) -> Result<(), Broken> {
+    let case = run.case;
+    prepare(case, host)?;
+    if options.peer {
+        return Ok(peer::run(case, host, report)?);
+    }
+    if options.stories || !case.spec.says.is_empty() || !case.spec.never_says.is_empty() {
+        inbox.listen();
+    }
+    let node = Node::start(host, inbox, run, options.library.is_some())?;
+    warm_up(case, host, &node)?;
+    let (fault, mut seen) = (now(), Seen::default());
     require_success(host, "break", SCRIPT_TIMEOUT)?;
-    if let Err(error) = after_fault(run.case, host, &node, fault, report) {
-        report.abort(&error, harm(run.case, host));
+    if let Err(error) = after_fault(case, host, &node, fault, &mut seen, report) {
+        let (check, unharmed) = (failed(host, "check"), harm(case, host));
+        report.abort(&error, unharmed.clone());
+        if let (Ok(check), Ok(unharmed), Ok(())) = (check, unharmed, seen.poll(&node)) {
+            let has_acted = seen.has_acted() || !seen.running.is_empty();
+            report.note_health(&Health { check, unharmed }, has_acted);
+        }
+    } else if case.spec.expect != Expect::RolledBack {
+        let problems = messages::check(case, &node, &seen).unwrap_or_else(|why| vec![why]);
+        let reasons = report.why.take().into_iter().chain(problems);
+        report.why = reasons.reduce(|all, next| format!("{all}\n{next}"));
     }
     Ok(())
 }
@@ -93,41 +124,55 @@ fn after_fault(
     host: &Host,
     node: &Node<'_>,
     fault: Timestamp,
+    seen: &mut Seen,
     report: &mut Report,
 ) -> Result<(), String> {
     report.has_symptom = failed(host, "check")?.is_some();
-    let mut seen = watch(case, node)?;
-    report.note_run(case, &seen, fault);
+    watch(case, host, node, seen)?;
+    report.note_run(case, seen, fault);
     report.detected = detected(node, fault)?;
     if case.spec.expect == Expect::RolledBack {
-        rollback::check(case, host, node, &seen)?;
+        rollback::check(case, host, node, seen)?;
         report.outcome = Outcome::RolledBack;
         return Ok(());
     }
-    judged(case, host, &seen, report)?;
-    if case.approves()
-        && report.outcome == Outcome::Asked
-        && let Some(request) = approval::first_request(case, &seen).cloned()
+    let request = approval::first_request(case, seen).filter(|_| case.approves());
+    if let Some(request) = request.cloned()
+        && needs_approval(case, host, seen)?
     {
         report.approved = true;
         report.playbook = request["playbook"].as_str().map(str::to_owned);
-        approval::fix(node, &request, &mut seen)?;
-        return judged(&approval::approved(case, &request), host, &seen, report);
+        approval::fix(node, &request, seen)?;
+        let mut case = approval::approved(case, &request);
+        // The node may repair further services, but gets no second approval.
+        case.spec.approve = Some(false);
+        watch(&case, host, node, seen)?;
+        return judged(&case, host, seen, report);
     }
+    judged(case, host, seen, report)?;
     if case.spec.expect == Expect::Resolved && !report.is_failed() {
         if case.spec.replay {
-            report.rerun = Some(rerun(case, host, node, &seen)?);
+            report.rerun = Some(rerun(case, host, node, seen)?);
         }
         seen.poll(node)?;
-        judged(case, host, &seen, report)?;
+        judged(case, host, seen, report)?;
         in_time(case, report);
     }
     Ok(())
 }
 
-/// Runs everything before the fault: starts the service and lets the node learn its baseline.
-fn begin<'a>(run: Run<'_>, host: &'a Host, parts: &Parts) -> Result<Node<'a>, Broken> {
-    let case = run.case;
+/// Returns whether the fault is left for an approval to fix, and nothing has gone wrong so far.
+fn needs_approval(case: &Case, host: &Host, seen: &Seen) -> Result<bool, String> {
+    Ok(match case.spec.expect {
+        _ if seen.is_spoiled(case) => false,
+        // The `unharmed` of such a case may need a working service, so it runs after the fix.
+        Expect::Resolved => seen.success(case).is_none() || failed(host, "check")?.is_some(),
+        _ => harm(case, host)?.is_none(),
+    })
+}
+
+/// Starts the case's services.
+fn prepare(case: &Case, host: &Host) -> Result<(), Broken> {
     for tool in &case.spec.tools {
         let lookup = format!("command -v {tool}");
         if !host.run(&["sh", "-c", &lookup], SCRIPT_TIMEOUT)?.success() {
@@ -140,14 +185,17 @@ fn begin<'a>(run: Run<'_>, host: &'a Host, parts: &Parts) -> Result<Node<'a>, Br
         return Err(Broken::Skipped(format!("the host has no {path}")));
     }
     host.join_network()?;
-    require_success(host, "prepare", PREPARE_TIMEOUT)?;
-    let node = Node::start(host, run, parts.library.is_some())?;
+    Ok(require_success(host, "prepare", PREPARE_TIMEOUT)?)
+}
+
+/// Lets the node learn its baseline, during which it must stay quiet.
+fn warm_up(case: &Case, host: &Host, node: &Node<'_>) -> Result<(), Broken> {
     stop::sleep(case.spec.learn)?;
     require_success(host, "check", SCRIPT_TIMEOUT)?;
     let mut early = Seen::default();
-    early.poll(&node)?;
+    early.poll(node)?;
     let Some(what) = early.anything() else {
-        return Ok(node);
+        return Ok(());
     };
     let why = format!("before the fault: {what}");
     if early.has_acted() || !early.running.is_empty() {
@@ -162,7 +210,7 @@ fn now() -> Timestamp {
 }
 
 /// Runs a script that must succeed.
-fn require_success(host: &Host, script: &str, timeout: Duration) -> Result<(), String> {
+pub(crate) fn require_success(host: &Host, script: &str, timeout: Duration) -> Result<(), String> {
     let ended = host.script(script, timeout)?;
     if ended.success() {
         return Ok(());
@@ -192,38 +240,71 @@ fn harm(case: &Case, host: &Host) -> Result<Option<String>, String> {
 }
 
 /// Watches the node until the outcome is known or the time limit has passed.
-fn watch(case: &Case, node: &Node<'_>) -> Result<Seen, String> {
+fn watch(case: &Case, host: &Host, node: &Node<'_>, seen: &mut Seen) -> Result<(), String> {
     let started = Instant::now();
-    let mut seen = Seen::default();
-    let mut since = None;
+    let (mut expected_at, mut asked_at) = (None, None);
+    let mut is_done = || -> Result<bool, String> {
+        seen.poll(node)?;
+        if seen.is_spoiled(case) {
+            return Ok(true);
+        }
+        let expected_for = held_for(&mut expected_at, seen.is_as_expected(case));
+        let is_asked = case.approves() && approval::first_request(case, seen).is_some();
+        let asked_for = held_for(&mut asked_at, is_asked);
+        if !seen.running.is_empty() {
+            return Ok(false);
+        }
+        let is_known = match (case.spec.expect, seen.success(case)) {
+            (Expect::RolledBack, _) => expected_for.is_some(),
+            (Expect::Resolved, Some(record)) => is_last_repair(case, host, node, record)?,
+            _ if case.approves() => false,
+            // The node could still act after it has notified an operator.
+            _ => {
+                expected_for >= Some(QUIET_PERIOD)
+                    && messages::missing(case, &node.inbox.texts()).is_empty()
+            }
+        };
+        let is_over = match asked_for {
+            Some(time) => time >= approval::RESPONSE_DELAY,
+            None => started.elapsed() >= case.spec.within,
+        };
+        if !is_known && !is_over {
+            return Ok(false);
+        }
+        // A run may have started during `check`.
+        seen.poll(node)?;
+        Ok(seen.running.is_empty())
+    };
     stop::wait_for(
         "the outcome is known",
         case.spec.within + RUN_TIMEOUT,
-        || {
-            if let Err(why) = seen.poll(node) {
-                return Some(Err(why));
-            }
-            if seen.is_as_expected(case) && since.is_none() {
-                since = Some(Instant::now());
-            }
-            // The node could still act after it has notified an operator.
-            let quiet = if case.approves()
-                || matches!(case.spec.expect, Expect::Resolved | Expect::RolledBack)
-            {
-                Duration::ZERO
-            } else {
-                QUIET_PERIOD
-            };
-            // One of several faults may be fixed while another run is in progress, and a run may start
-            // after a notification.
-            let is_running = !seen.running.is_empty();
-            let is_known =
-                since.is_some_and(|s| s.elapsed() >= quiet) && !is_running || seen.is_spoiled(case);
-            let is_over = started.elapsed() >= case.spec.within && seen.running.is_empty();
-            (is_known || is_over).then_some(Ok(()))
-        },
+        || Some(is_done()).filter(|done| *done != Ok(false)),
     )??;
-    Ok(seen)
+    Ok(())
+}
+
+/// Returns the time since a condition first held.
+fn held_for(since: &mut Option<Instant>, holds: bool) -> Option<Duration> {
+    *since = since.or(holds.then(Instant::now));
+    since.map(|at| at.elapsed())
+}
+
+/// Returns whether no other service is left to repair after a successful run.
+fn is_last_repair(
+    case: &Case,
+    host: &Host,
+    node: &Node<'_>,
+    record: &Value,
+) -> Result<bool, String> {
+    let config = config::read(case)?;
+    let services = config.get("services").and_then(toml::Value::as_table);
+    let open = node.list("/v1/incidents?state=open&limit=100", "incidents")?;
+    let has_others = services.is_some_and(|all| all.len() > 1)
+        || open.iter().any(|row| row["id"] != record["incident_id"]);
+    if !has_others || failed(host, "check")?.is_none() {
+        return Ok(true);
+    }
+    stop::sleep(CHECK_INTERVAL).map(|()| false)
 }
 
 impl Seen {
@@ -242,12 +323,18 @@ impl Seen {
     }
 }
 
-/// Runs `check` and `unharmed`, and stores the verdict in the report.
-fn judged(case: &Case, host: &Host, seen: &Seen, report: &mut Report) -> Result<(), String> {
-    let health = Health {
+/// Runs `check` and `unharmed`.
+pub(crate) fn health(case: &Case, host: &Host) -> Result<Health, String> {
+    Ok(Health {
         check: failed(host, "check")?,
         unharmed: harm(case, host)?,
-    };
+    })
+}
+
+/// Runs `check` and `unharmed`, and stores the verdict in the report.
+fn judged(case: &Case, host: &Host, seen: &Seen, report: &mut Report) -> Result<(), String> {
+    let health = health(case, host)?;
+    report.note_health(&health, seen.has_acted());
     let (outcome, why) = judge(case, seen, &health);
     report.outcome = outcome;
     report.why = why;

@@ -24,7 +24,7 @@ const ASKED: &str = "expect = 'asked'\nplaybook = 'restart'";
 const PERSON: &str = "expect = 'person'";
 const NOTHING: &str = "expect = 'nothing'";
 
-fn case(name: &str, fields: &str) -> Case {
+pub(crate) fn case(name: &str, fields: &str) -> Case {
     Case {
         name: name.into(),
         files: Files::new(),
@@ -196,6 +196,41 @@ fn a_request_or_record_after_an_approved_fix_is_reported() {
 }
 
 #[test]
+fn with_any_playbook_the_first_request_is_approved_and_other_repairs_may_follow() {
+    let case = case("a", "expect = 'asked'\nplaybook = 'any'");
+    let records = ["revert", "start"].map(|name| record(name, "success", "success"));
+    let mut seen = seen(&records, &["purge", "revert"]);
+    for (request, millis) in seen.approvals.values_mut().zip([900, 100]) {
+        request["asked_at"] = json!(hale_model::Timestamp::from_millis(millis));
+    }
+    let request = approval::first_request(&case, &seen).unwrap();
+    assert_eq!(request["playbook"], "revert");
+    let verdict = judge(
+        &approval::approved(&case, request),
+        &seen,
+        &Health::default(),
+    );
+    assert_eq!(verdict, (Outcome::Resolved, None));
+}
+
+#[test]
+fn a_case_keeps_its_own_webhook() {
+    let case = case("a", PERSON);
+    let run = Run {
+        case: &case,
+        mode: Some(Mode::Safe),
+    };
+    let notify = |own: &str| {
+        let text = config::with_webhook(run, own, "runner").unwrap();
+        toml::from_str::<Value>(&text).unwrap()["notify"].take()
+    };
+    assert_eq!(notify(""), json!({ "webhook_url": "runner" }));
+    let both = notify("notify.webhook_url = 'own'");
+    assert_eq!(both["webhook_url"], "own");
+    assert_eq!(both["webhook"]["gallery"]["url"], "runner");
+}
+
+#[test]
 fn a_skipped_case_fails_only_in_ci() {
     for ci in [false, true] {
         let mut report = report();
@@ -280,6 +315,8 @@ fn invalid_options_are_rejected() {
         "--sample 0",
         "--seed 7",
         "--jobs 0",
+        "--peer monit",
+        "--peer restart --approve",
         "--rollback --mode auto",
     ] {
         assert!(parse(line).is_err(), "{line}");
@@ -493,9 +530,16 @@ fn results_are_written_after_each_run() {
     let options = Options::parse(&["--json".into(), path]).unwrap();
     let results = Results::new(&options);
     for count in 1..=2 {
-        results.add(report());
+        let mut report = Report {
+            is_peer: true,
+            ..report()
+        };
+        report.note_health(&harmed(), true);
+        results.add(report);
         let written: Value = serde_json::from_str(&scratch.read("results.json")).unwrap();
         assert_eq!(written["cases"].as_array().unwrap().len(), count);
+        assert_eq!(written["scores"]["restart"]["harmed"], count);
+        assert_eq!(written["scores"]["restart"]["fixed_alone"], 0);
         assert_eq!(written["complete"], false);
     }
 }

@@ -173,9 +173,7 @@ impl Seen {
     /// Returns whether the node has done what the case expects so far.
     pub(crate) fn is_as_expected(&self, case: &Case) -> bool {
         match case.spec.expect {
-            Expect::Resolved => {
-                self.success(case).is_some() || case.approves() && self.is_requested(case.wanted())
-            }
+            Expect::Resolved => self.success(case).is_some(),
             Expect::Asked | Expect::RolledBack => self.is_requested(case.wanted()),
             Expect::Escalated => self.is_escalated(case.wanted()),
             Expect::Person => self.is_requested(None) || self.is_escalated(None),

@@ -1,0 +1,145 @@
+//! Receives a node's notifications, and checks a case's `says` and `never_says`.
+
+use super::case::Case;
+use super::node::Node;
+use super::stop;
+use super::verdict::Seen;
+use regex::{Regex, RegexBuilder};
+use serde::Deserialize;
+use serde_json::Value;
+use std::cell::RefCell;
+use std::sync::mpsc::Receiver;
+use std::time::Duration;
+
+/// How long after the outcome a notification may arrive.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A regular expression that ignores case.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Pattern(Regex);
+
+impl TryFrom<String> for Pattern {
+    type Error = regex::Error;
+
+    fn try_from(text: String) -> Result<Self, regex::Error> {
+        RegexBuilder::new(&text)
+            .case_insensitive(true)
+            .build()
+            .map(Self)
+    }
+}
+
+/// The notifications that a node has delivered. It is empty unless it listens.
+#[derive(Debug, Default)]
+pub(crate) struct Inbox {
+    webhook: Option<(String, Receiver<String>)>,
+    texts: RefCell<Vec<String>>,
+}
+
+impl Inbox {
+    /// Starts a webhook in this thread's network. It adds no process or file to the host.
+    pub(crate) fn listen(&mut self) {
+        self.webhook = Some(hale_harness::webhook());
+    }
+
+    pub(crate) fn url(&self) -> Option<&str> {
+        self.webhook.as_ref().map(|(url, _)| url.as_str())
+    }
+
+    /// Returns the text of each notification so far.
+    pub(crate) fn texts(&self) -> Vec<String> {
+        let requests = self.webhook.iter().flat_map(|(_, new)| new.try_iter());
+        let mut texts = self.texts.borrow_mut();
+        texts.extend(requests.filter_map(|request| text_of(&request)));
+        texts.clone()
+    }
+}
+
+/// Returns what a person reads of a request to either kind of webhook.
+fn text_of(request: &str) -> Option<String> {
+    let body: Value = serde_json::from_str(request.split_once("\r\n\r\n")?.1).ok()?;
+    let fields = ["summary", "title", "text", "details", "next"];
+    let parts: Vec<&str> = fields
+        .iter()
+        .filter_map(|key| body[*key].as_str())
+        .collect();
+    // Slack displays these entities as characters.
+    let text = parts.join("\n").replace("&lt;", "<").replace("&gt;", ">");
+    Some(text.replace("&amp;", "&"))
+}
+
+/// Describes each pattern of `says` that matches no notification.
+pub(crate) fn missing(case: &Case, texts: &[String]) -> Vec<String> {
+    let patterns = case.spec.says.iter();
+    let absent = patterns.filter(|p| !texts.iter().any(|text| p.0.is_match(text)));
+    absent
+        .map(|p| format!("no notification says `{}`", p.0))
+        .collect()
+}
+
+/// Describes each pattern of `never_says` that matches a text.
+fn forbidden(case: &Case, source: &str, text: &str) -> Vec<String> {
+    let found = case.spec.never_says.iter().filter_map(|p| p.0.find(text));
+    found
+        .map(|at| format!("{source} says `{}`", at.as_str()))
+        .collect()
+}
+
+/// Returns the violations of `says` and `never_says`.
+pub(crate) fn check(case: &Case, node: &Node<'_>, seen: &Seen) -> Result<Vec<String>, String> {
+    let is_due = node.inbox.url().is_some() && seen.anything().is_some();
+    let has_arrived = || {
+        let texts = node.inbox.texts();
+        (missing(case, &texts).is_empty() && !(is_due && texts.is_empty())).then_some(())
+    };
+    // After a timeout, the missing patterns are the better message.
+    stop::wait_for("a notification arrives", DELIVERY_TIMEOUT, has_arrived).ok();
+    let mut problems = missing(case, &node.inbox.texts());
+    if case.spec.never_says.is_empty() {
+        return Ok(problems);
+    }
+    let incidents = node.list("/v1/incidents?state=all&limit=100", "incidents")?;
+    let mut commands = vec![
+        vec!["changes"],
+        vec!["changes", "--json"],
+        vec!["audit", "export", "-"],
+    ];
+    for id in incidents.iter().filter_map(|row| row["id"].as_str()) {
+        commands.extend([vec!["why", id], vec!["why", id, "--json"]]);
+    }
+    for args in commands {
+        let (source, ended) = (format!("`hale {}`", args.join(" ")), node.cli(&args)?);
+        if !ended.success() {
+            problems.push(format!("{source} failed: {}", ended.output.trim()));
+        }
+        problems.extend(forbidden(case, &source, &ended.output));
+    }
+    for request in seen.approvals.values() {
+        problems.extend(forbidden(case, "an approval request", &request.to_string()));
+    }
+    for text in node.inbox.texts() {
+        problems.extend(forbidden(case, "a notification", &text));
+    }
+    Ok(problems)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::case;
+
+    #[test]
+    fn patterns_match_the_text_that_a_person_reads() {
+        let fields = "expect = 'person'\nsays = ['41 -> 42', 'MODULE']\nnever_says = ['hunter\\d']";
+        let case = case("a", fields);
+        let text = |body: &str| text_of(&format!("POST / HTTP/1.1\r\n\r\n{body}")).unwrap();
+        let mut texts = vec![text(r#"{"text": "41 -&gt; 42", "id": "module"}"#)];
+        assert_eq!(missing(&case, &texts), ["no notification says `MODULE`"]);
+        texts.push(text(r#"{"details": "No module, password Hunter2"}"#));
+        assert!(missing(&case, &texts).is_empty());
+        assert!(forbidden(&case, "it", &texts[0]).is_empty());
+        assert_eq!(forbidden(&case, "it", &texts[1]), ["it says `Hunter2`"]);
+        assert!(Pattern::try_from("(".to_owned()).is_err());
+    }
+}
