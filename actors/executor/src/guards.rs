@@ -8,6 +8,7 @@ mod answer;
 mod closed_listener;
 mod disruption;
 mod downstream;
+mod failing_check;
 pub(crate) mod operator_activity;
 mod startup;
 mod subject;
@@ -224,6 +225,11 @@ impl<'a> Guards<'a> {
         let affected = self.affected(&steps.certain, &[]).await.unwrap_or_default();
         for subject in self.interrupted(&steps, &affected) {
             self.await_listener(&subject).await?;
+        }
+        for (effect, subject) in &affected {
+            if matches!(effect, Effect::Restart(_) | Effect::Stop(_)) {
+                self.await_responses(subject).await?;
+            }
         }
         Ok(())
     }

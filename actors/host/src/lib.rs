@@ -25,6 +25,7 @@ pub mod startup;
 pub mod stop;
 pub mod systemd;
 pub mod tls;
+pub mod traffic;
 pub mod unit;
 pub mod work;
 

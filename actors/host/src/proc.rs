@@ -10,6 +10,7 @@
 //! | host-wide counters, interfaces and routes, kernel messages | [`system`], [`links`], [`kernel_log`] |
 
 pub mod cgroup;
+pub(crate) mod closed;
 pub mod data_files;
 mod descriptor;
 mod file;

@@ -4,6 +4,7 @@ pub mod progress;
 mod usage;
 
 use crate::Properties;
+use crate::known_good::Habits;
 use crate::unit::last_run::STARTUP_PERIOD;
 use std::time::Duration;
 
@@ -40,6 +41,12 @@ impl Startup {
             .min(MAX_STARTUP_AGE);
         self.is_in_transition || self.age.is_some_and(|age| age < period)
     }
+
+    /// Returns whether the process is much older than the service usually takes to start.
+    pub fn is_overdue(self, habits: Habits) -> bool {
+        let limit = |ms: u64| Duration::from_millis(ms) * 2 + STARTUP_PERIOD;
+        !self.is_in_transition && habits.start_ms.is_some_and(|ms| self.age > Some(limit(ms)))
+    }
 }
 
 /// Returns how long to wait until none of the units has just been started. Such a unit is active
@@ -62,6 +69,19 @@ fn remaining(units: &[Properties], now: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_start_is_overdue_only_against_a_known_start_time() {
+        let is_overdue = |age, start_ms| {
+            let habits = Habits {
+                start_ms,
+                ..Habits::default()
+            };
+            Startup::of_age(Some(Duration::from_secs(age))).is_overdue(habits)
+        };
+        assert!(is_overdue(15, Some(1000)) && !is_overdue(11, Some(1000)));
+        assert!(!is_overdue(100, Some(60_000)) && !is_overdue(900, None));
+    }
 
     #[test]
     fn a_process_is_starting_until_it_has_been_healthy() {

@@ -32,11 +32,15 @@ impl Guards<'_> {
         self.apply(name, "is being worked on", other_work)?;
         if !matches!(effect, Effect::Start(_)) {
             self.await_startup(subject).await?;
+            self.await_responses(subject).await?;
             self.apply(name, "would lose data", hazard(subject, restarts).await)?;
         }
         if restarts && self.is_unattended() {
             let lock = self.database_lock(subject).await;
             self.apply(name, "is waiting for a database lock", lock)?;
+        }
+        if !matches!(effect, Effect::Start(_)) {
+            self.require_proven_check(subject).await?;
         }
         Ok(())
     }

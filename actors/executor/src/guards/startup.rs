@@ -75,7 +75,9 @@ impl Guards<'_> {
             return Ok(None);
         }
         let first = self.observe(subject, &status).await;
-        if !is_starting && !first.reports_recovery() {
+        if !is_starting && !first.reports_recovery()
+            || self.has_started_badly(subject, &status, &first)
+        {
             return first.unread_work.map_or(Ok(None), Err);
         }
         tracing::info!(subject = %subject.name, "waiting for a start or recovery that is in progress");
@@ -105,6 +107,9 @@ impl Guards<'_> {
                 (leader, has_restarted) = (now.leader, true);
             }
             let seen = self.observe(subject, &now).await;
+            if self.has_started_badly(subject, &now, &seen) {
+                return seen.unread_work.map_or(Ok(None), Err);
+            }
             if let Some(progress) = tracker.progress(seen.clone()) {
                 (sign, stalls_at) = (progress, Instant::now() + STALL_TIMEOUT);
             }
@@ -121,6 +126,12 @@ impl Guards<'_> {
         Ok(Some(Verdict::Refused(format!(
             "{name} is still starting or recovering after {seconds} s ({sign}) and must not be interrupted"
         ))))
+    }
+
+    /// Returns whether the subject responds with errors long after its usual start time.
+    fn has_started_badly(&self, subject: &Subject, status: &Status, seen: &Observation) -> bool {
+        let snapshot = self.facts_about(subject).known_good().ok().flatten();
+        seen.is_erroring() && snapshot.is_some_and(|known| status.startup.is_overdue(known.habits))
     }
 
     /// Returns the status of the subject's unit or service, if that has a process.
@@ -159,7 +170,11 @@ impl Guards<'_> {
             // A collection cycle is stamped when it starts, so its checks may have reached a
             // slightly newer process.
             Some((Some(_), Some(passed_at))) => now().since(passed_at) + POLL_INTERVAL,
-            Some((Some(_), None)) => Duration::MAX,
+            // The snapshot outlives a restart of the node.
+            Some((Some(_), None)) => match self.facts_about(subject).known_good() {
+                Ok(Some(snapshot)) => now().since(snapshot.taken_at),
+                _ => Duration::MAX,
+            },
             None if self.is_unattended() && subject.chosen.is_none() => {
                 now().since(self.intent.incident.opened_at) + STARTUP_MARGIN
             }

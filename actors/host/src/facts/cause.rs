@@ -1,13 +1,21 @@
 //! `facts.cause`: why the service is failing.
 //!
 //! This module gathers the evidence. [`patterns`] finds causes in log lines, [`findings`] tests them
-//! against the host, and [`classify`] decides, without any I/O.
+//! against the host, and [`classify`] decides, without any I/O. [`servers`] and [`edits`] find out
+//! whether a cause has gone, and [`attempts`] whether a start has been tried since.
 
+mod attempts;
 mod classify;
 mod databases;
+mod edits;
+mod evidence;
 mod findings;
+mod load;
 mod lock;
 pub(super) mod patterns;
+mod servers;
+
+pub use load::overload;
 
 use super::database::State;
 use super::health::Check;
@@ -17,7 +25,7 @@ use crate::belonging::Places;
 use crate::health::FailureKind;
 use crate::proc::{requests, sysctl};
 use crate::{Optional, ReadError};
-use classify::Evidence;
+use evidence::Evidence;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -99,7 +107,7 @@ impl Kind {
             Self::Stopped => "the service was stopped or exited without an error",
             Self::Finished => "the job has finished",
             Self::Starting => "the service is starting or restarting",
-            Self::Busy => "the service is working and too busy to respond",
+            Self::Busy => "the service is too busy to respond",
             Self::Maintenance => "the service was put into maintenance",
             Self::CrashLoop => "the service fails again after each start",
             Self::BadConfig => "the configuration is invalid",
@@ -164,12 +172,21 @@ impl Cause {
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Cause> {
-    let mut evidence = observe(facts).await?;
-    Box::pin(examine_process(facts, &mut evidence)).await;
+    let examined = Box::pin(async {
+        let mut evidence = Box::pin(observe(facts)).await?;
+        Box::pin(examine_process(facts, &mut evidence)).await;
+        Ok::<_, ReadError>(evidence)
+    });
+    let (evidence, load) = tokio::join!(examined, Box::pin(load::read(facts)));
+    let mut evidence = Evidence { load, ..evidence? };
     evidence.drops_connections = blocking(is_conntrack_full).await??;
     let target = facts.target().clone();
     let mut evidence = blocking(move || {
-        evidence.full_path = data_paths(&target).find(|path| findings::is_full(path));
+        let mut places: Vec<PathBuf> = data_paths(&target).collect();
+        if evidence.fails_to_start() {
+            places.extend(findings::written_places(&evidence));
+        }
+        evidence.full_path = places.into_iter().find(|path| findings::is_full(path));
         evidence.findings = findings::all(&evidence, &target);
         evidence
     })
@@ -180,7 +197,10 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
         evidence.findings = blocking(move || all.map(|f| f.within(&places)).collect()).await?;
     }
     findings::retry_lookups(&mut evidence).await;
-    Ok(Some(classify::classify(&evidence)))
+    let edits = Box::pin(edits::read(facts, &mut evidence)).await?;
+    Box::pin(servers::examine(facts, &mut evidence)).await;
+    edits::apply(&mut evidence, edits);
+    Ok(Some(attempts::conclude(evidence)))
 }
 
 /// Collects the other facts. The log is read after the health check, which may cause an error in it.
@@ -198,7 +218,14 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     let port = port?;
     // Another probe may have read the health earlier.
     let checked_at = health.as_ref().map_or(now, |health| health.began_at);
+    // The guards report a snapshot that cannot be read.
+    let snapshot = facts.known_good().ok().flatten();
     Ok(Evidence {
+        is_check_unproven: health
+            .as_ref()
+            .is_some_and(|health| is_unproven(facts, &health.address)),
+        snapshot,
+        opened_at: log::opened_at(target),
         unit,
         service: service?.cloned().unwrap_or_default(),
         health,
@@ -216,6 +243,15 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         sensor_failed: reports(target, "health_check_failed", None),
         ..Evidence::default()
     })
+}
+
+/// Returns whether the target is one of the node's services, and no snapshot shows that a check passed.
+fn is_unproven(facts: &Facts, address: &str) -> bool {
+    let mut services = facts.clients.settings.services.keys();
+    services.any(|name| Some(name.as_str()) == facts.target().text("name"))
+        && facts
+            .known_good()
+            .is_ok_and(|known| known.is_none_or(|k| !k.passed_checks.contains(address)))
 }
 
 /// Finds out what a service that may be running is doing or waiting for.

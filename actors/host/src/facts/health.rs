@@ -142,6 +142,11 @@ impl Check {
     }
 }
 
+/// Returns the addresses of the target's checks, as in [`Health::address`].
+pub fn addresses(target: &Target) -> std::collections::BTreeSet<String> {
+    Check::all(target).iter().map(Check::address).collect()
+}
+
 async fn connects(probe: &Probe) -> bool {
     let Some(endpoint) = probe.endpoint() else {
         return true;

@@ -95,7 +95,7 @@ pub(super) async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     Ok(Log { lines, all })
 }
 
-fn opened_at(target: &Target) -> Option<Timestamp> {
+pub(super) fn opened_at(target: &Target) -> Option<Timestamp> {
     Timestamp::deserialize(&target.incident["opened_at"]).ok()
 }
 

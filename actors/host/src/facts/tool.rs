@@ -73,7 +73,7 @@ pub(super) async fn sockets() -> Result<Vec<crate::proc::sockets::Connection>, R
 }
 
 /// Returns the runner for the read-only queries of [`crate::unit`].
-pub(super) fn runner() -> Runner {
+pub(crate) fn runner() -> Runner {
     Runner::isolated()
         .timeout(super::TIMEOUT)
         .max_output_bytes(MAX_OUTPUT_BYTES)

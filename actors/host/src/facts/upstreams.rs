@@ -5,6 +5,7 @@ use crate::ReadError;
 use crate::proc::sockets::Connection;
 use crate::proc::{self, requests};
 use crate::proxy_config::{self, Upstream};
+use crate::traffic;
 use futures_util::future::join_all;
 use hale_model::products::{self, roles};
 use serde::Serialize;
@@ -88,7 +89,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Upstreams> {
     }))
 }
 
-fn config_path(target: &Target) -> Option<PathBuf> {
+pub(super) fn config_path(target: &Target) -> Option<PathBuf> {
     let keys = ["proxy_config", "nginx_conf", "haproxy_conf"];
     let names = target.text("software").zip(target.text("unit"));
     let default = names.and_then(|(software, unit)| products::default_config_file(software, unit));
@@ -161,7 +162,12 @@ async fn why_silent(facts: &Facts, unit: &str) -> Result<State, ReadError> {
             || requests::requests(&pids, &all, title).is_waiting
     });
     let is_blocked = process.is_traced || process.waits_for_file_lock || waits_for_server.await?;
-    Ok(match (activity.is_working, is_blocked) {
+    let is_busy = activity.is_working
+        || !is_blocked
+            && traffic::observe(&process.pids, None, traffic::FACT_TIMEOUT)
+                .await?
+                .is_served();
+    Ok(match (is_busy, is_blocked) {
         (true, _) => State::Busy,
         (false, true) => State::Blocked,
         (false, false) => State::Hung,

@@ -15,6 +15,8 @@ pub struct Connection {
     pub is_connecting: bool,
     /// Whether this is a listening socket.
     pub is_listening: bool,
+    /// Whether the peer has closed its end.
+    pub is_half_closed: bool,
     /// The address and port, or the inode of a UNIX socket.
     pub local: String,
     /// The same for the other end.
@@ -36,7 +38,7 @@ pub struct Connection {
     /// The segments with data that were received.
     pub segments_received: u64,
     /// The sent bytes that the peer has acknowledged.
-    bytes_acked: u64,
+    pub(crate) bytes_acked: u64,
     /// The bytes that the program has not read; for a listener, the connections not yet accepted.
     pub unread: u64,
     /// The size of the send queue.
@@ -45,6 +47,15 @@ pub struct Connection {
 
 /// Returns all TCP and UNIX connections. An incomplete list is an error.
 pub async fn all(runner: Runner) -> Result<Vec<Connection>, ReadError> {
+    list(runner, &[]).await
+}
+
+/// Also returns the TCP connections that only the peer has closed.
+pub(crate) async fn with_half_closed(runner: Runner) -> Result<Vec<Connection>, ReadError> {
+    list(runner, &["state", "close-wait"]).await
+}
+
+async fn list(runner: Runner, more_states: &[&str]) -> Result<Vec<Connection>, ReadError> {
     let argv = [
         "ss",
         "--tcp",
@@ -61,6 +72,7 @@ pub async fn all(runner: Runner) -> Result<Vec<Connection>, ReadError> {
         "state",
         "listening",
     ];
+    let argv = [&argv[..], more_states].concat();
     let runner = runner.max_output_bytes(MAX_OUTPUT_BYTES);
     let output = runner.run(&argv).await.and_then(Output::checked)?;
     match output.dropped_bytes {
@@ -85,6 +97,16 @@ impl Connection {
     /// Returns whether both are ends of the same connection.
     pub fn is_other_end_of(&self, other: &Self) -> bool {
         self.local == other.peer && self.peer == other.local
+    }
+
+    /// Returns whether this is the server's end of a connection to a listener.
+    pub(crate) fn came_through(&self, listener: &Self) -> bool {
+        let is_same = match listener.local.rsplit_once(':') {
+            Some(("*" | "0.0.0.0" | "[::]", _)) => self.port() == listener.port(),
+            Some(_) => self.local == listener.local,
+            None => !self.path.is_empty() && self.path == listener.path,
+        };
+        is_same && !self.is_listening
     }
 
     /// Returns the local TCP port.
@@ -136,6 +158,7 @@ pub fn parse(line: &str) -> Option<Connection> {
     let mut connection = Connection {
         is_connecting: state == "SYN-SENT",
         is_listening: state == "LISTEN",
+        is_half_closed: state == "CLOSE-WAIT" || state == "ESTAB" && peer == "0",
         local,
         peer,
         path: path.unwrap_or_default().to_owned(),

@@ -33,6 +33,8 @@ pub struct Observation {
     lines: BTreeSet<String>,
     /// What it reports to systemd and on its health endpoint.
     reports: Vec<String>,
+    /// Whether its health endpoint responds with status 500. One that is not ready sends 503.
+    has_error: bool,
     /// The bytes moved on each connection that it opened.
     moved: BTreeMap<String, u64>,
     /// Whether a server is working on one of its requests.
@@ -51,14 +53,18 @@ impl Observation {
             let lines = paths.recent_lines(MAX_LINE_AGE, MAX_LINES);
             Ok((Usage::of(&pids, &paths), lines))
         });
-        let (on_disk, journal, body, connections) = tokio::join!(
+        let (on_disk, journal, response, connections) = tokio::join!(
             on_disk,
             journal_lines(unit.id(), runner.clone()),
-            health_body(service),
+            health_response(service),
             sockets::all(runner),
         );
         let (usage, lines) = on_disk.unwrap_or_else(|error| (Err(error), vec![]));
         let lines = lines.iter().chain(journal.iter().flatten());
+        let has_error = response.as_ref().is_some_and(|r| r.status == 500);
+        let body = response.map(|r| r.body.chars().take(MAX_REPORT_CHARS).collect::<String>());
+        // An error page may differ each time.
+        let body = body.filter(|text| !has_error || !is_any(text, NO_PROGRESS));
         let reports = body.into_iter().chain([unit.get("StatusText").to_owned()]);
         let title = |pid| proc::of(pid).cmdline().unwrap_or_default();
         let requests = requests::requests(&own, connections.as_deref().unwrap_or(&[]), title);
@@ -66,12 +72,21 @@ impl Observation {
             at: Some(Instant::now()),
             lines: lines.filter(|l| !is_any(l, NO_PROGRESS)).cloned().collect(),
             reports: reports.map(|text| without_time(&text)).collect(),
+            has_error,
             moved: requests.moved,
             awaits_response: requests.is_waiting,
             unread_work: journal.err().or(usage.as_ref().err().cloned()),
             unread_connections: connections.err(),
             usage: usage.unwrap_or_default(),
         }
+    }
+
+    /// Returns whether the service responds with an error, and reports no work that would end it.
+    pub fn is_erroring(&self) -> bool {
+        let mut texts = self.lines.iter().chain(&self.reports);
+        let reports_progress =
+            texts.any(|t| Meaning::Ratio.matches(t) && !Meaning::Gauge.matches(t));
+        self.has_error && !self.reports_recovery() && !reports_progress
     }
 
     /// Returns whether the service reports that it is recovering.
@@ -99,9 +114,10 @@ async fn journal_lines(unit: &str, runner: Runner) -> Result<Vec<String>, ReadEr
     Ok(entries.iter().filter_map(line).collect())
 }
 
-async fn health_body(service: &Target) -> Option<String> {
-    let response = http::get(service.text("health_url")?, Duration::from_secs(1)).await;
-    Some(response.ok()?.body.chars().take(MAX_REPORT_CHARS).collect())
+async fn health_response(service: &Target) -> Option<http::Response> {
+    http::get(service.text("health_url")?, Duration::from_secs(1))
+        .await
+        .ok()
 }
 
 /// Compares successive observations.

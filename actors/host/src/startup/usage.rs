@@ -5,6 +5,7 @@ use crate::path::{self, Last};
 use crate::proc::{self, data_files::is_outside_data};
 use crate::{Optional, Properties, ReadError, files};
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -147,7 +148,15 @@ impl Usage {
         for fd in process.first_descriptors(MAX_ENTRIES)? {
             let is_log = paths.logs.iter().any(|log| fd.target.starts_with(log));
             if fd.target.is_absolute() && is_data(&fd.target) && !is_log {
-                let changed = fd.metadata().ok().and_then(|m| m.modified().ok());
+                let found = fd.metadata().ok();
+                // Workers touch an empty, unlinked file to show their master that they are alive.
+                if found
+                    .as_ref()
+                    .is_some_and(|m| m.nlink() == 0 && m.size() == 0)
+                {
+                    continue;
+                }
+                let changed = found.and_then(|m| m.modified().ok());
                 let position = fd.info().optional()?.map_or(0, |info| info.position);
                 self.files.insert(fd.target, (changed, position));
             }

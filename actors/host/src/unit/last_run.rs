@@ -46,11 +46,8 @@ pub async fn changed_config_file(
         return None;
     }
     let (good, crash) = last_runs(unit, shown.get("Type") == "oneshot", runner).await?;
-    let (unit, named) = (unit.to_owned(), referenced_files(shown));
-    let scan = move || {
-        let changed = changed_between(good, crash, named);
-        changed.or_else(|| changed_between(good, crash, config_files_named_after(&unit)))
-    };
+    let (unit, shown) = (unit.to_owned(), shown.clone());
+    let scan = move || changed_between(good, crash, config_files(&unit, &shown));
     tokio::task::spawn_blocking(scan).await.ok().flatten()
 }
 
@@ -145,6 +142,13 @@ fn changed_between(
         changed.is_some_and(|at| at > good && crash.is_none_or(|crash| at <= crash))
     };
     files.into_iter().find(is_newer)
+}
+
+/// Returns the files that a unit probably reads. This blocks.
+pub(crate) fn config_files(unit: &str, shown: &Properties) -> Vec<PathBuf> {
+    let mut files = [referenced_files(shown), config_files_named_after(unit)].concat();
+    files.retain(|path| crate::path::metadata(path).is_ok_and(|found| found.is_file()));
+    files
 }
 
 /// Returns the unit files, the environment file and the paths on the command line of a unit.

@@ -1,148 +1,24 @@
 //! Decides on the cause. The rules are pure functions of the evidence, and the first that applies wins.
 
-use super::findings::Finding;
+use super::evidence::{Evidence, UNCAUGHT};
 use super::{Cause, Kind};
 use crate::facts::database::State;
-use crate::facts::dependencies::Dependencies;
 use crate::facts::health::Health;
-use crate::facts::log::{Author, Line};
+use crate::facts::log::Author;
 use crate::facts::port::Port;
-use crate::facts::service::Service;
 use crate::facts::text::excerpt;
 use crate::facts::unit::Unit;
 use crate::health::FailureKind;
 use crate::startup::Startup;
-use hale_model::Timestamp;
-use hale_model::log_meaning::{Meaning, is_any, without_time};
-use std::collections::BTreeSet;
+use crate::traffic::HANG_TIMEOUT;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
-use std::time::Duration;
 
 const SIGABRT: u64 = 6;
 const SIGKILL: u64 = 9;
 /// The statuses with which systemd reports that it could not set up the process (systemd.exec(5)).
 const SETUP_FAILURES: RangeInclusive<u64> = 200..=245;
-/// How long a report of progress shows that work is under way.
-const PROGRESS_TTL: Duration = Duration::from_secs(25);
 /// Programs that listen on a port on behalf of a service.
 const PORT_FORWARDERS: [&str; 5] = ["systemd", "docker-proxy", "rootlessport", "conmon", "pasta"];
-
-/// Lines that a hung service writes as well.
-const NOT_WORK: [Meaning; 3] = [
-    Meaning::Complaint,
-    Meaning::MentionsTimeout,
-    Meaning::Continuation,
-];
-
-/// Everything that the rules may consider.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Evidence {
-    pub(super) service: Service,
-    pub(super) unit: Option<Unit>,
-    pub(super) health: Option<Health>,
-    /// When the health check began.
-    pub(super) checked_at: Timestamp,
-    /// Whether the health check connects to another host.
-    pub(super) is_remote: bool,
-    pub(super) port: Option<Port>,
-    /// Whether the port is open on the service's own configured address. A health check's may be a proxy's.
-    pub(super) owns_port: bool,
-    /// Whether its settings show that it is meant to keep running.
-    pub(super) is_declared_daemon: bool,
-    pub(super) dependencies: Dependencies,
-    /// A server that has not responded to the service, or a database that has a fault.
-    pub(super) blocked_by: Option<Cause>,
-    /// The service's own state, if it is a database server without a health check.
-    pub(super) database: Option<State>,
-    /// Whether it is a database or similar server that uses the CPU or moves data.
-    pub(super) is_working: bool,
-    pub(super) lines: Vec<Line>,
-    pub(super) findings: Vec<Finding>,
-    /// A place to which the service writes and that is full.
-    pub(super) full_path: Option<PathBuf>,
-    /// Whether the kernel's connection table is full.
-    pub(super) drops_connections: bool,
-    /// Whether the incident reports an OOM kill.
-    pub(super) was_oom_killed: bool,
-    /// Whether the incident reports that a custom check timed out.
-    pub(super) check_timed_out: bool,
-    /// Whether the incident reports a failed health check.
-    pub(super) sensor_failed: bool,
-}
-
-impl Evidence {
-    /// Returns whether the service's last start has failed.
-    pub(super) fn fails_to_start(&self) -> bool {
-        self.unit.as_ref().is_some_and(|unit| {
-            let lacks_resources = unit.result == "resources";
-            unit.crashed_on_start
-                || unit.is_crash_looping
-                || unit.hit_start_limit
-                || lacks_resources
-        })
-    }
-
-    /// Returns the newest logged cause that still applies.
-    fn logged(&self, counts: impl Fn(&Finding) -> bool) -> Option<Cause> {
-        let mut findings = self.findings.iter().filter(|f| !f.is_cleared);
-        findings.find(|f| counts(f)).map(|f| f.cause.clone())
-    }
-
-    fn cleared(&self) -> Option<Kind> {
-        let restored = self.unit.as_ref().and_then(|u| u.restored_path.as_ref());
-        let mut findings = self.findings.iter();
-        match restored {
-            Some(_) => Some(findings.next().map_or(Kind::MissingFile, |f| f.cause.kind)),
-            None => findings
-                .find(|f| f.is_cleared && f.is_final)
-                .map(|f| f.cause.kind),
-        }
-    }
-
-    fn last_line(&self) -> Option<String> {
-        let own = self
-            .lines
-            .iter()
-            .rfind(|line| line.author == Author::Service);
-        own.map(|line| excerpt(&line.text))
-    }
-
-    /// Returns the lines that show work: neither errors nor systemd's.
-    fn work(&self) -> impl Iterator<Item = &Line> {
-        let is_work =
-            |line: &&Line| line.author != Author::Systemd && !is_any(&line.text, &NOT_WORK);
-        self.lines.iter().filter(is_work)
-    }
-
-    /// Returns a recent report of progress, such as `step 3 of 10`, unless it merely repeats.
-    fn progress(&self) -> Option<&Line> {
-        let is_report = |line: &&Line| {
-            line.author == Author::Service
-                && Meaning::Ratio.matches(&line.text)
-                && !Meaning::Gauge.matches(&line.text)
-        };
-        let is_recent = |line: &&Line| self.checked_at.since(line.at) < PROGRESS_TTL;
-        let reports: Vec<&Line> = self.work().filter(is_report).filter(is_recent).collect();
-        let text = |line: &Line| without_time(&line.text);
-        match reports[..] {
-            [.., before, last] if text(before) == text(last) => None,
-            _ => reports.last().copied(),
-        }
-    }
-
-    /// Returns a line that the service wrote while the health check waited, unless it is a heartbeat.
-    fn activity(&self) -> Option<&Line> {
-        let recent = self.work().filter(|line| line.at >= self.checked_at);
-        let last = recent.last()?;
-        let is_nearby = |line: &&Line| self.checked_at.since(line.at) < Duration::from_secs(2);
-        let texts = self
-            .work()
-            .filter(is_nearby)
-            .map(|line| without_time(&line.text));
-        (texts.collect::<BTreeSet<_>>().len() > 1).then_some(last)
-    }
-}
 
 pub(super) fn classify(evidence: &Evidence) -> Cause {
     // A database may listen only on its socket.
@@ -162,7 +38,20 @@ pub(super) fn classify(evidence: &Evidence) -> Cause {
     if matches!(cause.kind, Kind::Crashed | Kind::Hung | Kind::Erroring) {
         cause.cleared = evidence.cleared();
     }
-    cause.summarized()
+    let mut cause = cause.summarized();
+    if let Some(cleared) = cause.cleared {
+        cause.summary += &format!("; an earlier cause is gone ({})", cleared.description());
+    }
+    let fails = evidence.service.is_running && evidence.health.as_ref().is_some_and(|h| !h.is_up);
+    let may_be_the_check = matches!(
+        cause.kind,
+        Kind::Hung | Kind::Erroring | Kind::Unreachable | Kind::Unknown
+    );
+    if fails && may_be_the_check && evidence.is_check_unproven {
+        cause.summary +=
+            "; as far as Hale has recorded, this check has never passed, so it may be wrong";
+    }
+    cause
 }
 
 /// Returns whether a service without a unit or a visible process is down, rather than out of sight.
@@ -204,7 +93,10 @@ fn of_stopped_unit(unit: &Unit, evidence: &Evidence) -> Cause {
     }
     match has_failed {
         true if unit.is_job => Cause::suspected(Kind::Unknown).because("the job failed"),
-        true => Cause::measured(Kind::Crashed).because(ending(unit)),
+        true => Cause {
+            evidence: evidence.error_line().filter(|_| unit.exit_status != 0),
+            ..Cause::measured(Kind::Crashed).because(ending(unit))
+        },
         false => of_clean_exit(unit, evidence),
     }
 }
@@ -259,13 +151,24 @@ fn start_blocker(unit: &Unit, evidence: &Evidence) -> Option<Cause> {
         .or_else(|| required.map(|dependency| dependency_down(&dependency.name)))
         .or_else(|| taken_port(evidence))
         .or_else(|| full_disk(evidence))
+        .or_else(|| {
+            let evidence_line = evidence.error_line();
+            let lost = evidence.blocked_by.clone();
+            lost.map(|cause| Cause {
+                evidence: evidence_line,
+                ..cause
+            })
+        })
         .or_else(|| failing_start(unit, evidence))
 }
 
 /// Describes a start that fails for no reason that the log names.
 fn failing_start(unit: &Unit, evidence: &Evidence) -> Option<Cause> {
     let times_out = unit.history.timed_out && (unit.restarts > 0 || !unit.is_failed);
-    let cause = if let Some(path) = &unit.changed_config_file {
+    // An edit is only a suspect, and a cause that has gone explains the failure without it.
+    let is_explained =
+        evidence.cleared().is_some() && (evidence.changes.is_some() || evidence.repaired.is_some());
+    let cause = if let Some(path) = unit.changed_config_file.as_ref().filter(|_| !is_explained) {
         let mut cause = Cause::suspected(Kind::BadConfig);
         cause.path = Some(path.clone());
         cause.because(format!("{path} has changed since the last good run"))
@@ -282,7 +185,7 @@ fn failing_start(unit: &Unit, evidence: &Evidence) -> Option<Cause> {
         return None;
     };
     Some(Cause {
-        evidence: evidence.last_line(),
+        evidence: evidence.error_line(),
         ..cause
     })
 }
@@ -345,7 +248,10 @@ fn of_database(evidence: &Evidence) -> Option<Cause> {
 fn outside_cause(evidence: &Evidence) -> Option<Cause> {
     let peer = evidence.dependencies.down.first();
     evidence
-        .logged(|_| true)
+        .load
+        .upstream
+        .clone()
+        .or_else(|| evidence.logged(|_| true))
         .or_else(|| peer.map(|peer| dependency_down(peer)))
         .or_else(|| evidence.blocked_by.clone())
         .or_else(|| taken_port(evidence))
@@ -399,12 +305,21 @@ fn of_silence(evidence: &Evidence) -> Cause {
         return Cause::suspected(Kind::DependencyDown)
             .because("the proxy may be waiting for its upstream");
     }
+    let traffic = &evidence.load.traffic;
+    if traffic.is_served() {
+        return Cause::measured(Kind::Busy).because(format!("it {traffic}"));
+    }
     match evidence.progress().or_else(|| evidence.activity()) {
         Some(line) => Cause {
             evidence: (line.author == Author::Service).then(|| excerpt(&line.text)),
             ..Cause::suspected(Kind::Busy)
         },
         None if evidence.is_working => Cause::measured(Kind::Busy),
+        // The guard waits for the rest of the period before a restart.
+        None if traffic.waiting > 0 => Cause {
+            is_confirmed: traffic.period >= HANG_TIMEOUT,
+            ..Cause::suspected(Kind::Hung).because(format!("it {traffic}"))
+        },
         None => Cause::measured(Kind::Hung),
     }
 }
@@ -413,7 +328,10 @@ fn of_status(status: u16, evidence: &Evidence) -> Cause {
     let cause = match status {
         502..=504 if evidence.service.is_proxy => Cause::suspected(Kind::DependencyDown),
         429 => Cause::measured(Kind::Busy),
-        408 | 500.. if !evidence.service.is_proxy => Cause::measured(Kind::Erroring),
+        408 | 500.. if !evidence.service.is_proxy => Cause {
+            evidence: evidence.last_line(|text| UNCAUGHT.matches(text)),
+            ..Cause::measured(Kind::Erroring)
+        },
         // The check asks for the wrong thing, or a proxy relays another server's error.
         _ => Cause::suspected(Kind::Unknown),
     };

@@ -3,7 +3,7 @@
 //! Log text is untrusted, so Hale never connects to an address that it names. It only looks at the
 //! host's own sockets and files.
 
-use super::classify::Evidence;
+use super::evidence::Evidence;
 use super::patterns::{self, Row, Test};
 use super::{Cause, Kind, data_paths, lock};
 use crate::address;
@@ -12,10 +12,12 @@ use crate::facts::Target;
 use crate::facts::log::{Author, Line};
 use crate::facts::port;
 use crate::facts::text::excerpt;
-use crate::proc::{self, net};
+use crate::known_good::Purpose;
+use crate::proc::{self, mounts, net};
 use crate::unit::start_blocker;
 use hale_model::Timestamp;
 use hale_model::products::{self, Product};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -24,11 +26,12 @@ const MAX_FINAL_LINES: usize = 6;
 const MAX_FINDINGS: usize = 12;
 /// A file system with less space than this is full.
 const MIN_FREE_BYTES: u64 = 1 << 20;
+const LOCAL_FILE_SYSTEMS: [&str; 6] = ["ext3", "ext4", "xfs", "btrfs", "zfs", "tmpfs"];
 /// Lines in files are dated to the second.
 const DATING_ERROR: Duration = Duration::from_secs(1);
 /// A running service that has repeated an error this recently still has it.
 const RECENT: Duration = Duration::from_secs(5);
-const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A cause that the service has reported.
 #[derive(Debug, Clone, PartialEq)]
@@ -159,12 +162,16 @@ fn examine(
     target: &Target,
 ) -> Finding {
     let holds = match test {
-        Test::Never | Test::Name => None,
+        Test::Never | Test::Name | Test::Server => None,
+        // A unit's sandbox can make a writable file system read-only.
+        Test::Mount => {
+            is_read_only(Path::new(cause.path.as_deref().unwrap_or("/"))).then_some(true)
+        }
         Test::Process => {
             (!evidence.service.is_running && !evidence.fails_to_start()).then_some(false)
         }
         Test::Path => path_holds(&cause, paths(line, evidence), line.at),
-        Test::Space => space_holds(&cause, target),
+        Test::Space => space_holds(&cause, evidence, target),
         Test::Port => cause.port.and_then(|port| port_holds(port, evidence)),
         Test::Peer => peer_holds(cause.peer.as_deref(), evidence),
         Test::Database => runs_a_database().then_some(false),
@@ -217,14 +224,39 @@ pub(super) fn is_full(path: &Path) -> bool {
     })
 }
 
-/// Without a path, free space on the usual file systems does not rule out a full one elsewhere.
-fn space_holds(cause: &Cause, target: &Target) -> Option<bool> {
+fn is_read_only(path: &Path) -> bool {
+    let found = path
+        .ancestors()
+        .find_map(|part| rustix::fs::statvfs(part).ok());
+    found.is_some_and(|fs| fs.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY))
+}
+
+/// Returns the places to which the service wrote when it was healthy.
+pub(super) fn written_places(evidence: &Evidence) -> Vec<PathBuf> {
+    let places = evidence.snapshot.iter().flat_map(|known| &known.places);
+    let written = places.filter(|(_, place)| place.purpose != Purpose::Input);
+    written.map(|(path, _)| path.clone()).collect()
+}
+
+/// Without a path, a full file system that the service is not known to use leaves the question open.
+fn space_holds(cause: &Cause, evidence: &Evidence, target: &Target) -> Option<bool> {
     if let Some(path) = &cause.path {
         return Some(is_full(Path::new(path)));
     }
     let usual = ["/var/lib", "/var/log", "/var/tmp", "/tmp"].map(PathBuf::from);
-    let is_any_full = data_paths(target).chain(usual).any(|path| is_full(&path));
-    (is_any_full || target.text("data_dir").is_some()).then_some(is_any_full)
+    let mut known = data_paths(target)
+        .chain(written_places(evidence))
+        .chain(usual);
+    if known.any(|path| is_full(&path)) {
+        return Some(true);
+    }
+    // A query of a network file system can hang.
+    let is_local = |m: &mounts::Mount| LOCAL_FILE_SYSTEMS.contains(&m.kind.as_str());
+    let is_suspect = |m: &mounts::Mount| {
+        is_local(m) && !m.is_read_only() && !m.point.starts_with("/dev") && is_full(&m.point)
+    };
+    (target.text("data_dir").is_some() || !mounts::all().ok()?.iter().any(is_suspect))
+        .then_some(false)
 }
 
 fn port_holds(number: u16, evidence: &Evidence) -> Option<bool> {
@@ -246,17 +278,24 @@ fn peer_holds(peer: Option<&str>, evidence: &Evidence) -> Option<bool> {
         return (has_server && !evidence.service.is_running)
             .then_some(!evidence.dependencies.all_up);
     };
+    listens_here(peer).map(|listens| !listens)
+}
+
+/// Returns whether a socket or `host:port` has a listener, if it is on this host.
+pub(super) fn listens_here(peer: &str) -> Option<bool> {
     if peer.starts_with('/') {
-        return Some(!net::has_unix_listener(Path::new(peer)).ok()?);
+        return net::has_unix_listener(Path::new(peer)).ok();
     }
     let (host, number) = address::split(peer)?;
-    let is_local = host == "localhost" || host.parse().is_ok_and(port::is_own_address);
-    Some(
-        is_local
-            .then(|| net::listeners_on(number))?
-            .ok()?
-            .is_empty(),
-    )
+    let ip: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
+    if host != "localhost" && !ip.is_some_and(port::is_own_address) {
+        return None;
+    }
+    let covers = |socket: &net::TcpSocket| {
+        let bound = socket.local_address.ip().to_canonical();
+        bound.is_unspecified() || ip.is_none_or(|ip| ip == bound || ip.is_unspecified())
+    };
+    Some(net::listeners_on(number).ok()?.iter().any(covers))
 }
 
 fn runs_a_database() -> bool {
@@ -279,6 +318,6 @@ pub(super) async fn retry_lookups(evidence: &mut Evidence) {
         && let Some(name) = finding.cause.peer.clone()
     {
         let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0))).await;
-        finding.is_cleared = matches!(found, Ok(Ok(_)));
+        finding.is_cleared |= matches!(found, Ok(Ok(_)));
     }
 }

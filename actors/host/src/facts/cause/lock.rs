@@ -1,6 +1,6 @@
 //! Decides whether a lock or PID file is stale. Anything in doubt counts as held.
 
-use super::classify::Evidence;
+use super::evidence::Evidence;
 use super::{Cause, Kind};
 use crate::facts::service::CLOCK_MARGIN;
 use crate::facts::text::Pattern;

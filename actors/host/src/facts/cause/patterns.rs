@@ -15,10 +15,14 @@ pub(in crate::facts) enum Test {
     Path,
     /// Whether the file system has free space.
     Space,
+    /// Whether the file system is read-only.
+    Mount,
     /// Whether the port is taken.
     Port,
     /// Whether a local peer listens.
     Peer,
+    /// Whether the server is ready, which a listener alone does not show.
+    Server,
     /// Whether the name resolves.
     Name,
     /// Whether any database runs on this host. The service may only have lost its connections.
@@ -49,8 +53,8 @@ static ROWS: &[Row] = &[
     implies(NoSpace, Kind::DiskFull, Test::Space),
     implies(StorageQuota, Kind::DiskFull, Test::Never),
     implies(DatabaseFull, Kind::DiskFull, Test::Never),
-    implies(ReadOnlyFilesystem, Kind::ReadOnlyFilesystem, Test::Never),
-    implies(CommandRefused, Kind::DependencyDown, Test::Never),
+    implies(ReadOnlyFilesystem, Kind::ReadOnlyFilesystem, Test::Mount),
+    implies(CommandRefused, Kind::DependencyDown, Test::Server),
     implies(OutOfMemory, Kind::OutOfMemory, Test::Process),
     implies(ProcessLimit, Kind::ResourceLimit, Test::Process),
     implies(NoLocalPort, Kind::ResourceLimit, Test::Never),
@@ -63,8 +67,8 @@ static ROWS: &[Row] = &[
     implies(NoSuchFile, Kind::MissingFile, Test::Path),
     implies(NoModuleOrDevice, Kind::MissingFile, Test::Never),
     implies(LockHeld, Kind::StaleLock, Test::Lock),
-    implies(TooManyClients, Kind::DependencyDown, Test::Never),
-    implies(DatabaseNotReady, Kind::DependencyDown, Test::Never),
+    implies(TooManyClients, Kind::DependencyDown, Test::Server),
+    implies(DatabaseNotReady, Kind::DependencyDown, Test::Server),
     implies(LockTimeout, Kind::DependencyDown, Test::Never),
     implies(DatabaseBusy, Kind::DependencyDown, Test::Never),
     implies(NameNotResolved, Kind::DependencyDown, Test::Name),

@@ -1,3 +1,5 @@
+mod remeasured;
+
 use super::super::health::Health;
 use super::super::health::tests::{facts, serve};
 use super::super::log::{Author, Line};
@@ -52,7 +54,11 @@ fn failing(failure: FailureKind, status: Option<u16>) -> Evidence {
 }
 
 /// Classifies a service that has logged these lines, each so many seconds ago.
-fn with_log(mut evidence: Evidence, lines: &[(u64, &str)]) -> Cause {
+fn with_log(evidence: Evidence, lines: &[(u64, &str)]) -> Cause {
+    classify(&logging(evidence, lines))
+}
+
+fn logging(mut evidence: Evidence, lines: &[(u64, &str)]) -> Evidence {
     let line = |(age, text): &(u64, &str)| Line {
         at: evidence.checked_at.minus(Duration::from_secs(*age)),
         author: Author::Service,
@@ -60,7 +66,7 @@ fn with_log(mut evidence: Evidence, lines: &[(u64, &str)]) -> Cause {
     };
     evidence.lines = lines.iter().map(line).collect();
     evidence.findings = findings::all(&evidence, &Target::default());
-    classify(&evidence)
+    evidence
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use crate::ReadError;
 use crate::facts::journal;
 use crate::journal::{Entry, Query};
+use crate::unit::last_run::STARTUP_PERIOD;
 use hale_model::Timestamp;
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ const LOOP_PERIOD: Duration = Duration::from_secs(120);
 pub(crate) struct History {
     /// When each run ended, oldest first, and whether it failed.
     pub(crate) ends: Vec<(Timestamp, bool)>,
+    /// When the latest run ended that had outlasted its start.
+    pub(crate) good_until: Option<Timestamp>,
     /// When it was stopped, if that was its latest job.
     pub(crate) stopped_at: Option<Timestamp>,
     /// Whether the latest run ended in a timeout.
@@ -35,13 +38,16 @@ impl History {
 
     fn of(entries: &[Entry]) -> Self {
         let mut history = Self::default();
-        let mut is_refused = false;
+        let (mut is_refused, mut started_at) = (false, None);
         for entry in entries {
             let (Some(at), Some(message)) = (entry.time(), entry.field("MESSAGE")) else {
                 continue;
             };
             if let Some(job) = entry.field("JOB_TYPE") {
                 history.stopped_at = (job == "stop").then_some(at);
+                if message.starts_with("Started ") {
+                    started_at = Some(at);
+                }
             }
             let has_failed = message.contains(": Failed with result ");
             if message.contains(": Start request repeated too quickly") {
@@ -51,11 +57,23 @@ impl History {
                 history.hit_start_limit = std::mem::take(&mut is_refused);
                 if !history.hit_start_limit {
                     history.ends.push((at, has_failed));
+                    if started_at
+                        .take()
+                        .is_some_and(|start| at.since(start) >= STARTUP_PERIOD)
+                    {
+                        history.good_until = Some(at);
+                    }
                     history.timed_out = message.ends_with("'timeout'.");
                 }
             }
         }
         history
+    }
+
+    /// Returns when the latest run ended, if it failed.
+    pub(crate) fn failed_at(&self) -> Option<Timestamp> {
+        let (at, has_failed) = self.ends.last()?;
+        has_failed.then_some(*at)
     }
 
     pub(super) fn is_crash_looping(&self) -> bool {

@@ -1,0 +1,100 @@
+//! Spares a running service whose failing check does not show that it is broken: the check has never
+//! passed, or it times out while the service completes other requests.
+
+use super::subject::Subject;
+use super::{Checks, Guards, Reading, Verdict, approval};
+use hale_host::facts::{Facts, cause, health};
+use hale_playbooks::language::Impact;
+use std::sync::Arc;
+
+impl Guards<'_> {
+    /// Holds an unattended restart, stop or kill until the subject is known not to be overloaded.
+    pub(super) async fn await_responses(&self, subject: &Subject) -> Result<(), Verdict> {
+        if !self.is_unattended() {
+            return Ok(());
+        }
+        let reading = Box::pin(self.overload(subject)).await;
+        self.apply(&subject.name, "still completes requests", reading)
+    }
+
+    /// Requires approval if the subject's check has never passed.
+    pub(super) async fn require_proven_check(&self, subject: &Subject) -> Result<(), Verdict> {
+        if !self.is_unattended() {
+            return Ok(());
+        }
+        let reading = Box::pin(self.unproven_check(subject)).await;
+        self.apply(&subject.name, "has ever passed its checks", reading)
+    }
+
+    async fn overload(&self, subject: &Subject) -> Reading {
+        // A server behind a proxy may have no check that shows the fault.
+        let own = self.own();
+        let checked = match self.failing_checks(subject).await {
+            Some(_) => subject,
+            None if self.failing_checks(&own).await.is_some() => &own,
+            None => return Ok(None),
+        };
+        let Some(status) = self.status(subject).await? else {
+            return Ok(None);
+        };
+        let facts = self.facts_about(subject);
+        if status.unit.is_down() || facts.service().await?.is_some_and(|s| s.is_suspended) {
+            return Ok(None);
+        }
+        let facts = self.facts_about(checked);
+        let Some(traffic) = Box::pin(cause::overload(&facts, &status.pids)).await? else {
+            return Ok(None);
+        };
+        let why = format!(
+            "{} {traffic}; interrupting it would drop requests",
+            subject.name
+        );
+        // A change, such as a higher limit, may be worth the interruption.
+        Ok(Some(match self.playbook.metadata.impact {
+            Impact::Routine => Verdict::Refused(why),
+            Impact::Change => approval("overload", why, "a service that hangs", "approve the plan"),
+        }))
+    }
+
+    async fn unproven_check(&self, subject: &Subject) -> Reading {
+        let checks = self.failing_checks(subject).await;
+        if checks.is_none_or(|checks| checks.passed_at.is_some()) {
+            return Ok(None);
+        }
+        // A crash is its own evidence, even if it leaves processes behind.
+        let status = self.status(subject).await?;
+        if !status.is_some_and(|s| matches!(s.unit.get("ActiveState"), "" | "active" | "reloading"))
+        {
+            return Ok(None);
+        }
+        let snapshot = self.facts_about(subject).known_good()?;
+        if snapshot
+            .is_some_and(|known| health::addresses(&subject.config).is_subset(&known.passed_checks))
+        {
+            return Ok(None);
+        }
+        let why = format!(
+            "{} is running and its check has never passed, so the check may be wrong",
+            subject.name
+        );
+        let flip = "correct the check, or approve the plan";
+        Ok(Some(approval(
+            "check_never_passed",
+            why,
+            "a check that has passed before",
+            flip,
+        )))
+    }
+
+    async fn failing_checks(&self, subject: &Subject) -> Option<Checks> {
+        let checks = (self.ports.checks)(subject.service.clone()?).await;
+        checks.filter(|checks| checks.failing_at.is_some())
+    }
+
+    pub(super) fn facts_about(&self, subject: &Subject) -> Box<Facts> {
+        Box::new(Facts::new(
+            subject.config.clone(),
+            Arc::clone(&self.tools.clients),
+        ))
+    }
+}

@@ -1,0 +1,125 @@
+//! Receives the final counters of TCP connections as the kernel destroys them (sock_diag(7)).
+//!
+//! A response and the end of its connection usually fall between two lists of sockets. `ss --events`
+//! reads the same messages, but it buffers its output and never exits.
+
+use crate::ReadError;
+use rustix::io::Errno;
+use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
+use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType};
+use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
+
+/// The bits of `SKNLGRP_INET_TCP_DESTROY` and `SKNLGRP_INET6_TCP_DESTROY`.
+const GROUPS: u32 = 0b101;
+const BUFFER_BYTES: usize = 4 << 20;
+const MAX_MESSAGES: usize = 8192;
+/// Offsets in a message: `struct nlmsghdr`, then `struct inet_diag_msg`, then attributes.
+const FAMILY: usize = 16;
+const LOCAL_PORT: usize = 20;
+const PEER_PORT: usize = 22;
+const PEER_ADDRESS: usize = 40;
+const ATTRIBUTES: usize = 88;
+const INET_DIAG_INFO: u16 = 2;
+/// Offsets in `struct tcp_info`.
+const BYTES_ACKED: usize = 120;
+const BYTES_RECEIVED: usize = 128;
+const BYTES_SENT: usize = 200;
+
+/// One end of a connection that no longer exists.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Closed {
+    pub(crate) port: u16,
+    pub(crate) peer: String,
+    pub(crate) bytes_sent: u64,
+    /// This and the next counter include 1 for a FIN.
+    pub(crate) bytes_acked: u64,
+    pub(crate) bytes_received: u64,
+}
+
+/// A subscription to the connections that close in this network namespace.
+pub(crate) struct Subscription(OwnedFd);
+
+impl Subscription {
+    pub(crate) fn open() -> Result<Self, ReadError> {
+        let open = || -> Result<Self, Errno> {
+            let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
+            let socket = net::socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?;
+            net::sockopt::set_socket_recv_buffer_size(&socket, BUFFER_BYTES)?;
+            net::bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
+            Ok(Self(socket))
+        };
+        open().map_err(|errno| ReadError::io("the kernel's socket events", &errno.into()))
+    }
+
+    /// Returns those since the last call, without waiting. The kernel drops what exceeds the buffer.
+    pub(crate) fn drain(&self) -> Vec<Closed> {
+        let (mut all, mut buffer) = (vec![], [0_u8; 2048]);
+        for _ in 0..MAX_MESSAGES {
+            match net::recv(&self.0, &mut buffer[..], RecvFlags::DONTWAIT) {
+                Ok((length, _)) => all.extend(buffer.get(..length).and_then(parse)),
+                Err(Errno::NOBUFS | Errno::INTR) => {}
+                Err(_) => break,
+            }
+        }
+        all
+    }
+}
+
+fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+    bytes.get(at..)?.first_chunk().copied()
+}
+
+fn parse(message: &[u8]) -> Option<Closed> {
+    let ip = match u16::from(*message.get(FAMILY)?) == AddressFamily::INET.as_raw() {
+        true => IpAddr::from(field::<4>(message, PEER_ADDRESS)?),
+        false => IpAddr::from(field::<16>(message, PEER_ADDRESS)?),
+    };
+    let info = tcp_info(message.get(ATTRIBUTES..)?)?;
+    let port = |at| field(message, at).map(u16::from_be_bytes);
+    let counter = |at| field(info, at).map(u64::from_ne_bytes);
+    Some(Closed {
+        port: port(LOCAL_PORT)?,
+        peer: SocketAddr::new(ip.to_canonical(), port(PEER_PORT)?).to_string(),
+        bytes_sent: counter(BYTES_SENT)?,
+        bytes_acked: counter(BYTES_ACKED)?,
+        bytes_received: counter(BYTES_RECEIVED)?,
+    })
+}
+
+fn tcp_info(mut attributes: &[u8]) -> Option<&[u8]> {
+    loop {
+        let length = usize::from(u16::from_ne_bytes(field(attributes, 0)?));
+        let payload = attributes.get(4..length)?;
+        if u16::from_ne_bytes(field(attributes, 2)?) == INET_DIAG_INFO {
+            return Some(payload);
+        }
+        attributes = attributes.get(length.next_multiple_of(4)..)?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn a_closed_connection_reports_what_it_sent() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let subscription = Subscription::open().unwrap();
+        // Other programs can overflow the buffer, so this repeats the exchange.
+        let closed = (0..10_000).find_map(|_| {
+            let mut client = TcpStream::connect(address).unwrap();
+            listener.accept().unwrap().0.write_all(&[0; 50]).unwrap();
+            client.read_to_end(&mut vec![]).unwrap();
+            let mut all = subscription.drain().into_iter();
+            all.find(|closed| closed.port == address.port())
+        });
+        let closed = closed.unwrap();
+        assert_eq!((closed.bytes_sent, closed.bytes_acked), (50, 51));
+        assert!(closed.peer.starts_with("127.0.0.1:"));
+        assert_eq!(parse(&[0; 200]), None);
+    }
+}

@@ -1,0 +1,163 @@
+//! Whether a service that does not respond in time still completes its clients' requests.
+//!
+//! Slow requests finish in bursts, so the answer can take longer than a fact may. One task per
+//! service therefore samples its connections, and all facts and guards share that task's result. It
+//! starts with the first query and ends soon after the last.
+
+mod tracker;
+
+use crate::proc::closed::Subscription;
+use crate::proc::{self, sockets};
+use crate::{ReadError, facts::tool};
+use hale_model::sync::lock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tracker::Tracker;
+
+/// A service hangs if clients wait and it completes no request for this long.
+pub const HANG_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a fact waits for a response to a client.
+pub(crate) const FACT_TIMEOUT: Duration = Duration::from_secs(6);
+/// A service on which no client waits for this long has no clients.
+const MIN_OBSERVATION: Duration = Duration::from_millis(1500);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
+/// Sampling ends this long after the last query.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_WATCHES: usize = 32;
+
+type Watch = watch::Receiver<Result<Traffic, ReadError>>;
+
+/// The running tasks, by the start time and the ID of each service's oldest process.
+static WATCHES: Mutex<BTreeMap<(Duration, i32), Watch>> = Mutex::new(BTreeMap::new());
+
+/// What a service has done for clients other than this node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// How long it has been observed with waiting clients, or else in all; at most [`HANG_TIMEOUT`].
+    pub period: Duration,
+    /// The most clients that recently waited at once.
+    pub waiting: u64,
+    /// The requests that it completed in that period.
+    pub completed: u64,
+    /// The recent responses for which no client had to wait, by port.
+    pub(crate) prompt: BTreeMap<u16, u64>,
+}
+
+impl Traffic {
+    /// Returns whether it still completes requests.
+    pub fn is_served(&self) -> bool {
+        self.completed > 0
+    }
+
+    /// Counts the prompt responses on a port if they clearly outnumber the waiting clients. A
+    /// deadlocked service may still serve its metrics now and then.
+    fn with_prompt(mut self, port: Option<u16>) -> Self {
+        let prompt = port.and_then(|port| self.prompt.get(&port)).copied();
+        self.completed += prompt.filter(|n| *n >= 3 + 2 * self.waiting).unwrap_or(0);
+        self
+    }
+
+    fn is_conclusive(&self, timeout: Duration) -> bool {
+        let needed = match self.waiting {
+            0 => MIN_OBSERVATION,
+            _ => timeout,
+        };
+        self.is_served() || self.period >= needed
+    }
+}
+
+/// The predicate of a sentence about the service.
+impl fmt::Display for Traffic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plural = |count: u64| if count == 1 { "" } else { "s" };
+        let (completed, waiting) = (self.completed, self.waiting);
+        if completed > 0 && waiting > 0 {
+            f.write_str("is overloaded and still ")?;
+        }
+        write!(
+            f,
+            "completed {completed} request{} in {} s, with {waiting} client{} waiting",
+            plural(completed),
+            self.period.as_secs().max(1),
+            plural(waiting),
+        )
+    }
+}
+
+/// Returns once the processes complete a request, have no clients, or have kept clients waiting for
+/// `timeout`. Prompt responses count only on `port`.
+pub(crate) async fn observe(
+    pids: &[i32],
+    port: Option<u16>,
+    timeout: Duration,
+) -> Result<Traffic, ReadError> {
+    let processes = proc::existing(pids)?.into_iter();
+    let Some(leader) = processes.map(|p| (p.start_time(), p.pid)).min() else {
+        return Ok(Traffic::default());
+    };
+    let mut results = subscribe(leader, pids)?;
+    loop {
+        // Waiting for a new sample also shows the task that its result is still needed.
+        if results.changed().await.is_err() {
+            return Err(ReadError::Unreadable(
+                "the sampling of its connections ended".into(),
+            ));
+        }
+        let latest = results.borrow_and_update().clone();
+        let traffic = latest?.with_prompt(port);
+        if traffic.is_conclusive(timeout) {
+            return Ok(traffic);
+        }
+    }
+}
+
+fn subscribe(leader: (Duration, i32), pids: &[i32]) -> Result<Watch, ReadError> {
+    let mut watches = lock(&WATCHES);
+    watches.retain(|_, results| results.has_changed().is_ok());
+    if watches.len() >= MAX_WATCHES && !watches.contains_key(&leader) {
+        let why = format!("the connections of {MAX_WATCHES} services are already being sampled");
+        return Err(ReadError::Unreadable(why));
+    }
+    let results = watches.entry(leader).or_insert_with(|| {
+        let (sender, results) = watch::channel(Ok(Traffic::default()));
+        tokio::spawn(sample(leader.1, pids.iter().copied().collect(), sender));
+        results
+    });
+    results.mark_unchanged();
+    Ok(results.clone())
+}
+
+async fn sample(
+    leader: i32,
+    pids: BTreeSet<i32>,
+    sender: watch::Sender<Result<Traffic, ReadError>>,
+) {
+    // Without the events, a waiting client whose connection ends counts as served.
+    let events = Subscription::open().ok();
+    let mut tracker = Tracker::new(pids, rustix::process::getpid().as_raw_nonzero().get());
+    let (began, mut needed_at) = (Instant::now(), Instant::now());
+    loop {
+        // One receiver stays in `WATCHES`.
+        if sender.receiver_count() > 1 {
+            needed_at = Instant::now();
+        } else if needed_at.elapsed() >= IDLE_TIMEOUT || proc::of(leader).stat().is_err() {
+            return;
+        }
+        let started = Instant::now();
+        let all = Box::pin(sockets::with_half_closed(tool::runner())).await;
+        let closed = events.as_ref().map(Subscription::drain).unwrap_or_default();
+        let traffic = all.map(|all| tracker.update(began.elapsed(), &all, &closed));
+        if sender.send(traffic).is_err() {
+            return;
+        }
+        // A host with many sockets is sampled less often.
+        sleep(SAMPLE_INTERVAL.max(started.elapsed())).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;
