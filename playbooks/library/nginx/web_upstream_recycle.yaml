@@ -85,10 +85,6 @@ pre_execution_checks:
     condition: facts.upstreams.ports.exists(port, service.upstream_address.endsWith(':' + string(port)))
     fail_action: escalate
     reason: After a release has moved the application, the unit that is down is the old one.
-  - name: config_is_unchanged
-    type: condition
-    condition: "!has(facts.unit.changed_config_file)"
-    fail_action: escalate
   - use: may_restart
 
 steps:

@@ -1,0 +1,5 @@
+import web
+
+with open("/var/lib/shop/journal", "ab") as journal:
+    journal.write(bytes(65536))
+web.serve()

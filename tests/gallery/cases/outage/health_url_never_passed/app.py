@@ -1,0 +1,3 @@
+import web
+
+web.serve(lambda path: {"/": None, "/health": None}[path])
