@@ -7,6 +7,7 @@ pub mod log_name;
 pub mod logrotate;
 pub mod open;
 pub mod protection;
+pub mod usage;
 
 use crate::path::{self, Access, Last};
 use crate::{Optional, ReadError};

@@ -1,5 +1,6 @@
 //! Ranks and describes the largest consumers of a resource.
 
+use hale_host::files::usage::Directory;
 use hale_model::{Consumer, SeriesKey, ServiceName};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -83,19 +84,6 @@ pub fn human_bytes(bytes: f64) -> String {
     } else {
         format!("{value:.1} {unit}")
     }
-}
-
-/// The contents of one directory, excluding its subdirectories.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Directory {
-    /// Its path.
-    pub path: String,
-    /// The disk usage of its files.
-    pub bytes: u64,
-    /// The number of files.
-    pub files: u64,
-    /// The name and size of its largest file.
-    pub largest: Option<(String, u64)>,
 }
 
 /// Describes a directory: `WAL files 8.3 GB under pg_wal`, `app.log 3.2 GB under /var/tmp/x`.

@@ -10,7 +10,6 @@ pub(crate) mod source;
 pub(crate) mod status;
 pub mod top;
 mod waker;
-pub(crate) mod walk;
 
 pub(crate) use events::{attributed, event};
 pub use evidence::{Evidence, Holders};

@@ -1,30 +1,11 @@
 //! Finds the largest consumers of a resource, from the sensors' evidence or a directory walk.
 
-use super::walk::{Budget, walk};
 use super::{Evidence, Holders, lock};
 use crate::consumers::{self, ConsumersQuery, MAX_CONSUMERS};
+use hale_host::files::usage::{SEARCH_BUDGET, search_order, walk};
 use hale_model::{Consumer, ServiceName};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// Shorter than the decision actor's timeout, because a partial result is better than a late one.
-const BUDGET: Budget = Budget {
-    entries: 200_000,
-    time: Duration::from_millis(1200),
-};
-/// Directories that commonly grow. They are searched before the rest of a file system.
-const COMMON_DIRECTORIES: [&str; 9] = [
-    "/var/log",
-    "/tmp",
-    "/var/tmp",
-    "/var/lib/postgresql",
-    "/var/lib/docker/containers",
-    "/var/spool",
-    "/var/cache",
-    "/var/lib",
-    "/home",
-];
 
 /// Returns the largest consumers in descending order. An unknown resource has none.
 pub async fn answer(evidence: Arc<Evidence>, query: ConsumersQuery) -> Vec<Consumer> {
@@ -40,7 +21,7 @@ pub async fn answer(evidence: Arc<Evidence>, query: ConsumersQuery) -> Vec<Consu
                 _ => consumers::of_directories,
             };
             let roots = roots(&evidence, &query);
-            let walked = tokio::task::spawn_blocking(move || walk(&roots, BUDGET)).await;
+            let walked = tokio::task::spawn_blocking(move || walk(&roots, SEARCH_BUDGET)).await;
             walked.map_or_else(|_| Vec::new(), |w| rank(w.directories, limit))
         }
         _ => Vec::new(),
@@ -79,17 +60,7 @@ fn roots(evidence: &Evidence, query: &ConsumersQuery) -> Vec<PathBuf> {
             own
         };
     };
-    let usual = COMMON_DIRECTORIES.iter().map(PathBuf::from);
-    let mut roots: Vec<PathBuf> = known.keys().cloned().chain(usual).collect();
-    roots.retain(|path| path.starts_with(within) && same_file_system(path, within));
-    roots.push(within.to_owned());
-    roots
-}
-
-fn same_file_system(a: &Path, b: &Path) -> bool {
-    use std::os::unix::fs::MetadataExt;
-    let device = |p: &Path| hale_host::path::metadata(p).map(|m| m.dev()).ok();
-    device(a).is_some() && device(a) == device(b)
+    search_order(within, known.keys().cloned())
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Measures the configured directories.
 
 use crate::config::DirectoryConfig;
-use crate::sensors::walk::{Budget, walk};
 use crate::sensors::{Found, Sensor, attributed, blocking};
+use hale_host::files::usage::{Budget, walk};
 use hale_model::{Harm, Sample, SeriesKey, Timestamp};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

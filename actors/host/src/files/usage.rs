@@ -1,7 +1,6 @@
 //! Measures the disk usage of a directory tree within a budget.
 
-use crate::consumers::Directory;
-use hale_host::path::{self, Last};
+use crate::path::{self, Last};
 use std::collections::{HashMap, VecDeque};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -12,9 +11,40 @@ const MAX_DEPTH: usize = 12;
 /// The unit of `st_blocks`, regardless of the file system's block size.
 const BLOCK_BYTES: u64 = 512;
 
+/// Shorter than the decision actor's timeout, because a partial result is better than a late one.
+pub const SEARCH_BUDGET: Budget = Budget {
+    entries: 200_000,
+    time: Duration::from_millis(1200),
+};
+/// Directories that commonly grow. They are searched before the rest of a file system.
+const COMMON_DIRECTORIES: [&str; 9] = [
+    "/var/log",
+    "/tmp",
+    "/var/tmp",
+    "/var/lib/postgresql",
+    "/var/lib/docker/containers",
+    "/var/spool",
+    "/var/cache",
+    "/var/lib",
+    "/home",
+];
+
+/// The contents of one directory, excluding its subdirectories.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Directory {
+    /// Its path.
+    pub path: String,
+    /// The disk usage of its files.
+    pub bytes: u64,
+    /// The number of files.
+    pub files: u64,
+    /// The name and size of its largest file.
+    pub largest: Option<(String, u64)>,
+}
+
 /// The limits of a walk.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Budget {
+pub struct Budget {
     /// The maximum number of entries.
     pub entries: usize,
     /// The time limit.
@@ -23,7 +53,7 @@ pub(crate) struct Budget {
 
 /// The result of a walk.
 #[derive(Debug, Default)]
-pub(crate) struct Walk {
+pub struct Walk {
     /// The disk usage of the files.
     pub bytes: u64,
     /// The number of files.
@@ -34,9 +64,24 @@ pub(crate) struct Walk {
     pub complete: bool,
 }
 
+/// Returns the roots for a search of `within`. Those known to grow come first, in case the budget
+/// runs out.
+pub fn search_order(within: &Path, known: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
+    let usual = COMMON_DIRECTORIES.iter().map(PathBuf::from);
+    let mut roots: Vec<PathBuf> = known.chain(usual).collect();
+    roots.retain(|path| path.starts_with(within) && same_file_system(path, within));
+    roots.push(within.to_owned());
+    roots
+}
+
+fn same_file_system(a: &Path, b: &Path) -> bool {
+    let device = |p: &Path| hale_host::path::metadata(p).map(|m| m.dev()).ok();
+    device(a).is_some() && device(a) == device(b)
+}
+
 /// Walks each root in turn, breadth first, without following links or leaving a root's file
 /// system. A directory reached from two roots is counted once.
-pub(crate) fn walk(roots: &[PathBuf], budget: Budget) -> Walk {
+pub fn walk(roots: &[PathBuf], budget: Budget) -> Walk {
     let mut out = Walk {
         complete: true,
         ..Walk::default()
@@ -170,9 +215,8 @@ mod tests {
             walked.complete && walked.bytes >= 310_000 && walked.files == 3,
             "{walked:?}"
         );
-        let top = crate::consumers::of_directories(walked.directories, 1);
-        assert_eq!(top[0].name, deep.to_string_lossy());
-        assert!(top[0].text.starts_with("WAL files "));
+        let top = walked.directories.iter().max_by_key(|d| d.bytes);
+        assert_eq!(top.unwrap().path, deep.to_string_lossy());
     }
 
     #[test]
