@@ -25,6 +25,7 @@ pub mod disk;
 pub mod dns;
 pub mod haproxy;
 pub mod health;
+pub mod holders;
 pub mod host;
 pub mod job;
 pub mod listener;
@@ -119,6 +120,7 @@ facts! {
     dns: Dns,
     haproxy: Haproxy,
     health: Health,
+    holders: Holders,
     host: Host,
     job: Job,
     log: Log,

@@ -17,6 +17,7 @@ pub mod health;
 pub mod http;
 pub mod journal;
 pub mod known_good;
+pub mod owners;
 pub mod path;
 pub mod proc;
 pub mod programs;

@@ -6,9 +6,10 @@
 //! | many processes | [`list`], [`processes`], [`select`], [`in_unit`] |
 //! | listening sockets, addresses | [`net`] |
 //! | connections with their peers and traffic | [`sockets`] |
-//! | mounts, kernel parameters, control groups | [`mounts`], [`sysctl`], [`cgroup`] |
+//! | mounts, kernel parameters, control groups | [`mounts`], [`sysctl`], [`cgroup`], [`capacity`] |
 //! | host-wide counters, interfaces and routes, kernel messages | [`system`], [`links`], [`kernel_log`] |
 
+pub mod capacity;
 pub mod cgroup;
 pub(crate) mod closed;
 pub mod data_files;

@@ -19,6 +19,11 @@ impl ProcessDir {
         Ok(units(&self.cgroup_table()?, &ROOT).any(is_it))
     }
 
+    /// Returns the path of its group in systemd's hierarchy.
+    pub(crate) fn systemd_group(self) -> Result<String, ReadError> {
+        Ok(path(&self.cgroup_table()?).unwrap_or("/").to_owned())
+    }
+
     /// Returns whether it is in an instance of a template, whose name ends with `@`.
     pub fn is_instance_of(self, template: &str) -> Result<bool, ReadError> {
         Ok(units(&self.cgroup_table()?, &ROOT).any(|name| name.starts_with(template)))

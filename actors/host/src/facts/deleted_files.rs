@@ -71,7 +71,7 @@ pub(super) async fn read(facts: &Facts) -> Read<DeletedFiles> {
 }
 
 /// On overlayfs, only directories have the device number of the file system.
-fn is_on(handle: &Handle, device: u64) -> bool {
+pub(super) fn is_on(handle: &Handle, device: u64) -> bool {
     let mut directories = Path::new(&handle.path).ancestors().skip(1);
     handle.id.0 == device
         || directories

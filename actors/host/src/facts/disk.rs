@@ -55,7 +55,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Disk> {
     blocking(move || inspect(&target).map(Some)).await?
 }
 
-fn inspect(target: &Target) -> Result<Disk, ReadError> {
+pub(super) fn inspect(target: &Target) -> Result<Disk, ReadError> {
     let label = |name: &str| target.incident["labels"][name].as_str();
     let choices = [target.text("path"), label("mount"), label("path")];
     let choices = choices

@@ -40,6 +40,8 @@ pub struct Info {
     pub replicas: i64,
     /// The connected clients.
     pub clients: i64,
+    /// `maxclients`, or 0 before Redis 6.2.
+    pub max_clients: i64,
     /// The keys in all databases.
     pub keys: i64,
     /// The changes since the last snapshot.
@@ -109,6 +111,7 @@ fn select(info: &Map<String, Value>) -> Info {
         is_master_link_up: is("master_link_status", "up"),
         replicas: number("connected_slaves"),
         clients: number("connected_clients"),
+        max_clients: number("maxclients"),
         keys: keys.fold(0, i64::saturating_add),
         unsaved_changes: number("rdb_changes_since_last_save"),
         has_append_only_file: number("aof_enabled") == 1,

@@ -17,6 +17,8 @@ pub struct Process {
     pub pid: i32,
     /// The ID of its parent.
     pub parent: i32,
+    /// The ID of its session.
+    pub session: i32,
     /// The first 15 bytes of its name.
     pub name: String,
     /// Its state, as in ps(1).
@@ -98,6 +100,8 @@ fn milliseconds(ticks: u64) -> u64 {
 pub struct Limits {
     /// `RLIMIT_NOFILE`
     pub open_files: Option<u64>,
+    /// `RLIMIT_NPROC`
+    pub processes: Option<u64>,
     /// `RLIMIT_AS`
     pub address_space_bytes: Option<u64>,
     /// `RLIMIT_DATA`
@@ -146,6 +150,7 @@ impl ProcessDir {
         Ok(Process {
             pid: stat.pid,
             parent: stat.ppid,
+            session: stat.session,
             state: stat.state,
             is_kernel_thread: stat.flags & StatFlags::PF_KTHREAD.bits() != 0,
             has_terminal: stat.tty_nr != 0,
@@ -187,6 +192,7 @@ impl ProcessDir {
         };
         Ok(Limits {
             open_files: soft(limits.max_open_files),
+            processes: soft(limits.max_processes),
             address_space_bytes: soft(limits.max_address_space),
             data_bytes: soft(limits.max_data_size),
         })

@@ -1,0 +1,209 @@
+//! The clients of a database that is out of connections. They are counted by their sockets, so a
+//! server that refuses the node too can be examined.
+
+use super::clients::{self, Callers, Sockets};
+use super::share::{Party, Shortage};
+use super::{Found, Holder, Survey, is_nearly_full};
+use crate::clients::is_server;
+use crate::clients::postgres::{Address, Server};
+use crate::facts::database::{Pool, Reachability, State};
+use crate::facts::{Facts, Read, Target};
+use crate::owners::Owners;
+use crate::proc::sockets::Connection;
+use crate::{address, proc};
+use hale_model::products::{MYSQL_PORT, POSTGRESQL_PORT, REDIS_PORT};
+use std::collections::BTreeSet;
+
+/// The most servers of one product that are queried for a client's incident.
+const MAX_SERVERS: usize = 4;
+
+/// How full a server is.
+#[derive(Debug, Default)]
+pub(super) struct Load {
+    pub(super) is_target: bool,
+    /// Whether it refuses clients, or is about to.
+    pub(super) is_full: bool,
+    /// The connections in use and their limit. Both are 0 if the server cannot be queried.
+    pub(super) used: u64,
+    pub(super) limit: u64,
+    /// The user or database whose own limit this is.
+    pub(super) user: Option<String>,
+    pub(super) database: Option<String>,
+    pub(super) port: u16,
+}
+
+pub(super) async fn holders(survey: &Survey<'_>, product: &str) -> Found {
+    let facts = survey.facts;
+    if is_server(facts.target(), product) {
+        return of_server(survey, facts, product, true).await;
+    }
+    let is_client = facts.service().await?.is_some_and(|s| !s.is_backend);
+    if !is_client || !survey.is_affected(&["connections", "clients", "error"]) {
+        return Ok(vec![]);
+    }
+    let servers = servers(facts, product);
+    if servers.is_empty() {
+        return of_server(survey, facts, product, false).await;
+    }
+    let mut found = vec![];
+    for server in servers {
+        let server = Box::new(facts.about(server));
+        found.extend(of_server(survey, &server, product, false).await?);
+    }
+    Ok(found)
+}
+
+/// Returns the node's services that are servers of a product.
+fn servers(facts: &Facts, product: &str) -> Vec<Target> {
+    let all = facts
+        .clients
+        .settings
+        .services
+        .iter()
+        .map(|(name, settings)| {
+            let mut target = Target::default();
+            target.settings.extend(settings.clone());
+            target.settings.insert("name".into(), name.as_str().into());
+            target
+        });
+    let with_incident = |target: Target| Target {
+        incident: facts.target().incident.clone(),
+        ..target
+    };
+    let servers = all.filter(|target| is_server(target, product));
+    servers.take(MAX_SERVERS).map(with_incident).collect()
+}
+
+/// A server that is only nearly full concerns its own incident, but harms no client yet.
+async fn of_server(survey: &Survey<'_>, server: &Facts, product: &str, is_own: bool) -> Found {
+    let load = load(server, product).await?.unwrap_or_default();
+    if !(load.is_full || is_own && is_nearly_full(load.used, load.limit)) {
+        return Ok(vec![]);
+    }
+    let (name, pids) = match server.target().text("name") {
+        Some(name) if load.is_target && is_server(server.target(), product) => {
+            (name, clients::server_pids(server).await?)
+        }
+        _ => (product, BTreeSet::new()),
+    };
+    let (all, owners) = (survey.sockets().await?, survey.owners().await?);
+    Ok(load.holders(name, pids, all, owners))
+}
+
+async fn load(facts: &Facts, product: &str) -> Read<Load> {
+    let configured = facts
+        .target()
+        .number("port")
+        .filter(|_| is_server(facts.target(), product));
+    let configured = configured.and_then(|port| u16::try_from(port).ok());
+    Ok(match product {
+        "postgresql" => facts.postgres().await?.map(|found| {
+            let port = postgres_port(facts)
+                .or(configured)
+                .unwrap_or(POSTGRESQL_PORT);
+            Load::of(&found.server, found.pool.as_ref(), port)
+        }),
+        "mysql" => facts.mysql().await?.map(|found| {
+            let port = configured.unwrap_or(MYSQL_PORT);
+            Load::of(&found.server, found.sessions.pool.as_ref(), port)
+        }),
+        _ => facts.redis().await?.map(|found| {
+            let located = facts.clients.redis(facts.target());
+            let port =
+                located.and_then(|l| address::split(l.server.address()).map(|(_, port)| port));
+            let mut load = Load::of(&found.server, None, port.unwrap_or(REDIS_PORT));
+            if let Some(info) = found.info.as_ref().filter(|info| info.max_clients > 0) {
+                load.used = info.clients.unsigned_abs();
+                load.limit = info.max_clients.unsigned_abs();
+                load.is_full |= load.used >= load.limit;
+            }
+            load
+        }),
+    })
+}
+
+fn postgres_port(facts: &Facts) -> Option<u16> {
+    match facts.clients.postgres.locate(facts.target())?.server {
+        Server::Address(_, port) => Some(port),
+        Server::Database(name) => {
+            let url = &facts.clients.settings.databases.get(&name)?.url;
+            Some(url.parse::<Address>().ok()?.endpoint()?.1)
+        }
+    }
+}
+
+impl Load {
+    fn of(server: &Reachability, pool: Option<&Pool>, port: u16) -> Self {
+        Self {
+            is_target: server.is_target,
+            is_full: server.state == State::Full || pool.is_some_and(|pool| pool.is_full),
+            used: pool.map_or(0, |pool| pool.total.unsigned_abs()),
+            limit: pool.map_or(0, |pool| pool.limit.unsigned_abs()),
+            user: pool.and_then(|pool| pool.user.clone()),
+            database: pool.and_then(|pool| pool.database.clone()),
+            port,
+        }
+    }
+
+    /// Returns the largest clients. Without `pids`, the server is found by its port.
+    pub(super) fn holders(
+        &self,
+        server: &str,
+        mut pids: BTreeSet<i32>,
+        all: &[Connection],
+        owners: &Owners,
+    ) -> Vec<Holder> {
+        if pids.is_empty() {
+            let listeners = all
+                .iter()
+                .filter(|c| c.is_listening && c.port() == Some(self.port));
+            pids.extend(listeners.flat_map(|listener| listener.pids()));
+        }
+        let sockets = Sockets::new(all);
+        let mut inbound = sockets.inbound(&pids);
+        let scope = self.user.as_ref().or(self.database.as_ref());
+        let title = |pid: i32| proc::of(pid).cmdline().unwrap_or_default();
+        inbound.retain(|c| scope.is_none() || c.pids().any(|pid| self.covers(&title(pid))));
+        let Callers { mut parties, proxy } = sockets.callers(inbound, |_| true, owners);
+        if let (Some(name), true) = (scope, parties.is_empty()) {
+            parties.push((Party::Client(name.clone()), self.used));
+        } else if pids.is_empty() {
+            let outbound = all
+                .iter()
+                .filter(|c| !c.is_local() && c.peer_port() == Some(self.port));
+            let callers = outbound.filter_map(|c| owners.of(c.pids().next()?));
+            parties.extend(callers.map(|owner| (Party::Local(owner, None), 1)));
+        }
+        let (limit, label) = match (proxy, scope) {
+            (Some(proxy), _) => (0, format!("connections to {proxy}, in front of {server}")),
+            (None, Some(name)) => (
+                self.limit,
+                format!("connections that {server} allows {name}"),
+            ),
+            (None, None) if self.limit > 0 => {
+                (self.limit, format!("connections that {server} allows"))
+            }
+            (None, None) if pids.is_empty() => (
+                0,
+                format!("connections from this host to {server}, which is full"),
+            ),
+            (None, None) => (0, format!("connections to {server}, which is full")),
+        };
+        let shortage = Shortage {
+            resource: "connections",
+            total: limit.max(parties.len() as u64),
+            label,
+        };
+        shortage.largest(parties, owners)
+    }
+
+    /// Returns whether a PostgreSQL backend counts against the limit. Its title is
+    /// `postgres: [CLUSTER: ]USER DATABASE CLIENT STATE`.
+    pub(super) fn covers(&self, title: &str) -> bool {
+        let mut words = title.split(' ').skip_while(|word| word.ends_with(':'));
+        let fits = |wanted: &Option<String>, word: Option<&str>| {
+            wanted.is_none() || wanted.as_deref() == word
+        };
+        fits(&self.user, words.next()) && fits(&self.database, words.next())
+    }
+}

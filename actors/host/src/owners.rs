@@ -1,0 +1,174 @@
+//! Attributes each process to the job, unit or program that it works for.
+//!
+//! A *run* is a session that cron, a timer or a transient unit started, with its descendants. Runs
+//! of one user with the same command are one *job*.
+
+mod attribute;
+mod crontab;
+
+use crate::account::Names;
+use crate::facts::Tool;
+use crate::proc::{self, Process};
+use crate::{Optional, Properties, ReadError, path, systemd};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a process works for.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Owner {
+    /// A job, by its ID: the user and the redacted command.
+    Job(String),
+    /// A service of the system manager.
+    Unit(String),
+    /// The other processes of one name and user.
+    Program { name: String, user: String },
+}
+
+/// A job that is running.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Job {
+    /// Its redacted command.
+    pub(crate) command: String,
+    /// The crontab, timer or unit that starts it.
+    pub(crate) source: String,
+    /// The number of runs in progress.
+    pub(crate) runs: usize,
+    uid: u32,
+}
+
+/// A process with what is needed to attribute it and to count its resources.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Member {
+    pub(crate) process: Process,
+    /// Its real user ID.
+    pub(crate) uid: u32,
+    /// Its control group.
+    pub(crate) group: String,
+    /// Its resident memory that no file backs.
+    pub(crate) anonymous_bytes: u64,
+    pub(crate) shared_bytes: u64,
+    user: String,
+    unit: Option<String>,
+}
+
+/// What starts jobs on the host.
+#[derive(Debug, Default)]
+struct Schedules {
+    entries: Vec<crontab::Entry>,
+    /// The timer of each service that has one.
+    timers: BTreeMap<String, String>,
+    transient_units: BTreeSet<String>,
+}
+
+/// The host's processes and their owners at one time.
+#[derive(Debug, Default)]
+pub struct Owners {
+    pub(crate) members: BTreeMap<i32, Member>,
+    pub(crate) jobs: BTreeMap<String, Job>,
+    job_ids: BTreeMap<i32, String>,
+}
+
+impl Owners {
+    /// Reads all processes that this account may see.
+    ///
+    /// # Errors
+    /// If they cannot be listed within 5 s.
+    pub async fn read() -> Result<Self, ReadError> {
+        // No program starts on a host without free PIDs. A timer's job is then named by its unit.
+        let timers = Box::pin(timers()).await.unwrap_or_default();
+        let scan = move || -> Result<Self, ReadError> {
+            let transient = path::list("/run/systemd/transient").into_iter().flatten();
+            let schedules = Schedules {
+                entries: crontab::all(),
+                timers,
+                transient_units: transient
+                    .filter_map(|file| Some(file.file_name()?.to_str()?.to_owned()))
+                    .collect(),
+            };
+            let command = |pid: i32| proc::of(pid).cmdline().unwrap_or_default();
+            Ok(attribute::all(members()?, &schedules, &command))
+        };
+        tokio::task::spawn_blocking(scan).await?
+    }
+
+    /// Returns the processes of a job that have no terminal and that its user could signal.
+    pub fn processes_of_job(&self, id: &str) -> Vec<Process> {
+        let Some(job) = self.jobs.get(id) else {
+            return vec![];
+        };
+        let own = self.job_ids.iter().filter(|(_, other)| *other == id);
+        own.filter_map(|(pid, _)| self.members.get(pid))
+            .filter(|m| (job.uid == 0 || m.uid == job.uid) && !m.process.has_terminal)
+            .map(|m| m.process.clone())
+            .collect()
+    }
+
+    /// Returns the owner of a process, unless that started after the scan.
+    pub(crate) fn of(&self, pid: i32) -> Option<Owner> {
+        let member = self.members.get(&pid)?;
+        Some(match (self.job_ids.get(&pid), &member.unit) {
+            (Some(id), _) => Owner::Job(id.clone()),
+            (None, Some(unit)) if !unit.starts_with("user@") => Owner::Unit(unit.clone()),
+            (None, _) => Owner::Program {
+                name: member.process.name.clone(),
+                user: member.user.clone(),
+            },
+        })
+    }
+}
+
+async fn timers() -> Result<BTreeMap<String, String>, ReadError> {
+    if !systemd::is_booted() {
+        return Ok(BTreeMap::new());
+    }
+    let arguments = ["--property=Id,Triggers", "--", "*.timer"];
+    let output = Tool::SystemctlShow.run(&arguments).await?.checked()?;
+    let all = Properties::parse_all(&output.stdout).into_iter();
+    Ok(all
+        .map(|timer| (timer.get("Triggers").to_owned(), timer.id().to_owned()))
+        .collect())
+}
+
+fn members() -> Result<BTreeMap<i32, Member>, ReadError> {
+    let (deadline, users) = (Instant::now() + SCAN_TIMEOUT, Names::of_users());
+    let mut all = BTreeMap::new();
+    for pid in proc::list()? {
+        if Instant::now() > deadline {
+            return Err(ReadError::TimedOut(
+                "timed out listing the processes".into(),
+            ));
+        }
+        let found = member(pid, &users).if_visible()?;
+        all.extend(
+            found
+                .filter(|m| !m.process.is_kernel_thread)
+                .map(|m| (pid, m)),
+        );
+    }
+    Ok(all)
+}
+
+fn member(pid: i32, users: &Names) -> Result<Member, ReadError> {
+    let (process, status) = (proc::of(pid).stat()?, proc::of(pid).status()?);
+    // A zombie still takes a PID, but cgroup v1 no longer shows its group.
+    let placed = proc::of(if process.is_running() {
+        pid
+    } else {
+        process.parent
+    });
+    let bytes = |kib: Option<u64>| kib.unwrap_or(0).saturating_mul(1024);
+    Ok(Member {
+        process,
+        uid: status.ruid,
+        group: placed.systemd_group()?,
+        anonymous_bytes: bytes(status.rssanon),
+        shared_bytes: bytes(status.rssshmem),
+        user: users.get(status.ruid),
+        unit: placed.unit()?,
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod tests;
