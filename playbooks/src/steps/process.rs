@@ -27,7 +27,7 @@ fields! {
 }
 
 fields! {
-    /// Selects processes. At least one of `name`, `pid_file`, `pid` and `cmdline` is set.
+    /// Selects processes. At least one of `name`, `pid_file`, `pid`, `cmdline` and `job` is set.
     #[derive(Default)]
     pub struct ProcessMatch {
         /// The process name, as in /proc/PID/comm.
@@ -38,6 +38,9 @@ fields! {
         pid: Option<Template> = may(Want::Template),
         /// A regular expression that matches the command line.
         cmdline: Option<Template> = may(Want::Template),
+        /// The ID of a job in `facts.holders`. It selects the processes of all of its runs.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        job: Option<Template> = may(Want::Template),
         /// The process state letter, as in /proc.
         state: Option<String> = may(Want::OneOf(&["R", "S", "D", "T", "Z", "I"])),
         /// The minimum CPU usage in percent of one core, measured over 1 s.
@@ -48,7 +51,7 @@ fields! {
         parent: bool = may(Want::Bool),
         /// The maximum number of processes. If more match, the step fails without changing any.
         /// Default 10.
-        limit: u32 = may(Want::Whole(1, 1000)) or 10,
+        limit: u32 = may(Want::Whole(1, 10_000)) or 10,
     }
 }
 
@@ -122,7 +125,7 @@ impl ProcessStep {
 impl StepType for ProcessStep {
     fn flow(&self) -> Flow<'_> {
         let by = &self.matching;
-        let criteria = [&by.name, &by.pid_file, &by.pid, &by.cmdline];
+        let criteria = [&by.name, &by.pid_file, &by.pid, &by.cmdline, &by.job];
         Flow::new(Output::Measured).input(Use::Target, criteria.into_iter().flatten())
     }
 
@@ -145,7 +148,7 @@ fn check(section: &str, node: &Node, _: &Node, findings: &mut Findings) {
     let Some(matching) = node.get("match") else {
         return;
     };
-    let names = ["name", "pid_file", "pid", "cmdline"];
+    let names = ["name", "pid_file", "pid", "cmdline", "job"];
     if !names.iter().any(|n| matching.get(n).is_some()) {
         let instead = "add `name:`, `pid_file:`, `pid:` or `cmdline:`";
         findings.error(matching.at, "`match` selects every process", instead);

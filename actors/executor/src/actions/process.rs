@@ -7,6 +7,7 @@ use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::run::ActionResult;
 use hale_host::ReadError;
 use hale_host::belonging::{PidFile, PidFileError};
+use hale_host::owners::Owners;
 use hale_host::proc::{self, Process, TICKS_PER_SECOND};
 use hale_playbooks::Env;
 use hale_playbooks::steps::process::{ProcessMatch, ProcessOperation, ProcessStep};
@@ -35,6 +36,7 @@ struct Criteria {
     pid_file: Option<PidFile>,
     is_by_pid: bool,
     cmdline: Option<Regex>,
+    job: Option<String>,
     state: Option<char>,
     min_cpu_percent: Option<f64>,
     min_age: Option<Duration>,
@@ -48,17 +50,15 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &ProcessStep) -> Tried {
         .await?
         .into_iter()
         .partition(is_approved);
+    let limit = attempt.context.approved_limit(attempt.perform);
+    let limit = limit.unwrap_or(u32::MAX).min(matching.limit);
     Ok(note_unapproved(
-        apply(found, matching, operation).await?,
+        apply(found, limit, operation).await?,
         others.len(),
     ))
 }
 
-async fn apply(
-    found: Vec<Process>,
-    matching: &ProcessMatch,
-    operation: &ProcessOperation,
-) -> Tried {
+async fn apply(found: Vec<Process>, limit: u32, operation: &ProcessOperation) -> Tried {
     let reported: Vec<Value> = found
         .iter()
         .take(MAX_REPORTED_PIDS)
@@ -78,12 +78,11 @@ async fn apply(
         );
         return Ok(ActionResult::failed(result, message));
     }
-    if found.len() > matching.limit as usize {
+    if found.len() > limit as usize {
         let message = format!(
-            "{} processes match, but the limit is {}; nothing was changed. Narrow the match or \
+            "{} processes match, but the limit is {limit}; nothing was changed. Narrow the match or \
              raise `limit`",
             found.len(),
-            matching.limit
         );
         return Ok(ActionResult::failed(result, message));
     }
@@ -145,6 +144,11 @@ impl Criteria {
             state: matching.state.as_ref().and_then(|s| s.chars().next()),
             min_cpu_percent: matching.min_cpu_percent,
             min_age: matching.min_age,
+            job: matching
+                .job
+                .as_ref()
+                .map(|job| text(job, env))
+                .transpose()?,
             ..Self::default()
         };
         if let Some(name) = &matching.name {
@@ -186,6 +190,7 @@ impl Criteria {
         if criteria.name.is_none()
             && !criteria.is_by_pid
             && criteria.cmdline.is_none()
+            && criteria.job.is_none()
             && criteria.state.is_none()
         {
             return Err(Invalid(
@@ -213,7 +218,11 @@ impl Criteria {
 
 async fn find(criteria: &Criteria) -> Result<Vec<Process>, ReadError> {
     let uptime = proc::uptime();
-    let found: Vec<Process> = proc::processes()?
+    let candidates = match &criteria.job {
+        Some(job) => Owners::read().await?.processes_of_job(job),
+        None => proc::processes()?,
+    };
+    let found: Vec<Process> = candidates
         .into_iter()
         .filter(|p| criteria.fits(p, uptime))
         .collect();

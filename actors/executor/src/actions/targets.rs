@@ -7,7 +7,9 @@ use crate::journal::Phase;
 use crate::run::{ActionResult, Perform};
 use crate::{reach, review};
 use hale_host::path::{self, Last};
-use hale_model::targets::{FileSet, StepTargets, TargetProcess, TargetRule, Targets, path_label};
+use hale_model::targets::{
+    FileSet, RuleKind, StepTargets, TargetProcess, TargetRule, Targets, path_label,
+};
 use hale_model::{Plan, Timestamp, redact};
 use hale_playbooks::effects::Target;
 use hale_playbooks::steps::file::FileOperation;
@@ -57,6 +59,12 @@ impl Context {
             .filter(|_| perform.phase == Phase::Steps)?;
         let targets = approved.targets.get(&perform.step.name)?;
         (!targets.rules.contains_key(ANY_MATCH)).then_some(targets)
+    }
+
+    /// Returns how many matches a step may act on, if its approval has a rule instead of a list.
+    pub(super) fn approved_limit(&self, perform: &Perform) -> Option<u32> {
+        let targets = self.approved.as_ref()?.targets.get(&perform.step.name)?;
+        Some(targets.rules.get(ANY_MATCH)?.limit)
     }
 }
 
@@ -226,6 +234,15 @@ impl Tools {
             }
             Subject::Paths(change) if !rules.contains_key(change.path.as_str()) => {
                 resolved.files = real_paths(change, env).await?;
+            }
+            // A job keeps starting runs, so its ID and a limit are bound instead of the processes.
+            Subject::Processes(matching) if matching.job.is_some() => {
+                let limit = process::targets(matching, env).await?.len() as u32;
+                let rule = TargetRule {
+                    kind: RuleKind::Numbers,
+                    limit,
+                };
+                resolved.targets.rules.insert(ANY_MATCH.into(), rule);
             }
             Subject::Processes(matching) => pids = process::matching(matching, env).await,
             _ if rules.is_empty() => pids = signaled(step, env),
