@@ -158,9 +158,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Holders> {
         }
     }
     for item in &mut all.items {
-        // Runs also pile up in front of a service that hangs. They are then its victims.
-        if item.kind == Kind::OverlappingJob && item.resource == "workers" && !is_busy(facts).await
-        {
+        if item.kind == Kind::OverlappingJob && !explains_fault(item.resource, facts).await {
             item.kind = Kind::Job;
         }
     }
@@ -182,8 +180,17 @@ async fn examine(resource: &str, search: BoxFuture<'_, Found>) -> Found {
     }
 }
 
-async fn is_busy(facts: &Facts) -> bool {
-    matches!(facts.cause().await, Ok(Some(found)) if found.kind == cause::Kind::Busy)
+/// Returns whether freeing a resource can help the target. Runs also pile up in front of a service
+/// that hangs, and a service can be down for another reason during a shortage.
+async fn explains_fault(resource: &str, facts: &Facts) -> bool {
+    use cause::Kind::{Busy, DependencyDown, DiskFull, OutOfMemory, ResourceLimit};
+    let is_down = matches!(facts.unit().await, Ok(Some(unit)) if unit.is_down());
+    let causes: &[cause::Kind] = match resource {
+        "workers" => &[Busy],
+        _ if is_down => &[DependencyDown, DiskFull, OutOfMemory, ResourceLimit],
+        _ => return true,
+    };
+    matches!(facts.cause().await, Ok(Some(found)) if causes.contains(&found.kind))
 }
 
 fn is_nearly_full(used: u64, limit: u64) -> bool {
