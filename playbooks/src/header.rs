@@ -47,6 +47,8 @@ pub struct Header {
     pub is_ranked: bool,
     /// Whether the first step restarts the unit of the incident's service.
     pub begins_with_a_restart: bool,
+    /// Whether any step restarts it.
+    pub restarts: bool,
     /// The names of the `recheck` probes.
     pub rechecked: Vec<String>,
     /// The names of the probes that find the fault itself.
@@ -101,6 +103,7 @@ impl From<&Playbook> for Header {
             is_ranked: p.is_ranked,
             begins_with_a_restart: p.target.is_empty()
                 && p.steps.first().is_some_and(restarts_its_service),
+            restarts: p.steps.iter().any(restarts_its_service),
             rechecked: probes(|probe| probe.ripens),
             decisive: probes(|probe| probe.weight == Weight::Decisive),
             measuring: probes(|probe| probe.measures),

@@ -16,7 +16,9 @@ use crate::incident::{Change, Settings};
 use crate::ranking::Ranker;
 use crate::schedule::{Attempts, Effect, Event, Scheduler};
 use evaluation::Evaluation;
+use hale_model::decision::Withheld;
 use hale_model::ledger::{History, Window};
+use hale_model::measurement::Measurement;
 use hale_model::port::Port;
 use hale_model::{
     Consumer, Diagnosis, Digest, EarlyStop, Incident, IncidentId, Observed, PlaybookName,
@@ -87,6 +89,8 @@ pub struct Ports {
     pub maintenance: Port<Option<ServiceName>, Option<Window>>,
     /// Runs probes. Returns `None` if the executor does not respond.
     pub diagnose: Port<DiagnosisAsked, Option<Diagnosis>>,
+    /// Reads the cause, changes and holders of an incident.
+    pub measure: Port<Incident, Measurement>,
     /// Returns the top consumers of a resource.
     pub consumers: Port<ConsumersAsked, Vec<Consumer>>,
     /// Returns all persisted keys and values.
@@ -129,6 +133,8 @@ pub enum Message {
     Indexed(RpcReplyPort<Option<usize>>),
     /// See [`Event::Declined`].
     Declined(IncidentId),
+    /// See [`Event::Refused`].
+    Refused(IncidentId, PlaybookName),
     /// See [`Event::GaveUp`].
     GaveUp(IncidentId),
     /// See [`Event::Ineffective`].
@@ -137,6 +143,12 @@ pub enum Message {
     Changes(IncidentId, Changes),
     /// See [`Event::Answered`].
     Answered(IncidentId),
+    /// See [`Event::Denied`].
+    Denied(IncidentId),
+    /// See [`Event::Withheld`].
+    Withheld(IncidentId, Withheld),
+    /// See [`Event::NeedsApproval`].
+    NeedsApproval(IncidentId),
     /// See [`Event::Succeeded`].
     Succeeded(IncidentId),
     /// See [`Event::Verified`].
@@ -212,10 +224,14 @@ impl Actor for DecisionActor {
             }
             Message::CausesFound(found) => state.on(Event::CausesFound(found)),
             Message::Declined(id) => state.on(Event::Declined(id)),
+            Message::Refused(id, playbook) => state.on(Event::Refused(id, playbook)),
             Message::GaveUp(id) => state.on(Event::GaveUp(id)),
             Message::Ineffective(id) => state.on(Event::Ineffective(id)),
             Message::Changes(id, changes) => state.on(Event::Changes(id, changes)),
             Message::Answered(id) => state.on(Event::Answered(id)),
+            Message::Denied(id) => state.on(Event::Denied(id)),
+            Message::Withheld(id, plan) => state.on(Event::Withheld(id, plan)),
+            Message::NeedsApproval(id) => state.on(Event::NeedsApproval(id)),
             Message::Succeeded(id) => state.on(Event::Succeeded(id)),
             Message::Verified(id) => state.on(Event::Verified(id)),
             Message::Skipped(id) => state.on(Event::Skipped(id)),
@@ -271,6 +287,7 @@ impl State {
                 }
                 Effect::Escalate(incident, why) => (self.ports.escalate)((*incident, why)).await,
                 Effect::Evaluate(incident, attempts) => self.evaluate(myself, *incident, attempts),
+                Effect::Measure(incident) => self.measure(myself, *incident),
                 Effect::QueryWindow(service, query) => {
                     let window = (self.ports.maintenance)(service).await;
                     queue.extend(self.on(Event::Window(query, window.map(Box::new))));
@@ -308,6 +325,17 @@ impl State {
                 }
             };
             let _ = myself.cast(Message::Completed(event));
+        });
+    }
+
+    fn measure(&self, myself: &ActorRef<Message>, incident: Incident) {
+        let (myself, ports) = (myself.clone(), self.ports.clone());
+        let evaluations = Arc::clone(&self.evaluations);
+        tokio::spawn(async move {
+            let _permit = evaluations.acquire().await;
+            let id = incident.id.clone();
+            let measurement = Box::new(evaluation::measure(incident, &ports).await);
+            let _ = myself.cast(Message::Completed(Event::Measured(id, measurement)));
         });
     }
 

@@ -3,6 +3,7 @@
 
 pub mod log_pattern;
 
+use hale_model::change::Part;
 use hale_model::{Direction, PlaybookName, Route};
 use hale_playbooks::{EventPattern, Header, Playbook, Remedy, SeriesPattern};
 use log_pattern::LogPattern;
@@ -31,6 +32,12 @@ pub struct Entry {
     pub events: Vec<EventPattern>,
     /// The log patterns of its signature.
     pub logs: Vec<LogPattern>,
+    /// The parts of a service whose change nominates it. It is then not ranked by text.
+    pub changes: Vec<Part>,
+    /// The resources whose holder nominates it.
+    pub holders: Vec<String>,
+    /// Whether it can be a candidate.
+    pub is_ranked: bool,
     /// Whether it is safe to repeat.
     pub idempotent: bool,
     /// Its highest permitted route.
@@ -45,6 +52,8 @@ pub struct Entry {
     pub measuring: Vec<String>,
     /// Whether its first step restarts the unit of the incident's service.
     pub begins_with_a_restart: bool,
+    /// Whether any of its steps restarts the service.
+    pub restarts: bool,
     /// The kind of remedy, which determines its equivalent playbooks.
     pub remedy: Remedy,
     /// Whether it is an escalation class.
@@ -79,6 +88,10 @@ impl From<Header> for Entry {
             logs: logs.map(|text| LogPattern::new(text)).collect(),
             series: header.signature.series,
             events: header.signature.events,
+            changes: header.signature.changes,
+            holders: header.signature.holders,
+            is_ranked: header.is_ranked,
+            restarts: header.restarts,
             name: header.name,
             version: header.version,
             description: header.description,
@@ -133,6 +146,10 @@ impl Entry {
             decisive: vec![],
             measuring: vec![],
             begins_with_a_restart: false,
+            restarts: false,
+            changes: vec![],
+            holders: vec![],
+            is_ranked: true,
             remedy: Remedy::Other,
             is_escalation: false,
         }
@@ -141,6 +158,20 @@ impl Entry {
     /// Returns whether the playbook is tagged `restart`.
     pub(crate) fn has_restart_tag(&self) -> bool {
         self.tags.iter().any(|tag| tag == "restart")
+    }
+
+    /// Returns whether a restart is the playbook's remedy, and not only the end of a repair.
+    pub(crate) fn is_restart(&self) -> bool {
+        self.has_restart_tag() || self.begins_with_a_restart || self.is_generic_restart()
+    }
+
+    pub(crate) fn is_generic_restart(&self) -> bool {
+        self.remedy == Remedy::GenericRestart
+    }
+
+    /// Returns whether it competes for an incident's text.
+    pub(crate) fn is_ranked_by_text(&self) -> bool {
+        self.is_ranked && self.changes.is_empty()
     }
 
     /// Returns the text that the lexical search indexes.

@@ -2,12 +2,13 @@
 //! the gates that determine its route. The decision records every part.
 
 mod gates;
+pub(crate) mod last_resort;
 
 pub(crate) use gates::readings;
 
 use crate::catalogue::Entry;
 use crate::ranking::{Candidate, Ranking, features};
-use hale_model::decision::format_confidence;
+use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE, format_confidence};
 use hale_model::ledger::History;
 use hale_model::{Confidence, Decision, Incident, Match, Route, SeriesKey, Share};
 use serde::{Deserialize, Serialize};
@@ -174,7 +175,10 @@ pub fn route(input: &GateInput<'_>) -> Decision {
         incident: input.incident.id.clone(),
         at: input.incident.updated_at,
         text: input.text.to_owned(),
-        read_by: input.ranking.stage.reader().to_owned(),
+        read_by: match input.ranking.nomination {
+            Some(_) => "measurement (no model)".to_owned(),
+            None => input.ranking.stage.reader().to_owned(),
+        },
         rationale: rationale(&matches, &confidence, route, &gates),
         matches,
         confidence,
@@ -209,6 +213,21 @@ pub fn hold_to(decision: &mut Decision, policy: &Policy) {
         decision.route,
         &decision.gates,
     );
+}
+
+/// Turns a decision into an escalation, because its plan could not run.
+pub(crate) fn withhold(decision: &mut Decision, reason: &str) {
+    let why = format!(
+        "the closest candidate cannot run ({})",
+        reason.trim_end_matches('.')
+    );
+    decision.route = Route::Escalate;
+    decision.rationale = unsupported_rationale(&why);
+    decision.gates.push(gates::unsupported(&why));
+}
+
+fn unsupported_rationale(why: &str) -> String {
+    format!("No playbook matches, so the incident is escalated: {why}.")
 }
 
 /// Returns whether a playbook matches but needs approval because the incident keeps recurring.
@@ -274,21 +293,28 @@ fn rationale(
     let Some(first) = matches.first() else {
         return "No playbook is loaded, so the incident is escalated.".into();
     };
+    let named = |name: &str| gates.iter().find(|gate| gate.name == name);
+    if let Some(gate) = named(SUPPORT_GATE) {
+        return unsupported_rationale(&gate.value);
+    }
     if gates.iter().any(hale_model::Gate::rejects_match) {
         return format!(
             "No playbook matches (best confidence {}), so the incident is escalated.",
             format_confidence(c.total)
         );
     }
-    let summary = format!(
-        "The top candidate is {}, with confidence {} (similarity {:.2}, history {:+.2}, \
+    let summary = match named(NOMINATED_GATE) {
+        Some(gate) => format!("Hale chose {} because {}", first.playbook, gate.value),
+        None => format!(
+            "The top candidate is {}, with confidence {} (similarity {:.2}, history {:+.2}, \
          recurrence {:+.2})",
-        first.playbook,
-        format_confidence(c.total),
-        c.similarity,
-        c.history,
-        c.recurrence
-    );
+            first.playbook,
+            format_confidence(c.total),
+            c.similarity,
+            c.history,
+            c.recurrence
+        ),
+    };
     let failed_gates: Vec<&str> = gates
         .iter()
         .filter(|g| !g.passed)

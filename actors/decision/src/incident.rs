@@ -7,6 +7,7 @@ mod recovery;
 mod subject;
 mod traces;
 
+use hale_model::measurement::Measurement;
 use hale_model::{
     Anomaly, Digest, Event, EventSource, Incident, IncidentId, IncidentState, Level, Observed,
     SeriesKey, Severity, Timestamp,
@@ -235,6 +236,13 @@ impl Correlator {
         open.incident.top_consumers = consumers;
         open.incident.top_consumers.truncate(MAX_EVIDENCE);
         is_new.then(|| open.incident.clone())
+    }
+
+    /// Sets an incident's cause, changes and holders.
+    pub(crate) fn explain(&mut self, id: &IncidentId, measurement: &Measurement) {
+        if let Some(open) = self.open.iter_mut().find(|o| o.incident.id == *id) {
+            measurement.apply_to(&mut open.incident);
+        }
     }
 
     fn count_anomalous_cycles(&mut self, observed: &Observed) {

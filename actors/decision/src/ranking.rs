@@ -3,6 +3,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `early_stop` | when outstanding probes can be skipped |
+//! | `nomination` | the candidates that measurements choose, whatever the text says |
 //! | `external` | the vectors of an external model |
 //! | `ranker` | both stages, from a query to a ranking |
 //! | `equivalence` | merges playbooks that have the same effect |
@@ -26,6 +27,7 @@ pub mod external;
 pub mod features;
 pub mod index;
 pub mod lexical;
+pub(crate) mod nomination;
 pub mod profiles;
 pub mod query;
 mod ranker;

@@ -22,7 +22,9 @@
 //! | signals stop, changes are pending or were left | Stay open. |
 //! | a notification is overdue | Escalate on [`Timer::Escalate`]. |
 //! | pending probe is due | Evaluate; use the result only if that probe now matches. |
-//! | operator responded | Stop running pending probes. |
+//! | operator responded | Stop running pending probes; publish nothing during an approved run. |
+//! | plan was withheld | Evaluate without it, and with it again on [`Timer::WithheldRetry`]. |
+//! | measured cause differs | Evaluate, also after an escalation, a request or a failed run. |
 
 pub(crate) mod attempts;
 mod attention;
@@ -34,8 +36,11 @@ mod maintenance;
 mod persistence;
 mod post_check;
 mod recheck;
+mod record;
 mod recovering;
+mod remeasure;
 pub(crate) mod search;
+pub(crate) mod selection;
 mod transient;
 
 pub use attempts::Attempts;
@@ -48,12 +53,18 @@ pub use recheck::RecheckState;
 use crate::incident::{Change, Correlator, Remembered};
 use attention::Attention;
 use changes::Unsettled;
-use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY};
+use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY, RUN_GRACE_PERIOD};
+use hale_model::decision::Withheld;
 use hale_model::ledger::Window;
-use hale_model::{Decision, Digest, Incident, IncidentId, Observed, ServiceName, Timestamp};
-use incident_store::{IncidentStore, Record};
+use hale_model::measurement::Measurement;
+use hale_model::{
+    Decision, Digest, Incident, IncidentId, Observed, PlaybookName, ServiceName, Timestamp,
+};
+use incident_store::IncidentStore;
 use post_check::PostCheck;
 use recheck::Recheck;
+use record::Record;
+use remeasure::Watch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -90,6 +101,8 @@ pub enum Event {
     Declined(IncidentId),
     /// The chosen playbook escalated before its first step.
     GaveUp(IncidentId),
+    /// Precedes [`Event::GaveUp`] if a run of this playbook had started.
+    Refused(IncidentId, PlaybookName),
     /// The chosen playbook ran without effect.
     Ineffective(IncidentId),
     /// The chosen playbook ran and succeeded.
@@ -105,6 +118,14 @@ pub enum Event {
     Changes(IncidentId, Changes),
     /// An operator approved or denied a request.
     Answered(IncidentId),
+    /// Follows [`Event::Answered`] if the request was denied.
+    Denied(IncidentId),
+    /// No approval was requested for the chosen playbook, because it could not have run.
+    Withheld(IncidentId, Withheld),
+    /// A guard stopped the run, and an approval request follows.
+    NeedsApproval(IncidentId),
+    /// The response to an [`Effect::Measure`].
+    Measured(IncidentId, Box<Measurement>),
 }
 
 /// An action for the driver, which completes each one before it starts the next.
@@ -123,6 +144,8 @@ pub enum Effect {
     /// Starts an evaluation in the background. It ends in [`Event::Evaluated`] or
     /// [`Event::EvaluationFailed`].
     Evaluate(Box<Incident>, Attempts),
+    /// Starts a measurement in the background. It ends in [`Event::Measured`].
+    Measure(Box<Incident>),
     /// Looks up the maintenance window that covers a service, or the host. Always the last effect;
     /// [`Event::Window`] must be the next event.
     QueryWindow(Option<ServiceName>, WindowQuery),
@@ -171,6 +194,24 @@ struct IncidentState {
     is_postponed: bool,
     recheck: Option<Recheck>,
     post_check: Option<PostCheck>,
+    watch: Option<Watch>,
+    /// What the latest evaluation that counts has measured.
+    measurement: Measurement,
+    /// A guard has turned the last decision's run into an approval request.
+    needs_approval: bool,
+    /// When an operator responded, until the outcome is reported.
+    answered_at: Option<Instant>,
+    /// How often withheld plans were tried again.
+    withheld_retries: usize,
+    /// A [`Timer::WithheldRetry`] is outstanding.
+    awaits_withheld_retry: bool,
+}
+
+impl IncidentState {
+    fn is_running_with_approval(&self, now: Instant) -> bool {
+        self.answered_at
+            .is_some_and(|at| now.saturating_duration_since(at) < RUN_GRACE_PERIOD)
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -223,7 +264,23 @@ impl Scheduler {
 
     /// Handles an event and returns the effects to perform, in order.
     pub fn on(&mut self, now: Instant, event: Event) -> Vec<Effect> {
+        if let Event::Declined(id)
+        | Event::GaveUp(id)
+        | Event::Ineffective(id)
+        | Event::Succeeded(id)
+        | Event::Skipped(id)
+        | Event::Denied(id) = &event
+        {
+            self.on_outcome(id);
+        }
         match event {
+            Event::Measured(id, measurement) => self.on_measured(now, &id, &measurement),
+            Event::Withheld(id, plan) => self.on_withheld(now, &id, plan),
+            Event::NeedsApproval(id) => self.state(&id).needs_approval = self.is_open(&id),
+            Event::Denied(id) => {
+                let writes = self.store.mark_denied(&id);
+                self.save(writes);
+            }
             Event::Observed(observed) => self.on_cycle(now, &observed),
             Event::IndexReady => self.on_index_ready(now),
             Event::CausesFound(found) => {
@@ -240,6 +297,7 @@ impl Scheduler {
                 self.evaluate(now, &id);
                 self.start_timer(&id, Timer::DeclinedRetry, DECLINED_RETRY_DELAY);
             }
+            Event::Refused(id, playbook) => self.store.mark_refused(&id, playbook),
             Event::GaveUp(id) => {
                 self.store.mark_gave_up(&id);
                 self.start_timer(&id, Timer::Fallback, FALLBACK_DELAY);
@@ -257,6 +315,8 @@ impl Scheduler {
             Event::Verified(id) => self.set_attention(&id, Attention::Verified),
             Event::Notified(id) => self.set_attention(&id, Attention::Notified),
             Event::Answered(id) => {
+                let has_plan = self.is_open(&id) && self.store.is_decided(&id);
+                self.state(&id).answered_at = has_plan.then_some(now);
                 let writes = self.store.mark_answered(&id);
                 self.save(writes);
             }
@@ -303,6 +363,7 @@ impl Scheduler {
                 self.reevaluate(now, &id);
             }
         }
+        self.start_watches(now);
         self.run_postponed(now);
         self.run_post_checks(now, observed);
         self.run_rechecks(now);
@@ -353,6 +414,8 @@ impl Scheduler {
                     self.evaluate(now, id);
                 }
             }
+            Timer::Measure => self.on_measurement_due(now, id),
+            Timer::WithheldRetry => self.retry_withheld(now, id),
             Timer::Fallback => self.evaluate(now, id),
             Timer::Window => self.poll_window(id),
             Timer::Escalate => self.request_escalation(id),

@@ -7,6 +7,7 @@ mod driver;
 mod dry_run;
 mod inspection;
 mod manual;
+mod measurement;
 mod proposal;
 mod recovery;
 mod rehearsal;
@@ -22,7 +23,9 @@ use crate::journal::{Asked, Finished, Intent, JournalWrite};
 use crate::run::{Event, Progress, Running, Setup};
 use driver::Handle;
 pub use dry_run::{DryRun, DryStep};
+use hale_model::decision::Withheld;
 use hale_model::ledger::{Answer, Approval, Command, Lease, LedgerError, Refusal};
+use hale_model::measurement::Measurement;
 use hale_model::port::Port;
 use hale_model::{
     ApprovalId, Decision, Diagnosis, EarlyStop, ExecutionId, HostName, Incident, IncidentId,
@@ -35,7 +38,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use recovery::Recovered;
 use shared::Shared;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 pub use succession::InterventionQuery;
 
 /// The executor actor.
@@ -60,6 +63,8 @@ pub struct Ports {
     pub finished: Port<Finished, Result<(), String>>,
     /// Reports that a run for this incident is about to make changes that it may roll back.
     pub changing: Port<IncidentId>,
+    /// Reports that no approval was requested for a decision. The receiver must decide again.
+    pub withheld: Port<(IncidentId, Withheld)>,
     /// Returns a run of another node that has held a scope since this node lost its lease.
     pub intervention: Port<InterventionQuery, Result<Option<ExecutionId>, String>>,
     /// Publishes a progress event.
@@ -128,6 +133,8 @@ pub enum Message {
         EarlyStop,
         RpcReplyPort<Diagnosis>,
     ),
+    /// Reads the cause, changes and holders of an incident.
+    Measure(Box<Incident>, RpcReplyPort<Measurement>),
     /// Reads every fact about a service, or about the host alone.
     Inspect(Option<hale_model::ServiceName>, RpcReplyPort<Inspected>),
     /// Lists the runs in progress.
@@ -173,6 +180,8 @@ pub struct State {
     /// Runs that wait for their scope or for a free slot.
     waiting: VecDeque<Setup>,
     pending_approvals: BTreeMap<ApprovalId, Asked>,
+    /// The facts of the measurements in progress.
+    measuring: BTreeMap<IncidentId, Weak<crate::facts::Cache>>,
     /// Incidents that have been escalated, so that each is escalated only once.
     escalated: VecDeque<IncidentId>,
     /// Messages received during recovery, in order. `None` once recovery is complete.
@@ -218,6 +227,7 @@ impl Actor for Executor {
             grants: Grants::default(),
             waiting: VecDeque::new(),
             pending_approvals: BTreeMap::new(),
+            measuring: BTreeMap::new(),
             escalated: VecDeque::new(),
             deferred: Some(vec![]),
             is_frozen: None,
@@ -259,6 +269,7 @@ impl Actor for Executor {
             Message::Diagnose(incident, playbooks, early_stop, reply) => {
                 state.diagnose(*incident, &playbooks, early_stop, reply);
             }
+            Message::Measure(incident, reply) => state.measure(*incident, reply),
             Message::Inspect(service, reply) => state.inspect(service, reply),
             Message::DraftManual(manual, reply) => state.draft_manual(*manual, reply),
             Message::RunManual(draft, start, reply) => {

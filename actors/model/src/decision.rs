@@ -179,17 +179,38 @@ pub struct Gate {
 impl Gate {
     /// Returns whether this gate found even the top candidate too poor a match to propose.
     pub fn rejects_match(&self) -> bool {
-        self.name == "confidence_to_ask" && !self.passed
+        ["confidence_to_ask", SUPPORT_GATE].contains(&self.name.as_str()) && !self.passed
     }
 }
 
 /// The name of the gate that a maintenance window closes.
 pub const MAINTENANCE_GATE: &str = "maintenance";
 
+/// The name of the gate that fails if the host does not support a playbook that matches the text.
+pub const SUPPORT_GATE: &str = "support";
+
+/// The name of the gate that says which measurement chose the playbook.
+pub const NOMINATED_GATE: &str = "nominated";
+
+/// The name of the gate that marks a restart as offered only because nothing else applies.
+pub const LAST_RESORT_GATE: &str = "last_resort";
+
+/// A plan for which no approval was requested, because it could not have run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Withheld {
+    /// The plan's playbook.
+    pub playbook: PlaybookName,
+    /// The objection of a check or guard.
+    pub reason: String,
+    /// Whether the objection calls for an operator. Otherwise the playbook merely does not apply.
+    pub needs_operator: bool,
+}
+
 /// Returns whether a decision's best match is good enough to be shown as the incident's playbook.
 pub fn is_match(route: Route, gates: &[Gate]) -> bool {
     let reached_threshold = |gate: &Gate| gate.name == "confidence_to_ask" && gate.passed;
-    route != Route::Escalate || gates.iter().any(reached_threshold)
+    let is_rejected = gates.iter().any(Gate::rejects_match);
+    route != Route::Escalate || gates.iter().any(reached_threshold) && !is_rejected
 }
 
 /// Rounds a confidence down to 2 decimals, so that a value below a threshold never appears to
@@ -266,6 +287,16 @@ impl Decision {
     pub fn proposed(&self) -> Option<&PlaybookName> {
         let best = &self.chosen()?.playbook;
         is_match(self.route, &self.gates).then_some(best)
+    }
+
+    /// Returns the gate with this name, if it was evaluated.
+    pub fn gate(&self, name: &str) -> Option<&Gate> {
+        self.gates.iter().find(|gate| gate.name == name)
+    }
+
+    /// Returns whether it offers a restart only because nothing else applies.
+    pub fn is_last_resort(&self) -> bool {
+        self.gate(LAST_RESORT_GATE).is_some()
     }
 
     /// Returns whether a maintenance window holds the decision. It must then start nothing.

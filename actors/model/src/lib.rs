@@ -26,6 +26,7 @@ pub mod incident;
 pub mod labels;
 pub mod ledger;
 pub mod log_meaning;
+pub mod measurement;
 pub mod mode;
 pub mod notify;
 pub mod pattern;

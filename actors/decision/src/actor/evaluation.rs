@@ -1,17 +1,19 @@
-//! Performs the I/O of one evaluation: top consumers, ranking off the async threads, probes, and
-//! the ledger's history and policy.
+//! Performs the I/O of one evaluation: top consumers, measurements, ranking off the async threads,
+//! probes, and the ledger's history and policy.
 
 use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, endpoint};
-use crate::confidence::{self, GateInput, Policy, ProbeStatus};
+use crate::confidence::{self, GateInput, Policy, ProbeStatus, last_resort};
 use crate::incident::describe;
-use crate::ranking::early_stop;
 use crate::ranking::query::Query;
 use crate::ranking::{Ranker, Ranking, Stage};
+use crate::ranking::{early_stop, nomination};
 use crate::schedule::attempts::Findings;
 use crate::schedule::search::{Next, Search};
+use crate::schedule::selection::{Choice, Selection};
 use crate::schedule::{Attempts, RecheckState};
 use hale_model::ledger::History;
-use hale_model::{Consumer, Decision, EarlyStop, Incident, Route, ServiceName};
+use hale_model::measurement::{Condition, Measurement};
+use hale_model::{Consumer, Decision, EarlyStop, Incident, PlaybookName, Route, ServiceName};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -43,30 +45,107 @@ impl Evaluation {
         let start = Instant::now();
         self.incident.top_consumers = consumers(&self.incident, &self.ports).await;
         let query = Query::from(&*describe::by_software(&self.incident, &self.software));
-        let exclusions = self.attempts.exclusions(self.ranker.entries());
-        let fallback = match exclusions.is_empty() {
-            true => None,
-            false => Some(self.decide(&query, exclusions).await?),
-        };
-        let (mut decision, probes) = match fallback {
-            Some(fallback) if self.attempts.accepts_fallback(&fallback.0) => fallback,
-            rejected => {
-                let (decision, mut probes) = self.decide(&query, Findings::new()).await?;
-                probes.add_pending(rejected.map(|(_, probes)| probes).unwrap_or_default());
-                (decision, probes)
-            }
-        };
+        // The measurement is requested first, so that the probes share its facts.
+        let measuring = measure(self.attempts.annotate(&self.incident), &self.ports);
+        let (measurement, by_text) =
+            tokio::join!(Box::pin(measuring), Box::pin(self.by_text(&query)));
+        measurement.apply_to(&mut self.incident);
+        let choice = self.by_measurement(&query, &measurement, by_text?);
+        let choice = Box::pin(choice).await;
+        let offer = Box::pin(self.last_resort(&choice)).await;
+        let (mut decision, mut probes) = (offer.unwrap_or(choice.decision), choice.probes);
+        self.selection().explain_withheld(&mut decision);
         decision.took_us = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX);
+        *probes.measurement = measurement;
         let incident = self.incident;
         Ok((Decided { incident, decision }, probes))
     }
 
-    /// Drives one search and applies the gates to its result.
-    async fn decide(
+    fn selection(&self) -> Selection<'_> {
+        Selection {
+            entries: self.ranker.entries(),
+            attempts: &self.attempts,
+        }
+    }
+
+    /// Returns the best match of the text or, if that was attempted, its fallback.
+    async fn by_text(&self, query: &Query) -> Result<Choice, JoinError> {
+        let exclusions = self.attempts.exclusions(self.ranker.entries());
+        if exclusions.is_empty() {
+            return self.search(query, exclusions).await;
+        }
+        let mut fallback = self.search(query, exclusions).await?;
+        if self.attempts.needs_operator() {
+            let policy = Policy {
+                max_route: Route::Ask,
+                level: "another playbook has called for an operator".into(),
+                ..Policy::default()
+            };
+            confidence::hold_to(&mut fallback.decision, &policy);
+        }
+        if self.selection().is_final(&fallback) {
+            return Ok(fallback);
+        }
+        let best = self.search(query, Findings::new()).await?;
+        Ok(self.selection().best_or_fallback(best, fallback))
+    }
+
+    /// Probes the playbooks that the measurement nominates, and returns one of them or `by_text`.
+    async fn by_measurement(
         &self,
         query: &Query,
-        exclusions: Findings,
-    ) -> Result<(Decision, RecheckState), JoinError> {
+        measurement: &Measurement,
+        by_text: Choice,
+    ) -> Choice {
+        let (entries, selection) = (self.ranker.entries(), self.selection());
+        let is_unblocked = measurement.condition == Condition::Unblocked;
+        let mut nominees = nomination::nominees(entries, &self.incident, query, is_unblocked);
+        nominees.retain(|n| {
+            !self.attempts.includes(&entries[n.entry].name)
+                && selection.yields_to(&by_text, n.basis)
+        });
+        if nominees.is_empty() {
+            return by_text;
+        }
+        let probed = nominees.iter().map(|nominee| nominee.entry).collect();
+        let (findings, status) = self.probe_all(probed).await;
+        let ranking = nomination::rank(entries, query, &nominees, findings);
+        let nominated = self.apply_gates(query, &ranking, &status).await;
+        match ranking.nomination {
+            Some(_) => selection.nominated_or_matched(nominated, by_text),
+            None => by_text.over(nominated),
+        }
+    }
+
+    /// Returns the offer of a restart, if `choice` has no plan and nothing forbids one.
+    async fn last_resort(&self, choice: &Choice) -> Option<Decision> {
+        let entries = self.ranker.entries();
+        let [offered, general] = self.selection().last_resort(&self.incident, choice)?;
+        for entry in [offered, general] {
+            let (_, policy) =
+                query_ledger(&self.incident, entries[entry].name.clone(), &self.ports).await;
+            if policy.max_route == Route::Escalate {
+                return None;
+            }
+        }
+        let (mut findings, _) = self.probe_all(vec![offered]).await;
+        last_resort::offer(
+            &choice.decision,
+            &entries[offered],
+            findings.remove(&offered)?,
+        )
+    }
+
+    async fn probe_all(&self, entries: Vec<usize>) -> (Findings, ProbeStatus) {
+        let (annotated, never) = (
+            self.attempts.annotate(&self.incident),
+            EarlyStop::new(|_, _| false),
+        );
+        probe(&annotated, &self.ranker, entries, never, &self.ports).await
+    }
+
+    /// Drives one search and applies the gates to its result.
+    async fn search(&self, query: &Query, exclusions: Findings) -> Result<Choice, JoinError> {
         let (incident, ranker, ports) = (&self.incident, &self.ranker, &self.ports);
         let annotated = self.attempts.annotate(incident);
         let (ranking, mut read_by) = match rank_blocking(ranker, query, Ranker::rank_fast).await? {
@@ -92,21 +171,38 @@ impl Evaluation {
                 Next::Done => break search.ranking,
             };
         };
-        let (history, policy) = query_ledger(incident, ranker, &ranking, ports).await;
+        let mut choice = self.apply_gates(query, &ranking, &probe_status).await;
+        choice.decision.read_by = read_by.unwrap_or(choice.decision.read_by);
+        Ok(choice)
+    }
+
+    async fn apply_gates(
+        &self,
+        query: &Query,
+        ranking: &Ranking,
+        probe_status: &ProbeStatus,
+    ) -> Choice {
+        let (incident, entries) = (&self.incident, self.ranker.entries());
+        let (history, policy) = match ranking.playbooks.first() {
+            Some(first) => {
+                query_ledger(incident, entries[first.entry].name.clone(), &self.ports).await
+            }
+            None => Default::default(),
+        };
         let input = GateInput {
             incident,
             text: &query.text,
-            ranking: &ranking,
-            probe_status: &probe_status,
-            entries: ranker.entries(),
+            ranking,
+            probe_status,
+            entries,
             history,
             policy: &policy,
         };
-        let mut decision = confidence::route(&input);
-        decision.read_by = read_by.unwrap_or(decision.read_by);
-        let is_contradicted = confidence::is_contradicted(&input);
-        let probes = RecheckState::of(&ranking, ranker.entries(), is_contradicted);
-        Ok((decision, probes))
+        Choice {
+            decision: confidence::route(&input),
+            probes: RecheckState::of(ranking, entries, confidence::is_contradicted(&input)),
+            is_forbidden: policy.max_route == Route::Escalate,
+        }
     }
 
     /// Ranks with the embedding model. If an endpoint is configured, also names the model used.
@@ -143,6 +239,12 @@ async fn rank_blocking<T: Send + 'static>(
 ) -> Result<T, JoinError> {
     let (ranker, query) = (Arc::clone(ranker), query.clone());
     tokio::task::spawn_blocking(move || rank(&ranker, &query)).await
+}
+
+/// Reads an incident's cause, changes and holders. After a timeout all of them are unknown.
+pub(super) async fn measure(incident: Incident, ports: &Ports) -> Measurement {
+    let response = tokio::time::timeout(PROBE_TIMEOUT, (ports.measure)(incident)).await;
+    response.unwrap_or_default()
 }
 
 async fn consumers(incident: &Incident, ports: &Ports) -> Vec<Consumer> {
@@ -213,18 +315,13 @@ async fn probe(
     (found.collect(), probe_status)
 }
 
-/// Fetches the first candidate's history and policy. After a timeout the cluster may be frozen, so
+/// Fetches a playbook's history and policy. After a timeout the cluster may be frozen, so
 /// the policy requires approval.
 async fn query_ledger(
     incident: &Incident,
-    ranker: &Ranker,
-    ranking: &Ranking,
+    playbook: PlaybookName,
     ports: &Ports,
 ) -> (History, Policy) {
-    let Some(first) = ranking.playbooks.first() else {
-        return (History::default(), Policy::default());
-    };
-    let playbook = ranker.entries()[first.entry].name.clone();
     let request = PolicyAsked {
         playbook: playbook.clone(),
         service: incident.service.clone(),

@@ -4,6 +4,7 @@
 use super::{GateInput, ProbeStatus};
 use crate::ranking::evidence::is_measured_by;
 use crate::ranking::{Candidate, KINDS_NEEDED};
+use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE};
 use hale_model::{
     Anomaly, Confidence, Event, EventKind, EventSource, Finding, Gate, Incident, IncidentState,
     Level, Route, SeriesKey, Timestamp,
@@ -13,10 +14,19 @@ pub(super) const EVIDENCE: &str = "evidence";
 pub(super) const DIAGNOSIS: &str = "diagnosis";
 pub(super) const LEVEL: &str = "level";
 pub(super) const ROOT_CAUSE: &str = "root_cause";
+/// The gates that judge a match by text and signature. A nominated playbook does not rest on one.
+const OF_THE_MATCH: [&str; 6] = [
+    "person",
+    EVIDENCE,
+    "nearest",
+    "not_when",
+    "direction",
+    "runner_up",
+];
 
 /// Evaluates all gates and returns them with the resulting route.
 pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>, Route) {
-    let checks = [
+    let mut checks = vec![
         open(input),
         library(input),
         confidence_to_ask(input, confidence),
@@ -37,6 +47,20 @@ pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>
         level(input),
         frozen(input),
     ];
+    if let Some(reason) = &input.ranking.nomination {
+        checks.retain(|(_, gate)| !OF_THE_MATCH.contains(&gate.name.as_str()));
+        let needed = "a measurement that calls for the playbook";
+        checks.push(gate(
+            Route::Escalate,
+            NOMINATED_GATE,
+            true,
+            reason,
+            needed,
+            "another measurement",
+        ));
+    } else if confidence.total >= input.policy.ask {
+        checks.extend(lack_of_support(input).map(|why| (Route::Escalate, unsupported(why))));
+    }
     let lowest = checks
         .iter()
         .filter(|(_, g)| !g.passed)
@@ -127,6 +151,31 @@ fn confidence_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
         c.total,
         g.policy.execute,
     )
+}
+
+/// Says why the host does not support the first playbook. A custom playbook may rest on its text,
+/// and so may the match for another system's report.
+fn lack_of_support(g: &GateInput<'_>) -> Option<&'static str> {
+    let evidence = g.first()?.evidence;
+    if evidence.is_refuted {
+        return Some("a probe contradicts the closest candidate");
+    }
+    let is_report = |e: &Event| {
+        matches!(
+            e.source,
+            EventSource::Alert | EventSource::Condition | EventSource::Platform
+        )
+    };
+    let needs_evidence = g.policy.needs_measurement && !g.incident.events.iter().any(is_report);
+    (needs_evidence && evidence.kinds() == 0)
+        .then_some("only its wording supports the closest candidate")
+}
+
+/// Builds the failed gate of a playbook that must not be proposed.
+pub(super) fn unsupported(why: &str) -> Gate {
+    let needed = "evidence for the playbook, and no probe or check against it";
+    let flip = "the host state that the playbook's probes and checks expect";
+    gate(Route::Escalate, SUPPORT_GATE, false, why, needed, flip).1
 }
 
 fn person(g: &GateInput<'_>) -> (Route, Gate) {
@@ -296,9 +345,7 @@ fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
         Some(_) => "install the programs that `hale playbook show` lists for the playbook",
         None => "the host state that the playbook's `diagnose` probes expect",
     };
-    // Approval would either not make the playbook run, or run it without supporting evidence.
-    let is_refuted = against.is_some() && !findings.iter().any(supports);
-    let on_failure = if is_refuted || findings.iter().any(|f| f.rules_out) {
+    let on_failure = if against.is_some() {
         Route::Escalate
     } else {
         Route::Ask

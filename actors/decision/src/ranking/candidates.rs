@@ -18,10 +18,10 @@ const MAX_THIN_EVIDENCE: f64 = 0.89;
 /// Cap for a live or first-stage match that rests on text alone while another playbook's
 /// description is closer. It needs approval.
 const MAX_NOT_NEAREST: f64 = 0.89;
-/// Caps for a first candidate that a probe contradicts: disputed if another strong probe supports
-/// it, which needs approval, and refuted if none does.
-const MAX_DISPUTED: f64 = 0.75;
+/// Cap for a first candidate that a strong probe contradicts. It escalates.
 const MAX_REFUTED: f64 = 0.30;
+/// The value for a playbook that a measurement nominated and its probes confirm. It is not fitted.
+const NOMINATED: f64 = 0.98;
 /// Kinds of evidence that a match needs to run unattended.
 pub const KINDS_NEEDED: u32 = 2;
 /// Confidence above which first-stage ranking is enough. Measured to be as accurate there as the
@@ -121,6 +121,8 @@ pub struct Ranking {
     pub is_other_product: bool,
     /// A phrase that reports damage which a run could make worse.
     pub danger: Option<&'static str>,
+    /// The measurement that chose the first playbook, if the text did not.
+    pub nomination: Option<String>,
 }
 
 impl Ranking {
@@ -129,6 +131,12 @@ impl Ranking {
         let Some(first) = self.playbooks.first() else {
             return 0.0;
         };
+        if self.nomination.is_some() {
+            return match first.has_strong_match() {
+                true => NOMINATED,
+                false => MAX_THIN_EVIDENCE,
+            };
+        }
         let support = match first.evidence.kinds() >= KINDS_NEEDED {
             true => Support::Observations,
             false => Support::Words,
@@ -144,11 +152,7 @@ impl Ranking {
             });
         }
         if first.evidence.is_refuted {
-            p = p.min(if first.has_strong_match() {
-                MAX_DISPUTED
-            } else {
-                MAX_REFUTED
-            });
+            p = p.min(MAX_REFUTED);
         }
         if self.danger.is_some() {
             p = p.min(MAX_DANGEROUS);

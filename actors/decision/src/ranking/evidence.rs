@@ -165,7 +165,7 @@ fn count<T>(items: impl Iterator<Item = T>) -> u32 {
 }
 
 /// A generic playbook applies to every service, but not to an incident of the host itself.
-fn is_for_service(query: &Query, entry: &Entry) -> bool {
+pub(super) fn is_for_service(query: &Query, entry: &Entry) -> bool {
     let Some(service) = query.service.as_deref().filter(|_| query.is_own_service) else {
         return false;
     };

@@ -300,6 +300,7 @@ impl Ranker {
             calibration_inputs,
             is_other_product,
             danger,
+            nomination: None,
         }
     }
 
@@ -321,8 +322,10 @@ impl Ranker {
         vector: &Embedding,
     ) -> Vec<(usize, Similar)> {
         let lexical = self.lexical.scores(prepared.search_terms());
-        let best = lexical.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
-        let chosen = self.shortlist(stage, vector, &lexical);
+        let mut chosen = self.shortlist(stage, vector, &lexical);
+        chosen.retain(|entry| self.entries[*entry].is_ranked_by_text());
+        let scores = chosen.iter().map(|entry| lexical[*entry]);
+        let best = scores.fold(f64::MIN_POSITIVE, f64::max);
         let learned: Vec<f64> = match stage {
             Stage::Fast => self.projections.scores(&chosen, vector),
             Stage::Embedding => {

@@ -1,7 +1,8 @@
 //! The rules for choosing a fallback after a playbook did not resolve an incident.
 
 use crate::catalogue::Entry;
-use hale_model::{Decision, Finding, Incident, PlaybookName, Route};
+use hale_model::decision::Withheld;
+use hale_model::{Finding, Incident, PlaybookName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -25,21 +26,37 @@ pub struct Attempts {
     /// The last of those reported success, so the operator does not know that the fault persists.
     #[serde(default, rename = "is_untold")]
     pub(super) is_unreported: bool,
+    /// Playbooks that escalated before their first step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) gave_up: Vec<PlaybookName>,
+    /// Plans for which no approval was requested, because they could not have run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) withheld: Vec<Withheld>,
+    /// The last reported plan is an approval request that has not led to a run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_requested: bool,
+    /// An operator denied a plan, so the incident is theirs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_denied: bool,
 }
 
 impl Attempts {
     /// Returns findings that rule out the attempted playbooks, or none if no fallback is wanted.
-    /// An ineffective restart rules out every other restart.
+    /// A restart that was ineffective or called for an operator rules out every other restart.
     pub(crate) fn exclusions(&self, entries: &[Entry]) -> Findings {
-        if self.declined.len() + self.ineffective.len() >= MAX_ATTEMPTS && !self.is_unreported {
+        if self.all().count() >= MAX_ATTEMPTS && !self.is_unreported {
             return Findings::new();
         }
         let was_restarted = entries
             .iter()
             .any(|e| e.has_restart_tag() && self.ineffective.contains(&e.name));
+        let is_vetoed = entries
+            .iter()
+            .any(|e| e.is_restart() && self.has_objected(&e.name));
         let is_excluded = |e: &Entry| {
-            let was_chosen = self.declined.contains(&e.name) || self.ineffective.contains(&e.name);
-            was_chosen || was_restarted && e.has_restart_tag()
+            self.includes(&e.name)
+                || was_restarted && e.has_restart_tag()
+                || is_vetoed && e.is_restart()
         };
         let excluded = entries.iter().enumerate().filter(|(_, e)| is_excluded(e));
         let finding = exclusion("this playbook or an equivalent one did not resolve the incident");
@@ -48,12 +65,59 @@ impl Attempts {
             .collect()
     }
 
-    /// Returns whether to use the result of a fallback search. It must run a playbook that a strong
-    /// probe confirms, unless the operator still has to be notified.
-    pub(crate) fn accepts_fallback(&self, decision: &Decision) -> bool {
-        let findings = decision.chosen().map_or(&[][..], |c| &c.findings);
-        let is_confirmed = |f: &Finding| f.is_strong && f.found == Some(true);
-        self.is_unreported || decision.route == Route::Execute && findings.iter().any(is_confirmed)
+    fn all(&self) -> impl Iterator<Item = &PlaybookName> {
+        let started = self
+            .declined
+            .iter()
+            .chain(&self.ineffective)
+            .chain(&self.gave_up);
+        started.chain(self.withheld.iter().map(|plan| &plan.playbook))
+    }
+
+    /// Returns whether a playbook was chosen and did not resolve the incident.
+    pub(crate) fn includes(&self, playbook: &PlaybookName) -> bool {
+        self.all().any(|attempted| attempted == playbook)
+    }
+
+    /// Returns why the plan of a playbook was withheld, if it was.
+    pub(super) fn withheld(&self, playbook: &str) -> Option<&Withheld> {
+        self.withheld
+            .iter()
+            .find(|plan| plan.playbook.as_str() == playbook)
+    }
+
+    fn has_objected(&self, playbook: &PlaybookName) -> bool {
+        self.gave_up.contains(playbook)
+            || self
+                .withheld(playbook.as_str())
+                .is_some_and(|plan| plan.needs_operator)
+    }
+
+    /// Returns whether a check or guard has called for an operator. A fallback then needs approval.
+    pub(crate) fn needs_operator(&self) -> bool {
+        self.all().any(|playbook| self.has_objected(playbook))
+    }
+
+    /// Returns whether no restart was tried or refused, and no plan was denied. The checks that
+    /// withheld a general restart do not count, because the next one makes those that protect.
+    pub(crate) fn allows_restart(&self, entries: &[Entry]) -> bool {
+        let forbids = |e: &Entry| {
+            let was_tried = (e.restarts || e.is_restart()) && self.ineffective.contains(&e.name);
+            let was_refused = match e.is_generic_restart() {
+                true => self.gave_up.contains(&e.name),
+                false => e.is_restart() && self.has_objected(&e.name),
+            };
+            was_tried || was_refused
+        };
+        !self.is_denied && !entries.iter().any(forbids)
+    }
+
+    /// Forgets the attempts that changed nothing, because the host is no longer as they found it.
+    pub(super) fn forget_objections(&mut self) {
+        self.declined.clear();
+        self.gave_up.clear();
+        self.withheld.clear();
+        self.is_requested = false;
     }
 
     /// Returns the incident as probes see it. Some playbooks apply only after a milder one failed.
@@ -109,7 +173,7 @@ mod tests {
             let attempts = Attempts {
                 declined: named(declined),
                 ineffective: named(ineffective),
-                is_unreported: false,
+                ..Attempts::default()
             };
             let exclusions = attempts.exclusions(&entries);
             exclusions.into_keys().collect::<Vec<_>>()

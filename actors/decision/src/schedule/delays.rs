@@ -21,6 +21,10 @@ pub enum Timer {
     Window,
     /// Escalates an incident without a notification.
     Escalate,
+    /// Measures the cause of a failing service again.
+    Measure,
+    /// Tries the plans again that were withheld.
+    WithheldRetry,
 }
 
 const fn secs(seconds: u64) -> Duration {
@@ -62,6 +66,19 @@ pub(super) const MAX_RECOVERY_WAIT: Duration = secs(60);
 pub(super) const RUN_GRACE_PERIOD: Duration = secs(60);
 /// Delay of [`Timer::DeclinedRetry`]. The service may have been starting or stopping.
 pub(super) const DECLINED_RETRY_DELAY: Duration = secs(20);
+/// The successive delays of [`Timer::WithheldRetry`].
+pub(super) const WITHHELD_RETRY_SCHEDULE: [Duration; 6] = [
+    secs(20),
+    secs(40),
+    secs(120),
+    secs(300),
+    secs(900),
+    secs(3600),
+];
+/// Shortest interval of [`Timer::Measure`].
+pub(super) const MIN_MEASURE_INTERVAL: Duration = secs(4);
+/// Longest interval of [`Timer::Measure`].
+pub(super) const MAX_MEASURE_INTERVAL: Duration = secs(60);
 /// Delay of [`Timer::Fallback`]. More evidence may be available by then.
 pub(super) const FALLBACK_DELAY: Duration = secs(6);
 /// Interval of [`Timer::Window`]. One poll covers expiry, an early end and a step of the wall

@@ -4,10 +4,12 @@ use super::attention::Attention;
 use super::delays::{
     CONCURRENT_RUN_DELAY, ESCALATION_DELAY, FALLBACK_DELAY, FILLING_DELAY, MAX_RECOVERY_WAIT,
     PENDING_PROBE_DELAY, RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, TRANSIENT_DELAY,
+    WITHHELD_RETRY_SCHEDULE,
 };
 use super::transient::{is_filling, is_only_logged, is_transient};
 use super::{Decided, Deferred, Effect, Evaluation, Recheck, RecheckState, Scheduler, Timer};
 use crate::confidence;
+use hale_model::decision::Withheld;
 use hale_model::{Incident, IncidentId, Route};
 use std::time::{Duration, Instant};
 
@@ -56,7 +58,11 @@ impl Scheduler {
 
     pub(super) fn start_evaluation(&mut self, incident: Incident, evaluation: Evaluation) {
         self.state(&incident.id).evaluation = Some(evaluation);
-        let attempts = self.store.attempts(&incident.id);
+        let mut attempts = self.store.attempts(&incident.id);
+        if evaluation.is_recheck {
+            // A check may have declined for the condition that the probe waits for.
+            attempts.withheld.clear();
+        }
         let effect = Effect::Evaluate(Box::new(incident), attempts);
         self.effects.push(effect);
     }
@@ -85,6 +91,7 @@ impl Scheduler {
         }
         let consumers = decided.incident.top_consumers.clone();
         self.correlator.enrich(&id, consumers);
+        self.keep_measurement(now, &id, probes);
         // Signals that arrived during the evaluation may favour another playbook.
         let is_stale = evaluation.is_stale && self.is_open(&id);
         let discarded = std::mem::take(&mut self.state(&id).discarded);
@@ -93,6 +100,57 @@ impl Scheduler {
             return self.evaluate(now, &id);
         }
         self.defer_or_publish(now, decided, probes, is_stale);
+    }
+
+    fn keep_measurement(&mut self, now: Instant, id: &IncidentId, probes: &RecheckState) {
+        if !self.is_open(id) || self.state(id).is_running_with_approval(now) {
+            return;
+        }
+        self.correlator.explain(id, &probes.measurement);
+        self.state(id).measurement.clone_from(&probes.measurement);
+        if !self.store.is_decided(id)
+            && let Some(considered) = self.store.considered(id)
+        {
+            considered.record_decision(&probes.measurement, false);
+        }
+    }
+
+    /// Ends an approved run. An evaluation that overlapped it saw the host in between.
+    pub(super) fn on_outcome(&mut self, id: &IncidentId) {
+        let state = self.state(id);
+        if state.answered_at.take().is_some()
+            && let Some(evaluation) = &mut state.evaluation
+        {
+            evaluation.is_stale = true;
+            state.discarded = 0;
+        }
+    }
+
+    pub(super) fn on_withheld(&mut self, now: Instant, id: &IncidentId, plan: Withheld) {
+        if !self.is_open(id) {
+            return;
+        }
+        let state = self.state(id);
+        state.discarded = 0;
+        if let Some(recheck) = &mut state.recheck {
+            recheck.forget(&plan.playbook);
+        }
+        if let Some(delay) = WITHHELD_RETRY_SCHEDULE.get(state.withheld_retries)
+            && !std::mem::replace(&mut state.awaits_withheld_retry, true)
+        {
+            state.withheld_retries += 1;
+            self.start_timer(id, Timer::WithheldRetry, *delay);
+        }
+        self.store.mark_withheld(id, plan);
+        self.evaluate(now, id);
+    }
+
+    pub(super) fn retry_withheld(&mut self, now: Instant, id: &IncidentId) {
+        if std::mem::take(&mut self.state(id).awaits_withheld_retry)
+            && self.store.forget_withheld(id)
+        {
+            self.reevaluate(now, id);
+        }
     }
 
     pub(super) fn on_evaluation_failed(&mut self, id: &IncidentId) {
@@ -203,14 +261,18 @@ impl Scheduler {
         })
     }
 
-    /// Returns whether an approved run has passed its verification. No probe confirms the fault
-    /// after that, so an evaluation finds no playbook. The post-check reports a fault that persists.
+    /// Returns whether an approved run has succeeded. No probe confirms the fault after that,
+    /// so an evaluation finds no playbook. The post-check reports a fault that persists.
     fn is_fixed_with_approval(&self, id: &IncidentId) -> bool {
-        self.store.is_answered(id) && self.store.attention(id) == Some(Attention::Verified)
+        let check = self.states.get(id).and_then(|s| s.post_check.as_ref());
+        let has_succeeded =
+            check.is_some() && self.store.is_decided(id) && !self.store.unsettled(id).is_left;
+        let is_verified = self.store.attention(id) == Some(Attention::Verified);
+        self.store.is_answered(id) && (has_succeeded || is_verified)
     }
 
     /// Records a decision that no maintenance window holds, and reports it if it is new.
-    pub(super) fn commit(&mut self, mut decided: Box<Decided>) {
+    pub(super) fn commit(&mut self, now: Instant, mut decided: Box<Decided>) {
         let id = decided.incident.id.clone();
         if let Some(playbook) = self.store.unreported(&id) {
             let rationale = &mut decided.decision.rationale;
@@ -219,10 +281,19 @@ impl Scheduler {
             );
         }
         self.state(&id).is_held = false;
-        if decided.decision.route != Route::Execute && self.is_fixed_with_approval(&id) {
-            return;
+        let route = decided.decision.route;
+        let is_obsolete = self.state(&id).is_running_with_approval(now)
+            || route != Route::Execute && self.is_fixed_with_approval(&id);
+        if is_obsolete {
+            return self.store.release(&id);
         }
         let is_new = self.store.record_decision(&decided);
+        let measurement = std::mem::take(&mut self.state(&id).measurement);
+        if is_new && let Some(considered) = self.store.considered(&id) {
+            let has_plan = route > Route::Escalate && !decided.decision.is_last_resort();
+            considered.record_decision(&measurement, has_plan);
+            self.state(&id).needs_approval = false;
+        }
         self.save_record(&decided);
         // An incident that resolved during its evaluation must not start a run.
         if is_new && self.is_open(&id) {

@@ -3,155 +3,17 @@
 use super::attention::Attention;
 use super::changes::Unsettled;
 use super::delays::RUN_GRACE_PERIOD;
+use super::record::{MAX_DECISIONS, Occasion, Record, extent, playbook};
+use super::remeasure::{Considered, Difference};
 use super::{Attempts, Decided, Kept};
+use crate::confidence;
+use hale_model::decision::Withheld;
 use hale_model::{Decision, Incident, IncidentId, IncidentState, PlaybookName, Route, Timestamp};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Limit on stored incidents. The oldest resolved one is evicted first.
 pub(super) const MAX_INCIDENTS: usize = 256;
-/// Limit on decisions made and stored per incident. More evaluations do not improve the diagnosis
-/// of an incident that keeps changing.
-pub(super) const MAX_DECISIONS: usize = 8;
-
-/// The persisted state of one incident. The serialized names are part of the data directory format.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Record {
-    incident: Incident,
-    /// Absent in the records of earlier versions.
-    #[serde(default)]
-    attention: Option<Attention>,
-    #[serde(default)]
-    unsettled: Unsettled,
-    decisions: Vec<Decision>,
-    /// The last chosen playbook failed its pre-checks and changed nothing.
-    #[serde(default)]
-    is_declined: bool,
-    /// The incident's [`extent`] at that time.
-    #[serde(default, rename = "gravity_then")]
-    extent_at_decline: usize,
-    /// The last chosen playbook escalated or was ineffective, so the operator has been notified.
-    #[serde(default, rename = "was_given_up")]
-    is_escalated: bool,
-    /// The next decision may repeat a playbook, because conditions on the host may have changed.
-    #[serde(default, rename = "is_eased")]
-    may_retry: bool,
-    #[serde(default, rename = "spent")]
-    attempts: Attempts,
-    /// The single retry after a decline has been used.
-    #[serde(default, rename = "has_settled")]
-    has_retried_decline: bool,
-    /// An operator approved or denied a request.
-    #[serde(default)]
-    is_answered: bool,
-    /// The latest decision, if a maintenance window held it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    held: Option<Decision>,
-}
-
-impl Record {
-    fn new(incident: &Incident) -> Self {
-        Self {
-            incident: incident.clone(),
-            attention: Some(Attention::starting(incident.updated_at)),
-            unsettled: Unsettled::default(),
-            decisions: vec![],
-            is_declined: false,
-            extent_at_decline: 0,
-            is_escalated: false,
-            may_retry: false,
-            attempts: Attempts::default(),
-            has_retried_decline: false,
-            is_answered: false,
-            held: None,
-        }
-    }
-
-    /// Returns the playbook of the last decision, unless that decision escalated.
-    fn last_chosen(&self) -> Option<PlaybookName> {
-        let last = self.decisions.last()?;
-        let chosen = playbook(last).filter(|_| last.route != Route::Escalate);
-        chosen.cloned()
-    }
-
-    /// Returns whether an earlier decision chose the same playbook with at least the same route.
-    /// Ranking first in an escalation does not count as an attempt to run it.
-    fn has_reached(&self, decision: &Decision) -> bool {
-        // An approved playbook has run, and a denied one must not.
-        let route = match self.is_answered {
-            true => decision.route.min(Route::Ask),
-            false => decision.route,
-        };
-        let mut earlier = self.decisions.iter();
-        earlier.any(|d| playbook(d) == playbook(decision) && d.route >= route)
-    }
-
-    /// Returns the last decision if it started a run that is not known to have failed.
-    fn run(&self) -> Option<&Decision> {
-        let last = self.decisions.last().filter(|d| d.route == Route::Execute);
-        last.filter(|_| !self.is_declined && !self.is_escalated && !self.attempts.is_unreported)
-    }
-
-    /// Appends a decision, and returns whether it must be reported.
-    fn push(&mut self, decided: &Decided) -> bool {
-        let decision = &decided.decision;
-        let (route, is_untried) = (decision.route, !self.has_reached(decision));
-        let last = self.decisions.last();
-        let is_repeat = last.is_some_and(|d| playbook(d) == playbook(decision) && d.route == route);
-        let mut is_new = !is_repeat;
-        // The operator has been notified. Two playbooks that both escalate must not alternate.
-        if self.is_escalated {
-            is_new &= route != Route::Escalate && is_untried;
-        }
-        // After a decline, report only another playbook or an incident that has grown. In the
-        // second case the same playbook may apply after all.
-        if self.is_declined {
-            let has_grown = extent(&decided.incident) > self.extent_at_decline;
-            is_new = playbook(decision).is_some() && (is_new && is_untried || has_grown);
-        }
-        let was_unreported = std::mem::take(&mut self.attempts.is_unreported);
-        // A playbook that was blocked by a full disk or a stopped database may work now.
-        let may_retry = std::mem::take(&mut self.may_retry);
-        // The playbook may have declined only because the window had started.
-        let was_held = self.held.take().is_some();
-        is_new |= was_unreported
-            || may_retry && route == Route::Execute
-            || was_held && self.is_declined && route != Route::Escalate;
-        if is_new {
-            self.is_declined = false;
-            // A new plan needs an outcome of its own.
-            let is_superseded = match self.attention {
-                Some(Attention::Notified) => route != Route::Escalate,
-                attention => attention == Some(Attention::Verified),
-            };
-            if is_superseded {
-                self.attention = Some(Attention::starting(decision.at));
-            }
-            // Once an ineffective run has been reported, the same playbook is not tried again.
-            self.is_escalated = was_unreported && route != Route::Execute;
-        }
-        if may_retry && !is_new && is_repeat {
-            // A retry that changes nothing does not count against `MAX_DECISIONS`.
-            self.decisions.pop();
-        }
-        if self.decisions.len() == MAX_DECISIONS {
-            self.decisions.remove(1);
-        }
-        self.decisions.push(decision.clone());
-        is_new
-    }
-}
-
-fn playbook(decision: &Decision) -> Option<&PlaybookName> {
-    decision.chosen().map(|chosen| &chosen.playbook)
-}
-
-/// Counts an incident's anomalous series. A series at the end of its range counts twice.
-fn extent(incident: &Incident) -> usize {
-    let anomalies = incident.anomalies.iter();
-    let at_limit = anomalies.filter(|a| a.reading.is_at_limit()).count();
-    incident.anomalies.len() + at_limit
-}
 
 /// An incident with the decisions that explain how it was handled.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -217,7 +79,15 @@ impl IncidentStore {
     pub(super) fn hold(&mut self, decided: &Decided) -> Option<Decision> {
         let record = self.record(&decided.incident);
         record.attempts.declined.clear();
+        record.attempts.withheld.clear();
         record.held.replace(decided.decision.clone())
+    }
+
+    /// Drops a held decision that an approved run has made obsolete.
+    pub(super) fn release(&mut self, id: &IncidentId) {
+        if let Some(record) = self.0.get_mut(id) {
+            record.held = None;
+        }
     }
 
     /// Returns the latest decision if a maintenance window held it.
@@ -243,10 +113,69 @@ impl IncidentStore {
         self.put(&incident)
     }
 
+    /// Records that an operator denied a plan, and returns the keys to write and delete.
+    pub(super) fn mark_denied(&mut self, id: &IncidentId) -> Vec<Kept> {
+        if let Some(record) = self.0.get_mut(id) {
+            record.attempts.is_denied = true;
+        }
+        self.mark_answered(id)
+    }
+
+    /// Records that no approval was requested for a plan. Its decisions become escalations.
+    pub(super) fn mark_withheld(&mut self, id: &IncidentId, plan: Withheld) {
+        let Some(record) = self.0.get_mut(id) else {
+            return;
+        };
+        let is_withheld =
+            |d: &&mut Decision| d.route > Route::Escalate && playbook(d) == Some(&plan.playbook);
+        for decision in record.decisions.iter_mut().rev().take_while(is_withheld) {
+            confidence::withhold(decision, &plan.reason);
+        }
+        if record.was_notified {
+            record.attention = Some(Attention::Notified);
+        }
+        (record.plan, record.occasion) = (None, Some(Occasion::Withheld));
+        record.attempts.is_requested = false;
+        record
+            .attempts
+            .withheld
+            .retain(|known| known.playbook != plan.playbook);
+        record.attempts.withheld.push(plan);
+    }
+
+    /// Gives the withheld plans another try. Returns false if there is none, or a run has started.
+    pub(super) fn forget_withheld(&mut self, id: &IncidentId) -> bool {
+        let waits = |r: &&mut Record| r.run().is_none() && !r.attempts.withheld.is_empty();
+        let Some(record) = self.0.get_mut(id).filter(waits) else {
+            return false;
+        };
+        record.attempts.withheld.clear();
+        record.occasion.get_or_insert(Occasion::Retry);
+        true
+    }
+
+    pub(super) fn considered(&mut self, id: &IncidentId) -> Option<&mut Considered> {
+        self.0.get_mut(id).map(|record| &mut record.considered)
+    }
+
+    /// Prepares a decision on a cause that differs. Returns false if an operator denied a plan.
+    pub(super) fn reconsider(&mut self, id: &IncidentId, difference: Difference) -> bool {
+        let Some(record) = self.0.get_mut(id).filter(|r| !r.attempts.is_denied) else {
+            return false;
+        };
+        record.attempts.forget_objections();
+        if difference == Difference::Unblocked {
+            record.attempts.ineffective.clear();
+        }
+        record.occasion = Some(Occasion::Difference);
+        true
+    }
+
     /// Records that the chosen playbook's pre-checks failed. `current` is the incident as of now.
     pub(super) fn mark_declined(&mut self, id: &IncidentId, current: Option<&Incident>) {
         if let Some(record) = self.0.get_mut(id) {
             record.is_declined = true;
+            record.attempts.is_requested = false;
             record.attempts.declined.extend(record.last_chosen());
             record.extent_at_decline = extent(current.unwrap_or(&record.incident));
         }
@@ -259,10 +188,20 @@ impl IncidentStore {
         }
     }
 
+    /// Records that a check or guard of this playbook called for an operator.
+    pub(super) fn mark_refused(&mut self, id: &IncidentId, playbook: PlaybookName) {
+        if let Some(record) = self.0.get_mut(id) {
+            record.attempts.is_requested = false;
+            record.attempts.gave_up.retain(|known| *known != playbook);
+            record.attempts.gave_up.push(playbook);
+        }
+    }
+
     /// Records that the chosen playbook ran without effect.
     pub(super) fn mark_ineffective(&mut self, id: &IncidentId) {
         if let Some(record) = self.0.get_mut(id) {
             record.is_escalated = true;
+            record.attempts.is_requested = false;
             record.attempts.ineffective.extend(record.last_chosen());
         }
     }
@@ -271,6 +210,7 @@ impl IncidentStore {
     pub(super) fn mark_still_failing(&mut self, id: &IncidentId) {
         if let Some(record) = self.0.get_mut(id) {
             record.attempts.is_unreported = true;
+            record.attempts.is_requested = false;
             record.attempts.ineffective.extend(record.last_chosen());
         }
     }
@@ -333,7 +273,11 @@ impl IncidentStore {
             return false;
         };
         record.may_retry = true;
-        record.attempts = Attempts::default();
+        record.attempts = Attempts {
+            is_requested: record.attempts.is_requested,
+            is_denied: record.attempts.is_denied,
+            ..Attempts::default()
+        };
         true
     }
 
@@ -351,7 +295,8 @@ impl IncidentStore {
 
     pub(super) fn is_out_of_decisions(&self, id: &IncidentId) -> bool {
         let record = self.0.get(id);
-        let is_exempt = |r: &Record| r.held.is_some() || r.attempts.is_unreported;
+        let is_exempt =
+            |r: &Record| r.held.is_some() || r.attempts.is_unreported || r.occasion.is_some();
         record.is_some_and(|r| r.decisions.len() >= MAX_DECISIONS && !is_exempt(r))
     }
 

@@ -66,7 +66,7 @@ impl Scheduler {
                 let id = decided.incident.id.clone();
                 match window {
                     Some(window) => self.hold(decided, window),
-                    None => self.commit(decided),
+                    None => self.commit(now, decided),
                 }
                 if then_evaluate {
                     self.evaluate(now, &id);

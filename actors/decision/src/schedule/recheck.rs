@@ -10,6 +10,7 @@
 use super::delays::{MAX_RECHECK_INTERVAL, MIN_RECHECK_INTERVAL};
 use crate::catalogue::Entry;
 use crate::ranking::Ranking;
+use hale_model::measurement::Measurement;
 use hale_model::{Finding, PlaybookName};
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -23,7 +24,7 @@ const TOP_CANDIDATES: usize = 2;
 const MAX_TIMEOUT_RETRIES: u32 = 3;
 
 /// The probe results of one evaluation that affect scheduling.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct RecheckState {
     /// The chosen playbook, if one of its `recheck` probes matched.
     pub(super) met: Option<PlaybookName>,
@@ -39,6 +40,8 @@ pub struct RecheckState {
     pub(super) timed_out: BTreeSet<PlaybookName>,
     /// The chosen playbook, if its strong probes all finished in time and support it.
     pub(super) confirmed: Option<PlaybookName>,
+    /// What the evaluation measured besides its probes.
+    pub(crate) measurement: Box<Measurement>,
 }
 
 impl RecheckState {
@@ -87,6 +90,7 @@ impl RecheckState {
     /// Adds the pending playbooks of another search for the same incident.
     pub(crate) fn add_pending(&mut self, other: Self) {
         self.pending.extend(other.pending);
+        self.timed_out.extend(other.timed_out);
     }
 }
 
@@ -125,6 +129,11 @@ impl Recheck {
         self.last_probe = now;
         self.pending = &(&self.pending - &probes.refuted) | &probes.pending;
         is_met || has_responded
+    }
+
+    /// Stops waiting for a playbook, until an evaluation finds it pending again.
+    pub(super) fn forget(&mut self, playbook: &PlaybookName) {
+        self.pending.remove(playbook);
     }
 
     pub(super) fn is_pending(&self) -> bool {

@@ -4,8 +4,9 @@
 mod attention;
 mod simulation;
 
-use super::incident_store::{MAX_DECISIONS, MAX_INCIDENTS};
+use super::incident_store::MAX_INCIDENTS;
 use super::persistence::CORRELATOR_KEY;
+use super::record::MAX_DECISIONS;
 use super::{Event, RecheckState};
 use hale_model::Route::{Ask, Escalate, Execute};
 use hale_model::{IncidentId, PlaybookName};

@@ -331,6 +331,10 @@ pub(crate) fn library() -> Vec<Entry> {
         decisive: vec![],
         measuring: vec![],
         begins_with_a_restart: false,
+        restarts: false,
+        changes: vec![],
+        holders: vec![],
+        is_ranked: true,
         remedy: match s.name {
             "service_restart" => Remedy::GenericRestart,
             _ => Remedy::Other,

@@ -64,9 +64,9 @@ impl State {
     ) {
         let known = playbooks.iter().filter_map(|name| self.playbook(name));
         let known: Vec<Arc<Playbook>> = known.collect();
-        let shared = Arc::clone(&self.shared);
+        let (shared, cache) = (Arc::clone(&self.shared), self.facts_of(&incident.id));
         tokio::spawn(async move {
-            let _ = reply.send(diagnose(&shared, &incident, &known, &early_stop).await);
+            let _ = reply.send(diagnose(&shared, &incident, &known, &early_stop, cache).await);
         });
     }
 }
@@ -76,6 +76,7 @@ async fn diagnose(
     incident: &Incident,
     playbooks: &[Arc<Playbook>],
     early_stop: &EarlyStop,
+    cache: Arc<facts::Cache>,
 ) -> Diagnosis {
     let incident = crate::plan::settled(crate::plan::with_finite_numbers(incident.clone()));
     let context = Context {
@@ -114,7 +115,6 @@ async fn diagnose(
             probes.insert((p, n), (probe, env));
         }
     }
-    let cache = facts::Cache::new(Arc::clone(&shared.tools.clients));
     let start = |id: &ProbeId| {
         let (probe, env) = probes[id];
         let facts = cache.about(env);

@@ -13,7 +13,7 @@ use hale_model::targets::{RuleKind, TargetRule, Targets};
 use hale_playbooks::effects::Effect;
 use hale_playbooks::flow;
 use hale_playbooks::steps::{Server, Subject};
-use hale_playbooks::{Env, Playbook, Step, Template};
+use hale_playbooks::{Env, FailAction, Playbook, Step, Template};
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -24,6 +24,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 const MANUAL_TIMEOUT: Duration = Duration::from_secs(22);
 /// The part of that time for the checks from which no step takes a value.
 const OTHER_CHECKS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for a plan that Hale proposes, which it withholds if one of them declines.
+const PROPOSED_CHECKS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The part that is reserved for listing the files and processes.
 const MIN_LISTING_TIME: Duration = Duration::from_secs(5);
 /// The time between the two samples that show which values change by the second.
@@ -53,6 +55,8 @@ pub(super) struct Proposal {
     /// Its plan has the targets. Its environment has no results, so it is ready to run.
     pub(super) setup: Setup,
     pub(super) review: Review,
+    /// How the review's failing check would end a run, if it certainly would.
+    pub(super) refusal: Option<FailAction>,
     /// The environment with the results of the checks.
     pub(super) env: Env,
     /// The resolved steps, except those whose `when` is known to be false.
@@ -75,6 +79,7 @@ impl Proposal {
             context,
             env,
             failure,
+            refusal,
             premature,
             ..
         } = rehearsal;
@@ -108,6 +113,7 @@ impl Proposal {
         Self {
             setup,
             review,
+            refusal,
             env,
             due,
         }
@@ -187,7 +193,13 @@ async fn sample<'a>(
         later = Some(second.env);
     }
     if depth != Depth::Approved {
-        first.try_checks_from(performed, OTHER_CHECKS_TIMEOUT).await;
+        let time = match depth {
+            Depth::Request => limit
+                .saturating_sub(started.elapsed())
+                .clamp(OTHER_CHECKS_TIMEOUT, PROPOSED_CHECKS_TIMEOUT),
+            _ => OTHER_CHECKS_TIMEOUT,
+        };
+        first.try_checks_from(performed, time).await;
     }
     (first, later)
 }

@@ -23,8 +23,12 @@ pub(super) struct Rehearsal<'a> {
     pub(super) env: Env,
     /// The first check that would end a run, with its reason.
     pub(super) failure: Option<String>,
+    /// How that check would end it, unless it only timed out or a run would wait for it.
+    pub(super) refusal: Option<FailAction>,
     /// The read-only steps that fail until an earlier step has made its change.
     pub(super) premature: Vec<&'a Step>,
+    /// A check was left out, so a later one may fail only for lack of its result.
+    has_skipped: bool,
     tickets: u64,
 }
 
@@ -47,7 +51,9 @@ impl<'a> Rehearsal<'a> {
             context,
             env,
             failure: None,
+            refusal: None,
             premature: vec![],
+            has_skipped: false,
             tickets: 0,
         }
     }
@@ -83,6 +89,7 @@ impl<'a> Rehearsal<'a> {
             } else {
                 !check.may_change() && !matches!(check.action, Action::ConcurrencyCheck(_))
             };
+            self.has_skipped |= !may_run && !matches!(check.action, Action::ConcurrencyCheck(_));
             if may_run {
                 self.perform_with_retries(check, deadline).await;
             }
@@ -113,7 +120,7 @@ impl<'a> Rehearsal<'a> {
         count
     }
 
-    /// Tries the remaining checks once, for the approver's information, as far as time allows.
+    /// Tries the remaining checks, as far as time allows.
     pub(super) async fn try_checks_from(&mut self, first: usize, limit: Duration) {
         let deadline = Instant::now() + limit;
         for check in &self.playbook.pre_execution_checks[first..] {
@@ -127,7 +134,10 @@ impl<'a> Rehearsal<'a> {
             if !matches!(check.action, Action::ConcurrencyCheck(_)) {
                 match self.perform(check, remaining, false).await {
                     line if line.status == StepStatus::TimedOut => return,
-                    line => self.record_failure(check, &line),
+                    line if !has_passed(&line) && check.retries > 0 => {
+                        self.perform_with_retries(check, deadline).await;
+                    }
+                    line => self.record_failure(check, &line, true),
                 }
             }
         }
@@ -145,14 +155,14 @@ impl<'a> Rehearsal<'a> {
             };
             let has_time = Instant::now() + delay < deadline;
             if has_passed(&line) || !may_retry || !has_time || self.failure.is_some() {
-                return self.record_failure(check, &line);
+                return self.record_failure(check, &line, !may_retry);
             }
             sleep(delay).await;
         }
     }
 
     /// Keeps the first failure, since those after it usually follow from it.
-    fn record_failure(&mut self, check: &Step, line: &LogLine) {
+    fn record_failure(&mut self, check: &Step, line: &LogLine, is_last_attempt: bool) {
         if !has_passed(line) && check.fail_action != FailAction::Warn && self.failure.is_none() {
             let is_expression =
                 check.expect.is_some() || matches!(check.action, Action::Condition(_));
@@ -162,6 +172,10 @@ impl<'a> Rehearsal<'a> {
                 _ => &line.message,
             };
             self.failure = Some(format!("{}: {why}", check.name));
+            let is_final = is_last_attempt
+                && line.status == StepStatus::Failed
+                && check.fail_action != FailAction::Wait;
+            self.refusal = (is_final && !self.has_skipped).then_some(check.fail_action);
         }
     }
 

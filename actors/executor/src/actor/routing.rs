@@ -9,13 +9,14 @@ use crate::guards::{Permit, WITHDRAWAL};
 use crate::journal::{Intent, without_run};
 use crate::plan;
 use crate::run::{Event, Setup};
+use hale_model::decision::Withheld;
 use hale_model::execution::Mode;
 use hale_model::ledger::ApprovalState;
 use hale_model::review::Review;
 use hale_model::{
     Decision, Incident, IncidentId, IncidentState, NodeMode, OutcomeStatus, Plan, Route,
 };
-use hale_playbooks::{Env, Playbook};
+use hale_playbooks::{Env, FailAction, Playbook};
 use ractor::ActorRef;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,6 +41,9 @@ impl State {
     ) {
         if self.is_underway(&incident.id) {
             tracing::debug!(incident = %incident.id, "ignoring the decision: a run is already handling the incident");
+            return;
+        }
+        if decision.is_last_resort() && self.request_of(&incident.id).is_some() {
             return;
         }
         let chosen = decision.chosen().map(|m| m.playbook.clone());
@@ -220,7 +224,8 @@ impl State {
     }
 }
 
-/// Plans a decision. Returns none if it would request approval for an incident that has resolved.
+/// Plans a decision. Returns none if it would request approval for an incident that has resolved,
+/// or for a plan that could not run.
 async fn plan_for(
     shared: &Shared,
     incident: Incident,
@@ -262,6 +267,28 @@ async fn plan_for(
             return None;
         }
     }
+    let objection = match &proposal {
+        Some(proposal) => Box::pin(objection_to(shared, proposal, &decision)).await,
+        None if decision.is_last_resort() => {
+            let why = setup.as_ref().err().cloned();
+            Some((
+                why.unwrap_or_else(|| format!("the node is in `{}` mode", permit.mode)),
+                false,
+            ))
+        }
+        None => None,
+    };
+    if let Some((reason, needs_operator)) = objection {
+        let reason = hale_model::redact::text(&reason).into_owned();
+        tracing::info!(incident = %incident.id, playbook = %playbook.name, "not requesting approval: {reason}");
+        let plan = Withheld {
+            playbook: playbook.name.clone(),
+            reason,
+            needs_operator,
+        };
+        (shared.ports.withheld)((incident.id, plan)).await;
+        return None;
+    }
     Some(Planned {
         incident,
         decision,
@@ -270,6 +297,33 @@ async fn plan_for(
         setup,
         proposal,
     })
+}
+
+/// Returns why a plan must not be offered, and whether that calls for an operator. An approver can
+/// overrule some guards, but not for a restart that nothing suggests will help.
+async fn objection_to(
+    shared: &Shared,
+    proposal: &Proposal,
+    decision: &Decision,
+) -> Option<(String, bool)> {
+    let by_guard = decision
+        .gates
+        .iter()
+        .filter(|gate| crate::guards::is_objection(gate));
+    let mut reasons: Vec<String> = by_guard.map(|gate| gate.value.clone()).collect();
+    if decision.is_last_resort() {
+        let (setup, (_running, stop)) = (&proposal.setup, Stop::channel());
+        let guards = shared.guards(&setup.intent, &setup.playbook, &proposal.env, stop);
+        reasons.extend(guards.foreseen_disruption().await);
+        if !reasons.is_empty() {
+            return Some((reasons.join("; "), true));
+        }
+    }
+    let (action, check) = proposal
+        .refusal
+        .zip(proposal.review.failing_check.as_ref())?;
+    reasons.push(format!("check {check}"));
+    Some((reasons.join("; "), action == FailAction::Escalate))
 }
 
 /// Adds the gates that a run's guards would find, so that the operator learns of them without a run.

@@ -28,7 +28,7 @@ impl Guards<'_> {
             return Ok(());
         }
         let (name, restarts) = (&subject.name, matches!(effect, Effect::Restart(_)));
-        let other_work = self.other_work(subject, is_first).await;
+        let other_work = self.other_work(subject, is_first, MAX_WAIT).await;
         self.apply(name, "is being worked on", other_work)?;
         if !matches!(effect, Effect::Start(_)) {
             self.await_startup(subject).await?;
@@ -45,9 +45,23 @@ impl Guards<'_> {
         Ok(())
     }
 
+    /// Returns the work that a restart of the incident's service would disrupt now.
+    pub(crate) async fn foreseen_disruption(&self) -> Option<String> {
+        let own = self.own();
+        let readings = [
+            Box::pin(self.other_work(&own, true, Duration::ZERO)).await,
+            Box::pin(hazard(&own, true)).await,
+            Box::pin(self.database_lock(&own)).await,
+        ];
+        readings.into_iter().find_map(|reading| match reading {
+            Ok(Some(Verdict::Refused(why))) => Some(why),
+            _ => None,
+        })
+    }
+
     /// Waits for a package manager and for an operator's work on the subject.
-    async fn other_work(&self, subject: &Subject, is_first: bool) -> Reading {
-        let deadline = Instant::now() + MAX_WAIT;
+    async fn other_work(&self, subject: &Subject, is_first: bool, max_wait: Duration) -> Reading {
+        let deadline = Instant::now() + max_wait;
         // After the first change, this run may have modified the package database itself.
         let installation = match is_first {
             true => packages::being_installed,

@@ -30,6 +30,7 @@ pub(crate) struct Backend {
     pub incidents: BTreeMap<IncidentId, Incident>,
     pub finished: Vec<Finished>,
     pub progress: Vec<Progress>,
+    pub withheld: Vec<hale_model::decision::Withheld>,
     pub intents: usize,
     pub frozen: bool,
     pub shared_leases: Vec<(Fence, Look)>,
@@ -209,9 +210,13 @@ impl Backend {
 fn ports(backend: &Arc<Mutex<Backend>>) -> Ports {
     let with = || Arc::clone(backend);
     let [ledger, journal, load, sink, progress] = std::array::from_fn(|_| with());
-    let [leases, approvals, incidents, freeze] = std::array::from_fn(|_| with());
+    let [leases, approvals, incidents, freeze, withheld] = std::array::from_fn(|_| with());
     let lookups = lookups();
     Ports {
+        withheld: port(move |(_, plan)| {
+            withheld.lock().unwrap().withheld.push(plan);
+            async {}
+        }),
         changing: port(|_| async {}),
         intervention: port(|_| async { Ok(None) }),
         frozen: port(move |()| {

@@ -11,9 +11,11 @@ use hale_decision::incident::Change;
 use hale_executor::actor as executor;
 use hale_executor::journal::Finished;
 use hale_executor::run::Progress;
+use hale_model::decision::Withheld;
 use hale_model::ledger::EntryRef;
 use hale_model::{
-    Batch, Event, EventKind, EventSource, Incident, Level, Observed, OutcomeStatus, Timestamp,
+    Batch, Event, EventKind, EventSource, Incident, IncidentId, Level, Observed, OutcomeStatus,
+    StepStatus, Timestamp,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -162,6 +164,10 @@ impl Context {
         }
     }
 
+    pub(super) async fn on_withheld(self: Arc<Self>, (id, plan): (IncidentId, Withheld)) {
+        self.slots.decision.send(Message::Withheld(id, plan));
+    }
+
     pub(super) async fn on_progress(self: Arc<Self>, progress: Progress) {
         let mut detail = progress.detail;
         if let Some(execution) = progress.execution {
@@ -185,20 +191,24 @@ impl Context {
         self.report_changes(&finished);
         self.report_attention(&finished.report);
         match finished.report.outcome.status {
-            _ if finished.report.continues_as_approval() => {}
+            _ if finished.report.continues_as_approval() => {
+                self.slots.decision.send(Message::NeedsApproval(id))
+            }
+            OutcomeStatus::Denied => self.slots.decision.send(Message::Denied(id)),
             OutcomeStatus::Success => self.slots.decision.send(Message::Succeeded(id)),
             OutcomeStatus::Aborted => self.slots.decision.send(Message::Declined(id)),
             OutcomeStatus::Failed | OutcomeStatus::RolledBack => {
                 self.slots.decision.send(Message::Ineffective(id))
             }
-            // All steps ran, verification failed, and there was nothing to roll back.
-            OutcomeStatus::Escalated
-                if !finished.report.verification_log.is_empty()
-                    && finished.report.rollback_log.is_empty() =>
-            {
+            OutcomeStatus::Escalated if ran_without_effect(&finished) => {
                 self.slots.decision.send(Message::Ineffective(id))
             }
             OutcomeStatus::Escalated if finished.report.execution_log.is_empty() => {
+                if let Some(plan) = &finished.report.plan {
+                    self.slots
+                        .decision
+                        .send(Message::Refused(id.clone(), plan.playbook.clone()));
+                }
                 self.slots.decision.send(Message::GaveUp(id))
             }
             _ => {}
@@ -230,4 +240,16 @@ impl Context {
         );
         self.notifier.recorded(&record, entry.as_ref()).await;
     }
+}
+
+/// Returns whether the service did not start or the verification failed, with nothing to roll back.
+fn ran_without_effect(finished: &Finished) -> bool {
+    let report = &finished.report;
+    let did_not_start = report.execution_log.last().is_some_and(|line| {
+        matches!(line.status, StepStatus::Failed | StepStatus::TimedOut)
+            && ["service", "systemd_unit"].contains(&line.kind.as_str())
+    });
+    let has_failed =
+        !report.verification_log.is_empty() || did_not_start && !finished.has_left_changes;
+    has_failed && report.rollback_log.is_empty()
 }

@@ -2,7 +2,7 @@
 //! has the exact values.
 
 use hale_decision::incident::Doubt;
-use hale_model::decision::format_confidence;
+use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE, format_confidence};
 use hale_model::ledger::EntryRef;
 use hale_model::record::Record;
 use hale_model::{
@@ -171,6 +171,19 @@ fn match_text(decision: &Decision) -> String {
     let Some(best) = decision.chosen() else {
         return "no playbook matches".into();
     };
+    if decision.is_last_resort() {
+        return "no playbook applies; a restart is the last resort".into();
+    }
+    let is_refuted = best
+        .findings
+        .iter()
+        .any(|f| f.is_strong && f.found == Some(false));
+    if is_refuted || decision.gate(SUPPORT_GATE).is_some() {
+        return "no playbook matches".into();
+    }
+    if let Some(gate) = decision.gate(NOMINATED_GATE) {
+        return format!("{}, because {}", best.playbook, gate.value);
+    }
     let best = format!("{} (similarity {:.2})", best.playbook, best.similarity);
     match decision.is_poor_match() {
         true => format!("no playbook matches; the closest candidate is {best}"),
@@ -180,6 +193,9 @@ fn match_text(decision: &Decision) -> String {
 
 fn route_text(decision: &Decision) -> String {
     let confidence = format_confidence(decision.confidence.total);
+    if let Some(gate) = decision.gate(SUPPORT_GATE) {
+        return format!("escalating: {}", gate.value);
+    }
     if decision.is_poor_match() {
         return format!("escalating: confidence {confidence} is too low to propose a playbook");
     }

@@ -13,6 +13,7 @@ use hale_decision::actor::{ConsumersAsked, DecisionActor, DiagnosisAsked, Endpoi
 use hale_executor::actor::{self as executor, Executor};
 use hale_executor::journal::JournalWrite;
 use hale_model::ledger::{Answer, Command, LedgerError};
+use hale_model::measurement::Measurement;
 use hale_model::{
     Diagnosis, Incident, IncidentId, PlaybookName, Reading, Sample, ServiceName, Timestamp,
 };
@@ -85,6 +86,7 @@ impl Context {
                 }),
                 maintenance: context_port(&context, Self::covering_window),
                 diagnose: context_port(&context, Self::diagnose),
+                measure: context_port(&context, Self::measure),
                 consumers: context_port(&context, Self::consumers),
                 load: context_port(&context, |context, ()| async move {
                     context
@@ -127,6 +129,12 @@ impl Context {
         let message =
             |reply| executor::Message::Diagnose(incident, playbooks, request.enough, reply);
         self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await
+    }
+
+    async fn measure(self: Arc<Self>, incident: Incident) -> Measurement {
+        let message = |reply| executor::Message::Measure(Box::new(incident), reply);
+        let response = self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await;
+        response.unwrap_or_default()
     }
 
     async fn consumers(self: Arc<Self>, request: ConsumersAsked) -> Vec<hale_model::Consumer> {
@@ -180,6 +188,7 @@ impl Context {
             }),
             finished: context_port(self, Self::on_finished),
             changing: context_port(self, Self::on_changing),
+            withheld: context_port(self, Self::on_withheld),
             intervention: context_port(self, Self::intervention),
             progress: context_port(self, Self::on_progress),
             leases: context_port(self, |context, ()| async move {

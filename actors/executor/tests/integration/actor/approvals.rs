@@ -124,10 +124,31 @@ async fn a_value_from_a_check_is_shown_and_stays_bound_across_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_step_whose_check_fails_is_requested_again_with_its_targets() {
+async fn no_approval_is_requested_for_a_plan_whose_check_declines() {
+    for (action, needs_operator) in [("abort", false), ("escalate", true)] {
+        let dir = Scratch::with(&["a.log"]);
+        let ready = format!(
+            "{{name: ready, type: inspect, source: files, path: DIR/*.ready, expect: result.count > 0, \
+             reason: It is not ready., fail_action: {action}}}"
+        );
+        let world = World::start(vec![dir.playbook("fix", &ready, DELETE_LOGS)]).await;
+        world.decide(&incident(1), Route::Ask, "fix").await;
+        until("the plan is withheld", || {
+            !world.backend.lock().unwrap().withheld.is_empty()
+        })
+        .await;
+        let backend = world.backend.lock().unwrap();
+        assert_eq!(backend.withheld[0].reason, "check ready: It is not ready.");
+        assert_eq!(backend.withheld[0].needs_operator, needs_operator);
+        assert!(backend.approvals.is_empty() && backend.finished.is_empty());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_whose_check_still_waits_is_requested_again_with_its_targets() {
     let dir = Scratch::with(&["name"]);
-    let ready =
-        "{name: ready, type: command, argv: [test, -e, DIR/ready], reason: It is not ready.}";
+    let ready = "{name: ready, type: command, argv: [test, -e, DIR/ready], reason: It is not ready., \
+         fail_action: wait, max_wait: 1s}";
     let (world, request) = dir.ask(&format!("{ready}, {READ_NAME}"), TOUCH_NAME).await;
     assert_eq!(
         Review::of(&request).failing_check.unwrap(),

@@ -1,0 +1,154 @@
+//! Candidates that a measurement nominates. Their probes decide, and text similarity has no say.
+
+use super::candidates::{Candidate, Ranking, Stage};
+use super::evidence::{self, is_for_service};
+use super::query::Query;
+use crate::catalogue::Entry;
+use crate::text::words;
+use hale_model::log_meaning::{Meaning, is_any, is_os_error};
+use hale_model::{Finding, Incident};
+use std::collections::BTreeMap;
+
+/// Besides errors of the operating system, the lines that report what can block a start for a time.
+const BLOCKERS: [Meaning; 10] = [
+    Meaning::BadConfig,
+    Meaning::BackendDown,
+    Meaning::ConnectFailed,
+    Meaning::DatabaseNotReady,
+    Meaning::LockHeld,
+    Meaning::NameNotResolved,
+    Meaning::NoRoute,
+    Meaning::PeerUnresponsive,
+    Meaning::StorageQuota,
+    Meaning::TooManyClients,
+];
+
+/// The measurements that nominate playbooks, in order of precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Basis {
+    /// Evidence ties a change to the fault.
+    Change,
+    /// A resource is exhausted and has a holder.
+    Holder,
+    /// The service is down, and what made it fail is gone.
+    Unblocked,
+}
+
+/// A nominated playbook.
+#[derive(Debug, Clone)]
+pub(crate) struct Nominee {
+    pub(crate) entry: usize,
+    pub(crate) basis: Basis,
+    /// The measurement, as a clause.
+    reason: String,
+}
+
+/// Returns the playbooks that an incident's measurements nominate.
+pub(crate) fn nominees(
+    entries: &[Entry],
+    incident: &Incident,
+    query: &Query,
+    is_unblocked: bool,
+) -> Vec<Nominee> {
+    let nominate = |(at, entry): (usize, &Entry)| {
+        let (basis, reason) = basis_of(entry, incident, is_unblocked)?;
+        let applies = entry.services.is_empty() || is_for_service(query, entry);
+        (entry.is_ranked && applies).then_some(Nominee {
+            entry: at,
+            basis,
+            reason,
+        })
+    };
+    entries.iter().enumerate().filter_map(nominate).collect()
+}
+
+fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(Basis, String)> {
+    if !entry.changes.is_empty() {
+        let mut tied = incident.changes.iter().filter(|c| c.evidence.is_some());
+        let change = tied.find(|c| entry.changes.contains(&c.part))?;
+        let reason = format!("the fault is tied to the change of {}", change.subject);
+        return Some((Basis::Change, reason));
+    }
+    let mut holders = incident.holders.iter();
+    if let Some(holder) = holders.find(|h| entry.holders.contains(&h.resource)) {
+        let reason = format!("{} holds the exhausted {}", holder.name, holder.resource);
+        return Some((Basis::Holder, reason));
+    }
+    let is_own_restart = !entry.services.is_empty() && entry.has_restart_tag() && entry.restarts;
+    let starts = entry.is_generic_restart() || is_own_restart;
+    (is_unblocked && starts).then(|| {
+        (
+            Basis::Unblocked,
+            "what made the service fail is gone".into(),
+        )
+    })
+}
+
+/// Orders the nominees by their probes. The ranking has a nomination if the first may be chosen.
+pub(crate) fn rank(
+    entries: &[Entry],
+    query: &Query,
+    nominees: &[Nominee],
+    mut findings: BTreeMap<usize, Vec<Finding>>,
+) -> Ranking {
+    let evidence_of = evidence::of(query);
+    let mut all: Vec<(&Nominee, Candidate)> = vec![];
+    for nominee in nominees {
+        let entry = &entries[nominee.entry];
+        let Some(findings) = findings.remove(&nominee.entry) else {
+            continue;
+        };
+        let mut evidence = evidence_of(entry);
+        evidence.diagnosed(entry, &findings);
+        let candidate = Candidate {
+            entry: nominee.entry,
+            evidence,
+            findings,
+            ..Candidate::default()
+        };
+        all.push((nominee, candidate));
+    }
+    all.sort_by(|a, b| b.1.evidence.score().total_cmp(&a.1.evidence.score()));
+    // A product's own playbook has checks that a general one lacks.
+    all.sort_by_key(|(n, k)| {
+        (
+            !is_eligible(n, k),
+            n.basis,
+            entries[n.entry].services.is_empty(),
+        )
+    });
+    let chosen = all
+        .first()
+        .filter(|(n, k)| is_eligible(n, k))
+        .map(|(n, _)| *n);
+    Ranking {
+        stage: Stage::Fast,
+        playbooks: all.into_iter().map(|(_, candidate)| candidate).collect(),
+        escalations: vec![],
+        calibration_inputs: Default::default(),
+        is_nearest_by_sentence: false,
+        is_other_product: false,
+        danger: chosen.and_then(|nominee| danger(query, nominee.basis)),
+        nomination: chosen.map(|nominee| nominee.reason.clone()),
+    }
+}
+
+/// A playbook without strong probes is eligible only if its own signature names the measurement.
+fn is_eligible(nominee: &Nominee, candidate: &Candidate) -> bool {
+    let mut strong = candidate.findings.iter().filter(|f| f.is_strong).peekable();
+    if strong.peek().is_none() {
+        return nominee.basis != Basis::Unblocked;
+    }
+    candidate.has_strong_match() && !candidate.evidence.is_refuted && strong.all(|f| !f.timed_out)
+}
+
+/// Returns a phrase that reports damage. Lines about a blocker that is gone do not count.
+fn danger(query: &Query, basis: Basis) -> Option<&'static str> {
+    let mut query = query.clone();
+    if basis == Basis::Unblocked {
+        query
+            .logs
+            .retain(|line| !is_os_error(line) && !is_any(line, &BLOCKERS));
+    }
+    query.danger(&words::split(""), true)
+}

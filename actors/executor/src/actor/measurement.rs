@@ -1,0 +1,140 @@
+//! Reads the cause, changes and holders of an incident for the decision actor.
+
+use super::State;
+use crate::facts::Cache;
+use crate::plan;
+use hale_host::facts::cause::{Cause, Kind};
+use hale_host::facts::{Facts, Read};
+use hale_model::measurement::{Condition, Measurement};
+use hale_model::{Consumer, Incident, IncidentId, redact};
+use ractor::RpcReplyPort;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// How long a decision waits for one of these facts.
+const READ_TIMEOUT: Duration = Duration::from_secs(12);
+/// Limit on each of an incident's changes and holders.
+const MAX_ITEMS: usize = 16;
+
+impl State {
+    /// Reads the facts in a background task. A diagnosis that starts meanwhile shares them.
+    pub(super) fn measure(&mut self, incident: Incident, reply: RpcReplyPort<Measurement>) {
+        let shared = Arc::clone(&self.shared);
+        let cache = Arc::new(Cache::new(Arc::clone(&shared.tools.clients)));
+        self.measuring.retain(|_, cache| cache.strong_count() > 0);
+        self.measuring
+            .insert(incident.id.clone(), Arc::downgrade(&cache));
+        tokio::spawn(async move {
+            let incident = plan::settled(plan::with_finite_numbers(incident));
+            let facts = cache.about(&shared.env(&incident, &BTreeMap::new()).await);
+            let _ = reply.send(read(&facts, incident.service.is_some()).await);
+        });
+    }
+
+    /// Returns the facts of an incident's measurement in progress, or new ones.
+    pub(super) fn facts_of(&self, incident: &IncidentId) -> Arc<Cache> {
+        let current = self.measuring.get(incident).and_then(Weak::upgrade);
+        current.unwrap_or_else(|| Arc::new(Cache::new(Arc::clone(&self.shared.tools.clients))))
+    }
+}
+
+async fn read(facts: &Facts, has_service: bool) -> Measurement {
+    let cause = async {
+        match has_service {
+            true => known(facts.cause()).await.flatten(),
+            false => None,
+        }
+    };
+    let (cause, changes, holders) =
+        tokio::join!(cause, known(facts.changes()), known(facts.holders()));
+    let changes = changes.map(|fact| {
+        let mut items = fact.map(|fact| fact.items.clone()).unwrap_or_default();
+        items.sort_by_key(|change| change.evidence.is_none());
+        items.truncate(MAX_ITEMS);
+        items
+    });
+    let holders = holders.map(|fact| {
+        let all = fact.into_iter().flat_map(|fact| fact.consumers());
+        all.filter(|holder| holder.amount.is_finite())
+            .take(MAX_ITEMS)
+            .map(redacted)
+            .collect()
+    });
+    Measurement {
+        condition: cause.map(condition).unwrap_or_default(),
+        kind: cause
+            .map(|cause| format!("{:?}", cause.kind))
+            .unwrap_or_default(),
+        cause: cause.and_then(describe),
+        changes,
+        holders,
+    }
+}
+
+/// Returns `None` if a fact is unreadable, and `Some(None)` if it does not apply.
+async fn known<T>(read: impl Future<Output = Read<T>>) -> Option<Option<T>> {
+    let result = tokio::time::timeout(READ_TIMEOUT, read).await.ok()?;
+    result
+        .inspect_err(|error| tracing::debug!("failed to measure an incident: {error}"))
+        .ok()
+}
+
+fn redacted(mut holder: Consumer) -> Consumer {
+    redact::in_place(&mut holder.name);
+    redact::in_place(&mut holder.text);
+    holder
+}
+
+fn condition(cause: &Cause) -> Condition {
+    match cause.kind {
+        Kind::None | Kind::Starting => Condition::Working,
+        Kind::Crashed if cause.cleared.is_some() => Condition::Unblocked,
+        Kind::BadConfig
+        | Kind::DependencyDown
+        | Kind::DiskFull
+        | Kind::ReadOnlyFilesystem
+        | Kind::PortInUse
+        | Kind::MissingFile
+        | Kind::PermissionDenied
+        | Kind::StaleLock
+        | Kind::Locked
+            if cause.is_confirmed =>
+        {
+            Condition::Blocked
+        }
+        _ => Condition::Failing,
+    }
+}
+
+fn describe(cause: &Cause) -> Option<String> {
+    let evidence = cause.evidence.as_deref().map(str::trim);
+    let evidence = evidence.filter(|line| !cause.summary.contains(*line));
+    let text = match (cause.kind, evidence) {
+        (Kind::None, _) => return None,
+        (Kind::Unknown, None) if !cause.is_confirmed => return None,
+        (_, Some(line)) => format!("{} ({line})", cause.summary),
+        (_, None) => cause.summary.clone(),
+    };
+    Some(redact::text(&text).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_is_described_with_its_redacted_evidence() {
+        let cause = Cause {
+            kind: Kind::AuthFailed,
+            summary: "a password was rejected".into(),
+            evidence: Some("login with password=hunter2 failed".into()),
+            ..Cause::default()
+        };
+        assert_eq!(
+            describe(&cause).unwrap(),
+            "a password was rejected (login with password=*** failed)"
+        );
+        assert_eq!(describe(&Cause::default()), None);
+    }
+}

@@ -1,0 +1,41 @@
+metadata:
+  name: service_restart_last_resort
+  version: "1.0.0"
+  summary: Restart a failing service for which no other playbook applies.
+  description: >
+    A service is failing and no other playbook applies. Nothing shows that a restart treats the cause, but nothing
+    that Hale measured rules it out either, so an operator may approve one. Restarts the service and watches until
+    its health check holds.
+  tags: [service, restart]
+  ranked: false
+  impact: routine
+  idempotent: true
+  proof: linted
+  max_route: ask
+  scope: service
+  max_duration: 12m
+  references:
+    - https://www.freedesktop.org/software/systemd/man/systemctl.html
+
+diagnose:
+  - { use: restart_may_help, measures: true }
+
+pre_execution_checks:
+  - { use: restart_may_help, name: recheck }
+  - name: not_meant_to_stay_down
+    type: condition
+    when: has(facts.unit)
+    condition: "!has(facts.unit.keep_stopped_reason)"
+    fail_action: escalate
+    reason: The unit is masked or disabled, this host is a standby, or a start would stop another unit.
+  # A unit in a crash loop is always in transition, and has no work to lose.
+  - { use: may_restart, name: running, when: "!facts.?unit.?is_crash_looping.orValue(false)" }
+  - use: config_is_valid
+
+steps:
+  - { name: restart, type: service, operation: restart, timeout: 90s, fail_action: escalate }
+
+verification:
+  - use: service_is_healthy
+
+no_rollback_reason: A restart cannot be undone.

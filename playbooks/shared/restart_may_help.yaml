@@ -1,0 +1,32 @@
+summary: The service is failing, and nothing that was measured rules out a restart.
+steps:
+  - name: is_a_daemon
+    type: condition
+    condition: facts.service.can_restart && (!has(facts.unit) || !facts.unit.is_job && facts.unit.load_state == 'loaded')
+    reason: The service is a job, or has neither a unit nor a `restart_command`.
+  - name: is_failing
+    type: condition
+    # A custom check of a database or proxy is usually about its data or its peers.
+    condition: >-
+      !facts.?health.?is_up.orValue(true) || facts.cause.kind in ['crashed', 'hung'] ||
+      !has(facts.health) && has(facts.unit) && (facts.unit.is_failed || facts.unit.is_crash_looping) ||
+      !facts.service.is_backend && !facts.service.is_proxy &&
+      incident.events.exists(e, e.kind in ['check_failed', 'requests_failing'] && e.level in ['error', 'critical'])
+    reason: Neither a check nor the unit shows a failure.
+  - name: restart_does_no_harm
+    type: condition
+    condition: "!(facts.cause.kind in ['busy', 'starting', 'maintenance', 'stopped', 'finished', 'data_corrupt'])"
+    reason: The service is overloaded or starting, was stopped on purpose, or has damaged data.
+  - name: no_blocker_remains
+    type: condition
+    condition: >-
+      !facts.cause.is_confirmed || !(facts.cause.kind in ['bad_config', 'dependency_down', 'disk_full', 'locked',
+      'missing_file', 'permission_denied', 'port_in_use', 'read_only_filesystem', 'stale_lock', 'unreachable'])
+    reason: What makes the service fail is still there.
+  - name: fault_is_its_own
+    type: condition
+    when: facts.service.is_running && (facts.service.is_proxy || facts.service.is_backend)
+    condition: >-
+      facts.service.is_proxy ? facts.cause.kind != 'dependency_down' && facts.?health.?status.orValue(0) < 500 :
+      facts.cause.kind != 'resource_limit'
+    reason: The proxy's upstream fails, or the server's clients have exhausted it.
