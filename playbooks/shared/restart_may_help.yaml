@@ -5,13 +5,15 @@ steps:
     condition: facts.service.can_restart && (!has(facts.unit) || !facts.unit.is_job && facts.unit.load_state == 'loaded')
     reason: The service is a job, or has neither a unit nor a `restart_command`.
   - name: is_failing
-    type: condition
-    # A custom check of a database or proxy is usually about its data or its peers.
-    condition: >-
-      !facts.?health.?is_up.orValue(true) || facts.cause.kind in ['crashed', 'hung'] ||
-      !has(facts.health) && has(facts.unit) && (facts.unit.is_failed || facts.unit.is_crash_looping) ||
-      !facts.service.is_backend && !facts.service.is_proxy &&
-      incident.events.exists(e, e.kind in ['check_failed', 'requests_failing'] && e.level in ['error', 'critical'])
+    type: value
+    values:
+      by_health: "!facts.?health.?is_up.orValue(true) || facts.cause.kind in ['crashed', 'hung']"
+      by_unit: "!has(facts.health) && has(facts.unit) && (facts.unit.is_failed || facts.unit.is_crash_looping)"
+      # A custom check of a database or proxy is usually about its data or its peers.
+      by_check: >-
+        !facts.service.is_backend && !facts.service.is_proxy &&
+        incident.events.exists(e, e.kind in ['check_failed', 'requests_failing'] && e.level in ['error', 'critical'])
+    expect: result.by_health || result.by_unit || result.by_check
     reason: Neither a check nor the unit shows a failure.
   - name: restart_does_no_harm
     type: condition
@@ -19,8 +21,9 @@ steps:
     reason: The service is overloaded or starting, was stopped on purpose, or has damaged data.
   - name: no_blocker_remains
     type: condition
+    when: facts.cause.is_confirmed
     condition: >-
-      !facts.cause.is_confirmed || !(facts.cause.kind in ['bad_config', 'dependency_down', 'disk_full', 'locked',
+      !(facts.cause.kind in ['bad_config', 'dependency_down', 'disk_full', 'locked',
       'missing_file', 'permission_denied', 'port_in_use', 'read_only_filesystem', 'stale_lock', 'unreachable'])
     reason: What makes the service fail is still there.
   - name: fault_is_its_own

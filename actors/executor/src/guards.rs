@@ -344,7 +344,7 @@ impl<'a> Guards<'a> {
 
 /// Returns whether a gate holds a guard's objection to starting or restarting a service.
 pub(crate) fn is_objection(gate: &Gate) -> bool {
-    !gate.passed && [WITHDRAWAL, DOWNSTREAM].contains(&gate.name.as_str())
+    is_start_hazard(gate) || [WITHDRAWAL, DOWNSTREAM].contains(&gate.name.as_str())
 }
 
 pub(crate) fn target_of(effect: &Effect) -> Option<&Target> {

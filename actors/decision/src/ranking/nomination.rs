@@ -71,7 +71,7 @@ fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(B
     }
     let mut holders = incident.holders.iter();
     if let Some(holder) = holders.find(|h| entry.holders.contains(&h.resource)) {
-        let reason = format!("{} holds the exhausted {}", holder.name, holder.resource);
+        let reason = format!("the shortage of {} has a measured holder", holder.resource);
         return Some((Basis::Holder, reason));
     }
     let is_own_restart = !entry.services.is_empty() && entry.has_restart_tag() && entry.restarts;

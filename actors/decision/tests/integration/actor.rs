@@ -1,6 +1,8 @@
 //! The actor with real tasks and paused time. Tokio advances that time only when no task can run,
 //! including those on the blocking pool, so every sleep first lets all pending work finish.
 
+mod measured;
+
 use crate::common::{
     anomaly, consumer, cycle, event, exhausted_pool, library, runaway_log, unhealthy_service,
 };
@@ -12,6 +14,7 @@ use hale_decision::confidence::Policy;
 use hale_decision::incident::{Change, Settings};
 use hale_decision::schedule::Why;
 use hale_model::ledger::History;
+use hale_model::measurement::Measurement;
 use hale_model::port::port;
 use hale_model::{
     Anomaly, Diagnosis, Event, EventSource, Finding, IncidentId, IncidentState, Level, Observed,
@@ -34,6 +37,11 @@ struct Setup {
     ledger: Option<Arc<Semaphore>>,
     /// The playbooks whose strong probe matches.
     matching: &'static [&'static str],
+    /// The playbooks that a strong probe contradicts.
+    refuted: &'static [&'static str],
+    /// Playbooks besides the small library.
+    added: Vec<Entry>,
+    measurement: Measurement,
 }
 
 struct Node {
@@ -57,6 +65,9 @@ async fn start(setup: Setup) -> Node {
         policy,
         ledger,
         matching,
+        refuted,
+        added,
+        measurement,
     } = setup;
     let ledger = ledger.unwrap_or_else(|| Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)));
     let with_probes = |entry| Entry {
@@ -64,9 +75,9 @@ async fn start(setup: Setup) -> Node {
         ..entry
     };
     let find = move |request: DiagnosisAsked| {
-        let finding = Finding {
+        let finding = |found| Finding {
             probe: "its_state".into(),
-            found: Some(true),
+            found: Some(found),
             is_strong: true,
             rules_out: false,
             timed_out: false,
@@ -74,10 +85,14 @@ async fn start(setup: Setup) -> Node {
             facts: Default::default(),
             took_ms: 1,
         };
-        let found = request.playbooks.into_iter();
-        let found = found.filter(|name| matching.contains(&name.as_str()));
+        let probe = |name: PlaybookName| {
+            let results = [(matching, true), (refuted, false)].into_iter();
+            let results = results.filter(|(names, _)| names.contains(&name.as_str()));
+            let findings: Vec<Finding> = results.map(|(_, found)| finding(found)).collect();
+            (name, findings)
+        };
         Diagnosis {
-            found: found.map(|name| (name, vec![finding.clone()])).collect(),
+            found: request.playbooks.into_iter().map(probe).collect(),
             share: None,
         }
     };
@@ -107,6 +122,7 @@ async fn start(setup: Setup) -> Node {
             let found = find(request);
             async { Some(found) }
         }),
+        measure: port(move |_| std::future::ready(measurement.clone())),
         consumers: port(|_| async {
             vec![consumer(
                 "connections",
@@ -131,7 +147,11 @@ async fn start(setup: Setup) -> Node {
     let arguments = Arguments {
         settings: Settings::default(),
         software: BTreeMap::new(),
-        playbooks: library().into_iter().map(with_probes).collect(),
+        playbooks: library()
+            .into_iter()
+            .chain(added)
+            .map(with_probes)
+            .collect(),
         endpoint: None,
         ports,
     };

@@ -89,6 +89,10 @@ fn redacted(mut holder: Consumer) -> Consumer {
 fn condition(cause: &Cause) -> Condition {
     match cause.kind {
         Kind::None | Kind::Starting => Condition::Working,
+        // These end with the process, and the next one may exhaust them again.
+        _ if matches!(cause.cleared, Some(Kind::OutOfMemory | Kind::ResourceLimit)) => {
+            Condition::Failing
+        }
         Kind::Crashed if cause.cleared.is_some() => Condition::Unblocked,
         Kind::BadConfig
         | Kind::DependencyDown

@@ -3,6 +3,7 @@
 use crate::incident::{Change, Doubt, Settings};
 use crate::schedule::{Decided, Effect, Event, RecheckState, Scheduler, Timer};
 use hale_model::ledger::Window;
+use hale_model::measurement::{Condition, Measurement};
 use hale_model::{
     Anomaly, BaselineStats, Bounds, Confidence, Decision, EventSource, Harm, Incident, IncidentId,
     Level, Match, Observed, PlaybookName, Reading, Route, SeriesKey, ServiceName, Severity,
@@ -79,6 +80,8 @@ pub(super) enum Step {
     Verdict(Route, &'static str),
     /// Sets the probe results that evaluations return.
     Probes(RecheckState),
+    /// Sets the cause that evaluations and measurements find.
+    Cause(Condition, &'static str),
     CheckPasses(bool),
     Window(Option<&'static str>),
     /// Sends an event about the latest incident of a service.
@@ -102,6 +105,8 @@ pub(super) struct Simulation {
     pub(super) timers: Vec<(u64, IncidentId, Timer)>,
     evaluations: Vec<Incident>,
     pub(super) log: Vec<String>,
+    /// The seconds at which measurements were requested.
+    pub(super) measured_at: Vec<u64>,
     origin: Instant,
     second: u64,
     next_second: u64,
@@ -139,6 +144,7 @@ impl Simulation {
             timers: vec![],
             evaluations: vec![],
             log: vec![],
+            measured_at: vec![],
             origin,
             second: 0,
             next_second: 0,
@@ -192,6 +198,14 @@ impl Simulation {
             Step::Lossy(is_lossy) => self.is_lossy = is_lossy,
             Step::Verdict(route, playbook) => self.verdict = (route, playbook),
             Step::Probes(probes) => self.probes = probes,
+            Step::Cause(condition, kind) => {
+                *self.probes.measurement = Measurement {
+                    condition,
+                    kind: kind.into(),
+                    cause: Some(kind.into()),
+                    ..Measurement::default()
+                };
+            }
             Step::CheckPasses(passes) => self.check_passes = passes,
             Step::Window(window) => self.window = window,
             Step::Send(service, event) => {
@@ -334,6 +348,13 @@ impl Simulation {
                     assert!(self.evaluations.iter().all(|i| i.id != incident.id));
                     self.log.push(format!("eval@{second}"));
                     self.evaluations.push(*incident);
+                }
+                Effect::Measure(incident) => {
+                    self.measured_at.push(second);
+                    self.send(Event::Measured(
+                        incident.id,
+                        self.probes.measurement.clone(),
+                    ));
                 }
                 Effect::QueryWindow(_, query) => {
                     assert_eq!(index + 1, count, "a window query is the last effect");

@@ -1,0 +1,174 @@
+//! Playbooks that measurements nominate, and the restart of last resort.
+
+use super::*;
+use hale_model::change::Part;
+use hale_model::decision::Withheld;
+use hale_model::measurement::Condition;
+use serde_json::json;
+
+const RESTART: &str = "service_restart";
+const LAST_RESORT: &str = "service_restart_last_resort";
+
+/// Returns a playbook whose text and signature have nothing to do with the incident.
+fn entry(name: &str) -> Entry {
+    Entry {
+        name: name.parse().unwrap(),
+        services: vec![],
+        ..library().pop().unwrap()
+    }
+}
+
+fn setup(matching: &'static [&'static str], refuted: &'static [&'static str]) -> Setup {
+    let added = vec![
+        Entry {
+            changes: vec![Part::Release],
+            ..entry("restore")
+        },
+        Entry {
+            holders: vec!["memory".into()],
+            ..entry("end_job")
+        },
+        Entry {
+            is_ranked: false,
+            ..entry(LAST_RESORT)
+        },
+    ];
+    Setup {
+        matching,
+        refuted,
+        added,
+        ..Setup::default()
+    }
+}
+
+/// Reports an unhealthy service that logs `lines`, and waits out any deferral.
+async fn failing(setup: Setup, lines: &[&str]) -> Node {
+    let node = start(setup).await;
+    let (anomalies, mut events) = unhealthy_service();
+    let service = events[0].service.clone().unwrap();
+    let logged = |line: &&str| event(EventSource::Log, Some(service.as_str()), Level::Error, line);
+    events.extend(lines.iter().map(logged));
+    node.cycles(0..2, &anomalies, &events).await;
+    advance(7).await;
+    node
+}
+
+fn withheld(id: IncidentId, playbook: &str, reason: &str) -> Message {
+    Message::Withheld(
+        id,
+        Withheld {
+            playbook: playbook.parse().unwrap(),
+            reason: reason.into(),
+            needs_operator: true,
+        },
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_wins_only_if_its_change_is_tied_to_the_fault_and_probes_confirm_it() {
+    for (part, evidence, refuted, expected) in [
+        ("release", Some("ImportError"), &[][..], "restore"),
+        ("release", Some("ImportError"), &["restore"][..], RESTART),
+        ("release", None, &[][..], RESTART),
+        ("definition", Some("ImportError"), &[][..], RESTART),
+    ] {
+        let mut setup = setup(&[RESTART, "restore"], refuted);
+        let changes = json!([{
+            "service": "shop", "at": "2026-02-12T11:26:00Z", "part": part, "kind": "modified",
+            "state": "unverified", "subject": "/srv/current", "summary": "41 to 42", "evidence": evidence,
+        }]);
+        setup.measurement.changes = serde_json::from_value(changes).unwrap();
+        let mut node = failing(setup, &[]).await;
+        let id = node.expect_run(expected);
+        let why = node.why(&id).await;
+        assert_eq!(why.incident.changes.len(), 1);
+        assert_eq!(
+            why.decisions[0].rationale.contains("/srv/current"),
+            expected == "restore"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_nominates_a_playbook_and_the_safety_gates_stay() {
+    let mut setup = setup(&[RESTART, "end_job"], &[]);
+    setup.measurement.holders = Some(vec![consumer("memory", "the import holds 80 %")]);
+    failing(setup.clone(), &[]).await.expect_run("end_job");
+    setup.policy.frozen = Some("audit".into());
+    failing(setup, &[]).await.expect(Route::Ask);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lines_about_a_blocker_that_is_gone_do_not_prevent_the_start() {
+    let blocker = "unrecoverable: cannot write the certificate: No space left on device";
+    let mut setup = setup(&[RESTART], &[]);
+    let before = failing(setup.clone(), &[blocker]).await.decided.try_recv();
+    assert_ne!(before.unwrap().decision.route, Route::Execute);
+    setup.measurement.condition = Condition::Unblocked;
+    failing(setup.clone(), &[blocker]).await.expect_run(RESTART);
+    failing(setup, &[blocker, "split brain detected"])
+        .await
+        .expect(Route::Ask);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disputed_playbook_is_neither_requested_nor_named() {
+    let mut setup = setup(&[RESTART], &[RESTART, LAST_RESORT]);
+    setup.policy.ask = 0.01;
+    let mut node = start(setup).await;
+    let only = library().into_iter().filter(|e| e.name.as_str() == RESTART);
+    node.send(Message::Reload(
+        only.map(|e| Entry {
+            has_probes: true,
+            ..e
+        })
+        .collect(),
+    ))
+    .await;
+    let (anomalies, events) = unhealthy_service();
+    node.cycles(0..2, &anomalies, &events).await;
+    advance(7).await;
+    let decision = node.expect(Route::Escalate).decision;
+    assert_eq!(decision.proposed(), None);
+    assert!(!decision.rationale.contains(RESTART));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_withheld_plan_leads_to_the_last_resort_and_then_to_an_escalation_that_says_why() {
+    let mut setup = setup(&[RESTART, LAST_RESORT], &[]);
+    setup.policy.max_route = Route::Ask;
+    let mut node = failing(setup, &[]).await;
+    let id = node.expect(Route::Ask).incident.id;
+    node.send(withheld(id.clone(), RESTART, "it recurs")).await;
+    assert!(node.expect(Route::Ask).decision.is_last_resort());
+    node.send(withheld(id, LAST_RESORT, "/data is not mounted"))
+        .await;
+    let decision = node.expect(Route::Escalate).decision;
+    assert_eq!(decision.proposed(), None);
+    assert!(
+        decision
+            .rationale
+            .ends_with("A restart is not offered: /data is not mounted.")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_restart_is_offered_against_probes_or_rules_or_after_one_was_tried() {
+    let mut allowed = setup(&[LAST_RESORT], &[RESTART]);
+    assert!(
+        failing(allowed.clone(), &[])
+            .await
+            .expect(Route::Ask)
+            .decision
+            .is_last_resort()
+    );
+    allowed.policy.max_route = Route::Escalate;
+    for forbidden in [allowed, setup(&[LAST_RESORT], &[RESTART, LAST_RESORT])] {
+        failing(forbidden, &[]).await.expect(Route::Escalate);
+    }
+    let mut node = failing(setup(&[RESTART, LAST_RESORT], &[]), &[]).await;
+    let id = node.expect_run(RESTART);
+    node.send(Message::Ineffective(id)).await;
+    advance(60).await;
+    node.expect_nothing();
+}
