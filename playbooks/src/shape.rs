@@ -288,8 +288,8 @@ const SIGNATURE: &[Field] = &[
     may(
         "holders",
         NAMES,
-        "Resources, as `facts.holders` names them. The playbook is a candidate whatever the text \
-         says when one of them is exhausted and has a holder.",
+        "Resources or kinds of holder, as `facts.holders` names them. The playbook is a \
+         candidate exactly when the incident has such a holder.",
     ),
 ];
 

@@ -171,7 +171,7 @@ impl Entry {
 
     /// Returns whether it competes for an incident's text.
     pub(crate) fn is_ranked_by_text(&self) -> bool {
-        self.is_ranked && self.changes.is_empty()
+        self.is_ranked && self.changes.is_empty() && self.holders.is_empty()
     }
 
     /// Returns the text that the lexical search indexes.

@@ -26,6 +26,13 @@ pub struct Consumer {
     pub text: String,
 }
 
+impl Consumer {
+    /// Returns the kind of one of an incident's `holders`, whose names have the form `KIND:NAME`.
+    pub fn holder_kind(&self) -> &str {
+        self.name.split_once(':').map_or("", |(kind, _)| kind)
+    }
+}
+
 /// The state of an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -73,7 +80,7 @@ pub struct Incident {
     /// What has changed since the service was last known to be good, and shortly before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Change>,
-    /// The units, jobs or clients that hold an exhausted resource.
+    /// The units, jobs or clients that hold an exhausted resource, each named `KIND:NAME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holders: Vec<Consumer>,
     /// Example traces and the failing downstream. Absent unless the service sends traces that show

@@ -70,7 +70,8 @@ fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(B
         return Some((Basis::Change, reason));
     }
     let mut holders = incident.holders.iter();
-    if let Some(holder) = holders.find(|h| entry.holders.contains(&h.resource)) {
+    let is_listed = |word: &str| entry.holders.iter().any(|listed| listed == word);
+    if let Some(holder) = holders.find(|h| is_listed(&h.resource) || is_listed(h.holder_kind())) {
         let reason = format!("the shortage of {} has a measured holder", holder.resource);
         return Some((Basis::Holder, reason));
     }

@@ -70,7 +70,7 @@ fn fingerprint(measurement: &Measurement) -> Option<Digest> {
     let tied = changes.filter(|change| change.evidence.is_some());
     let tied: BTreeSet<_> = tied.map(|change| (&change.summary, &change.diff)).collect();
     let holders = measurement.holders.iter().flatten();
-    let exhausted: BTreeSet<_> = holders.map(|holder| &holder.resource).collect();
+    let exhausted: BTreeSet<_> = holders.map(|h| (&h.resource, h.holder_kind())).collect();
     let text = format!(
         "{:?}",
         (measurement.condition, &measurement.kind, tied, exhausted)

@@ -38,14 +38,6 @@ fn host(address: &str) -> Option<&str> {
     Some(address.rsplit_once(':')?.0.trim_matches(['[', ']']))
 }
 
-fn accepts(listener: &Connection, connection: &Connection) -> bool {
-    match host(&listener.local) {
-        None => !listener.path.is_empty() && listener.path == connection.path,
-        Some("*" | "0.0.0.0" | "::") => listener.port() == connection.port(),
-        Some(_) => listener.local == connection.local,
-    }
-}
-
 fn is_proxy(program: &str) -> bool {
     let is_web_proxy = |name: &&str| program.starts_with(*name);
     PROXY_PROGRAMS.contains(&program) || WEB_PROXIES.iter().any(is_web_proxy)
@@ -67,7 +59,7 @@ impl<'a> Sockets<'a> {
         let node = std::process::id() as i32;
         self.all
             .iter()
-            .filter(|c| !c.is_listening && listeners.iter().any(|l| accepts(l, c)))
+            .filter(|c| listeners.iter().any(|l| c.came_through(l)))
             .filter(|c| self.caller(c).is_none_or(|(_, pid)| *pid != node))
             .collect()
     }
