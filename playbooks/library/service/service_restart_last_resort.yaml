@@ -30,7 +30,12 @@ pre_execution_checks:
     reason: The unit is masked or disabled, this host is a standby, or a start would stop another unit.
   # A unit in a crash loop is always in transition, and has no work to lose.
   - { use: may_restart, name: running, when: "!facts.?unit.?is_crash_looping.orValue(false)" }
-  - use: config_is_valid
+  - name: config_is_valid
+    type: service
+    operation: test_config
+    timeout: 25s
+    fail_action: escalate
+    reason: The configuration fails its test, so the service would not come back.
 
 steps:
   - { name: restart, type: service, operation: restart, timeout: 90s, fail_action: escalate }
