@@ -1,6 +1,7 @@
 //! One attempt of a health check. The sensor and `facts.health` share it, so they always agree.
 
 mod handshake;
+mod passive;
 
 use crate::belonging::{PidFile, PidFileError};
 use crate::http::{self, Trust};
@@ -9,7 +10,7 @@ use hale_model::ConfigDuration;
 use hale_model::products::Protocol;
 use serde::Serialize;
 use std::io;
-use std::net::SocketAddrV4;
+use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -39,6 +40,8 @@ pub enum Probe {
     Https(String),
     /// A TCP connection to `host:port`, and the handshake to perform on it.
     Tcp(String, Option<Protocol>),
+    /// A local TCP server, which is observed without connecting.
+    Passive(SocketAddr),
     /// A connection to a Unix socket.
     Unix(PathBuf),
     /// The process that a PID file names, and the service's unit if it has one.
@@ -169,7 +172,7 @@ impl Probe {
         match self {
             Self::Http { .. } => "http",
             Self::Https(_) => "https",
-            Self::Tcp(..) => "tcp",
+            Self::Tcp(..) | Self::Passive(_) => "tcp",
             Self::Unix(_) => "unix",
             Self::PidFile(..) => "pid",
         }
@@ -185,6 +188,7 @@ impl Probe {
                 let url = Url::parse(url).ok()?;
                 (url.host_str()?.to_owned(), url.port_or_known_default()?)
             }
+            Self::Passive(address) => (address.ip().to_string(), address.port()),
             Self::Unix(_) | Self::PidFile(..) => return None,
         };
         Some((host.trim_matches(['[', ']']).to_owned(), port))
@@ -228,6 +232,7 @@ impl Probe {
                     }),
                 }
             }
+            Self::Passive(address) => passive::check(*address).await,
             Self::Unix(path) => Ok(crate::path::connect(path).await.map(drop)?),
             Self::PidFile(path, unit) => {
                 let (path, unit) = (path.clone(), unit.clone());

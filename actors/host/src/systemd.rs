@@ -1,11 +1,55 @@
 //! The systemd client, built on `systemctl`, `systemd-run` and `systemd-analyze`.
 
-use crate::{Error, Output, Runner};
+use crate::{Error, Output, ReadError, Runner};
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
+
+/// The directory in which systemd keeps a link for each unit that runs.
+pub const RUNNING_UNITS: &str = "/run/systemd/units";
+const TRANSIENT_UNITS: &str = "/run/systemd/transient";
+/// The limits of [`show_blocking`].
+const SHOW_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_SHOW_BYTES: usize = 1 << 20;
 
 /// Returns whether systemd manages this host (`sd_booted(3)`).
 pub fn is_booted() -> bool {
     Path::new("/run/systemd/system").exists()
+}
+
+/// Returns the invocation ID of each running unit that is not transient. This starts no program.
+pub fn invocations() -> Result<BTreeMap<String, String>, ReadError> {
+    let links = crate::path::list(RUNNING_UNITS).map_err(|e| ReadError::io(RUNNING_UNITS, &e))?;
+    let invocations = links.filter_map(|link| {
+        let unit = link.file_name()?.to_str()?.strip_prefix("invocation:")?;
+        let id = link.read_link().ok()?.to_string_lossy().into_owned();
+        (!Path::new(TRANSIENT_UNITS).join(unit).exists()).then(|| (unit.to_owned(), id))
+    });
+    Ok(invocations.collect())
+}
+
+/// Like [`Systemd::show`], for code that is not async. A name may be a pattern.
+pub fn show_blocking(units: &[String], properties: &str) -> Result<Vec<Properties>, ReadError> {
+    let failed = |e: std::io::Error| ReadError::Unreadable(format!("failed to query systemd: {e}"));
+    let show = || -> Result<Vec<Properties>, ReadError> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let systemd = Systemd::new(
+            Runner::isolated()
+                .timeout(SHOW_TIMEOUT)
+                .max_output_bytes(MAX_SHOW_BYTES),
+        );
+        Ok(runtime
+            .map_err(failed)?
+            .block_on(systemd.show(units, properties))?)
+    };
+    // The caller's thread may already drive a runtime.
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().spawn_scoped(scope, show);
+        let result = thread.map_err(failed)?.join();
+        result.map_err(|_| failed(std::io::Error::other("internal error")))?
+    })
 }
 
 /// Returns the command prefix that runs a program in a scope of its own, outside the caller's

@@ -5,6 +5,7 @@
 //! | module | finds |
 //! | --- | --- |
 //! | [`servers`] | the configuration that watches each running database, cache or web server |
+//! | [`applications`] | the same for any other system unit that listens |
 //! | [`instances`] | the service that a monitored database or cache belongs to |
 //! | [`monitored`] | the software, addresses and log files that the sensor configuration implies |
 //! | [`units`] | the unit that runs a service, and its software |
@@ -13,6 +14,7 @@
 //! | [`upstreams`] | the unit behind a reverse proxy |
 
 pub mod addresses;
+pub mod applications;
 pub mod instances;
 pub mod monitored;
 mod nats;

@@ -18,9 +18,10 @@ Examples:
   sudo hale discover > found.toml        start a configuration from them
   hale discover --json | jq .notes
 
-Finds PostgreSQL, MySQL, MariaDB, Redis and nginx with their error logs, and the journal or the
-syslog file. It needs no node and ignores the node's configuration. It reads each database once,
-without a password. Comments at the top name what it skipped, could not see or could not read.")]
+Finds PostgreSQL, MySQL, MariaDB, Redis, nginx and other system units that listen, with their logs,
+and the journal or the syslog file. It needs no node and ignores the node's configuration. It reads
+each database once, without a password. Comments at the top name what it skipped, could not see or
+could not read.")]
 pub(crate) struct DiscoverArgs {}
 
 pub(super) async fn run(out: &Out) -> Exit {
@@ -40,7 +41,7 @@ pub(super) async fn run(out: &Out) -> Exit {
         format!("cannot read {}: {}", source.trim_end(), s.detail)
     }));
     if sections.is_empty() {
-        notes.push("found no PostgreSQL, MySQL, Redis, nginx, journal or syslog file".to_owned());
+        notes.push("found no server, journal or syslog file".to_owned());
     }
     let mut merged = json!({});
     sections.iter().for_each(|part| merge(&mut merged, part));

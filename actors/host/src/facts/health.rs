@@ -60,6 +60,7 @@ pub(super) struct Check {
     http: Option<String>,
     tcp: Option<String>,
     speaks: Option<Protocol>,
+    passive: bool,
     unix: Option<PathBuf>,
     pid_file: Option<PathBuf>,
     #[serde(skip)]
@@ -91,6 +92,9 @@ impl Check {
     }
 
     pub(super) fn probe(&self) -> Option<Probe> {
+        if self.passive {
+            return self.tcp.as_ref()?.parse().ok().map(Probe::Passive);
+        }
         let http = self.http.as_deref().and_then(Probe::of_url);
         http.or_else(|| Some(Probe::Tcp(self.tcp.clone()?, self.speaks)))
             .or_else(|| self.unix.clone().map(Probe::Unix))
@@ -121,7 +125,7 @@ impl Check {
         let latency_ms = began.elapsed().as_millis() as u64;
         let failure = error.as_ref().map(|error| error.kind);
         let is_reachable = match failure {
-            Some(FailureKind::Timeout) => connects(&probe).await,
+            Some(FailureKind::Timeout) => self.passive || connects(&probe).await,
             Some(FailureKind::Refused | FailureKind::NoRoute | FailureKind::NoSocket) => false,
             _ => true,
         };

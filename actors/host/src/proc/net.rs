@@ -5,11 +5,14 @@ pub use procfs::net::{TcpNetEntry as TcpSocket, TcpState};
 use super::{Descriptor, file};
 use crate::{Optional, ReadError};
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::io::{BufRead, BufReader};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// The flags of a listening UNIX socket.
 const ACCEPTS: &str = "00010000";
+/// Less than a row of the TCP table. The kernel searches its connections until a read is full.
+const ROW_BUFFER_BYTES: usize = 128;
 
 /// Returns the TCP sockets in every state.
 pub fn tcp() -> Result<Vec<TcpSocket>, ReadError> {
@@ -35,6 +38,66 @@ pub fn listeners_on(port: u16) -> Result<Vec<TcpSocket>, ReadError> {
     Ok(all)
 }
 
+/// Returns how many clients wait to be accepted at an address, or `None` if nothing listens there.
+/// This reads only the listeners, with which each table begins.
+pub fn backlog(address: SocketAddr) -> Result<Option<u32>, ReadError> {
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter();
+    for path in tables.skip(address.is_ipv6().into()) {
+        let failed = |e| ReadError::io(path, &e);
+        let Some(table) = std::fs::File::open(path).map_err(failed).optional()? else {
+            continue;
+        };
+        for row in BufReader::with_capacity(ROW_BUFFER_BYTES, table)
+            .lines()
+            .skip(1)
+        {
+            let Some((ip, port, waiting)) = parse_listener(&row.map_err(failed)?) else {
+                break;
+            };
+            if port == address.port() && (ip.is_unspecified() || ip == address.ip().to_canonical())
+            {
+                return Ok(Some(waiting));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Parses the address, port and backlog in `0: 0100007F:1F90 00000000:0000 0A 00000000:00000002 …`.
+fn parse_listener(row: &str) -> Option<(IpAddr, u16, u32)> {
+    let hex = |digits: &str| u32::from_str_radix(digits, 16).ok();
+    let mut fields = row.split_ascii_whitespace();
+    let (ip, port) = fields.nth(1)?.split_once(':')?;
+    fields.nth(1).filter(|state| *state == "0A")?;
+    let waiting = hex(fields.next()?.split_once(':')?.1)?;
+    let mut bytes: Vec<u8> = vec![];
+    for at in (0..ip.len()).step_by(8) {
+        bytes.extend(hex(ip.get(at..at + 8)?)?.to_ne_bytes());
+    }
+    let ip = match <[u8; 4]>::try_from(bytes) {
+        Ok(v4) => IpAddr::from(v4),
+        Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
+    };
+    Some((ip.to_canonical(), hex(port)?.try_into().ok()?, waiting))
+}
+
+/// Returns the ports of the UDP sockets that receive from any sender, by inode.
+pub fn unconnected_udp_ports() -> Result<HashMap<u64, u16>, ReadError> {
+    let failed = |e| ReadError::procfs("the UDP sockets", e);
+    let mut all = procfs::net::udp().map_err(failed)?;
+    all.extend(
+        procfs::net::udp6()
+            .map_err(failed)
+            .optional()?
+            .unwrap_or_default(),
+    );
+    all.retain(|socket| socket.remote_address.port() == 0);
+    Ok(all
+        .iter()
+        .map(|s| (s.inode, s.local_address.port()))
+        .collect())
+}
+
 /// Returns whether a process is seen to have one of the sockets open. Only root sees the
 /// descriptors of other users.
 pub fn is_holder(pid: i32, sockets: &[TcpSocket]) -> Result<bool, ReadError> {
@@ -53,6 +116,11 @@ pub fn unix_paths() -> Result<HashMap<u64, PathBuf>, ReadError> {
     unix_paths_with(|_| true)
 }
 
+/// Like [`unix_paths`], for the sockets that accept connections.
+pub fn listening_unix_paths() -> Result<HashMap<u64, PathBuf>, ReadError> {
+    unix_paths_with(|flags| flags == ACCEPTS)
+}
+
 /// Returns whether a UNIX socket listens at a path.
 pub fn has_unix_listener(path: &Path) -> Result<bool, ReadError> {
     let real = path
@@ -61,7 +129,7 @@ pub fn has_unix_listener(path: &Path) -> Result<bool, ReadError> {
     let Some(real) = real.optional()? else {
         return Ok(false);
     };
-    let mut bound = unix_paths_with(|flags| flags == ACCEPTS)?.into_values();
+    let mut bound = listening_unix_paths()?.into_values();
     Ok(bound.any(|path| path.canonicalize().is_ok_and(|path| path == real)))
 }
 

@@ -27,6 +27,16 @@ const RUNTIMES: [&str; 5] = ["java", "php fpm", "celery", "sidekiq", "resque"];
 /// Infrastructure that is not in the product table.
 const OTHER_INFRASTRUCTURE: &str = "beanstalkd cron crond crio dbus dragonfly emqx hale k3s \
     mosquitto pm2 podman supervisor supervisord systemd";
+/// Units that are part of the operating system, or that run other services or users' sessions.
+const SYSTEM_UNITS: &str = "NetworkManager acpid atd auditd autofs avahi-daemon chrony chronyd \
+    containerd cron crond crio cups cups-browsed dbus dbus-broker dhclient dhcpcd docker dropbear \
+    epmd fail2ban firewalld gdm getty gssproxy hale ifup incus inetd irqbalance iscsid k3s \
+    k3s-agent kubelet libvirtd lightdm lvm2-lvmpolld lxcfs lxd mcelog multipathd network \
+    networking nfs-mountd nomad nscd nslcd ntp ntpd ntpsec pcscd podman polkit rc-local \
+    rke2-agent rke2-server rpc-gssd rpc-statd rpcbind rsyslog sddm serial-getty snapd ssh sshd \
+    sssd supervisor supervisord syslog syslog-ng tuned user uuidd virtlockd virtlogd virtqemud \
+    winbind wpa_supplicant xinetd";
+const SYSTEM_UNIT_PREFIXES: &str = "cloud-init pm2- snap.docker. snap.lxd. sssd- systemd-";
 const COPIERS: &str =
     "borg bsdtar cp cpio criu dd ddrescue lvcreate mv rclone restic rsync tar xfsdump";
 const OTHER_FILE_TOOLS: &str = "7z aria2c aws bar bzip2 cat curl dump duplicity gsutil gzip lftp \
@@ -38,6 +48,13 @@ const OTHER_FILE_TOOLS: &str = "7z aria2c aws bar bzip2 cat curl dump duplicity 
 
 fn lists(names: &str, name: &str) -> bool {
     names.split(' ').any(|listed| listed == name)
+}
+
+/// Returns whether a service unit, named without its type, is Hale's or the operating system's, or
+/// runs other services.
+pub fn is_system_unit(name: &str) -> bool {
+    let template = name.split('@').next().unwrap_or(name);
+    lists(SYSTEM_UNITS, template) || SYSTEM_UNIT_PREFIXES.split(' ').any(|p| name.starts_with(p))
 }
 
 /// Returns whether a program copies files or takes snapshots.

@@ -4,9 +4,11 @@
 //! node's own user, the product's account or a unit of its own runs.
 
 mod endpoints;
+mod listeners;
 mod logs;
 mod unit;
 
+pub use listeners::Listeners;
 pub use unit::{is_enabled, is_masked};
 
 use super::running;

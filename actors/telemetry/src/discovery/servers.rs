@@ -109,19 +109,9 @@ impl Server {
         }
     }
 
-    /// Returns the address for clients. Further ports, as for a cluster bus, are higher.
+    /// Returns the address for clients.
     pub fn address(&self) -> Option<SocketAddr> {
-        let rank = |a: &&SocketAddr| {
-            let is_local = a.ip().is_loopback() || a.ip().is_unspecified();
-            (a.port(), !is_local, a.is_ipv6())
-        };
-        let mut address = *self.listens.iter().min_by_key(rank)?;
-        match address {
-            _ if !address.ip().is_unspecified() => {}
-            SocketAddr::V4(_) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
-            SocketAddr::V6(_) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
-        }
-        Some(address)
+        client_address(&self.listens)
     }
 
     /// Returns the Unix socket for clients.
@@ -188,4 +178,21 @@ impl Server {
             (Kind::Redis | Kind::Nginx, _) => check.into_iter().collect(),
         }
     }
+}
+
+/// Returns the address for local clients. Further ports, as for a cluster bus, are higher.
+pub(super) fn client_address<'a>(
+    listens: impl IntoIterator<Item = &'a SocketAddr>,
+) -> Option<SocketAddr> {
+    let rank = |a: &&SocketAddr| {
+        let is_local = a.ip().is_loopback() || a.ip().is_unspecified();
+        (a.port(), !is_local, a.is_ipv6())
+    };
+    let mut address = *listens.into_iter().min_by_key(rank)?;
+    match address {
+        _ if !address.ip().is_unspecified() => {}
+        SocketAddr::V4(_) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        SocketAddr::V6(_) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+    }
+    Some(address)
 }

@@ -3,6 +3,7 @@
 //! A waker only says that there is something to read. If one cannot be set up, its source is polled.
 
 use crate::sensors::Task;
+use hale_host::systemd::RUNNING_UNITS;
 use rustix::fs::inotify;
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
@@ -15,8 +16,6 @@ use std::time::Duration;
 use tokio::net::unix::pipe::Receiver;
 use tokio::sync::Notify;
 
-/// systemd keeps a link here for each unit that runs.
-const RUNNING_UNITS: &str = "/run/systemd/units";
 /// The netlink group of link changes, from rtnetlink(7).
 const RTMGRP_LINK: u32 = 1;
 /// The pause after a wake-up and the most reads in one, which bound the cost of a busy source.

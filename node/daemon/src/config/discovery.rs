@@ -311,6 +311,7 @@ fn describe_check(check: &HealthConfig) -> Value {
         "http": check.http,
         "tcp": check.tcp,
         "speaks": check.speaks.map(|protocol| format!("{protocol:?}").to_lowercase()),
+        "passive": check.passive.then_some(true),
         "unix": check.unix.as_ref().map(|path| path.to_string_lossy()),
         "pid_file": check.pid_file.as_ref().map(|path| path.to_string_lossy()),
         "expect_status": check.expect_status,

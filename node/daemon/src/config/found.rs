@@ -5,8 +5,11 @@ use super::error::invalid;
 use super::{Config, ConfigError, Facts};
 use hale_model::{ServiceName, products};
 use hale_telemetry::discovery::addresses::is_local_host;
+use hale_telemetry::discovery::applications::Application;
 use hale_telemetry::discovery::servers::Server;
 use serde_json::Value;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 /// The files in which a syslog daemon collects a host's messages, on Debian and on Red Hat.
 pub(crate) const SYSLOG_FILES: [&str; 2] = ["/var/log/syslog", "/var/log/messages"];
@@ -57,12 +60,60 @@ impl Config {
                 .is_some_and(|(host, port)| self.reaches(server, Some(&host), port.into()))
     }
 
-    fn reaches(&self, server: &Server, host: Option<&str>, port: u64) -> bool {
+    /// Like [`Self::covers`], for an application.
+    pub(crate) fn covers_application(&self, application: &Application) -> bool {
+        let telemetry = &self.telemetry;
+        let checked = telemetry.checks.iter().filter_map(|c| c.service.clone());
+        let logged = telemetry.logs.iter().filter_map(|l| l.service.clone());
+        let mut services = self
+            .local_services()
+            .into_iter()
+            .chain(checked)
+            .chain(logged);
+        services.any(|service| self.is_same_application(&service, application))
+    }
+
+    fn is_same_application(&self, service: &ServiceName, found: &Application) -> bool {
+        let (telemetry, no_facts) = (&self.telemetry, Facts::new());
+        let facts = self.executor.services.get(service).unwrap_or(&no_facts);
+        let monitored = telemetry.services.iter().find(|s| s.name == *service);
+        let unit = text(facts, "unit").or(monitored.and_then(|s| s.unit.as_deref()));
+        let stem = unit.map(|unit| {
+            unit.trim_end_matches(".service")
+                .trim_end_matches(".socket")
+        });
+        let address = port(facts).map(|port| (text(facts, "host"), port));
+        let url = text(facts, "url").and_then(host_and_port);
+        let url = url
+            .iter()
+            .map(|(host, port)| (Some(host.as_str()), u64::from(*port)));
+        let is_reached = url.chain(address).any(|(host, port)| {
+            let has_port = found.listens.iter().any(|a| u64::from(a.port()) == port);
+            has_port && self.is_local(host, &found.listens)
+        });
+        let mut logs = telemetry
+            .logs
+            .iter()
+            .filter(|l| l.service.as_ref() == Some(service));
+        let mut checks = telemetry.health.iter().filter(|c| c.service == *service);
+        let is_described = monitored.is_some_and(|s| s.has_process(&found.process))
+            || logs.any(|log| found.logs.contains(&log.path))
+            || checks.any(|c| c.unix.as_ref().is_some_and(|s| found.sockets.contains(s)));
+        service.as_str() == found.name()
+            || stem == Some(found.name())
+            || is_reached
+            || unit.is_none() && is_described
+    }
+
+    fn is_local(&self, host: Option<&str>, listens: &BTreeSet<SocketAddr>) -> bool {
         let own = self.node.host.as_ref().map(|host| host.as_str());
-        let is_bound = |host: &str| server.listens.iter().any(|a| a.ip().to_string() == host);
-        let is_local = host.is_none_or(|h| is_local_host(h) || Some(h) == own || is_bound(h));
+        let is_bound = |host: &str| listens.iter().any(|a| a.ip().to_string() == host);
+        host.is_none_or(|h| is_local_host(h) || Some(h) == own || is_bound(h))
+    }
+
+    fn reaches(&self, server: &Server, host: Option<&str>, port: u64) -> bool {
         let mut ports = server.listens.iter().map(|a| a.port()).chain(server.port());
-        is_local && ports.any(|own| u64::from(own) == port)
+        self.is_local(host, &server.listens) && ports.any(|own| u64::from(own) == port)
     }
 
     /// Returns whether the configuration already decides how the host's system log is read.
@@ -113,7 +164,7 @@ fn host_and_port(url: &str) -> Option<(String, u16)> {
 pub fn to_toml(sections: &Value) -> String {
     let mut text = String::new();
     let tables = entries(sections).flat_map(|(outer, tables)| {
-        entries(tables).map(move |(inner, table)| (format!("{outer}.{inner}"), table))
+        entries(tables).map(move |(inner, table)| (format!("{outer}.{}", key(inner)), table))
     });
     for (name, value) in tables {
         let (header, tables) = match value {
@@ -129,6 +180,17 @@ pub fn to_toml(sections: &Value) -> String {
         }
     }
     text
+}
+
+/// Formats a key. A service's name may contain `.` and `@`, which need quotes.
+fn key(name: &str) -> String {
+    match name
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+    {
+        true => name.to_owned(),
+        false => literal(&name.into()),
+    }
 }
 
 fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
@@ -193,6 +255,30 @@ mod tests {
             "[[telemetry.redis]]\naddress = 'db-2:7000'",
         ] {
             assert!(!config(text).covers(&redis()), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_application_gets_a_passive_check_unless_the_configuration_describes_it() {
+        let shop = Application {
+            unit: "shop.web@1.service".into(),
+            process: "gunicorn".into(),
+            listens: ["0.0.0.0:8000".parse().unwrap()].into(),
+            address: "127.0.0.1:8000".parse().ok(),
+            ..Application::default()
+        };
+        let found = config("").with_found(&[shop.sections()]).unwrap();
+        assert!(matches!(&found.telemetry.health[..], [check] if check.passive));
+        assert!(found.covers_application(&shop));
+        for (setting, is_covered) in [
+            ("unit = 'shop.web@1'", true),
+            ("port = 8000", true),
+            ("health_url = 'http://localhost:8000/up'", true),
+            ("health_url = 'http://web-2:8000/up'", false),
+            ("unit = 'shop.web@2'", false),
+        ] {
+            let config = config(&format!("[services.store]\n{setting}"));
+            assert_eq!(config.covers_application(&shop), is_covered, "{setting}");
         }
     }
 

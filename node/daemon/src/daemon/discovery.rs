@@ -4,8 +4,10 @@ use crate::config::found::SYSLOG_FILES;
 use crate::config::{Config, TelemetryConfig};
 use crate::storage::data_dir::{self, DataDir};
 use crate::support::now;
-use hale_telemetry::discovery::scan::{self, Candidate};
-use hale_telemetry::discovery::servers::{Inventory, Known};
+use hale_model::ledger::MAX_SERVICES;
+use hale_telemetry::discovery::applications::{Application, MAX_APPLICATIONS};
+use hale_telemetry::discovery::scan::{self, Candidate, Listeners};
+use hale_telemetry::discovery::servers::Inventory;
 use hale_telemetry::sources::journal;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -28,6 +30,7 @@ pub struct Discovery {
     pub notes: Vec<String>,
     /// The result of the last inspection, while it need not be repeated.
     inspected: Option<(Instant, Vec<Candidate>)>,
+    listeners: Listeners,
 }
 
 /// Returns whether a node discovers. One whose data an earlier version wrote must opt in, so that
@@ -45,6 +48,7 @@ impl Discovery {
         let mut inventory: Inventory = serde_json::from_slice(&bytes).unwrap_or_default();
         // After a reboot, another process can have the same ID.
         inventory.servers.iter_mut().for_each(|k| k.server.pid = 0);
+        inventory.applications.iter_mut().for_each(|a| a.pid = 0);
         Self {
             inventory,
             ..Self::default()
@@ -54,6 +58,7 @@ impl Discovery {
     /// Makes the next scan inspect the servers even if their processes are unchanged.
     pub(super) fn invalidate(&mut self) {
         self.inspected = None;
+        self.listeners = Listeners::default();
     }
 
     /// Finds what runs now and is not part of `configured`.
@@ -73,6 +78,7 @@ impl Discovery {
             self.notes = scan.notes;
             self.inspected = (!scan.is_incomplete).then(|| (Instant::now(), candidates));
         }
+        self.scan_applications(configured);
         let delay = configured.telemetry.forget_after.0;
         self.inventory.forget_removed(delay, now());
         // The journal and the file disappear for a moment during a restart or a rotation.
@@ -80,11 +86,45 @@ impl Discovery {
         self.system_log = system_log.filter(|_| !configured.has_system_log());
     }
 
+    fn scan_applications(&mut self, configured: &Config) {
+        match self.listeners.scan() {
+            Ok(seen) => {
+                let is_present = |unit: &str| self.listeners.is_present(unit);
+                self.inventory.update_applications(seen, is_present, now());
+            }
+            Err(error) => self.note(format!("cannot list the units that listen: {error}")),
+        }
+        let others = configured.local_services().len() + self.inventory.servers.len();
+        let limit = MAX_APPLICATIONS.min(MAX_SERVICES.saturating_sub(others));
+        let known = &mut self.inventory.applications;
+        known.retain(|application| !configured.covers_application(application));
+        for Application { unit, .. } in known.split_off(limit.min(known.len())) {
+            self.note(format!(
+                "skipped {unit}: the limit is {limit} applications; configure it to have it watched"
+            ));
+        }
+    }
+
+    fn note(&mut self, note: String) {
+        if !self.notes.contains(&note) {
+            tracing::debug!("{note}");
+            self.notes.push(note);
+        }
+    }
+
     /// Returns the sections of a configuration file that watch everything that was found.
     pub fn sections(&self) -> Vec<Value> {
         let servers = self.inventory.servers.iter();
         let servers = servers.map(|known| known.server.sections(&known.name));
-        servers.chain(self.system_log.clone()).collect()
+        let applications = self
+            .inventory
+            .applications
+            .iter()
+            .map(Application::sections);
+        servers
+            .chain(applications)
+            .chain(self.system_log.clone())
+            .collect()
     }
 
     /// Logs and stores the changes since `before`.
@@ -110,9 +150,8 @@ impl Discovery {
     }
 
     fn names_not_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
-        let is_new = |known: &&Known| other.inventory.servers.iter().all(|k| k.name != known.name);
-        let new = self.inventory.servers.iter().filter(is_new);
-        new.map(|known| known.name.as_str())
+        let is_new = move |name: &&str| other.inventory.names().all(|known| known != *name);
+        self.inventory.names().filter(is_new)
     }
 }
 

@@ -6,7 +6,9 @@ use crate::discovery::servers::{Kind, Server};
 use crate::sources::postgres::discovery::{collector_file, with_successors};
 use crate::sources::redis::discovery::redis_logfile;
 use hale_host::path::{self, Control, Last};
-use hale_host::proc::{self, ProcessDir};
+use hale_host::proc::{self, Descriptor, ProcessDir};
+use rustix::fs::OFlags;
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -52,6 +54,31 @@ pub(super) fn find(
     let logs = logs.into_iter().take(MAX_LOGS);
     logs.filter_map(|path| path.into_os_string().into_string().ok())
         .collect()
+}
+
+/// Returns the logs among an application's open files, without access and audit logs.
+pub(super) fn of_application(open: &[Descriptor]) -> Vec<String> {
+    let is_log = |fd: &&Descriptor| {
+        let name = fd.target.file_name().unwrap_or_default().to_string_lossy();
+        // Storage engines also append to files that are called `*.log`.
+        let is_in_log_directory = fd.target.iter().any(|part| part == "log" || part == "logs");
+        let appends = || {
+            fd.info()
+                .is_ok_and(|info| info.flags.contains(OFlags::APPEND))
+        };
+        name.strip_suffix(".log")
+            .is_some_and(|stem| stem.contains(char::is_alphabetic))
+            && !["access", "audit"].iter().any(|word| name.contains(word))
+            && is_plain(&fd.target)
+            && fd.is_writable()
+            && (fd.number <= 2 || (is_in_log_directory || name.contains("error")) && appends())
+    };
+    let logs = open
+        .iter()
+        .filter(is_log)
+        .filter_map(|fd| fd.target.to_str());
+    let logs: BTreeSet<&str> = logs.collect();
+    logs.into_iter().take(MAX_LOGS).map(str::to_owned).collect()
 }
 
 /// Returns the files that receive the server's messages, unless they also receive Hale's.

@@ -2,6 +2,7 @@
 //! that were removed.
 
 use super::Server;
+use crate::discovery::applications::Application;
 use crate::discovery::scan::{is_enabled, is_masked};
 use hale_model::{Timestamp, products};
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,9 @@ pub struct Known {
 pub struct Inventory {
     /// In the order of their discovery.
     pub servers: Vec<Known>,
+    /// The other units that listen, in the same order.
+    #[serde(default)]
+    pub applications: Vec<Application>,
 }
 
 impl Inventory {
@@ -60,10 +64,51 @@ impl Inventory {
         }
     }
 
+    /// Updates and adds the applications that were `seen` to listen, and notes those that are down.
+    pub fn update_applications(
+        &mut self,
+        seen: Vec<Application>,
+        is_present: impl Fn(&str) -> bool,
+        now: Timestamp,
+    ) {
+        for seen in seen {
+            if let Some(known) = self.applications.iter_mut().find(|a| a.unit == seen.unit) {
+                known.refresh(seen);
+            } else {
+                let mut new = Application::default();
+                new.refresh(seen);
+                self.applications.push(new);
+            }
+        }
+        self.applications.retain_mut(|application| {
+            let since = application.missing_since.unwrap_or(now);
+            application.missing_since = (!is_present(&application.unit)).then_some(since);
+            !self.servers.iter().any(|known| {
+                known.name == application.name()
+                    || known.server.unit.as_ref() == Some(&application.unit)
+            })
+        });
+    }
+
+    /// Returns the names of all services.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        let servers = self.servers.iter().map(|known| known.name.as_str());
+        servers.chain(self.applications.iter().map(Application::name))
+    }
+
     /// Forgets the servers that were uninstalled, disabled or masked, or are gone for `delay`.
     pub fn forget_removed(&mut self, delay: Duration, now: Timestamp) {
         self.servers.retain(|known| {
             let is_over = |since| now.since(since) >= delay || is_removed(&known.server);
+            !known.missing_since.is_some_and(is_over)
+        });
+        // An application's missing program is a bad release, not a removal.
+        self.applications.retain(|known| {
+            let is_removed = || {
+                hale_host::path::is_absent(&known.unit_file)
+                    || is_off(&known.unit, known.is_enabled)
+            };
+            let is_over = |since| now.since(since) >= delay || is_removed();
             !known.missing_since.is_some_and(is_over)
         });
     }
@@ -107,8 +152,15 @@ fn is_removed(server: &Server) -> bool {
         .program
         .as_ref()
         .is_some_and(hale_host::path::is_absent);
-    let is_off = |unit: &str| is_masked(unit) || server.is_enabled && !is_enabled(unit);
-    is_uninstalled || server.unit.as_deref().is_some_and(is_off)
+    is_uninstalled
+        || server
+            .unit
+            .iter()
+            .any(|unit| is_off(unit, server.is_enabled))
+}
+
+fn is_off(unit: &str, was_enabled: bool) -> bool {
+    is_masked(unit) || was_enabled && !is_enabled(unit)
 }
 
 #[cfg(test)]
@@ -151,6 +203,30 @@ mod tests {
         assert_eq!(scan(&mut inventory, &restarted, 10), names);
         assert_eq!(scan(&mut inventory, &restarted, 3609), names);
         assert_eq!(scan(&mut inventory, &restarted, 3610), ["redis-7000"]);
+    }
+
+    #[test]
+    fn an_application_that_is_down_stays_known_until_its_unit_is_removed() {
+        let unit_file = tempfile::NamedTempFile::new().unwrap();
+        let shop = Application {
+            unit: "shop.service".into(),
+            unit_file: unit_file.path().into(),
+            ..Application::default()
+        };
+        // Each scan starts from the stored inventory, as after a restart of the node.
+        let mut stored = r#"{"servers": []}"#.to_owned();
+        let mut is_known = |is_up: bool, second| {
+            let mut inventory: Inventory = serde_json::from_str(&stored).unwrap();
+            let (seen, now) = (is_up.then(|| shop.clone()), Timestamp::from_secs(second));
+            inventory.update_applications(Vec::from_iter(seen), |_| is_up, now);
+            inventory.forget_removed(HOUR, now);
+            stored = serde_json::to_string(&inventory).unwrap();
+            inventory.names().eq(["shop"])
+        };
+        assert!(is_known(true, 0) && is_known(false, 10) && is_known(false, 3609));
+        assert!(!is_known(false, 3610));
+        drop(unit_file);
+        assert!(is_known(true, 4000) && !is_known(false, 4001));
     }
 
     #[test]

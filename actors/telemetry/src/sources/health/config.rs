@@ -26,6 +26,9 @@ pub struct HealthConfig {
     /// The protocol with which `tcp` is probed. It is inferred if the software is known.
     #[serde(default)]
     pub speaks: Option<Protocol>,
+    /// Whether `tcp` is observed in the kernel's tables instead of connected to.
+    #[serde(default)]
+    pub passive: bool,
     /// The path of a socket: it must accept a connection.
     #[serde(default)]
     pub unix: Option<PathBuf>,
@@ -59,6 +62,7 @@ impl HealthConfig {
             http: None,
             tcp: None,
             speaks: None,
+            passive: false,
             unix: None,
             pid_file: None,
             unit: None,
@@ -81,6 +85,21 @@ impl HealthConfig {
             return Err(Error::config(at("timeout"), "out of range", "10ms to 60s"));
         }
         match (&self.http, &self.tcp, &self.unix, &self.pid_file) {
+            (None, Some(address), None, None) if self.passive => {
+                let invalid = |_| {
+                    Error::config(
+                        at("tcp"),
+                        "not an IP address and a port",
+                        "\"127.0.0.1:8080\"",
+                    )
+                };
+                address.parse().map(Probe::Passive).map_err(invalid)
+            }
+            _ if self.passive => Err(Error::config(
+                at("passive"),
+                "only a TCP check can be passive",
+                "tcp as the only target",
+            )),
             (Some(url), None, None, None) => Probe::of_url(url).ok_or_else(|| {
                 Error::config(
                     at("http"),

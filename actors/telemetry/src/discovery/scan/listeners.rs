@@ -1,0 +1,257 @@
+//! Finds the system units that listen. A scan usually reads one directory: systemd is queried when
+//! a unit has started, and a unit is inspected less often the longer it runs.
+
+use super::{is_elsewhere, is_enabled, logs};
+use crate::discovery::applications::{Application, FIRST_EPHEMERAL_PORT};
+use crate::discovery::running;
+use crate::discovery::servers::Kind;
+use hale_host::proc::{self, Descriptor, net};
+use hale_host::{Properties, ReadError, systemd};
+use hale_model::ServiceName;
+use hale_model::products::{self, roles};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+const PROPERTIES: &str = "Id,Type,Transient,FragmentPath,DefaultDependencies,ControlGroup,\
+    TriggeredBy,Triggers,Listen,Accept,ActiveState";
+/// The longest time between 2 inspections of a unit, and between 2 listings of the socket units.
+const MAX_INSPECTION_INTERVAL: Duration = Duration::from_secs(300);
+/// The limit for the units of one query. Later scans query the others.
+const MAX_QUERIED_UNITS: usize = 256;
+/// Limits for the inspection of one unit. A server opens its listeners and logs early.
+const MAX_PROCESSES: usize = 16;
+const MAX_DESCRIPTORS: usize = 1024;
+
+/// The state of the search for units that listen.
+#[derive(Debug, Clone, Default)]
+pub struct Listeners {
+    /// The invocation ID of each running unit that systemd was queried about.
+    invocations: BTreeMap<String, String>,
+    candidates: BTreeMap<String, Candidate>,
+    queried_at: Option<Instant>,
+}
+
+/// A unit that is an application if it listens.
+#[derive(Debug, Clone)]
+struct Candidate {
+    /// What systemd reports of it.
+    declared: Application,
+    group: String,
+    found_at: Instant,
+    due_at: Instant,
+}
+
+impl Listeners {
+    /// Inspects the units that are due, and returns those of them that listen.
+    pub fn scan(&mut self) -> Result<Vec<Application>, ReadError> {
+        if !systemd::is_booted() {
+            return Ok(vec![]);
+        }
+        self.list_candidates()?;
+        let now = Instant::now();
+        if self.candidates.values().all(|c| c.due_at > now) {
+            return Ok(vec![]);
+        }
+        let (tables, mut found) = (Tables::read()?, vec![]);
+        // Units that are almost due share this reading of the tables.
+        for candidate in self.candidates.values_mut() {
+            let interval = candidate.found_at.elapsed().min(MAX_INSPECTION_INTERVAL);
+            if candidate.due_at <= now + interval / 2 {
+                candidate.due_at = now + interval;
+                found.extend(candidate.inspect(&tables));
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns whether a unit ran at the last scan, or systemd listened for it.
+    pub fn is_present(&self, unit: &str) -> bool {
+        self.candidates.contains_key(unit)
+    }
+
+    fn list_candidates(&mut self) -> Result<(), ReadError> {
+        let running = systemd::invocations()?;
+        self.invocations
+            .retain(|unit, id| running.get(unit) == Some(&*id));
+        self.candidates.retain(|unit, candidate| {
+            candidate.declared.is_socket_activated || running.contains_key(unit)
+        });
+        let is_new = |unit: &&String| !self.invocations.contains_key(*unit) && may_be_watched(unit);
+        let started = running.keys().filter(is_new).take(MAX_QUERIED_UNITS);
+        let mut units: BTreeSet<String> = started.cloned().collect();
+        let is_recent = |at: Instant| at.elapsed() < MAX_INSPECTION_INTERVAL;
+        if units.is_empty() && self.queried_at.is_some_and(is_recent) {
+            return Ok(());
+        }
+        let mut sockets = systemd::show_blocking(&["*.socket".to_owned()], PROPERTIES)?;
+        sockets.retain(|s| s.get("ActiveState") == "active" && s.get("Accept") != "yes");
+        let activated: Vec<&str> = sockets.iter().flat_map(|s| s.list("Triggers")).collect();
+        self.candidates
+            .retain(|unit, _| running.contains_key(unit) || activated.contains(&unit.as_str()));
+        let idle = activated
+            .into_iter()
+            .filter(|unit| may_be_watched(unit) && !self.is_present(unit));
+        units.extend(idle.take(MAX_QUERIED_UNITS).map(str::to_owned));
+        let (units, own) = (Vec::from_iter(units), running::unit_of(proc::own()));
+        for unit in systemd::show_blocking(&units, PROPERTIES)? {
+            if is_application(&unit) && own.as_deref() != Some(unit.id()) {
+                self.candidates
+                    .insert(unit.id().to_owned(), Candidate::new(&unit, &sockets));
+            }
+        }
+        self.invocations
+            .extend(running.into_iter().filter(|(unit, _)| units.contains(unit)));
+        self.queried_at = Some(Instant::now());
+        Ok(())
+    }
+}
+
+/// Returns whether a unit's name allows it to become a service.
+fn may_be_watched(unit: &str) -> bool {
+    let is_valid = |name: &str| ServiceName::new(name).is_ok() && !name.ends_with('@');
+    unit.strip_suffix(".service")
+        .is_some_and(|name| is_valid(name) && !roles::is_system_unit(name))
+}
+
+/// Returns whether a unit is meant to keep running, and is not part of the operating system.
+fn is_application(unit: &Properties) -> bool {
+    let file = unit.get("FragmentPath");
+    let is_packaged = file.starts_with("/lib/") || file.starts_with("/usr/lib/");
+    let serves_system = unit.get("DefaultDependencies") == "no" || unit.get("Type") == "dbus";
+    let is_scheduled = unit.list("TriggeredBy").any(|t| t.ends_with(".timer"));
+    let is_temporary = unit.is_job() || is_scheduled || unit.get("Transient") == "yes";
+    !(file.is_empty() || is_temporary || is_packaged && serves_system)
+}
+
+impl Candidate {
+    fn new(unit: &Properties, sockets: &[Properties]) -> Self {
+        let mut declared = Application {
+            unit: unit.id().to_owned(),
+            unit_file: unit.get("FragmentPath").into(),
+            ..Application::default()
+        };
+        let own = sockets
+            .iter()
+            .filter(|s| s.list("Triggers").any(|t| t == unit.id()));
+        for listen in own.flat_map(|socket| socket.all("Listen")) {
+            declared.is_socket_activated = true;
+            let address = listen.strip_suffix(" (Stream)").unwrap_or_default();
+            declared.listens.extend(address.parse::<SocketAddr>().ok());
+            declared
+                .sockets
+                .extend(address.starts_with('/').then(|| PathBuf::from(address)));
+        }
+        Self {
+            declared,
+            group: unit.get("ControlGroup").to_owned(),
+            found_at: Instant::now(),
+            due_at: Instant::now(),
+        }
+    }
+
+    /// Returns the application, if the unit listens.
+    fn inspect(&self, tables: &Tables) -> Option<Application> {
+        let mut found = self.declared.clone();
+        let processes = self.processes();
+        if let Some(main) = processes.first() {
+            (found.pid, found.process) = (main.pid, main.name.clone());
+        }
+        // Databases and nginx have their own discovery, which needs them to run.
+        let has_own_discovery = |name: &str| name == "hale" || Kind::of_process(name).is_some();
+        let is_database = products::of_service(&found.unit).is_some_and(|p| p.is_backend());
+        if has_own_discovery(&found.process) || processes.is_empty() && is_database {
+            return None;
+        }
+        let mut open = vec![];
+        for process in processes.iter().take(MAX_PROCESSES) {
+            if !has_own_discovery(&process.name) && !is_elsewhere(process.pid) {
+                let descriptors = proc::of(process.pid).first_descriptors(MAX_DESCRIPTORS);
+                open.extend(descriptors.unwrap_or_default());
+            }
+        }
+        let mut listens = found.is_socket_activated;
+        for inode in open.iter().filter_map(Descriptor::socket_inode) {
+            found.listens.extend(tables.tcp.get(&inode));
+            found.sockets.extend(tables.unix.get(&inode).cloned());
+            listens |= tables
+                .udp
+                .get(&inode)
+                .is_some_and(|port| *port < FIRST_EPHEMERAL_PORT);
+        }
+        listens |= !found.listens.is_empty() || !found.sockets.is_empty();
+        listens.then(|| Application {
+            is_enabled: is_enabled(&found.unit),
+            logs: logs::of_application(&open),
+            ..found
+        })
+    }
+
+    /// Returns the unit's processes, oldest first.
+    fn processes(&self) -> Vec<proc::Process> {
+        if self.group.is_empty() {
+            return vec![];
+        }
+        let pids = proc::cgroup::members(&self.group).unwrap_or_default();
+        let mut processes = proc::existing(&pids).unwrap_or_default();
+        processes.sort_by_key(|process| (process.started_ticks, process.pid));
+        processes
+    }
+}
+
+/// The host's listening sockets by inode.
+struct Tables {
+    tcp: HashMap<u64, SocketAddr>,
+    udp: HashMap<u64, u16>,
+    unix: HashMap<u64, PathBuf>,
+}
+
+impl Tables {
+    fn read() -> Result<Self, ReadError> {
+        let tcp = net::listeners()?.into_iter();
+        Ok(Self {
+            tcp: tcp.map(|s| (s.inode, s.local_address)).collect(),
+            udp: net::unconnected_udp_ports()?,
+            unix: net::listening_unix_paths()?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jobs_transient_units_and_parts_of_the_system_are_no_applications() {
+        for (unit, directory, property, expected) in [
+            ("shop", "/etc", "Type=notify", true),
+            ("shop@2", "/usr/lib", "TriggeredBy=shop@2.socket", true),
+            ("user-api", "/etc", "DefaultDependencies=no", true),
+            ("docker-registry", "/lib", "", true),
+            ("shop", "/run", "Transient=yes", false),
+            ("renew", "/etc", "Type=oneshot", false),
+            ("renew", "/etc", "TriggeredBy=renew.timer", false),
+            ("early", "/lib", "DefaultDependencies=no", false),
+            ("modem", "/lib", "Type=dbus", false),
+            ("user@1000", "/lib", "", false),
+            ("systemd-resolved", "/lib", "", false),
+            ("ssh", "/lib", "", false),
+            ("hale", "/etc", "", false),
+        ] {
+            let shown = Properties::parse(&format!("FragmentPath={directory}/unit\n{property}"));
+            let is_watched = may_be_watched(&format!("{unit}.service")) && is_application(&shown);
+            assert_eq!(is_watched, expected, "{unit} {property}");
+        }
+    }
+
+    #[test]
+    fn a_unit_without_a_process_listens_only_through_its_own_socket_unit() {
+        let sockets = Properties::parse_all("Triggers=shop.service\nListen=[::]:81 (Stream)");
+        let tables = Tables::read().unwrap();
+        let inspect = |unit| Candidate::new(&Properties::parse(unit), &sockets).inspect(&tables);
+        let listens = inspect("Id=shop.service").unwrap().listens;
+        assert_eq!(format!("{listens:?}"), "{[::]:81}");
+        assert_eq!(inspect("Id=mailer.service"), None);
+    }
+}
