@@ -1,14 +1,15 @@
 //! Safety rules, one per file. They read the host only through `hale-host`, and change nothing.
 //!
 //! [`Guards`] applies to every run, whatever its playbook: maintenance, impact, withdrawals, work
-//! in progress, failing dependencies and the hourly circuit breaker. The other rules back the
-//! `systemd_unit` and `concurrency_check` steps.
+//! in progress, lost volumes, former primaries, failing dependencies and the hourly circuit breaker.
+//! The other rules back the `systemd_unit` and `concurrency_check` steps.
 
 mod answer;
 mod closed_listener;
 mod disruption;
 mod downstream;
 mod failing_check;
+mod known_good;
 pub(crate) mod operator_activity;
 mod startup;
 mod subject;
@@ -17,6 +18,7 @@ mod withdrawals;
 pub use closed_listener::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 pub(crate) use disruption::UNREADABLE;
 pub(crate) use downstream::{DOWNSTREAM, EXPORT_TIMEOUT};
+pub(crate) use known_good::{is_start_hazard, replace_start_hazards};
 pub(crate) use startup::Stalled;
 pub(crate) use subject::stem;
 
@@ -170,6 +172,7 @@ impl<'a> Guards<'a> {
         })?;
         let interrupted = self.interrupted(&steps, &affected);
         self.maintenance(&affected).await?;
+        self.known_good(&steps, is_first).await?;
         if self.is_unattended() {
             self.permission(&steps, is_first).await?;
         }
@@ -187,6 +190,7 @@ impl<'a> Guards<'a> {
         // An operator may have stepped in meanwhile.
         if began.elapsed() >= MAX_READING_AGE {
             self.maintenance(&affected).await?;
+            self.known_good(&steps, is_first).await?;
             if self.is_unattended() {
                 self.permission(&steps, is_first).await?;
                 self.downstream(&interrupted).await?;

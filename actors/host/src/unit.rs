@@ -4,6 +4,7 @@ pub mod attribution;
 pub mod intentionally_stopped;
 pub mod last_run;
 pub mod managers;
+pub mod propagation;
 pub mod start_blocker;
 pub mod state;
 

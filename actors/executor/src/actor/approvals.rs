@@ -3,6 +3,7 @@
 use super::proposal::Proposal;
 use super::shared::{Shared, entropy, wall};
 use super::{Message, State};
+use crate::guards::replace_start_hazards;
 use crate::journal::{Asked, JournalRecord, JournalWrite, approval_key, without_run};
 use crate::plan;
 use hale_model::execution::Mode;
@@ -184,13 +185,21 @@ async fn forget(shared: &Shared, id: &ApprovalId) {
 /// `renewal` explains why it replaces an approved request.
 pub(super) fn build_request(
     shared: &Shared,
-    Proposal { setup, review, .. }: Proposal,
+    Proposal {
+        setup,
+        review,
+        hazards,
+        ..
+    }: Proposal,
     given: BTreeMap<String, Value>,
     renewal: Option<String>,
 ) -> Result<Box<Asked>, crate::Error> {
     let at = wall();
     let id = ApprovalId::at(at, entropy());
-    let (plan, decision) = (setup.intent.plan, setup.intent.decision);
+    let (plan, mut decision) = (setup.intent.plan, setup.intent.decision);
+    if let Some(decision) = &mut decision {
+        replace_start_hazards(decision, &hazards);
+    }
     let (rationale, confidence_ppm) = match &decision {
         Some(decision) => (plan::rationale(decision), plan::confidence_ppm(decision)),
         None => (
@@ -198,6 +207,14 @@ pub(super) fn build_request(
             0,
         ),
     };
+    // A manual run has no gates, and a long rationale is cut before its last ones.
+    let unnamed = hazards
+        .iter()
+        .filter(|gate| !rationale.contains(&gate.value));
+    let warnings: Vec<_> = unnamed
+        .map(|gate| format!("Warning: {}. ", gate.value))
+        .collect();
+    let rationale = plan::cut(&(warnings.concat() + &rationale), plan::MAX_RATIONALE_BYTES);
     let rationale = match &renewal {
         Some(why) => plan::cut(&format!("{why} {rationale}"), plan::MAX_RATIONALE_BYTES),
         None => rationale,

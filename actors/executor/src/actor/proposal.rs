@@ -4,12 +4,13 @@ use super::rehearsal::Rehearsal;
 use super::shared::Shared;
 use crate::actions::Stop;
 use crate::actions::targets::{ANY_MATCH, NewMatches, Resolved, Rules, item_count, selects};
+use crate::guards::is_start_hazard;
 use crate::review;
 use crate::run::Setup;
-use hale_model::Plan;
-use hale_model::ledger::Scope;
+use hale_model::ledger::{Approval, Scope};
 use hale_model::review::Review;
 use hale_model::targets::{RuleKind, TargetRule, Targets};
+use hale_model::{Gate, Plan};
 use hale_playbooks::effects::Effect;
 use hale_playbooks::flow;
 use hale_playbooks::steps::{Server, Subject};
@@ -59,6 +60,8 @@ pub(super) struct Proposal {
     pub(super) refusal: Option<FailAction>,
     /// The environment with the results of the checks.
     pub(super) env: Env,
+    /// Why a start that the plan contains may cost data.
+    pub(super) hazards: Vec<Gate>,
     /// The resolved steps, except those whose `when` is known to be false.
     due: Vec<(String, Resolved)>,
 }
@@ -110,7 +113,10 @@ impl Proposal {
         shared.widen_lease(&mut setup.intent.plan, playbook, &env);
         setup.intent.plan.targets = Some(targets);
         let review = review::of(&setup, &env, failure);
+        let guards = shared.guards(&setup.intent, playbook, &env, stop);
+        let hazards = guards.foreseen_start_hazards().await;
         Self {
+            hazards,
             setup,
             review,
             refusal,
@@ -132,6 +138,13 @@ impl Proposal {
         let is_wider = *scope != earlier.scope && !matches!(earlier.scope, Scope::Host(_));
         let lease = || is_wider.then(|| format!("the run would need a lease on {scope}"));
         self.due.iter().find_map(of_step).or_else(lease)
+    }
+
+    /// Returns whether a start has a hazard that a request did not name.
+    pub(super) fn has_hazard_beyond(&self, request: &Approval) -> bool {
+        let is_new =
+            |gate: &Gate| is_start_hazard(gate) && !request.rationale.contains(&gate.value);
+        self.hazards.iter().any(is_new)
     }
 
     /// Returns whether a pending request for another playbook asks for the same changes.

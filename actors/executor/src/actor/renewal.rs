@@ -130,6 +130,9 @@ async fn examine(
 
 /// Describes what an approved request does not cover.
 fn change_since(request: &Asked, now: &Proposal) -> Option<String> {
+    if now.has_hazard_beyond(&request.approval) {
+        return Some("a start now has a risk that the request did not name".into());
+    }
     let (approved, plan) = (&request.plan, &now.setup.intent.plan);
     // Where files or processes keep appearing, another request would be out of date too.
     let new = if request.is_renewal {

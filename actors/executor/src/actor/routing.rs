@@ -158,6 +158,7 @@ impl State {
                     && Review::of(&request.approval).failing_check.is_none()
             }
         };
+        let is_covered = is_covered && !proposal.has_hazard_beyond(&request.approval);
         if is_current && is_covered || request.approval.state == ApprovalState::Approved {
             return true;
         }
@@ -336,6 +337,7 @@ async fn foresee_gates(
 ) {
     let (_running, stop) = Stop::channel();
     let guards = shared.guards(&setup.intent, &setup.playbook, env, stop);
+    crate::guards::replace_start_hazards(decision, &guards.foreseen_start_hazards().await);
     let is_known = decision.gates.iter().any(|gate| gate.name == WITHDRAWAL);
     if !is_known
         && !permit.may_reverse

@@ -135,7 +135,7 @@ impl Guards<'_> {
             .unwrap_or_default()
     }
 
-    fn of_service(&self, service: &ServiceName) -> Subject {
+    pub(super) fn of_service(&self, service: &ServiceName) -> Subject {
         let mut config = facts::Target::default();
         config
             .settings
