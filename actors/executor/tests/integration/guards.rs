@@ -4,6 +4,7 @@ use crate::support::{command, step};
 use crate::world::{World, incident, logged_steps, playbook};
 use hale_executor::ExecutorConfig;
 use hale_harness::Cluster;
+use hale_host::known_good::Store;
 use hale_host::{Clients, Runner};
 use hale_model::ledger::ApprovalState;
 use hale_model::{Route, ServiceName};
@@ -111,4 +112,119 @@ async fn a_lock_is_found_on_an_unconfigured_server_and_a_denied_login_is_unknown
     execute("ALTER ROLE postgres NOLOGIN").await;
     let error = lock().await.unwrap_err().to_string();
     assert!(error.contains("could not be queried"), "{error}");
+}
+
+/// Returns a snapshot with a volume that is not mounted.
+fn with_lost_volume() -> Value {
+    let mount = json!({"point": "/no/volume", "source": "/dev/sdb1", "filesystem": "ext4"});
+    let attributes = json!({"uid": 0, "gid": 0, "mode": 0o755});
+    json!({"places": {"/no/volume/db": {
+        "purpose": "data", "is_directory": true, "attributes": attributes, "mount": mount,
+    }}})
+}
+
+fn with_role(is_primary: bool, replicas: &[&str]) -> Value {
+    json!({"role": {"is_primary": is_primary, "replicas": replicas, "persists": true}})
+}
+
+/// A host with the services `shop` and `db`, and a playbook for `shop` that runs a command.
+struct Snapshots {
+    world: World,
+    store: Store,
+    notes: tempfile::NamedTempFile,
+}
+
+impl Snapshots {
+    async fn new(argv: &[&str]) -> Self {
+        let notes = tempfile::NamedTempFile::new().unwrap();
+        let mut playbook = playbook("repair", notes.path());
+        playbook.steps = vec![step("act", command(argv))];
+        playbook.rollback.clear();
+        let settings = json!({"shop": {"keep_running": true}, "db": {}});
+        let config = ExecutorConfig {
+            services: serde_json::from_value(settings).unwrap(),
+            ..ExecutorConfig::default()
+        };
+        let store = config.known_good.clone();
+        let world = World::with(Default::default(), vec![playbook], config).await;
+        Self {
+            world,
+            store,
+            notes,
+        }
+    }
+
+    fn save(&self, service: &str, snapshot: Value) {
+        let (service, snapshot) = (ServiceName::new(service), serde_json::from_value(snapshot));
+        self.store
+            .save(&service.unwrap(), snapshot.unwrap())
+            .unwrap();
+    }
+
+    async fn approve(&self, reason: &str) {
+        let request = self.world.pending_request().await;
+        assert!(request.rationale.contains(reason), "{}", request.rationale);
+        self.world.answer(&request, ApprovalState::Approved);
+    }
+
+    async fn wait_for_the_run(&self) {
+        let has_run = || logged_steps(self.notes.path()).contains(&"verify".to_owned());
+        crate::support::until("the run is verified", has_run).await;
+    }
+}
+
+/// The guards read the wrapped command, which `true` ignores.
+const START: &[&str] = &["env", "true", "pg_ctl", "start"];
+const CREATE: &[&str] = &["env", "true", "mkdir", "/no/volume/db"];
+
+#[tokio::test]
+async fn only_a_lost_volume_or_a_primary_with_replicas_holds_a_run() {
+    let (lost, primary) = (Some("is not mounted"), Some("second primary"));
+    for (service, snapshot, argv, route, reason) in [
+        ("shop", with_lost_volume(), START, Route::Execute, lost),
+        ("shop", with_lost_volume(), START, Route::Ask, lost),
+        ("db", with_lost_volume(), CREATE, Route::Execute, lost),
+        ("db", with_lost_volume(), START, Route::Execute, None),
+        (
+            "shop",
+            with_role(true, &["b"]),
+            START,
+            Route::Execute,
+            primary,
+        ),
+        (
+            "shop",
+            with_role(true, &["b"]),
+            CREATE,
+            Route::Execute,
+            None,
+        ),
+        ("shop", with_role(true, &[]), START, Route::Execute, None),
+        (
+            "shop",
+            with_role(false, &["b"]),
+            START,
+            Route::Execute,
+            None,
+        ),
+    ] {
+        let host = Snapshots::new(argv).await;
+        host.save(service, snapshot);
+        host.world.decide(&incident(1), route, "repair").await;
+        if let Some(reason) = reason {
+            host.approve(reason).await;
+        }
+        host.wait_for_the_run().await;
+    }
+}
+
+#[tokio::test]
+async fn an_approval_does_not_cover_a_hazard_that_arose_after_its_request() {
+    let host = Snapshots::new(START).await;
+    host.world.decide(&incident(1), Route::Ask, "repair").await;
+    let request = host.world.pending_request().await;
+    host.save("shop", with_lost_volume());
+    host.world.answer(&request, ApprovalState::Approved);
+    host.approve("/no/volume (/dev/sdb1) is not mounted").await;
+    host.wait_for_the_run().await;
 }

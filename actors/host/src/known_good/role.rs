@@ -41,12 +41,19 @@ pub async fn read(facts: &Facts) -> Result<Option<DataRole>, ReadError> {
 }
 
 /// Returns the service's oldest process that has one of the names, and its children.
-async fn processes(facts: &Facts, names: &'static [&'static str]) -> Result<(Process, Vec<i32>), ReadError> {
+async fn processes(
+    facts: &Facts,
+    names: &'static [&'static str],
+) -> Result<(Process, Vec<i32>), ReadError> {
     let unit = facts.target().text("unit").filter(|_| systemd::is_booted());
     let unit = unit.map(str::to_owned);
     let pids = match unit {
         Some(_) => vec![],
-        None => facts.service().await?.map(|s| s.pids.clone()).unwrap_or_default(),
+        None => facts
+            .service()
+            .await?
+            .map(|s| s.pids.clone())
+            .unwrap_or_default(),
     };
     let find = move || {
         let named = proc::select(|pid| Ok(names.contains(&proc::of(pid).name()?.as_str())))?;
@@ -55,7 +62,10 @@ async fn processes(facts: &Facts, names: &'static [&'static str]) -> Result<(Pro
             Some(unit) => proc::of(process.pid).is_in_unit(unit) == Ok(true),
             None => pids.contains(&process.pid),
         };
-        let main = all.iter().filter(is_own).min_by_key(|p| (p.started_ticks, p.pid));
+        let main = all
+            .iter()
+            .filter(is_own)
+            .min_by_key(|p| (p.started_ticks, p.pid));
         let main = main.ok_or_else(|| unknown("it has no server process"))?;
         let children = all.iter().filter(|p| p.parent == main.pid).map(|p| p.pid);
         Ok((main.clone(), children.collect::<Vec<_>>()))
@@ -64,7 +74,10 @@ async fn processes(facts: &Facts, names: &'static [&'static str]) -> Result<(Pro
 }
 
 /// Runs a query, unless the server has rejected this login before. It logs each rejection.
-async fn unless_rejected<T>(login: impl Hash, query: impl Future<Output = Result<T, Error>>) -> Result<T, ReadError> {
+async fn unless_rejected<T>(
+    login: impl Hash,
+    query: impl Future<Output = Result<T, Error>>,
+) -> Result<T, ReadError> {
     static REJECTED: Mutex<VecDeque<u64>> = Mutex::new(VecDeque::new());
     let mut hasher = DefaultHasher::new();
     login.hash(&mut hasher);
@@ -91,10 +104,15 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_rejected_login_is_not_tried_again() {
-        for (login, refusal, is_tried) in [("a", Refusal::Denied, false), ("b", Refusal::Full, true)] {
+        for (login, refusal, is_tried) in
+            [("a", Refusal::Denied, false), ("b", Refusal::Full, true)]
+        {
             let refused = async { Err::<(), _>(Error::Connect(refusal, String::new())) };
             assert!(unless_rejected(login, refused).await.is_err());
-            assert_eq!(unless_rejected(login, async { Ok(()) }).await.is_ok(), is_tried);
+            assert_eq!(
+                unless_rejected(login, async { Ok(()) }).await.is_ok(),
+                is_tried
+            );
         }
     }
 }

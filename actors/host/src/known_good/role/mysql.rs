@@ -15,18 +15,41 @@ const SYNTAX_ERROR: u32 = 1064;
 
 pub(super) async fn read(facts: &Facts) -> Result<DataRole, ReadError> {
     let found = facts.clients.mysql(facts.target());
-    let server = found.ok_or_else(|| unknown("its address is unknown"))?.server;
+    let server = found
+        .ok_or_else(|| unknown("its address is unknown"))?
+        .server;
     let running = processes(facts, &["mysqld", "mariadbd"]).await;
-    let login = (running.ok().map(|(main, _)| main.pid), server.connect.clone());
+    let login = (
+        running.ok().map(|(main, _)| main.pid),
+        server.connect.clone(),
+    );
     let query = Box::pin(server.read(STATEMENTS, QUERY_TIMEOUT));
     parse(&unless_rejected(login, query).await?)
 }
 
 fn parse(batch: &Batch) -> Result<DataRole, ReadError> {
-    let column = |name: &'static str| batch.results.iter().flatten().filter_map(move |row| row.get(name));
-    let host = |reader: &str| reader.rsplit_once(':').map_or(reader, |(host, _)| host).to_owned();
-    let mut replicas: BTreeSet<String> = column("reader").filter_map(Value::as_str).map(host).collect();
-    match batch.errors.iter().find(|(number, _)| *number != SYNTAX_ERROR) {
+    let column = |name: &'static str| {
+        batch
+            .results
+            .iter()
+            .flatten()
+            .filter_map(move |row| row.get(name))
+    };
+    let host = |reader: &str| {
+        reader
+            .rsplit_once(':')
+            .map_or(reader, |(host, _)| host)
+            .to_owned()
+    };
+    let mut replicas: BTreeSet<String> = column("reader")
+        .filter_map(Value::as_str)
+        .map(host)
+        .collect();
+    match batch
+        .errors
+        .iter()
+        .find(|(number, _)| *number != SYNTAX_ERROR)
+    {
         // Without the privileges, any reader of the binary log counts.
         Some((_, why)) if replicas.is_empty() => return Err(unknown(why)),
         Some(_) => {}
@@ -54,16 +77,32 @@ mod tests {
     #[test]
     fn a_reader_of_the_binary_log_counts_unless_it_is_known_not_to_have_registered() {
         for (row, error, expected) in [
-            (json!({"reader": "db-2:4100", "Server_id": 2}), 1064, Some((true, 1))),
+            (
+                json!({"reader": "db-2:4100", "Server_id": 2}),
+                1064,
+                Some((true, 1)),
+            ),
             (json!({"reader": "backup:4100"}), 1064, Some((true, 0))),
             (json!({"reader": "db-2:4100"}), 1227, Some((true, 1))),
             (json!({}), 1227, None),
-            (json!({"Source_Host": "db-1", "Server_Id": 3, "is_read_only": 1}), 1064, Some((false, 1))),
-            (json!({"Source_Host": "db-1", "Server_Id": 1, "is_read_only": 0}), 1064, Some((true, 1))),
+            (
+                json!({"Source_Host": "db-1", "Server_Id": 3, "is_read_only": 1}),
+                1064,
+                Some((false, 1)),
+            ),
+            (
+                json!({"Source_Host": "db-1", "Server_Id": 1, "is_read_only": 0}),
+                1064,
+                Some((true, 1)),
+            ),
         ] {
             let (results, errors) = (vec![vec![row.clone()]], vec![(error, String::new())]);
             let role = parse(&Batch { results, errors }).ok();
-            assert_eq!(role.map(|r| (r.is_primary, r.replicas.len())), expected, "{row}");
+            assert_eq!(
+                role.map(|r| (r.is_primary, r.replicas.len())),
+                expected,
+                "{row}"
+            );
         }
     }
 }

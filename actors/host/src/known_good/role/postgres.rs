@@ -22,7 +22,9 @@ pub(super) async fn read(facts: &Facts) -> Result<DataRole, ReadError> {
         server.read(BACKUP_SENDERS, vec![], QUERY_TIMEOUT).await
     });
     // Without a login, a sender that may serve a standby counts as one.
-    let backups = unless_rejected((main.pid, main.started_ticks), query).await.unwrap_or_default();
+    let backups = unless_rejected((main.pid, main.started_ticks), query)
+        .await
+        .unwrap_or_default();
     titles.retain(|(pid, _)| backups.iter().all(|row| row["pid"] != *pid));
     of_titles(&titles)
 }
@@ -39,7 +41,10 @@ fn of_titles(titles: &[(i32, String)]) -> Result<DataRole, ReadError> {
                 let client = rest.iter().find(|word| word.contains(['(', '[']));
                 let host = client.and_then(|client| client.split('(').next());
                 let host = host.unwrap_or("[local]").replace("[local]", "localhost");
-                match rest.iter().any(|word| ["sending", "BASE_BACKUP"].contains(word)) {
+                match rest
+                    .iter()
+                    .any(|word| ["sending", "BASE_BACKUP"].contains(word))
+                {
                     true => backups.push(host),
                     false => streams.push(host),
                 }
@@ -66,7 +71,9 @@ mod tests {
     use super::*;
 
     fn role(titles: &[&str]) -> Option<String> {
-        let titles = titles.iter().map(|t| (0, format!("postgres: 15/main: {t}")));
+        let titles = titles
+            .iter()
+            .map(|t| (0, format!("postgres: 15/main: {t}")));
         let role = of_titles(&titles.collect::<Vec<_>>()).ok()?;
         Some(format!("{} {:?}", role.is_primary, role.replicas))
     }
@@ -88,6 +95,9 @@ mod tests {
     fn recovery_alone_does_not_make_a_standby() {
         let startup = "startup recovering 000000010000000000000003";
         assert_eq!(role(&[startup]), None);
-        assert_eq!(role(&[startup, "walreceiver streaming 0/3"]).unwrap(), "false {}");
+        assert_eq!(
+            role(&[startup, "walreceiver streaming 0/3"]).unwrap(),
+            "false {}"
+        );
     }
 }

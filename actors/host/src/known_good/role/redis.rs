@@ -19,14 +19,19 @@ pub(super) async fn read(facts: &Facts) -> Result<DataRole, ReadError> {
         result => return result.map_err(unknown),
     };
     let (main, _) = processes(facts, &["redis-server", "valkey-server"]).await?;
-    let log = facts.target().text("log_path").unwrap_or(PACKAGED_LOG).to_owned();
+    let log = facts
+        .target()
+        .text("log_path")
+        .unwrap_or(PACKAGED_LOG)
+        .to_owned();
     let text = work::scan("the server's log", move || tail(&log).map_err(unknown)).await?;
     of_log(&text, main.pid).ok_or_else(|| unknown(error))
 }
 
 async fn query(facts: &Facts) -> Result<DataRole, Error> {
     let found = facts.clients.redis(facts.target());
-    let found = found.ok_or_else(|| Error::Connect(Refusal::Unknown, "its address is unknown".into()))?;
+    let found =
+        found.ok_or_else(|| Error::Connect(Refusal::Unknown, "its address is unknown".into()))?;
     let mut connection = facts.clients.connect_to_redis(&found.server).await?;
     let mut role = of_info(&connection.info().await.map_err(|e| classify(&e))?);
     if !role.persists {
@@ -42,7 +47,10 @@ fn of_info(info: &Map<String, Value>) -> DataRole {
     let replicas = followers.filter_map(|(_, follower)| {
         // A backup, such as `redis-cli --rdb`, announces no port.
         let port = follower["port"].as_u64().filter(|port| *port > 0)?;
-        Some(address::join(follower["ip"].as_str()?, u16::try_from(port).ok()?))
+        Some(address::join(
+            follower["ip"].as_str()?,
+            u16::try_from(port).ok()?,
+        ))
     });
     DataRole {
         is_primary: info.get("role").is_some_and(|role| *role == "master"),
@@ -63,7 +71,10 @@ fn tail(log: &str) -> io::Result<String> {
 /// its start.
 fn of_log(text: &str, pid: i32) -> Option<DataRole> {
     let (prefix, mut is_complete) = (format!("{pid}:"), false);
-    let mut role = DataRole { persists: true, ..DataRole::default() };
+    let mut role = DataRole {
+        persists: true,
+        ..DataRole::default()
+    };
     for line in text.lines().filter_map(|line| line.strip_prefix(&prefix)) {
         role.is_primary = !line.starts_with('S');
         // The role, the date, the time and the level precede the message.
@@ -107,8 +118,13 @@ mod tests {
             "Replica 10.0.0.9:<unknown-replica-port> asks for synchronization",
             "Connection with replica 10.0.0.3:7000 lost.",
         ];
-        let log = lines.map(|l| format!("71:M 30 Dec 2025 08:00:01.123 * {l}\n")).concat();
-        assert_eq!(Vec::from_iter(of_log(&log, 71).unwrap().replicas), ["10.0.0.2:7000"]);
+        let log = lines
+            .map(|l| format!("71:M 30 Dec 2025 08:00:01.123 * {l}\n"))
+            .concat();
+        assert_eq!(
+            Vec::from_iter(of_log(&log, 71).unwrap().replicas),
+            ["10.0.0.2:7000"]
+        );
         assert_eq!(of_log(&log, 7), None);
     }
 }
