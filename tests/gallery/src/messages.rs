@@ -59,7 +59,7 @@ impl Inbox {
 /// Returns what a person reads of a request to either kind of webhook.
 fn text_of(request: &str) -> Option<String> {
     let body: Value = serde_json::from_str(request.split_once("\r\n\r\n")?.1).ok()?;
-    let fields = ["summary", "title", "text", "details", "next"];
+    let fields = ["summary", "text", "details", "next"];
     let parts: Vec<&str> = fields
         .iter()
         .filter_map(|key| body[*key].as_str())
