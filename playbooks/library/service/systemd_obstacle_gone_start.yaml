@@ -1,21 +1,22 @@
 metadata:
   name: systemd_obstacle_gone_start
-  version: "2.1.0"
+  version: "2.0.0"
   alias_of: service_restart
   replace_diagnose: true
-  summary: Start a failed service once, after what blocked its start has gone.
+  summary: Start a failed service whose missing file, permission or port is available again.
   description: >
     A service could not start for a moment, systemd gave up on it, and what was in its way has gone since: "Start
     request repeated too quickly", "systemd unit shop.service failed: result exit-code". A deployment had moved its
     program, its working directory or its settings away and put them back: "Failed to locate executable: No such
     file or directory", "Changing to the requested working directory failed", "Failed to load environment files". A
     file was closed to it and is open again: "Permission denied". Its port was taken and is free: "Address already
-    in use". Its database is back, its disk has room, or its configuration was corrected. Starts it once more.
+    in use". Starts it once more.
   tags: [systemd, start-limit, deployment, start]
   remedy: generic_restart
   proof: proven
   services: []
-  not_when: []
+  not_when:
+    - no space left on device
   signature:
     series:
       - { metric: health.up, direction: below }
@@ -28,7 +29,6 @@ metadata:
     logs:
       - "no such file or directory|ENOENT|permission denied|EACCES|address already in use|EADDRINUSE"
       - "step (EXEC|CHDIR|NAMESPACE)|(FileNotFound|Permission)Error"
-      - "connection refused|ECONNREFUSED|no space left|ENOSPC|name resolution|read-only file system"
   references:
     - https://www.freedesktop.org/software/systemd/man/latest/systemd.unit.html#StartLimitIntervalSec=interval
     - https://www.freedesktop.org/software/systemd/man/latest/systemd.exec.html#Process%20Exit%20Codes
@@ -51,8 +51,8 @@ diagnose:
     weight: decisive
     recheck: true
     condition: >-
-      facts.cause.kind == 'crashed' && facts.?unit.?is_failed.orValue(false) &&
-      !(facts.cause.?cleared.orValue('none') in ['none', 'out_of_memory', 'resource_limit'])
+      facts.cause.kind == 'crashed' &&
+      facts.cause.?cleared.orValue('none') in ['missing_file', 'permission_denied', 'port_in_use']
     timeout: 3500ms
 
 pre_execution_checks:

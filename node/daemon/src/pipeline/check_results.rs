@@ -55,9 +55,14 @@ impl CheckResults {
     pub(super) fn get(&self, service: &ServiceName) -> Option<Checks> {
         lock(&self.0).get(service).map(|checks| {
             let passes = checks.failing.keys().map(|check| checks.passed.get(check));
+            // The service's earlier health says nothing about a check that was added since.
+            let is_unproven = passes.clone().max() == Some(None);
             Checks {
                 failing_at: checks.failing.values().max().copied(),
-                passed_at: checks.healthy_at.max(passes.min().flatten().copied()),
+                passed_at: checks
+                    .healthy_at
+                    .max(passes.min().flatten().copied())
+                    .filter(|_| !is_unproven),
             }
         })
     }
@@ -85,6 +90,14 @@ mod tests {
 
     fn up(metric: &str, value: f64) -> Sample {
         Sample::gauge(SeriesKey::new(metric), value).of(&shop())
+    }
+
+    #[test]
+    fn a_new_check_has_not_passed_because_another_did() {
+        let (results, at) = (CheckResults::default(), Timestamp::from_secs);
+        results.observe(at(10), &[up("database.up", 1.0)]);
+        results.observe(at(12), &[up("health.up", 0.0)]);
+        assert_eq!(results.get(&shop()).unwrap().passed_at, None);
     }
 
     #[test]
