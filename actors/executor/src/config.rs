@@ -50,17 +50,21 @@ pub struct ExecutorConfig {
     /// The node sets it. If it is empty, commands never run in transient units.
     #[serde(skip)]
     pub step_helper: Vec<String>,
+    /// The snapshots of the services. The node sets it.
+    #[serde(skip)]
+    pub known_good: hale_host::known_good::Store,
 }
 
 impl ExecutorConfig {
     /// Returns the settings of the clients that facts and steps use.
-    pub(crate) fn clients(&self) -> Settings {
+    pub fn clients(&self) -> Settings {
         Settings {
             databases: self.databases.clone(),
             monitored: self.monitored.clone(),
             passwords: self.passwords.clone(),
             protected: self.protected.clone(),
             services: self.services.clone(),
+            known_good: self.known_good.clone(),
         }
     }
 }
@@ -81,6 +85,7 @@ impl Default for ExecutorConfig {
             monitored: Monitored::default(),
             max_hosts_percent: None,
             step_helper: Vec::new(),
+            known_good: Default::default(),
         }
     }
 }

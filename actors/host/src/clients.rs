@@ -34,6 +34,8 @@ pub struct Settings {
     pub protected: Vec<std::path::PathBuf>,
     /// The settings of each service.
     pub services: BTreeMap<ServiceName, BTreeMap<String, Value>>,
+    /// The snapshots of the services.
+    pub known_good: crate::known_good::Store,
 }
 
 /// How the MySQL and Redis sensors reach their services.
@@ -49,6 +51,8 @@ pub struct Monitored {
 pub struct Clients {
     /// The PostgreSQL databases.
     pub postgres: postgres::Databases,
+    /// The snapshots of the services.
+    pub known_good: crate::known_good::Store,
     pub(crate) settings: Settings,
     secrets: Secrets,
 }
@@ -66,6 +70,7 @@ impl Clients {
     pub fn new(settings: Settings, secrets: Secrets) -> Self {
         Self {
             postgres: postgres::Databases::new(settings.databases.clone(), secrets.clone()),
+            known_good: settings.known_good.clone(),
             settings,
             secrets,
         }

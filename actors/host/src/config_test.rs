@@ -3,7 +3,7 @@
 //! A test loads modules and creates the files that the configuration names, so a user who can write the
 //! configuration gets the privileges of the test. It runs as root only if root alone controls it.
 
-mod includes;
+pub(crate) mod includes;
 mod inputs;
 
 use crate::belonging::User;

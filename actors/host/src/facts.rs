@@ -15,6 +15,7 @@ pub(crate) mod tool;
 pub mod activity;
 pub mod cause;
 pub mod certificate;
+pub mod changes;
 pub mod clock;
 pub mod core_dumps;
 pub mod cron;
@@ -111,6 +112,7 @@ facts! {
     activity: Activity,
     cause: Cause,
     certificate: Certificate,
+    changes: Changes,
     clock: Clock,
     core_dumps: CoreDumps,
     cron: Cron,
@@ -169,7 +171,7 @@ impl Target {
 /// The facts about one target at one time.
 pub struct Facts {
     target: Target,
-    clients: Arc<Clients>,
+    pub(crate) clients: Arc<Clients>,
     cache: Cache,
 }
 
@@ -235,7 +237,7 @@ fn to_json<T: Serialize>(fact: &T) -> Result<Value, ReadError> {
 }
 
 /// Runs file system calls on another thread, so that a hung mount cannot block the node.
-async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     read: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ReadError> {
     Ok(tokio::task::spawn_blocking(read).await?)

@@ -1,5 +1,106 @@
 //! Snapshots of healthy services, and how a service differs from them now.
 
+mod adopt;
+pub mod blame;
+mod capture;
+mod compare;
+mod diff;
+mod layout;
+mod mask;
+mod places;
+mod recorder;
+pub mod role;
+mod running;
+mod scan;
 mod snapshot;
+mod sources;
+mod store;
+#[cfg(test)]
+mod tests;
+mod versions;
+mod watch;
 
-pub use snapshot::{Attributes, DataRole, File, Habits, Link, Mount, Place, Purpose, Snapshot};
+pub use mask::Mask;
+pub use recorder::{Recorder, Verdict};
+pub use snapshot::{
+    Attributes, DataRole, File, Habits, Link, Mount, Origin, Place, Purpose, Snapshot,
+};
+pub use sources::Sources;
+pub use store::Store;
+
+use crate::ReadError;
+use crate::facts::{Facts, blocking};
+use hale_model::change::{Change, State};
+use hale_model::{ServiceName, Timestamp};
+use running::Running;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+/// How long a good change remains a suspect.
+const RECENT_PERIOD: Duration = Duration::from_secs(3600);
+
+impl Facts {
+    /// Returns the latest snapshot of the target: that of its service, or else of its unit.
+    ///
+    /// # Errors
+    /// If the service's stored snapshots are all damaged.
+    pub fn known_good(&self) -> Result<Option<Arc<Snapshot>>, ReadError> {
+        match (own_snapshot(self)?, self.target().text("unit")) {
+            (None, Some(unit)) => self.clients.known_good.of_unit(unit),
+            (own, _) => Ok(own.map(|(_, snapshot)| snapshot)),
+        }
+    }
+}
+
+/// Returns the target's service and its latest snapshot, unless the target names another unit.
+fn own_snapshot(facts: &Facts) -> Result<Option<(ServiceName, Arc<Snapshot>)>, ReadError> {
+    let Some(service) = service_of(facts) else {
+        return Ok(None);
+    };
+    let latest = facts.clients.known_good.latest(&service)?;
+    let fits = |snapshot: &Arc<Snapshot>| {
+        let units = snapshot.unit.as_deref().zip(facts.target().text("unit"));
+        units.is_none_or(|(recorded, wanted)| layout::is_same_unit(recorded, wanted))
+    };
+    Ok(latest.filter(fits).map(|snapshot| (service, snapshot)))
+}
+
+fn service_of(facts: &Facts) -> Option<ServiceName> {
+    ServiceName::new(facts.target().text("name")?).ok()
+}
+
+/// Returns the differences from the latest snapshot, and then the good changes of the last hour.
+/// Each group is newest first, and has no evidence.
+///
+/// # Errors
+/// If the snapshot, the mount table or the state of the service cannot be read.
+pub async fn differences(facts: &Facts) -> Result<Vec<Change>, ReadError> {
+    let Some((service, snapshot)) = own_snapshot(facts)? else {
+        return Ok(vec![]);
+    };
+    let store = &facts.clients.known_good;
+    let running = Box::pin(Running::read(facts, None)).await?;
+    let owned = (store.clone(), service.clone(), Arc::clone(&snapshot));
+    let mut changes = blocking(move || compare::with_host(&owned.0, &owned.1, &owned.2)).await??;
+    let versions = versions::changes(facts, &service, &snapshot, &running, &changes);
+    let versions = Box::pin(versions).await;
+    changes.extend(versions);
+    changes.extend(compare::listeners(&service, &snapshot, &running));
+    Box::pin(running.set_states(&snapshot, &mut changes)).await;
+    let mut changes = store.note(&service, &snapshot, changes);
+    let recent = store.changes(&service, now().minus(RECENT_PERIOD)).changes;
+    changes.extend(recent.into_iter().filter(|c| c.state == State::Good));
+    Ok(changes)
+}
+
+/// Returns the mask for text that may quote the service's files, such as an error message.
+pub async fn mask(facts: &Facts) -> Arc<Mask> {
+    match service_of(facts) {
+        Some(service) => facts.clients.known_good.mask(&service).await,
+        None => Arc::default(),
+    }
+}
+
+fn now() -> Timestamp {
+    crate::facts::log::timestamp(SystemTime::now())
+}

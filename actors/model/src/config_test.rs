@@ -65,6 +65,14 @@ impl KnownTest {
     }
 }
 
+/// Returns the files that a server's program reads unless it is given others, as globs.
+pub fn default_files(program: &str) -> Vec<&'static str> {
+    let name = name_of(program);
+    let is_it = |known: &str| known.trim_end_matches("-checkconf") == name;
+    let rows = TESTS.iter().filter(|row| row.0.split(' ').any(is_it));
+    rows.flat_map(|row| row.3.split_whitespace()).collect()
+}
+
 /// Returns a command line without the wrappers at its start, such as `timeout 5`.
 pub fn unwrapped(argv: &[impl AsRef<str>]) -> Vec<&str> {
     let is_prefix = |word: &&str| {

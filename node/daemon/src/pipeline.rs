@@ -7,6 +7,7 @@ pub(crate) mod autonomy;
 pub(crate) mod cache;
 mod check_results;
 mod intervention;
+pub(crate) mod known_good;
 mod ledger_events;
 mod maintenance;
 mod notes;
@@ -37,6 +38,7 @@ use hale_consensus::Consensus;
 use hale_executor::actor as executor;
 use hale_model::port::{Port, port};
 use hale_model::{HostName, Keypair};
+pub(crate) use known_good::KnownGood;
 pub(crate) use notify::Notifier;
 use ractor::{Actor, ActorRef};
 use std::path::PathBuf;
@@ -83,6 +85,7 @@ pub struct PipelineError(String);
 pub(crate) struct Pipeline {
     context: Arc<Context>,
     pub(crate) slots: Slots,
+    pub(crate) known_good: KnownGood,
     supervisor: ActorRef<supervisor::Restart>,
     /// Background tasks that run alongside the actors.
     background: JoinSet<()>,
@@ -97,6 +100,7 @@ struct Context {
     shadow: ShadowTracker,
     resolving: resolving::Resolving,
     checks: check_results::CheckResults,
+    known_good: KnownGood,
     senders: senders::Senders,
     safety: safety::Safety,
     inbox: relay::Inbox,
@@ -131,7 +135,9 @@ impl Pipeline {
         let config = deps.config.current();
         let notifier = Notifier::start(&deps).map_err(|e| PipelineError(e.to_string()))?;
         let endpoint = endpoint(&config)?;
+        let known_good = KnownGood::open(&deps);
         let context = Arc::new(Context {
+            known_good: known_good.clone(),
             deps,
             slots: slots.clone(),
             notifier: notifier.clone(),
@@ -159,6 +165,7 @@ impl Pipeline {
         background.spawn(Arc::clone(&context).watch_ledger());
         background.spawn(Arc::clone(&context).register_services());
         background.spawn(Arc::clone(&context).report_pending_forever());
+        background.spawn(Arc::clone(&context).record_known_good());
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
             .await
             .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
@@ -168,6 +175,7 @@ impl Pipeline {
         Ok(Self {
             context,
             slots,
+            known_good,
             supervisor,
             background,
             notifier,

@@ -8,13 +8,13 @@ const DIRECTIVES: &str = "include includeoptional includeconfig includedir inclu
 
 /// The paths in one file. They can be relative, and globs.
 #[derive(Debug, Default)]
-pub(super) struct Includes<'a> {
-    pub(super) paths: Vec<&'a str>,
+pub(crate) struct Includes<'a> {
+    pub(crate) paths: Vec<&'a str>,
     /// Apache's directory for relative paths.
-    pub(super) server_root: Option<&'a str>,
+    pub(crate) server_root: Option<&'a str>,
 }
 
-pub(super) fn parse(text: &str) -> Includes<'_> {
+pub(crate) fn parse(text: &str) -> Includes<'_> {
     let mut found = Includes::default();
     // A directive's arguments can start on a later line, and rsyslog's extend to a parenthesis.
     let (mut is_pending, mut is_in_call) = (false, false);
@@ -46,7 +46,7 @@ pub(super) fn parse(text: &str) -> Includes<'_> {
 }
 
 /// Splits a line at `;`, `{` and `}` outside quotes, and drops its comment.
-fn statements(line: &str) -> Vec<&str> {
+pub(crate) fn statements(line: &str) -> Vec<&str> {
     let (mut all, mut start, mut quote, mut previous) = (vec![], 0, None, ' ');
     for (at, c) in line.char_indices().chain([(line.len(), '\n')]) {
         let is_comment = quote.is_none() && c == '#' && (previous.is_whitespace() || at == start);
@@ -65,7 +65,7 @@ fn statements(line: &str) -> Vec<&str> {
 }
 
 /// Splits a statement into words. Quoted text is one word.
-pub(super) fn words(statement: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn words(statement: &str) -> impl Iterator<Item = &str> {
     let parts = statement.split(['"', '\'']).enumerate();
     let words = parts.flat_map(|(index, part)| {
         part.split(move |c: char| index % 2 == 0 && (c.is_whitespace() || "=(),\\".contains(c)))

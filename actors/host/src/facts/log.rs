@@ -42,6 +42,15 @@ pub struct Log {
     pub(super) all: Vec<Line>,
 }
 
+impl Log {
+    /// Returns the service's own lines within a period.
+    pub(crate) fn between(&self, from: Timestamp, to: Timestamp) -> impl Iterator<Item = &str> {
+        let own = self.all.iter().filter(|l| l.author == Author::Service);
+        let within = own.filter(move |line| (from..=to).contains(&line.at));
+        within.map(|line| line.text.as_str())
+    }
+}
+
 /// Who wrote a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Author {
@@ -86,6 +95,10 @@ pub(super) async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
         && (unit.is_none() || service.is_running)
     {
         all.extend(clean(reported_lines(target)));
+    }
+    let mask = crate::known_good::mask(facts).await;
+    for line in &mut all {
+        line.text = mask.apply(&line.text);
     }
     all.sort_by_key(|line| line.at);
     let published = all.iter().filter(|line| line.author != Author::Client);

@@ -72,7 +72,7 @@ pub(super) fn is_own_address(ip: IpAddr) -> bool {
 }
 
 /// Returns the target's port, if it is on this host.
-pub(super) async fn number(target: &Target) -> Option<u16> {
+pub(crate) async fn number(target: &Target) -> Option<u16> {
     let (host, port) = match target.number("port") {
         Some(port) => (
             target.text("host").unwrap_or("localhost").to_owned(),

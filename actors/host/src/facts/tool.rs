@@ -14,6 +14,16 @@ pub enum Tool {
     RabbitmqReport,
     /// `systemctl show`
     SystemctlShow,
+    /// `dpkg-query --search`
+    DpkgSearch,
+    /// `dpkg-query --show`
+    DpkgShow,
+    /// `rpm --query --file`
+    RpmOwner,
+    /// `docker container inspect`
+    DockerInspect,
+    /// `podman container inspect`
+    PodmanInspect,
     /// `getent passwd`
     GetentPasswd,
     /// `chronyc sources`
@@ -29,6 +39,11 @@ impl Tool {
         match self {
             Self::RabbitmqReport => &["rabbitmqctl", "-q", "eval", include_str!("rabbitmq.erl")],
             Self::SystemctlShow => &["systemctl", "show"],
+            Self::DpkgSearch => &["dpkg-query", "--search"],
+            Self::DpkgShow => &["dpkg-query", "--show"],
+            Self::RpmOwner => &["rpm", "--query", "--file"],
+            Self::DockerInspect => &["docker", "container", "inspect"],
+            Self::PodmanInspect => &["podman", "container", "inspect"],
             Self::GetentPasswd => &["getent", "passwd"],
             Self::ChronySources => &["chronyc", "-n", "-c", "sources", "-a"],
             Self::ChronyConfig => &["chronyd", "-p"],

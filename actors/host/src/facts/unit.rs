@@ -217,7 +217,7 @@ async fn show_own(name: &str) -> Result<Properties, ReadError> {
 }
 
 /// Returns the comma-separated properties of each unit.
-pub(super) async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, ReadError> {
+pub(crate) async fn show(units: &[&str], properties: &str) -> Result<Vec<Properties>, ReadError> {
     if let Some(pattern) = units.iter().find(|unit| unit.contains(['*', '?', '['])) {
         let message = format!("`{pattern}` is a pattern; name a single unit");
         return Err(ReadError::Malformed(message));

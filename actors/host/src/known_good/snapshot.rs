@@ -1,10 +1,15 @@
 //! The stored form of a snapshot. A new field needs a default, so that older snapshots still open.
 
+use super::sources::Sources;
+use crate::path::{self, Control, Last, Resolved};
 use hale_model::change::{Part, Skipped};
 use hale_model::{Digest, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::fs::Metadata;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 /// A state that a service loaded and in which it passed its checks.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -14,7 +19,7 @@ pub struct Snapshot {
     pub taken_at: Timestamp,
     /// The service's unit.
     pub unit: Option<String>,
-    /// The files of its definition, release and configuration.
+    /// The files of its definition, release and configuration. All keys are paths without links.
     pub files: BTreeMap<PathBuf, File>,
     /// The symbolic links on the way to those files and to its working directory.
     pub links: BTreeMap<PathBuf, Link>,
@@ -32,6 +37,106 @@ pub struct Snapshot {
     pub habits: Habits,
     /// The addresses of the health checks that have passed, as in `facts.health.address`.
     pub passed_checks: BTreeSet<String>,
+    /// How each file, link and place was found.
+    pub origins: BTreeMap<PathBuf, Origin>,
+    /// Where the search for its files starts.
+    pub sources: Sources,
+    /// The files and links that had already changed since they were loaded when Hale first saw
+    /// them. Their good state is unknown.
+    pub unloaded: BTreeSet<PathBuf>,
+    /// The user of its main process.
+    pub account: Option<u32>,
+    /// Its program.
+    pub program: Option<PathBuf>,
+    /// The name and version of the program's package.
+    pub package: Option<String>,
+    /// The name and ID of its container's image.
+    pub image: Option<String>,
+    /// Its limit on open files.
+    pub open_files_limit: Option<u64>,
+    /// The ID and start ticks of the latest main process that was healthy.
+    pub process: Option<(i32, u64)>,
+    /// When that process started.
+    pub started_at: Timestamp,
+    /// When it last loaded its configuration.
+    pub loaded_at: Timestamp,
+    /// The latest reload that was examined, whether the service accepted it or not.
+    pub reloaded_at: Timestamp,
+}
+
+impl Snapshot {
+    /// Resolves a recorded path with the rights of the accounts that led Hale to it. Use this
+    /// before changing the file: the path alone does not show that an account chose it.
+    ///
+    /// # Errors
+    /// As for [`path::resolve`].
+    pub fn resolve(&self, recorded: &Path, last: Last) -> io::Result<Resolved> {
+        match self.origins.get(recorded) {
+            Some(origin) => path::resolve_for(&origin.named_by, recorded, last),
+            None => path::resolve(recorded, last),
+        }
+    }
+
+    /// Returns the links on the way to a recorded path.
+    pub fn links_to(&self, recorded: &Path) -> &[PathBuf] {
+        self.origins.get(recorded).map_or(&[], |o| &o.links)
+    }
+
+    /// Returns whether both snapshots have a file, and with the same content.
+    pub(super) fn has_same_file(&self, other: &Self, path: &Path) -> bool {
+        let version = |of: &Self| of.origins.get(path).map(|origin| origin.version);
+        match [self, other].map(|of| of.files.get(path).map(|file| file.content)) {
+            [Some(Some(own)), Some(Some(others))] => own == others,
+            [Some(_), Some(_)] => version(self) == version(other),
+            _ => false,
+        }
+    }
+
+    /// Returns whether this is the same state as an earlier snapshot, perhaps with more knowledge.
+    pub(super) fn repeats(&self, earlier: &Self) -> bool {
+        let has_link = |(path, link): (&PathBuf, &Link)| {
+            self.links
+                .get(path)
+                .is_some_and(|l| l.target == link.target)
+        };
+        let size = |of: &Self| of.files.len() + of.links.len();
+        earlier.files.keys().all(|p| self.has_same_file(earlier, p))
+            && earlier.links.iter().all(has_link)
+            && self.image == earlier.image
+            && (size(self) == size(earlier) || self.taken_at == earlier.taken_at)
+    }
+}
+
+/// How a path was found.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Origin {
+    /// The accounts that named it or placed a link to it.
+    pub named_by: Control,
+    /// The symbolic links on the way to it.
+    pub links: Vec<PathBuf>,
+    /// When a file or link last changed. Unlike the modification time, this cannot be set back.
+    pub changed_at: Timestamp,
+    /// A file's inode, size and modification time, which stand in for content that is not kept.
+    pub version: (u64, u64, i64, i64),
+    /// Whether it is an environment file.
+    pub is_environment: bool,
+}
+
+/// Returns the time of the last change to a file's content, name or attributes.
+pub(super) fn changed_at(metadata: &Metadata) -> Timestamp {
+    let millis = metadata.ctime().saturating_mul(1000);
+    Timestamp::from_millis(millis.saturating_add(metadata.ctime_nsec() / 1_000_000))
+}
+
+impl From<&Metadata> for Attributes {
+    fn from(metadata: &Metadata) -> Self {
+        Self {
+            uid: metadata.uid(),
+            gid: metadata.gid(),
+            mode: metadata.mode() & 0o7777,
+        }
+    }
 }
 
 /// The owner and mode of a file or directory.

@@ -1,11 +1,12 @@
 //! The accounts that can change a file.
 
 use crate::account::Names;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// A user or a set of users to whom a file's permissions grant something.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Principal {
     /// The user with this ID.
     User(u32),
@@ -31,7 +32,7 @@ pub(super) fn is_trusted(uid: u32) -> bool {
 }
 
 /// Who controls a path, apart from root and the user that this process runs as.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Control(BTreeSet<Principal>);
 
 impl Control {

@@ -14,6 +14,8 @@ pub struct Mount {
     pub point: PathBuf,
     /// The device as `MAJOR:MINOR`, which all mounts of one file system share.
     pub device: String,
+    /// The device or export, as it was named to mount(2).
+    pub source: String,
     /// The type of the file system, such as `ext4`.
     pub kind: String,
     /// Whether this mount is read-only.
@@ -47,6 +49,7 @@ fn parse_line(line: &[u8]) -> Option<Mount> {
     Some(Mount {
         point: OsString::from_vec(unescape(fields.get(4)?)).into(),
         device: String::from_utf8_lossy(fields.get(2)?).into_owned(),
+        source: String::from_utf8_lossy(&unescape(fields.get(separator + 2)?)).into_owned(),
         kind: String::from_utf8_lossy(fields.get(separator + 1)?).into_owned(),
         mount_is_read_only: is_read_only(fields.get(5)?),
         file_system_is_read_only: is_read_only(fields.get(separator + 3)?),

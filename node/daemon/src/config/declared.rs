@@ -58,6 +58,12 @@ impl DeclaredSensors {
                 return Err(error(command, why));
             }
         }
+        let is_absolute = |path: &Value| path.as_str().is_some_and(|p| p.starts_with('/'));
+        let are_paths = |v: &Value| v.as_array().is_some_and(|a| a.iter().all(is_absolute));
+        if facts.get("config_paths").is_some_and(|v| !are_paths(v)) {
+            let why = r#"must be a list of absolute paths, e.g. ["/srv/shop/*.yaml"]"#;
+            return Err(error("config_paths", why));
+        }
         if text("health_url")?.is_some_and(|url| Probe::of_url(&url).is_none()) {
             let why = "must be an HTTP or HTTPS URL without credentials or spaces, e.g. \
                        http://127.0.0.1:8080/healthz";

@@ -1,6 +1,7 @@
 //! The latest results of each service's checks, for the guards and the autonomy policy.
 
 use hale_executor::guards::Checks;
+use hale_host::known_good::Verdict;
 use hale_model::sync::lock;
 use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
 use std::collections::BTreeMap;
@@ -18,6 +19,8 @@ struct ServiceChecks {
     passed: BTreeMap<SeriesKey, Timestamp>,
     /// The last batch after which no check was failing.
     healthy_at: Option<Timestamp>,
+    /// When a check last passed after a failure.
+    recovered_at: Option<Timestamp>,
 }
 
 impl CheckResults {
@@ -39,12 +42,24 @@ impl CheckResults {
         for (service, check, has_passed) in results(samples) {
             let checks = all.entry(service.clone()).or_default();
             if has_passed {
-                checks.failing.remove(check);
+                if checks.failing.remove(check).is_some() {
+                    checks.recovered_at = Some(at);
+                }
                 checks.passed.insert(check.clone(), at);
             } else {
                 checks.failing.insert(check.clone(), at);
             }
         }
+    }
+
+    /// Returns what the recorder of snapshots needs to know.
+    pub(super) fn verdict(&self, service: &ServiceName) -> Verdict {
+        let verdict = |checks: &ServiceChecks| Verdict {
+            is_failing: !checks.failing.is_empty(),
+            passed_at: checks.passed.values().max().copied(),
+            recovered_at: checks.recovered_at,
+        };
+        lock(&self.0).get(service).map(verdict).unwrap_or_default()
     }
 
     /// Discards the results of the selected services.

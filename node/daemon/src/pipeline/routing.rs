@@ -30,6 +30,7 @@ impl Context {
         batch.events.extend(self.fork_event(batch.at));
         let (consensus, node) = (&self.deps.consensus, self.deps.key.node_id());
         consensus.read_stale(|ledger| self.inbox.deliver(ledger, &node, &mut batch));
+        self.known_good.mask(&mut batch.events).await;
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
         self.senders.observe(batch.at, &batch.samples);
         self.checks.observe(batch.at, &batch.samples);

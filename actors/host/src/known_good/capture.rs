@@ -1,0 +1,174 @@
+//! Reads the current state of a running service, and stores what it has loaded of that.
+
+use super::adopt::{self, Loads};
+use super::compare::{self, Difference};
+use super::running::{MAX_ADDRESSES, Running, identity};
+use super::scan::Scan;
+use super::{Snapshot, Store, now, places, sources, versions};
+use crate::ReadError;
+use crate::belonging::account_of;
+use crate::facts::{Facts, Target};
+use crate::proc::{self, mounts};
+use hale_model::change::{Change, Part};
+use hale_model::pattern::Pattern;
+use hale_model::{ServiceName, Timestamp};
+use std::time::Duration;
+
+/// How long before and after a reload a server's complaint counts against it.
+const COMPLAINT_PERIODS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3)];
+/// Shows that a reload was rejected in whole or in part, or that the workers are new because they
+/// crashed. It can only keep a change pending.
+static COMPLAINT: Pattern = Pattern::new(
+    r"\[emerg\]|syntax error|without restarting|(on|by) signal (6|9|11)\b|(conf|reload|setting).*\b(errors?|fail\w*|invalid|rejected|ignored)\b|\b(error|fail\w*|invalid|bad|cannot|could not|keeping)\b.*(conf|reload|setting)",
+);
+
+/// The state of a service now, and how it differs from its snapshot.
+pub(super) struct Capture {
+    pub(super) scan: Scan,
+    pub(super) differences: Vec<Difference>,
+}
+
+impl Capture {
+    /// Reads the files and places. This blocks.
+    pub(super) fn read(
+        store: &Store,
+        service: &ServiceName,
+        target: &Target,
+        running: &Running,
+        old: &Snapshot,
+    ) -> Result<Self, ReadError> {
+        let (mut found, table) = (sources::find(target, running), mounts::all()?);
+        let mut scan = Scan::of(&found.sources);
+        found.places.append(&mut scan.mentioned);
+        let users = running.processes.iter().filter_map(|p| account_of(p.pid));
+        places::record(
+            &mut scan.state,
+            found.places,
+            users.max().unwrap_or(0),
+            &table,
+        );
+        let (state, main) = (&mut scan.state, running.main());
+        state.unit = target.text("unit").map(str::to_owned);
+        state.program = found.program;
+        state.process = main.map(identity);
+        state.account = running
+            .server
+            .as_ref()
+            .or(main)
+            .and_then(|p| account_of(p.pid));
+        state.open_files_limit = main.and_then(|p| proc::of(p.pid).limits().ok()?.open_files);
+        // The comparison comes second, so that it also reports whatever changed during the scan.
+        let other = (old.sources != found.sources).then(|| Scan::of(&old.sources));
+        let differences =
+            compare::with_scan(store, service, old, other.as_ref().unwrap_or(&scan), &table);
+        Ok(Self { scan, differences })
+    }
+
+    /// Makes `scan.state` the successor of `old`. Returns the good and the remaining changes.
+    pub(super) fn settle(
+        &mut self,
+        old: &Snapshot,
+        running: &Running,
+        loads: &Loads,
+    ) -> [Vec<Change>; 2] {
+        let all = std::mem::take(&mut self.differences).into_iter();
+        let (good, pending): (Vec<_>, Vec<_>) = all.partition(|d| loads.cover(old, d));
+        let (next, load) = (&mut self.scan.state, loads.start.max(loads.reload));
+        next.started_at = loads.start.unwrap_or(old.started_at);
+        next.loaded_at = load.unwrap_or(old.loaded_at);
+        adopt::merge(next, old, &good, &pending);
+        let is_new = !good.is_empty() || old.taken_at == Timestamp::default();
+        next.taken_at = if is_new { now() } else { old.taken_at };
+        let earlier = old.listens.iter().filter(|_| load.is_none());
+        next.listens = earlier
+            .chain(&running.listens)
+            .take(MAX_ADDRESSES)
+            .cloned()
+            .collect();
+        let earlier = old.peers.iter().filter(|_| !is_new);
+        next.peers = earlier
+            .chain(&running.peers)
+            .take(MAX_ADDRESSES)
+            .cloned()
+            .collect();
+        next.role.clone_from(&old.role);
+        next.package.clone_from(&old.package);
+        next.image.clone_from(&old.image);
+        next.habits = old.habits;
+        [good, pending].map(|all| all.into_iter().map(|(_, change)| change).collect())
+    }
+
+    /// Reads the versions with which a new process runs, and adds their changes to `good`.
+    pub(super) async fn add_versions(
+        &mut self,
+        facts: &Facts,
+        service: &ServiceName,
+        (old, running): (&Snapshot, &Running),
+        good: &mut Vec<Change>,
+    ) {
+        let next = &mut self.scan.state;
+        if let Some(program) = &next.program
+            && !next.unloaded.contains(program)
+            && (old.program != next.program || versions::replaced_at(program, good).is_some())
+        {
+            next.package = versions::package(program).await;
+        }
+        next.image = versions::image(facts, running).await.or(next.image.take());
+        let limit = (Part::Definition, "limit on open files");
+        let changes = [
+            versions::differing(service, versions::PACKAGE, &old.package, &next.package),
+            versions::differing(service, versions::IMAGE, &old.image, &next.image),
+            versions::differing(
+                service,
+                limit,
+                &old.open_files_limit,
+                &next.open_files_limit,
+            ),
+        ];
+        for change in changes.into_iter().flatten() {
+            next.taken_at = now();
+            good.push(Change {
+                at: next.started_at,
+                ..change
+            });
+        }
+    }
+}
+
+/// Returns whether the service complained about the reload at this time.
+pub(super) async fn was_rejected(facts: &Facts, at: Timestamp) -> Result<bool, ReadError> {
+    let facts = facts.about(Target {
+        settings: facts.target().settings.clone(),
+        incident: serde_json::json!({ "opened_at": at }),
+    });
+    let (from, to) = (
+        at.minus(COMPLAINT_PERIODS[0]),
+        at.plus(COMPLAINT_PERIODS[1]),
+    );
+    let log = facts.log().await?;
+    Ok(log.is_some_and(|log| log.between(from, to).any(|line| COMPLAINT.matches(line))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_complaints_count_against_a_reload() {
+        for (line, expected) in [
+            (
+                "LOG:  received SIGHUP, reloading configuration files",
+                false,
+            ),
+            ("[ERROR] Worker (pid:7) was sent SIGTERM!", false),
+            (
+                "LOG:  parameter \"port\" cannot be changed without restarting the server",
+                true,
+            ),
+            ("level=error msg=\"Error reloading config\"", true),
+            ("[alert] 7#7: worker process 8 exited on signal 9", true),
+        ] {
+            assert_eq!(COMPLAINT.matches(line), expected, "{line}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! What the name and location of a file suggest about its use.
+
+use super::Purpose;
+use crate::files::log_name;
+use std::path::Path;
+
+/// Directories that belong to no single service.
+const SHARED: &str = "/ /bin /boot /etc /etc/default /etc/pki /etc/ssl /etc/ssl/certs /home /lib /media \
+    /mnt /opt /root /run /run/lock /sbin /srv /tmp /usr /usr/bin /usr/lib /usr/libexec /usr/local \
+    /usr/local/bin /usr/local/etc /usr/local/lib /usr/local/sbin /usr/sbin /usr/share /var /var/cache \
+    /var/lib /var/log /var/run /var/spool /var/tmp";
+/// Extensions of configuration files.
+const SETTINGS: &str = "conf cfg cnf config ini env toml properties hcl vcl acl";
+const CODE: &str = "py js mjs cjs ts rb ru php pl sh lua jar war dll";
+const KEYS: &str = "pem key crt cer p12 pfx jks keytab";
+/// Extensions of what editors, package managers and restores leave beside a file.
+const LEFTOVERS: &str =
+    "bak old orig swp swx tmp new save rpmnew rpmsave pyc lock pid sock db sqlite";
+
+pub(super) fn is_in(list: &str, word: &str) -> bool {
+    list.split_ascii_whitespace().any(|known| known == word)
+}
+
+pub(super) fn is_below(path: &Path, roots: &str) -> bool {
+    roots.split_ascii_whitespace().any(|r| path.starts_with(r))
+}
+
+pub(super) fn name(path: &Path) -> &str {
+    let name = path.file_name().and_then(|name| name.to_str());
+    name.unwrap_or_default()
+}
+
+pub(super) fn has_extension(path: &Path, list: &str) -> bool {
+    let parts = name(path).rsplit_once('.');
+    parts.is_some_and(|(_, extension)| is_in(list, extension))
+}
+
+pub(super) fn is_same_unit(a: &str, b: &str) -> bool {
+    a.trim_end_matches(".service") == b.trim_end_matches(".service")
+}
+
+pub(super) fn is_shared(path: &Path) -> bool {
+    SHARED
+        .split_ascii_whitespace()
+        .any(|d| path == Path::new(d))
+}
+
+/// Returns whether a path can be part of a snapshot.
+pub(super) fn is_recordable(path: &Path) -> bool {
+    path.is_absolute()
+        && path.to_str().is_some_and(|p| !p.contains(char::is_control))
+        && !crate::proc::is_kernel_path(path)
+        && (!path.starts_with("/dev") || path.starts_with("/dev/shm"))
+        && !is_below(path, "/run/credentials /run/systemd/transient")
+}
+
+/// Returns whether the name of an option, variable or file refers to configuration.
+pub(super) fn names_settings(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let words = ["conf", "cfg", "settings", "defaults-"];
+    words.iter().any(|word| name.contains(word))
+}
+
+/// Returns whether a file is configuration wherever it is. Formats that also hold data or code
+/// need a name that shows it.
+pub(super) fn is_settings(path: &Path) -> bool {
+    let is_ambiguous = has_extension(path, "json yaml yml xml py js rb php");
+    has_extension(path, SETTINGS)
+        || is_environment(path)
+        || is_ambiguous && (names_settings(name(path)) || path.starts_with("/etc"))
+}
+
+pub(super) fn is_environment(path: &Path) -> bool {
+    let mut words = name(path).split(['.', '-', '_']);
+    words.any(|word| is_in("env envvars environment", word)) && !is_code(path)
+        || is_below(path, "/etc/default /etc/sysconfig")
+}
+
+pub(super) fn is_code(path: &Path) -> bool {
+    has_extension(path, CODE)
+}
+
+pub(super) fn is_key(path: &Path) -> bool {
+    has_extension(path, KEYS)
+}
+
+pub(super) fn is_leftover(path: &Path) -> bool {
+    let name = name(path);
+    has_extension(path, LEFTOVERS)
+        || name.ends_with('~')
+        || name.starts_with(['.', '#']) && !name.starts_with(".env")
+        || [".dpkg-", ".ucf-", ".hale-"]
+            .iter()
+            .any(|p| name.contains(p))
+        || log_name::is_any_log(name)
+}
+
+/// Returns whether a name looks generated, like that of a segment, a day or a temporary file.
+pub(super) fn is_generated(path: &Path) -> bool {
+    let name = name(path);
+    name.matches(|c: char| c.is_ascii_digit()).count() >= 4
+        || name.starts_with("tmp") && name != "tmp"
+        || log_name::before_rotation(name).is_some()
+        || has_extension(path, "gz xz zst tmp")
+}
+
+/// Returns what a service that writes to a path uses it for. In doubt it is data.
+pub(super) fn purpose(path: &Path) -> Purpose {
+    if is_below(path, "/run /var/run") || has_extension(path, "pid sock socket") {
+        Purpose::Runtime
+    } else if path.starts_with("/var/log")
+        || !path.starts_with("/var/lib") && is_in("log logs", name(path))
+        || log_name::is_any_log(name(path)) && !name(path).starts_with(char::is_numeric)
+    {
+        Purpose::Log
+    } else {
+        Purpose::Data
+    }
+}

@@ -1,0 +1,165 @@
+//! Keeps the secrets in a service's files out of diffs and messages.
+//!
+//! Any value may be a secret, whatever its key is called. A diff therefore shows only names, and
+//! values whose shape is known to be harmless. [`Mask`] removes the others from text that quotes them.
+
+mod line;
+mod shapes;
+#[cfg(test)]
+mod tests;
+
+pub(super) use line::lines;
+
+use super::scan::Scan;
+use super::watch::Watch;
+use super::{Snapshot, Store, layout};
+use hale_model::ServiceName;
+use hale_model::change::Part;
+use hale_model::redact::MASK;
+use hale_model::sync::lock;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const MAX_REPLACEMENTS: usize = 4096;
+/// Shorter values occur in messages by chance.
+const MIN_SECRET_BYTES: usize = 4;
+const MIN_OPAQUE_BYTES: usize = 8;
+/// How long a caller waits for changed files to be read, before it uses the previous mask.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns whether a file's name shows that it holds nothing but keys or passwords.
+pub(super) fn is_key_file(path: &Path) -> bool {
+    let name = layout::name(path).to_ascii_lowercase();
+    let directory = path.parent().map_or("", layout::name);
+    let has_format = layout::is_settings(path)
+        || layout::is_code(path)
+        || layout::has_extension(path, "service");
+    layout::is_key(path)
+        || ["secret", "passw", "credential", "userlist"]
+            .iter()
+            .any(|word| name.contains(word))
+        || layout::is_in("secrets private keys credentials", directory)
+        || !has_format && shapes::is_sensitive(&name)
+}
+
+/// Removes the secrets of a service's files from text.
+#[derive(Default)]
+pub struct Mask {
+    /// Texts and their replacements, longest first.
+    replacements: BTreeMap<(Reverse<usize>, String), String>,
+}
+
+impl Mask {
+    /// Returns the text without the lines and values that it quotes from the files.
+    pub fn apply(&self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for ((_, secret), shown) in &self.replacements {
+            if text.contains(secret) {
+                text = text.replace(secret, shown);
+            }
+        }
+        text
+    }
+
+    fn insert(&mut self, secret: &str, shown: &str) {
+        if self.replacements.len() < MAX_REPLACEMENTS {
+            let key = (Reverse(secret.len()), secret.to_owned());
+            self.replacements.insert(key, shown.to_owned());
+        }
+    }
+
+    fn learn(&mut self, path: &Path, part: Part, text: &str) {
+        let is_key_file = is_key_file(path);
+        // Code has the words of the service's own messages.
+        let is_code = part == Part::Release;
+        for (original, line) in text.lines().map(str::trim).zip(lines(text)) {
+            let is_sensitive = line.is_sensitive || is_key_file;
+            let is_statement =
+                original.len() >= MIN_OPAQUE_BYTES && original.contains([' ', '\t', '=', ':']);
+            if is_statement && !is_code && !line.hidden.is_empty() {
+                self.insert(original, line.shown.trim());
+            }
+            for value in line.hidden.iter().filter(|v| v.len() >= MIN_SECRET_BYTES) {
+                let is_word = value.len() < 12 && value.chars().all(char::is_alphabetic);
+                if is_code && !is_sensitive
+                    || shapes::is_harmless(value) && !shapes::is_number(value)
+                {
+                    continue;
+                }
+                if value.len() >= MIN_OPAQUE_BYTES && shapes::is_opaque(value)
+                    || is_sensitive && !is_code && !is_word && value.len() >= 6
+                {
+                    self.insert(value, MASK);
+                } else if !is_code && (is_sensitive || !is_word && !value.starts_with('/')) {
+                    // Elsewhere, a password such as `postgres` is just a word.
+                    for quote in ['"', '\''] {
+                        self.insert(
+                            &format!("{quote}{value}{quote}"),
+                            &format!("{quote}{MASK}{quote}"),
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reads the files as they are now and as they were. This blocks.
+    fn read(store: &Store, service: &ServiceName, snapshot: &Snapshot) -> (Self, Watch) {
+        let (mut mask, scan) = (Self::default(), Scan::of(&snapshot.sources));
+        let mut files = Vec::from_iter(&scan.state.files);
+        // An error most likely quotes a changed file, so the limit must not drop those.
+        files.sort_by_key(|(path, _)| snapshot.has_same_file(&scan.state, path));
+        for (path, file) in files {
+            mask.learn(path, file.part, &scan.text(path).unwrap_or_default());
+        }
+        for (path, file) in &snapshot.files {
+            let replaced = file
+                .content
+                .filter(|digest| !scan.contents.contains_key(digest));
+            if let Some(Ok(bytes)) = replaced.map(|digest| store.content(service, &digest)) {
+                mask.learn(path, file.part, &String::from_utf8_lossy(&bytes));
+            }
+        }
+        (mask, scan.watch)
+    }
+}
+
+/// A service's mask, which is rebuilt when its files have changed.
+#[derive(Default)]
+pub(super) struct Cache {
+    mask: Mutex<Arc<Mask>>,
+    /// What the mask was built from. A hung mount blocks only the thread that holds this lock.
+    basis: Arc<tokio::sync::Mutex<(super::Sources, Watch)>>,
+}
+
+impl Cache {
+    pub(super) async fn get(
+        self: Arc<Self>,
+        store: Store,
+        service: ServiceName,
+        snapshot: Arc<Snapshot>,
+    ) -> Arc<Mask> {
+        let cache = Arc::clone(&self);
+        let refresh = async move {
+            let mut basis = Arc::clone(&cache.basis).lock_owned().await;
+            let rebuild = move || {
+                if basis.0 != snapshot.sources || basis.1.has_changed() {
+                    let (mask, watch) = Mask::read(&store, &service, &snapshot);
+                    *lock(&cache.mask) = Arc::new(mask);
+                    *basis = (snapshot.sources.clone(), watch);
+                }
+            };
+            tokio::task::spawn_blocking(rebuild).await
+        };
+        if tokio::time::timeout(REFRESH_TIMEOUT, refresh)
+            .await
+            .is_err()
+        {
+            tracing::debug!("timed out reading a service's files for their secrets");
+        }
+        Arc::clone(&lock(&self.mask))
+    }
+}

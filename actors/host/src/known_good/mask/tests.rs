@@ -1,0 +1,103 @@
+use super::*;
+
+fn shown(text: &str) -> String {
+    let all: Vec<String> = lines(text).into_iter().map(|line| line.shown).collect();
+    all.join("\n")
+}
+
+#[test]
+fn no_syntax_reveals_a_secret() {
+    let templates = [
+        "requirepass @@",
+        "requirpas @@",
+        "greeting = @@",
+        "greeting: \"@@\"",
+        "@@",
+        "# was @@",
+        "port 80 # @@",
+        "user alice on >@@ ~*",
+        "alice:@@",
+        "\"alice\" \"@@\"",
+        "url = postgres://shop:@@@db:5432/shop",
+        "hook: https://chat.example.com/services/@@",
+        "proxy_pass http://127.0.0.1/?sig=@@;",
+        "proxy_set_header X-Partner @@;",
+        "proxy_set_header Authorization \"Basic @@\";",
+        "Environment=A=1 PARTNER=@@ \"OTHER=@@\"",
+        "ExecStart=/usr/bin/shop -p@@ --partner @@ --other=@@ \\\n  @@ --last",
+        "primary_conninfo = 'host=db password=@@'",
+        "-----BEGIN X-----\n@@ a\n-----END X-----",
+        "note: |\n  @@ a\n\n  host: @@",
+        "note = \"\"\"\n@@ a\n\"\"\"",
+        "NOTE=\"a\n@@=b\n\"",
+        "tokens:\n  @@: alice",
+        "partners:\n- @@\n- @@ a",
+        "map $http_x_api_key $ok {\n  @@ 1;\n}",
+        "{\"a\":\"@@\",\"b\":[\"@@\"]}",
+        "<a b=\"@@\">@@</a>",
+        "<!--\n@@ a\n-->",
+        "[secrets]\nhost = @@",
+    ];
+    for secret in [
+        "swordfish",
+        "hunter2",
+        "Zq8xT3vLm9Rw",
+        "blue-horse-staple",
+        "48151623",
+        "p;w=é{d",
+    ] {
+        for template in templates {
+            let masked = shown(&template.replacen("@@", secret, 9));
+            assert!(!masked.contains(secret), "{masked}");
+        }
+    }
+    assert_eq!(shown("password = 1234"), "password = ***");
+}
+
+#[test]
+fn directives_ports_hosts_and_paths_stay_readable() {
+    for text in [
+        "  lisen 8080;",
+        "listen [::]:80 default_server;",
+        "location / { proxy_passs http://127.0.0.1:8081; }",
+        "ssl_certificate_key /etc/ssl/private/shop.key;",
+        "maxmemory-policy volatile-lruu",
+        "maxmemory 12gbb",
+        "shared_buffers = '128MB'",
+        "[database]\ndb_host = db-2\nport: eighty",
+        "{\"port\":8080,\"host\": \"db.internal\"}",
+        "<port>8080</port>",
+        "Environment=PORT=8081",
+        "ExecStart=/usr/bin/python3 /srv/shop/current/shop.py --wrokers 4",
+        "import pricing_rules",
+    ] {
+        assert_eq!(shown(text), text);
+    }
+}
+
+#[test]
+fn an_error_loses_the_secrets_that_it_quotes_and_nothing_else() {
+    let mut mask = Mask::default();
+    let text =
+        "requirpas swordfish x\npartner Zq8xT3vLm9Rw\npassword shop\nheader Connection\nport 80x";
+    mask.learn(Path::new("/etc/a.conf"), Part::Configuration, text);
+    assert_eq!(
+        mask.apply(">>> 'requirpas swordfish x'"),
+        ">>> 'requirpas *** ***'"
+    );
+    assert_eq!(mask.apply("bad Zq8xT3vLm9Rw, 'shop'"), "bad ***, '***'");
+    let harmless = "/var/log/shop: Connection refused at '80x'";
+    assert_eq!(mask.apply(harmless), harmless);
+}
+
+#[test]
+fn any_text_yields_one_line_per_line() {
+    let pieces = [
+        "\"", "'", "\\", "é", " ", "\n", "=", "::", "</", "a", "#", "\u{a0}",
+    ];
+    for n in 0..pieces.len().pow(4) {
+        let piece = |place| pieces[n / pieces.len().pow(place) % pieces.len()];
+        let text: String = (0..4).map(piece).collect();
+        assert_eq!(lines(&text).len(), text.lines().count());
+    }
+}

@@ -1,0 +1,253 @@
+//! Reads a service whose checks do not fail, and updates its snapshot if it has settled.
+
+use super::probation::{Probation, Trial};
+use super::{Outcome, Recorder};
+use crate::facts::{Facts, blocking, health};
+use crate::known_good::adopt::Loads;
+use crate::known_good::capture::{Capture, was_rejected};
+use crate::known_good::running::{CLOCK_TOLERANCE, Running, identity, start_of};
+use crate::known_good::{Snapshot, compare, now, own_snapshot, versions};
+use crate::{ReadError, proc};
+use hale_model::Timestamp;
+use hale_model::change::{Change, Part};
+use std::sync::Arc;
+
+/// One reading of a service.
+struct Reading {
+    /// The latest snapshot, or an empty one.
+    old: Arc<Snapshot>,
+    running: Arc<Running>,
+    capture: Capture,
+    loads: Loads,
+}
+
+impl Recorder {
+    pub(super) async fn examine(&mut self, facts: &Facts) -> Result<Outcome, ReadError> {
+        let is_checked = self.verdict.passed_at.is_some();
+        if !is_checked && facts.target().settings.contains_key("health_checks") {
+            return Ok(Outcome::Idle);
+        }
+        let running = Arc::new(Running::read(facts, self.unit.take()).await?);
+        self.unit.clone_from(&running.unit);
+        self.processes.extend(running.main().cloned());
+        match running.property("ActiveState") {
+            "active" => {}
+            "" if is_checked || running.main().is_some() => {}
+            "" | "inactive" | "failed" => return Ok(Outcome::Idle),
+            _ => return Ok(Outcome::Unsettled),
+        }
+        let has_exited =
+            running.main().is_none() && !matches!(running.property("MainPID"), "" | "0");
+        if has_exited || running.main().is_some_and(|main| !main.is_active()) {
+            return Ok(Outcome::Unsettled);
+        }
+        let mut reading = self.take_reading(facts, running).await?;
+        if !self.has_settled(facts, &mut reading) {
+            return Ok(Outcome::Unsettled);
+        }
+        let response_ms = match facts.health().await? {
+            Some(health) if !health.is_up => return Ok(Outcome::Unsettled),
+            health => health.map(|health| health.latency_ms),
+        };
+        let Reading {
+            old,
+            capture,
+            loads,
+            ..
+        } = &mut reading;
+        capture.scan.state.reloaded_at = loads.reload.unwrap_or(old.reloaded_at);
+        let started_at = loads.start.unwrap_or(old.started_at);
+        let is_edited = capture
+            .scan
+            .state
+            .origins
+            .values()
+            .any(|o| o.changed_at > started_at);
+        if let Some(at) = loads.reload
+            && (is_edited || !capture.differences.is_empty())
+            && Box::pin(was_rejected(facts, at)).await?
+        {
+            loads.reload = None;
+        }
+        Box::pin(self.commit(facts, reading, response_ms)).await
+    }
+
+    async fn take_reading(
+        &mut self,
+        facts: &Facts,
+        running: Arc<Running>,
+    ) -> Result<Reading, ReadError> {
+        // A damaged snapshot is replaced like a missing one.
+        let latest = own_snapshot(facts).ok().flatten();
+        let old = latest.map(|(_, snapshot)| snapshot).unwrap_or_default();
+        let (store, service, target) = (
+            self.store.clone(),
+            self.service.clone(),
+            facts.target().clone(),
+        );
+        let shared = (Arc::clone(&running), Arc::clone(&old));
+        let read = move || Capture::read(&store, &service, &target, &shared.0, &shared.1);
+        let mut capture = blocking(read).await??;
+        self.files = Arc::new(std::mem::take(&mut capture.scan.watch));
+        if !capture.differences.is_empty() {
+            self.processes.extend(running.workers.first().cloned());
+        }
+        let loads = self.loads(&old, &running);
+        Ok(Reading {
+            old,
+            running,
+            capture,
+            loads,
+        })
+    }
+
+    fn loads(&self, old: &Snapshot, running: &Running) -> Loads {
+        let is_first = old.taken_at == Timestamp::default();
+        let start = match running.main() {
+            Some(main) => (Some(identity(main)) != old.process).then(|| start_of(main)),
+            // Without a visible process or a unit, only a recovery suggests a start.
+            None => (running.started_at().or(self.verdict.recovered_at))
+                .or(is_first.then_some(self.created_at))
+                .filter(|at| at.since(old.started_at) > CLOCK_TOLERANCE),
+        };
+        let worker = running.workers.first().map(|worker| proc::of(worker.pid));
+        let paths = worker.into_iter().flat_map(|w| [w.exe(), w.cwd()]);
+        Loads {
+            start,
+            reload: running
+                .reloaded_at()
+                .filter(|at| at.since(old.reloaded_at) > CLOCK_TOLERANCE),
+            worker_paths: paths.flatten().collect(),
+            is_unit_stale: running.property("NeedDaemonReload") == "yes",
+            ..Loads::default()
+        }
+    }
+
+    /// Returns whether the latest start or reload has worked for long enough.
+    fn has_settled(&mut self, facts: &Facts, reading: &mut Reading) -> bool {
+        let Reading {
+            old,
+            running,
+            capture,
+            loads,
+        } = reading;
+        let process = running.main().map(identity);
+        if loads.start.is_some() {
+            let Some(known) = self.probation.as_ref().filter(|p| p.process == process) else {
+                let differing = capture
+                    .differences
+                    .iter()
+                    .map(|(path, _)| path.clone())
+                    .collect();
+                self.probation = Some(Probation {
+                    process,
+                    seen_at: now(),
+                    differing,
+                });
+                return false;
+            };
+            loads.inherited.clone_from(&known.differing);
+        }
+        // A master accepts connections even if its workers keep failing. Only a response shows
+        // that young workers work.
+        let responds = facts.target().text("health_url").is_some();
+        let workers = running.workers.first().map(start_of).filter(|_| !responds);
+        let without_reload = Loads {
+            reload: None,
+            ..loads.clone()
+        };
+        let covered = |by: &Loads| {
+            capture
+                .differences
+                .iter()
+                .filter(|d| by.cover(old, d))
+                .count()
+        };
+        let reload = loads
+            .reload
+            .filter(|_| covered(loads) > covered(&without_reload));
+        let Some(began_at) = loads.start.max(reload) else {
+            return true;
+        };
+        let trial = Trial {
+            began_at: began_at.max(workers.unwrap_or_default()),
+            has_changes: covered(loads) > 0,
+            follows_crash: loads.start.is_some()
+                && !matches!(running.property("NRestarts"), "" | "0"),
+        };
+        let is_deaf =
+            self.verdict.passed_at.is_none() && !old.listens.is_empty() && running.server.is_none();
+        !is_deaf && trial.is_passed(self.verdict, now())
+    }
+
+    async fn commit(
+        &mut self,
+        facts: &Facts,
+        reading: Reading,
+        response_ms: Option<u64>,
+    ) -> Result<Outcome, ReadError> {
+        let Reading {
+            old,
+            running,
+            mut capture,
+            loads,
+        } = reading;
+        let [mut good, mut pending] = capture.settle(&old, &running, &loads);
+        if let Some(at) = loads.start.max(loads.reload) {
+            let moved = compare::listeners(&self.service, &old, &running);
+            good.extend(moved.map(|change| Change { at, ..change }));
+        }
+        if let Some(started_at) = loads.start {
+            capture
+                .add_versions(facts, &self.service, (&old, &running), &mut good)
+                .await;
+            capture.scan.state.habits.start_ms = Some(self.start_ms(&old, started_at));
+        }
+        let mut next = capture.scan.state;
+        next.passed_checks = health::addresses(facts.target());
+        next.habits.response_ms = match (old.habits.response_ms, response_ms) {
+            // One slow response must not redefine what is usual.
+            (Some(usual), Some(new)) => {
+                Some(usual.midpoint(new.min(usual.saturating_mul(2).max(4))))
+            }
+            (usual, new) => new.or(usual),
+        };
+        if loads.start.is_some() || self.replication.is_unknown() {
+            good.extend(self.replication.read(facts, &self.service, &mut next).await);
+        }
+        if next.taken_at != old.taken_at {
+            tracing::info!(service = %self.service, changes = good.len(), "recorded a known good state");
+        }
+        let awaits_reload = running.property("CanReload") == "yes"
+            && running.workers.is_empty()
+            && (!next.unloaded.is_empty() || pending.iter().any(|c| c.part == Part::Configuration));
+        self.store
+            .adopt(&self.service, next, capture.scan.contents, good);
+        if let Some(latest) = self.store.latest(&self.service)? {
+            if !pending.is_empty() {
+                let more =
+                    versions::changes(facts, &self.service, &latest, &running, &pending).await;
+                pending.extend(more);
+            }
+            self.store.note(&self.service, &latest, pending);
+        }
+        self.probation = None;
+        Ok(if awaits_reload {
+            Outcome::AwaitsReload
+        } else {
+            Outcome::Idle
+        })
+    }
+
+    /// Returns how long the start took, or an upper bound if this node did not see it.
+    fn start_ms(&self, old: &Snapshot, started_at: Timestamp) -> u64 {
+        let seen_at = self.probation.as_ref().map_or_else(now, |p| p.seen_at);
+        let recovered_at = self.verdict.recovered_at.filter(|at| *at > started_at);
+        let took = recovered_at
+            .unwrap_or(seen_at)
+            .since(started_at)
+            .as_millis() as u64;
+        let earlier = old.habits.start_ms.filter(|_| started_at < self.created_at);
+        earlier.map_or(took, |earlier| earlier.min(took))
+    }
+}

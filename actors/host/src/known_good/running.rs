@@ -1,0 +1,208 @@
+//! A service's processes and sockets, and when it last tried to load its files.
+
+use super::{Snapshot, now};
+use crate::facts::{self, Facts, blocking};
+use crate::journal::Query;
+use crate::proc::net::{self, TcpState};
+use crate::proc::{self, Descriptor, Process};
+use crate::{Optional, Properties, ReadError, systemd};
+use hale_model::Timestamp;
+use hale_model::change::{Change, Part, State};
+use rustix::time::{ClockId, clock_gettime};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+const PROPERTIES: &str = "Id,LoadState,ActiveState,MainPID,ControlGroup,NRestarts,NeedDaemonReload,\
+    CanReload,ReloadResult,StateChangeTimestampMonotonic,ActiveEnterTimestampMonotonic,\
+    InactiveExitTimestampMonotonic,ExecMainStartTimestampMonotonic,FragmentPath,DropInPaths,\
+    EnvironmentFiles,Environment,ExecStart,WorkingDirectory,PIDFile,ReadWritePaths,RequiresMountsFor,\
+    StateDirectory,LogsDirectory,CacheDirectory,RuntimeDirectory,ConfigurationDirectory";
+/// Matches systemd's message that a unit is reloading (`sd-messages.h`).
+const UNIT_RELOADING: &str = "MESSAGE_ID=d34d037fff1847e6ae669a370e694725";
+const MAX_PROCESSES: usize = 32;
+const MAX_DESCRIPTORS: usize = 512;
+pub(super) const MAX_ADDRESSES: usize = 64;
+/// The start of the kernel's default `ip_local_port_range`.
+const MIN_EPHEMERAL_PORT: u16 = 32_768;
+/// The kernel rounds a start time down to this.
+const TICK: Duration = Duration::from_millis(10);
+/// Two readings of one event's time differ by less than this.
+pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_millis(250);
+/// A reload starts all workers within this time. Workers that are recycled have different ages.
+const MAX_SPAWN_PERIOD: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Running {
+    pub(super) unit: Option<Properties>,
+    /// The main process, and then the oldest others.
+    pub(super) processes: Vec<Process>,
+    /// The oldest process that listens. It differs from the main one behind a wrapper script.
+    pub(super) server: Option<Process>,
+    /// The children that share a listening socket with the server, oldest first.
+    pub(super) workers: Vec<Process>,
+    pub(super) descriptors: BTreeMap<i32, Vec<Descriptor>>,
+    /// The paths of its Unix sockets, each with a process that holds it.
+    pub(super) sockets: BTreeMap<PathBuf, i32>,
+    pub(super) listens: BTreeSet<String>,
+    pub(super) peers: BTreeSet<String>,
+}
+
+pub(super) fn start_of(process: &Process) -> Timestamp {
+    now().minus(process.elapsed()).plus(TICK)
+}
+
+pub(super) fn identity(process: &Process) -> (i32, u64) {
+    (process.pid, process.started_ticks)
+}
+
+impl Running {
+    /// Reads the service. With the `known` properties of its unit, this starts no program.
+    pub(super) async fn read(facts: &Facts, known: Option<Properties>) -> Result<Self, ReadError> {
+        let name = facts.target().text("unit").filter(|_| systemd::is_booted());
+        let unit = match (known, name) {
+            (None, Some(name)) => facts::unit::show(&[name], PROPERTIES).await?.pop(),
+            (known, _) => known,
+        };
+        let pids = match unit {
+            Some(_) => None,
+            None => facts.service().await?.map(|service| service.pids.clone()),
+        };
+        let port = facts::port::number(facts.target()).await;
+        blocking(move || Self::of(unit, pids.unwrap_or_default(), port)).await?
+    }
+
+    fn of(unit: Option<Properties>, pids: Vec<i32>, port: Option<u16>) -> Result<Self, ReadError> {
+        let main = unit.as_ref().and_then(|unit| unit.number("MainPID"));
+        let mut processes = proc::existing(&match &unit {
+            Some(unit) => proc::in_unit(unit.id())?,
+            None => pids,
+        })?;
+        processes.retain(Process::is_running);
+        processes.sort_by_key(|p| (Some(p.pid as u64) != main, p.started_ticks, p.pid));
+        processes.truncate(MAX_PROCESSES);
+        let mut descriptors = BTreeMap::new();
+        for process in &processes {
+            let open = proc::of(process.pid).first_descriptors(MAX_DESCRIPTORS);
+            descriptors.insert(process.pid, open.if_visible()?.unwrap_or_default());
+        }
+        let mut running = Self {
+            unit,
+            processes,
+            descriptors,
+            ..Self::default()
+        };
+        if running.main().is_some() {
+            running.add_sockets(port)?;
+        }
+        Ok(running)
+    }
+
+    fn add_sockets(&mut self, port: Option<u16>) -> Result<(), ReadError> {
+        let inodes = |process: &Process| -> BTreeSet<u64> {
+            let open = self.descriptors.get(&process.pid).into_iter().flatten();
+            open.filter_map(Descriptor::socket_inode).collect()
+        };
+        let held = |p: &Process| inodes(p).into_iter().zip(std::iter::repeat(p.pid));
+        let own: BTreeMap<u64, i32> = self.processes.iter().flat_map(held).collect();
+        let tcp = net::tcp()?.into_iter();
+        let (listeners, connections): (Vec<_>, Vec<_>) = tcp
+            .filter(|socket| own.contains_key(&socket.inode))
+            .partition(|socket| socket.state == TcpState::Listen);
+        let ports: BTreeSet<u16> = listeners.iter().map(|s| s.local_address.port()).collect();
+        self.listens = (listeners.iter().map(|socket| socket.local_address))
+            .filter(|address| address.port() < MIN_EPHEMERAL_PORT || Some(address.port()) == port)
+            .map(|address| address.to_string())
+            .take(MAX_ADDRESSES)
+            .collect();
+        self.peers = (connections.iter())
+            .filter(|socket| !ports.contains(&socket.local_address.port()))
+            .map(|socket| socket.remote_address.to_string())
+            .take(MAX_ADDRESSES)
+            .collect();
+        let mut bound: BTreeSet<u64> = listeners.iter().map(|socket| socket.inode).collect();
+        for (inode, path) in net::unix_paths()? {
+            if let Some(pid) = own.get(&inode) {
+                bound.insert(inode);
+                self.sockets.insert(path, *pid);
+            }
+        }
+        let listens = |process: &&Process| !inodes(process).is_disjoint(&bound);
+        if let Some(server) = self.processes.iter().find(listens) {
+            let shared = &inodes(server) & &bound;
+            let works = |p: &&Process| p.parent == server.pid && !inodes(p).is_disjoint(&shared);
+            self.workers = self.processes.iter().filter(works).cloned().collect();
+            self.server = Some(server.clone());
+        }
+        Ok(())
+    }
+
+    pub(super) fn main(&self) -> Option<&Process> {
+        self.processes.first()
+    }
+
+    /// Returns a property of the unit, or an empty string.
+    pub(super) fn property(&self, name: &str) -> &str {
+        self.unit.as_ref().map_or("", |unit| unit.get(name))
+    }
+
+    /// Returns one of the unit's times, such as `ActiveEnter`.
+    fn time(&self, event: &str) -> Option<Timestamp> {
+        let name = format!("{event}TimestampMonotonic");
+        let micros = self.unit.as_ref()?.number(&name).filter(|at| *at > 0)?;
+        let uptime = Duration::try_from(clock_gettime(ClockId::Monotonic)).ok()?;
+        Some(now().minus(uptime.saturating_sub(Duration::from_micros(micros))))
+    }
+
+    pub(super) fn started_at(&self) -> Option<Timestamp> {
+        let of_process = self.main().map(start_of);
+        of_process.or_else(|| self.time("InactiveExit"))
+    }
+
+    /// Returns the time of the latest reload that seems to have worked. A server with workers
+    /// shows that by replacing them all, whatever its reload command has returned.
+    pub(super) fn reloaded_at(&self) -> Option<Timestamp> {
+        if let Some((oldest, newest)) = self.workers.first().zip(self.workers.last()) {
+            let period = newest.start_time().saturating_sub(oldest.start_time());
+            return (period <= MAX_SPAWN_PERIOD).then(|| start_of(oldest));
+        }
+        let has_reloaded = self.property("CanReload") == "yes"
+            && self.property("ReloadResult") == "success"
+            && self.property("ActiveState") == "active"
+            && self.property("StateChangeTimestampMonotonic")
+                != self.property("ActiveEnterTimestampMonotonic");
+        self.time("StateChange").filter(|_| has_reloaded)
+    }
+
+    /// Marks the pending changes that a start or reload since the snapshot has tried.
+    pub(super) async fn set_states(&self, snapshot: &Snapshot, changes: &mut [Change]) {
+        if changes.iter().all(|change| change.state != State::Pending) {
+            return;
+        }
+        let start = match self.main() {
+            Some(main) if Some(identity(main)) == snapshot.process => None,
+            Some(main) => Some(start_of(main)),
+            // A failed start leaves no trace without a valid unit.
+            None if self.property("LoadState") != "loaded" => snapshot.process.map(|_| now()),
+            None => self.time("InactiveExit").max(self.time("ExecMainStart")),
+        };
+        let reload = match self.main() {
+            Some(_) => self.reloaded_at(),
+            None => self.logged_reload().await,
+        };
+        let reload = reload.filter(|at| at.since(snapshot.reloaded_at) > CLOCK_TOLERANCE);
+        for change in changes {
+            let reload = reload.filter(|_| change.part != Part::Definition);
+            if Some(change.at) <= start.max(reload) {
+                change.state = State::Unverified;
+            }
+        }
+    }
+
+    async fn logged_reload(&self) -> Option<Timestamp> {
+        let query = Query::latest(1).this_boot().unit(self.unit.as_ref()?.id());
+        let query = query.matching(&[UNIT_RELOADING]);
+        let entries = facts::journal().readable_entries(&query, "_PID").await;
+        entries.ok()?.pop()?.time()
+    }
+}
