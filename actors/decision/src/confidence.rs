@@ -226,6 +226,14 @@ pub(crate) fn withhold(decision: &mut Decision, reason: &str) {
     decision.gates.push(gates::unsupported(&why));
 }
 
+/// Adds to an escalation why another plan is not offered.
+pub(crate) fn add_objection(decision: &mut Decision, objection: &str) {
+    decision.rationale += &format!(" {objection}.");
+    if decision.is_poor_match() && decision.gate(SUPPORT_GATE).is_none() {
+        decision.gates.push(gates::unsupported(objection));
+    }
+}
+
 fn unsupported_rationale(why: &str) -> String {
     format!("No playbook matches, so the incident is escalated: {why}.")
 }

@@ -143,7 +143,7 @@ impl<'a> Selection<'a> {
                 name => name,
             };
             if !decision.rationale.contains(reason) {
-                decision.rationale += &format!(" {subject} is not offered: {reason}.");
+                confidence::add_objection(decision, &format!("{subject} is not offered: {reason}"));
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use super::gate_meaning;
 use crate::{ApprovalView, Why};
-use hale_model::decision::format_confidence;
+use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE, format_confidence};
 use hale_model::human::{number, span};
 use hale_model::ledger::ApprovalState;
 use hale_model::{
@@ -68,6 +68,9 @@ pub fn reason(why: &Why, approval: Option<&ApprovalView>) -> String {
         let waiting = || "Hale is still collecting the incident's signals".to_owned();
         return outcome.map_or_else(waiting, |outcome| outcome.reason.clone());
     };
+    if let Some(reason) = reason_besides_confidence(decision) {
+        return reason;
+    }
     let confidence = format_confidence(decision.confidence.total);
     if decision.is_held() {
         return "A maintenance window pauses remediation and notifications".into();
@@ -93,8 +96,25 @@ pub fn reason(why: &Why, approval: Option<&ApprovalView>) -> String {
         (_, Some(_)) => format!(
             "Confidence is {confidence}, but the node's mode or a safety guard requires approval"
         ),
-        _ => format!("The playbook matches with confidence {confidence}, and all gates passed"),
+        _ => match decision.gate(NOMINATED_GATE) {
+            Some(gate) => format!("Chosen because {}; all gates passed", gate.value),
+            None => {
+                format!("The playbook matches with confidence {confidence}, and all gates passed")
+            }
+        },
     }
+}
+
+/// Explains a decision that does not rest on how well the text matches.
+fn reason_besides_confidence(decision: &Decision) -> Option<String> {
+    if decision.is_held() {
+        return None;
+    }
+    if decision.is_last_resort() || decision.gate(SUPPORT_GATE).is_some() {
+        return Some(decision.rationale.trim_end_matches('.').to_owned());
+    }
+    let (gate, clause) = decision.gate(NOMINATED_GATE).zip(failed_gates(decision))?;
+    Some(format!("Chosen because {}, but {clause}", gate.value))
 }
 
 fn failed_gates(decision: &Decision) -> Option<String> {
