@@ -8,6 +8,7 @@ mod backtest;
 mod backup;
 mod baseline;
 mod budget;
+mod changes;
 mod chart;
 mod client;
 mod cluster_summary;
@@ -89,6 +90,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Ui(args) => ui::run(args, &client()?, out).await,
         ClientCommand::Why(args) => why::run(args, &client()?, out).await,
         ClientCommand::WhyNot(args) => why_not::run(args, &client()?, out).await,
+        ClientCommand::Changes(args) => changes::run(args, &client()?, out).await,
         ClientCommand::Facts(args) => facts::run(args, &client()?, out).await,
         ClientCommand::Approve(args) => approvals::approve(args, &client()?, out).await,
         ClientCommand::Deny(args) => approvals::deny(args, &client()?, out).await,

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import access
+import changes
 import journey
 import looks
 import sandbox
@@ -22,8 +23,12 @@ TESTS = [
     access.bad_addresses_get_an_explanation,
     looks.the_theme_can_be_chosen,
     journey.a_quiet_cluster_is_healthy,
+    changes.the_empty_page_lists_snapshots_and_skipped_files,
+    changes.an_edit_is_shown_as_inert_text_without_its_secret,
+    changes.filters_and_scopes_apply,
     journey.another_hosts_incident_arrives_without_a_reload,
     journey.a_notification_leads_through_the_login_to_the_incident,
+    changes.the_incident_its_request_and_its_message_show_the_edit,
     access.a_viewer_cannot_approve,
     access.a_scope_hides_other_hosts,
     access.a_hidden_incident_does_not_make_its_host_healthy,
@@ -38,6 +43,7 @@ TESTS = [
     journey.a_manual_run_needs_two_people_and_can_be_denied,
     journey.maintenance_and_a_freeze_start_and_end,
     journey.the_page_outlives_the_leader,
+    changes.a_dead_host_is_named,
     journey.a_page_says_when_it_is_stale,
     journey.pages_load_only_from_their_node_without_errors,
     looks.no_page_has_a_serious_violation,

@@ -81,6 +81,9 @@ class World:
         self.directory = directory
         self.log = directory / "billing.log"
         self.log.touch()
+        self.config, binary_file = directory / "shop.conf", directory / "prices.db"
+        self.config.write_text("workers = 4\n")
+        binary_file.write_bytes(b"\0\1\2")
         script = directory / "restart-shop"
         script.write_text(RESTART)
         script.chmod(0o755)
@@ -90,6 +93,7 @@ class World:
 [services.shop]
 health_url = "http://127.0.0.1:{PORT}/health"
 restart_command = ["{script}"]
+config_paths = ["{self.config}", "{binary_file}"]
 """
         billing = f'[services.billing]\nlog_path = "{self.log}"\n'
         self.nodes = [

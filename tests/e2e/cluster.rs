@@ -1,5 +1,6 @@
 //! Forming a cluster, and its behavior when nodes or links fail.
 
+mod changes;
 mod failover;
 mod fleet_views;
 mod join;

@@ -11,8 +11,8 @@ use hale_model::record::{
     AnomalySummary, AuditMetadata, DecisionSummary, IncidentContext, RECORD_SCHEMA, Record,
 };
 use hale_model::{
-    Anomaly, Event, ExecutionReport, Fence, Incident, Keypair, NodeId, Outcome, OutcomeStatus,
-    Timestamp,
+    Analysis, Anomaly, Decision, Event, ExecutionReport, Fence, Incident, Keypair, NodeId, Outcome,
+    OutcomeStatus, Timestamp,
 };
 
 /// Builds the record of an execution.
@@ -27,7 +27,7 @@ pub fn of(report: &ExecutionReport, node: NodeId, fence: Option<Fence>) -> Recor
         timestamp_start: incident.opened_at,
         timestamp_end: report.ended_at,
         duration_seconds: report.ended_at.since(incident.opened_at).as_millis() as f64 / 1000.0,
-        incident_context: context(incident),
+        incident_context: context(incident, report.decision.as_ref()),
         decision: decision(report, fence),
         pre_check_log: report.pre_check_log.clone(),
         execution_log: report.execution_log.clone(),
@@ -66,7 +66,7 @@ fn first_signal(incident: &Incident) -> Option<Timestamp> {
     Some(first.min(incident.opened_at))
 }
 
-fn context(incident: &Incident) -> IncidentContext {
+fn context(incident: &Incident, decision: Option<&Decision>) -> IncidentContext {
     let mut tags = incident.tags.clone();
     if let Some(service) = &incident.service {
         tags.insert("service".into(), service.to_string());
@@ -86,6 +86,7 @@ fn context(incident: &Incident) -> IncidentContext {
             .iter()
             .map(|c| c.text.clone())
             .collect(),
+        analysis: Analysis::of(incident, decision),
         traces: incident.traces.clone(),
         recurrence_30d: incident.recurrence_30d,
     }

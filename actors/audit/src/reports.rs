@@ -183,6 +183,9 @@ pub struct Reference {
     pub summary: String,
     /// Its hash.
     pub hash: Digest,
+    /// What had changed on the service, if the entry is the record of an incident.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<hale_model::Change>,
 }
 
 impl Report {

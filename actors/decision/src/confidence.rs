@@ -184,6 +184,7 @@ pub fn route(input: &GateInput<'_>) -> Decision {
         confidence,
         route,
         gates,
+        guard_gates: vec![],
         took_us: 0,
     }
 }

@@ -109,7 +109,7 @@ pub fn intent(
 }
 
 /// Returns a plan as approvers see it. If it is too large, the unresolved copies of its steps are
-/// left out.
+/// left out, and then the changes.
 ///
 /// # Errors
 /// As [`intent`].
@@ -119,7 +119,7 @@ pub fn shown(
     review: &Review,
     requester: Option<&Actor>,
 ) -> Result<Vec<u8>, Error> {
-    let essential = json!({
+    let mut essential = json!({
         "plan": plan,
         "description": playbook.description,
         "no_rollback_reason": playbook.no_rollback_reason,
@@ -132,7 +132,13 @@ pub fn shown(
     whole["verification"] = steps(&playbook.verification);
     whole["rollback"] = steps(&playbook.rollback);
     bytes(&plan.playbook, whole, MAX_PLAN_BYTES)
-        .or_else(|_| bytes(&plan.playbook, essential, MAX_PLAN_BYTES))
+        .or_else(|_| bytes(&plan.playbook, essential.clone(), MAX_PLAN_BYTES))
+        .or_else(|_| {
+            let mut review = review.clone();
+            review.analysis.changes_omitted += std::mem::take(&mut review.analysis.changes).len();
+            essential["review"] = json!(review);
+            bytes(&plan.playbook, essential, MAX_PLAN_BYTES)
+        })
 }
 
 /// Returns the audit entry for an approval request.
@@ -184,7 +190,7 @@ pub fn withdrawal(
 
 /// Explains why a run is proposed and why it needs approval, within the ledger's size limit.
 pub fn rationale(decision: &Decision) -> String {
-    let mut text = with_cause(decision.rationale.clone(), decision);
+    let mut text = decision.rationale.clone();
     for gate in decision.gates.iter().filter(|g| !g.passed) {
         text.push_str(&format!(
             " Gate {}: {} (required: {}).",
@@ -192,14 +198,6 @@ pub fn rationale(decision: &Decision) -> String {
         ));
     }
     cut(&text, MAX_RATIONALE_BYTES)
-}
-
-/// Appends the cause that the decision's probes found, if any.
-pub fn with_cause(text: String, decision: &Decision) -> String {
-    match decision.cause() {
-        Some(cause) => format!("{}. Cause: {cause}.", text.trim_end_matches('.')),
-        None => text,
-    }
 }
 
 /// Returns the confidence in parts per million, because the ledger stores no floats.
@@ -373,6 +371,28 @@ mod tests {
         let mut changed = plan.clone();
         changed.playbook_digest = Digest::of(b"edited");
         assert_ne!(digest(&plan).unwrap(), digest(&changed).unwrap());
+    }
+
+    #[test]
+    fn changes_never_make_a_request_too_large() {
+        let change = json!({
+            "service": "nginx", "at": "2026-02-12T11:26:00Z", "part": "configuration",
+            "kind": "modified", "state": "pending", "subject": "/a", "summary": "/a changed",
+            "diff": "+a\n".repeat(2000),
+        });
+        for (other_bytes, expected) in [(0, (1, 0)), (MAX_PLAN_BYTES - 4000, (0, 1))] {
+            let review = json!({"changes": [change], "targets": ["t".repeat(other_bytes)]});
+            let review: Review = serde_json::from_value(review).unwrap();
+            let body = shown(
+                &plan_with(BTreeMap::new()),
+                &samples::playbook(),
+                &review,
+                None,
+            );
+            let mut body: Value = serde_json::from_slice(&body.unwrap()).unwrap();
+            let Review { analysis, .. } = serde_json::from_value(body["review"].take()).unwrap();
+            assert_eq!((analysis.changes.len(), analysis.changes_omitted), expected);
+        }
     }
 
     #[test]

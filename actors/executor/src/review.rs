@@ -6,7 +6,7 @@ use crate::plan::cut;
 use crate::run::Setup;
 use hale_model::review::{Review, ReviewStep};
 use hale_model::targets::{RuleKind, Targets};
-use hale_model::{Anomaly, Digest, Incident, redact};
+use hale_model::{Analysis, Anomaly, Digest, Incident, redact};
 use hale_playbooks::flow;
 use hale_playbooks::language::{Action, Step};
 use hale_playbooks::steps::Subject;
@@ -40,6 +40,7 @@ pub(crate) fn of(setup: &Setup, env: &Env, failure: Option<String>) -> Review {
         severity: Some(intent.incident.severity),
         service: intent.plan.service.clone(),
         evidence: evidence(&intent.incident),
+        analysis: Analysis::of(&intent.incident, intent.decision.as_ref()),
         summary: playbook.summary.as_deref().map(line),
         impact: playbook.impact.as_str().to_owned(),
         params: intent.plan.params.clone(),

@@ -253,6 +253,9 @@ pub struct Decision {
     pub rationale: String,
     /// The conditions that were evaluated.
     pub gates: Vec<Gate>,
+    /// The names of the gates that guards added after the decision was made.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guard_gates: Vec<String>,
     /// The time from the incident to this decision, in microseconds.
     pub took_us: u64,
 }
@@ -270,12 +273,12 @@ impl Decision {
         facts.map(|(path, value)| (path.as_str(), value)).collect()
     }
 
-    /// Returns why the service fails, if a probe read `facts.cause` and that names a cause.
-    pub fn cause(&self) -> Option<String> {
-        let cause = self.facts().remove("cause")?;
-        let (kind, summary) = (cause["kind"].as_str()?, cause["summary"].as_str()?);
-        let is_known = !["none", "unknown"].contains(&kind);
-        is_known.then(|| format!("{kind} ({})", summary.trim_end_matches('.')))
+    /// Returns why guards required approval.
+    pub fn guard_reasons(&self) -> impl Iterator<Item = &str> {
+        let failed = self.gates.iter().filter(|gate| !gate.passed);
+        failed
+            .filter(|gate| self.guard_gates.contains(&gate.name))
+            .map(|gate| gate.value.as_str())
     }
 
     /// Returns whether the top candidate is too poor a match to be proposed.
@@ -320,6 +323,7 @@ impl Decision {
             None => std::mem::take(&mut self.rationale),
         };
         self.route = self.route.min(Route::Ask);
+        self.guard_gates.push(gate.name.clone());
         self.gates.push(gate);
     }
 }

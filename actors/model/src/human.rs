@@ -1,5 +1,6 @@
 //! Formats numbers, sizes and durations for people.
 
+use crate::Timestamp;
 use std::time::Duration;
 
 /// Formats a count with thousands separators.
@@ -55,4 +56,19 @@ pub fn span(d: Duration) -> String {
         s if s < 172_800 => format!("{} h", s / 3600),
         s => format!("{} days", s / 86_400),
     }
+}
+
+/// Formats a time as `2026-02-12 11:26:00 UTC`.
+pub fn utc(at: Timestamp) -> String {
+    let text = at.to_string().replace('T', " ");
+    format!("{} UTC", text.split('.').next().unwrap_or_default())
+}
+
+/// Shortens text to at most `limit` bytes, and marks the cut.
+pub fn truncate(text: &str, limit: usize) -> String {
+    if text.len() <= limit {
+        return text.to_owned();
+    }
+    let end = text.floor_char_boundary(limit.saturating_sub('…'.len_utf8()));
+    format!("{}…", &text[..end])
 }

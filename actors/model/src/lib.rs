@@ -7,6 +7,7 @@
 //! task, reads no clock: time comes in as a [`Timestamp`].
 
 pub mod access;
+pub mod analysis;
 pub mod bytes;
 pub mod canonical;
 pub mod chain;
@@ -51,6 +52,7 @@ pub mod timeline;
 pub mod trace;
 pub mod wire;
 
+pub use analysis::Analysis;
 pub use change::Change;
 pub use crypto::{Digest, Hasher, Keypair, NodeId, Signature};
 pub use decision::{

@@ -72,6 +72,9 @@ pub struct IncidentContext {
     pub events: Vec<String>,
     /// The largest consumers of resources.
     pub top_consumers: Vec<String>,
+    /// The cause, and what changed. Records before 0.11 lack its fields.
+    #[serde(flatten)]
+    pub analysis: crate::Analysis,
     /// Example traces and the failing downstream, if the incident has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traces: Option<crate::TraceEvidence>,

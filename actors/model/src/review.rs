@@ -1,7 +1,7 @@
 //! What an approver is shown: the incident, and what the plan will do, as plain text.
 
 use crate::ledger::Approval;
-use crate::{ConfigDuration, ServiceName, Severity};
+use crate::{Analysis, ConfigDuration, ServiceName, Severity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -20,6 +20,9 @@ pub struct Review {
     pub service: Option<ServiceName>,
     /// The anomalies, events and top consumers of the incident, most severe first.
     pub evidence: Vec<String>,
+    /// The cause, and what changed.
+    #[serde(flatten)]
+    pub analysis: Analysis,
     /// What the playbook does, in one line. Null if it has no summary.
     pub summary: Option<String>,
     /// The playbook's impact class: `routine` or `change`.

@@ -79,6 +79,9 @@ pub trait HostBackend {
     /// Reads the facts about a service of a host, or about the host alone.
     async fn facts(&self, host: HostName, service: Option<ServiceName>) -> Reply<crate::FactsView>;
 
+    /// Lists the changes of the services in the caller's scope.
+    async fn changes(&self, query: crate::ChangeQuery) -> Reply<crate::ChangeList>;
+
     /// Returns the cached state of every host, without [counting](Fleet::count_incidents).
     async fn fleet(&self) -> Reply<Fleet>;
 

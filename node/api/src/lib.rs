@@ -46,7 +46,7 @@ pub use request::{
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
     filter_query,
 };
-pub use request::{IncidentSearch, PublishRequest, RevertRequest};
+pub use request::{ChangeQuery, IncidentSearch, PublishRequest, RevertRequest};
 pub use response::{AccessWarning, AlertView, FactsView, NotifierTest, NotifierView};
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
@@ -57,6 +57,7 @@ pub use response::{
     ServiceLevel, SharedLeaseView, StartedWindow, StateView, States, Status, TokenState, TokenView,
     TrustView, Verification, VoterView, VotersView, WaitView, Why,
 };
+pub use response::{ChangeList, HostChange, SnapshotView};
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
 pub use response::{Fleet, FleetHost, HostHealth, IncidentMatches, LoginLink};
 pub use response::{PlaybookVersions, Published, PublishedStatus, RequirementView};

@@ -1,6 +1,7 @@
 //! Request bodies and query filters, with their limits and validation.
 
 mod audit;
+mod changes;
 mod cluster;
 mod maintenance;
 mod notifications;
@@ -10,6 +11,7 @@ pub(crate) mod rules;
 mod search;
 
 pub use audit::{EntryQuery, ReportQuery, StatsQuery, filter_query};
+pub use changes::ChangeQuery;
 pub(crate) use cluster::validate_name;
 pub use cluster::{
     ByRequest, CreateTokenRequest, MAX_BUDGET, MAX_TOKEN_SECONDS, MAX_TOKEN_USES, MemberName,

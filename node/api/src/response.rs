@@ -3,6 +3,7 @@
 
 mod approval;
 mod audit;
+mod changes;
 mod cluster;
 mod console;
 pub(crate) mod envelopes;
@@ -15,6 +16,7 @@ pub(crate) mod untyped;
 
 pub use approval::*;
 pub use audit::*;
+pub use changes::*;
 pub use cluster::*;
 pub use console::*;
 pub use facts::*;
@@ -314,6 +316,9 @@ pub struct IncidentView {
 pub struct Why {
     /// The incident.
     pub incident: IncidentRow,
+    /// The cause, and what changed.
+    #[serde(flatten)]
+    pub analysis: hale_model::Analysis,
     /// The decision, with its candidates, confidence and gates.
     pub decision: Option<Decision>,
     /// The incident timeline, oldest first, as far as this node has retained it.

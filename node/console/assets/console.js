@@ -13,7 +13,7 @@ const SETTLE_DELAY_MS = 1000;
 // How long a chart keeps the readout that the pointer selected.
 const READOUT_HOLD_MS = 4000;
 const THEMES = ["auto", "dark", "light"];
-const SHORTCUTS = { o: 0, i: 1, a: 2, h: 3, p: 4, l: 5, c: 6 };
+const SHORTCUTS = { o: 0, i: 1, a: 2, d: 3, h: 4, p: 5, l: 6, c: 7 };
 
 const byId = (id) => document.getElementById(id);
 

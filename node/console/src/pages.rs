@@ -3,6 +3,7 @@
 pub(crate) mod approvals;
 pub(crate) mod audit;
 pub(crate) mod audit_entry;
+pub(crate) mod changes;
 pub(crate) mod cluster;
 pub(crate) mod dry_run;
 pub(crate) mod host;

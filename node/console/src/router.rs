@@ -48,12 +48,13 @@ macro_rules! action {
     };
 }
 
-const PAGES: [(&str, Handler); 17] = [
+const PAGES: [(&str, Handler); 18] = [
     ("/ui/", page!(pages::overview::page)),
     ("/ui/incidents", page!(pages::incidents::page)),
     ("/ui/incidents/{id}", page!(pages::incident::page)),
     ("/ui/incidents/{id}/proof", action!(actions::proof)),
     ("/ui/approvals", page!(pages::approvals::page)),
+    ("/ui/changes", page!(pages::changes::page)),
     ("/ui/hosts", page!(pages::hosts::page)),
     ("/ui/hosts/{id}", page!(pages::host::page)),
     ("/ui/hosts/{id}/metrics", page!(pages::host::metrics::page)),

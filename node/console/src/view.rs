@@ -2,6 +2,7 @@
 //! control characters in the finished page.
 
 pub(crate) mod approval;
+pub(crate) mod changes;
 pub(crate) mod chart;
 pub(crate) mod forms;
 pub(crate) mod health;

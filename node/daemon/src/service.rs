@@ -6,6 +6,7 @@ mod audit;
 pub(crate) mod backend;
 mod baselines;
 mod budgets;
+mod changes;
 mod cluster;
 mod cluster_metrics;
 mod facts;
@@ -71,6 +72,7 @@ pub(crate) struct NodeState {
     pub(crate) fleet_cache: fleet_cache::FleetCache,
     pub(crate) slots: Slots,
     pub(crate) notifier: crate::pipeline::Notifier,
+    pub(crate) known_good: crate::pipeline::KnownGood,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,
     pub(crate) feed: Feed,

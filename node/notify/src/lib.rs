@@ -16,4 +16,3 @@ pub use config::NotifyConfig;
 pub use engine::{Cluster, Engine, ReceiverStatus, Status, Topology};
 pub use notifiers::slack::Click;
 pub use settings::{ConfigError, check};
-pub use text::truncate;

@@ -3,19 +3,12 @@
 use hale_model::OutcomeStatus;
 use hale_model::notify::{Message, NoticeKind};
 
+pub(crate) use hale_model::human::truncate;
+
 /// The text of a link to the console.
 pub(crate) const LINK_LABEL: &str = "Open in Hale";
 /// The number of further hosts that a message for people names.
 const MAX_LISTED_HOSTS: usize = 10;
-
-/// Shortens text to at most `limit` bytes, and marks the cut.
-pub fn truncate(text: &str, limit: usize) -> String {
-    if text.len() <= limit {
-        return text.to_owned();
-    }
-    let end = text.floor_char_boundary(limit.saturating_sub('…'.len_utf8()));
-    format!("{}…", &text[..end])
-}
 
 /// Escapes Slack's 3 control characters, so that text from a log cannot inject mentions or links.
 pub(crate) fn escaped(text: &str) -> String {

@@ -3,6 +3,7 @@
 
 use super::client::part;
 use super::out::{Out, Style, ago, until};
+use super::why::Page;
 use super::{CliError, Client, Exit, operator};
 use clap::Args;
 use hale_api::{AnswerRequest, ApprovalView};
@@ -98,6 +99,9 @@ fn show(a: &ApprovalView, out: &Out) -> Result<(), CliError> {
         "incident",
         format!("{} {}", a.incident, review.title).trim_end(),
     )?;
+    let mut page = Page::new(out);
+    page.analysis(&review.analysis);
+    page.print()?;
     fact("reason", &out.readable(&a.rationale))?;
     match &review.requested_by {
         Some(requester) => fact("requester", requester)?,

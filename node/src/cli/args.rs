@@ -29,6 +29,7 @@ Getting started:
   hale join                 add this host to a cluster
   hale status               show the node's status
   hale ui                   print a login link for the web console
+  hale changes              list what changed on the services
   hale why INCIDENT         explain what Hale did about an incident
   hale why-not HOST         explain why Hale did not act
   hale audit verify         verify the audit log";
@@ -154,6 +155,8 @@ pub(crate) enum ClientCommand {
     Why(why::WhyArgs),
     /// Explain why Hale did not act on a host
     WhyNot(why_not::WhyNotArgs),
+    /// List what changed on the services, with redacted diffs
+    Changes(super::changes::ChangesArgs),
     /// Print the facts that playbooks read about this host or a service
     Facts(super::facts::FactsArgs),
     /// Approve a playbook run, or list pending approvals
@@ -413,6 +416,11 @@ pub(crate) enum DemoServiceCommand {
     Run(DemoServiceArgs),
     /// Restart the service and wait until it is healthy
     Restart(DemoServiceArgs),
+    /// Test the configuration
+    Check {
+        /// Configuration file
+        file: PathBuf,
+    },
 }
 
 /// The location of the demo's service.

@@ -4,6 +4,8 @@ use super::CliError;
 use super::out::{Out, Style, number};
 use hale_api::{PointView, SeriesView};
 use hale_model::Timestamp;
+use hale_model::human::utc;
+use hale_node::support::text::one_line;
 
 const COLUMNS: usize = 72;
 const ROWS: usize = 12;
@@ -20,7 +22,7 @@ struct Column {
     is_anomalous: bool,
 }
 
-/// Draws the points, then lists the anomalies and explains the latest reading.
+/// Draws the points, then lists the changes and anomalies, and explains the latest reading.
 pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
     let points = &series.points;
     let (Some(first), Some(last)) = (points.first(), points.last()) else {
@@ -58,7 +60,11 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
         }
         out.line(line.trim_end())?;
     }
-    out.line(format!("{:>10} └{}", "", "─".repeat(width)))?;
+    let mut axis = vec!['─'; width];
+    for change in &series.changes {
+        axis[column_of(change.at, first.at, last.at, width)] = '▲';
+    }
+    out.line(format!("{:>10} └{}", "", String::from_iter(axis)))?;
     let (from, until) = (first.at.to_string(), last.at.to_string());
     let gap = width.saturating_sub(from.len() + until.len()).max(2);
     out.line(format!("{:>12}{from}{}{until}", "", " ".repeat(gap)))?;
@@ -68,6 +74,10 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
         points.len(),
         number(series.step_seconds)
     ))?;
+    for change in series.changes.iter().rev() {
+        let text = format!("{}: {}", change.service, one_line(&change.summary));
+        out.wrapped(&format!("  ▲ {}  ", utc(change.at)), &text)?;
+    }
     for a in series.anomalies.iter().rev().take(5) {
         let until = a.until.map_or("now".to_owned(), |t| t.to_string());
         out.line(format!(
@@ -90,6 +100,12 @@ pub(super) fn draw(series: &SeriesView, out: &Out) -> Result<(), CliError> {
     Ok(())
 }
 
+/// Returns the time bucket of a moment, or the nearest one.
+fn column_of(at: Timestamp, first: Timestamp, last: Timestamp, width: usize) -> usize {
+    let part = at.since(first).as_secs_f64() / last.since(first).as_secs_f64().max(0.001);
+    ((part * width as f64) as usize).min(width - 1)
+}
+
 /// Groups the points into time buckets.
 fn columns(
     points: &[PointView],
@@ -98,10 +114,8 @@ fn columns(
     width: usize,
 ) -> Vec<Option<Column>> {
     let mut columns: Vec<Option<Column>> = vec![None; width];
-    let length = (last.as_millis() - first.as_millis()).max(1) as f64;
     for p in points {
-        let part = (p.at.as_millis() - first.as_millis()).max(0) as f64 / length;
-        let at = ((part * width as f64) as usize).min(width - 1);
+        let at = column_of(p.at, first, last, width);
         let is_anomalous = p.sigma.abs() >= 3.0;
         let own = Column {
             least: p.value,

@@ -218,6 +218,9 @@ pub(super) async fn print(view: &IncidentView, client: &Client, out: &Out) -> Re
         let similar = format!("{} similar in the previous 30 days", i.recurrence_30d);
         out.fact("recurrence", &similar)?;
     }
+    let mut page = why::Page::new(out);
+    page.analysis(&hale_model::Analysis::of(i, None));
+    page.print()?;
     for item in hale_api::explain::evidence(i) {
         out.fact("evidence", &out.paint(Style::Plain, &item))?;
     }

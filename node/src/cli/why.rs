@@ -1,6 +1,7 @@
 //! `hale why`: explains an incident. Three lines give the result, and the sections below them give
 //! the details. No line is wider than 100 columns.
 
+mod analysis;
 mod sections;
 #[cfg(test)]
 mod tests;
@@ -22,8 +23,9 @@ Examples:
   hale why inc_20260212_112600_a8f3b2c1 --verbose
 
 The first three lines state what happened, what Hale decided, and why. They are followed by the
-evidence, the facts that probes read, the candidate playbooks, the gates that failed and the steps
-that ran. A gate is a condition that must hold for a playbook to run without approval.
+cause, what changed, the evidence, the facts that probes read, the candidate playbooks, the gates
+that failed and the steps that ran. A gate is a condition that must hold for a playbook to run
+without approval.
 
 --verbose adds the ranking features, probe output, gates that passed and steps that were skipped.")]
 pub(crate) struct WhyArgs {

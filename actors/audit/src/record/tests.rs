@@ -157,6 +157,29 @@ fn an_escalation_ran_nothing_and_selected_nothing() {
 }
 
 #[test]
+fn a_record_has_the_cause_the_guard_and_a_bounded_list_of_changes() {
+    let mut r = report();
+    let long = "\u{1}".repeat(20_000);
+    let change = json!({
+        "service": "shop", "at": "2026-02-12T11:25:00Z", "part": "release", "kind": "modified",
+        "state": "unverified", "subject": long, "summary": long, "diff": long,
+    });
+    r.incident.changes = vec![serde_json::from_value(change).unwrap(); 100];
+    r.incident.cause = Some("The volume is gone".into());
+    let gate = json!({"name": "g", "passed": false, "value": "no mount", "needed": "", "flip": ""});
+    let decision = r.decision.as_mut().unwrap();
+    decision.require_approval(serde_json::from_value(gate).unwrap());
+    let body = signed_body(&r);
+    assert!(body.to_string().len() < MAX_BODY_BYTES / 4);
+    let context = &body["incident_context"];
+    assert_eq!(context["cause"], "The volume is gone");
+    assert_eq!(context["guard_reasons"], json!(["no mount"]));
+    assert_eq!(context["changes_omitted"], 90);
+    let read: Record = serde_json::from_value(body).unwrap();
+    assert_eq!(read.incident_context.analysis.changes.len(), 10);
+}
+
+#[test]
 fn an_approved_run_names_the_approver() {
     let mut r = report();
     r.mode = Mode::Approved {

@@ -68,7 +68,7 @@ pub(super) fn render(report: &Report) -> Vec<u8> {
             row(
                 kind,
                 &[
-                    &e.summary,
+                    &e.line(),
                     &index.to_string(),
                     &time,
                     e.kind.as_str(),

@@ -131,6 +131,10 @@ fn row(report: &Report, entry: &Reference) -> Markup {
             td.host { (entry.host.as_deref().unwrap_or_default()) }
             td.text {
                 (entry.summary)
+                @for change in &entry.changes {
+                    p.references { "Change: " (change.headline()) }
+                    @if let Some(diff) = &change.diff { details { summary { "Diff" } pre { (diff) } } }
+                }
                 @if let Some(proof) = report.proof_of(entry.index) {
                     details { summary { "Proof" } pre { (proof) } }
                 }

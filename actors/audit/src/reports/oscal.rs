@@ -73,7 +73,7 @@ fn observation(report: &Report, control: &Control) -> Value {
     let evidence = entries.map(|e| {
         json!({
             "href": proof,
-            "description": plain(&format!("Entry {}: {}", e.index, e.summary)),
+            "description": plain(&format!("Entry {}: {}", e.index, e.line())),
             "props": [prop("entry-index", e.index), prop("entry-hash", e.hash)],
         })
     });

@@ -59,6 +59,18 @@ pub(super) fn reference(entry: &Entry) -> Reference {
         host: host.map(printable),
         summary: printable(&summary),
         hash: entry.hash(),
+        changes: Vec::deserialize(&body["incident_context"]["changes"]).unwrap_or_default(),
+    }
+}
+
+impl Reference {
+    /// Returns the summary and the changes in one line, for formats that have no place for diffs.
+    pub(super) fn line(&self) -> String {
+        let changes = self.changes.iter().map(|change| change.headline());
+        let line = changes.fold(self.summary.clone(), |line, change| {
+            line + ". Change: " + &change
+        });
+        line.replace(char::is_control, " ")
     }
 }
 

@@ -14,6 +14,12 @@ fn log(voters: u8) -> CosignedLog {
     log.approved_run(1, "inc_a", "ada");
     let mut failed = report_of(OutcomeStatus::Failed);
     failed.incident.title = HOSTILE.into();
+    let change = serde_json::json!({
+        "service": "shop", "at": "2026-02-12T11:25:00Z", "part": "configuration",
+        "kind": "modified", "state": "unverified", "subject": "/etc/shop",
+        "summary": "the shop was reconfigured", "diff": format!("+workers 0 {HOSTILE}"),
+    });
+    failed.incident.changes = vec![serde_json::from_value(change).unwrap()];
     failed.incident.host = "@SUM".parse().unwrap();
     let fence = log.begin(1, "inc_b");
     log.push(
@@ -184,4 +190,19 @@ fn a_control_lists_the_newest_entries_and_counts_all() {
         (log.size(), MAX_REFERENCES)
     );
     assert_eq!(control.entries.last(), Some(&(log.size() - 1)));
+}
+
+#[test]
+fn every_format_lists_the_changes_of_a_record() {
+    let report = report(&log(3), Framework::Soc2, vec![]);
+    for (format, has_diff) in [
+        (Format::Html, true),
+        (Format::Json, true),
+        (Format::Csv, false),
+        (Format::Oscal, false),
+    ] {
+        let text = String::from_utf8(report.render(format)).unwrap();
+        assert!(text.contains("the shop was reconfigured"), "{text}");
+        assert_eq!(text.contains("+workers 0"), has_diff, "{text}");
+    }
 }

@@ -121,6 +121,7 @@ pub(crate) fn report() -> ExecutionReport {
         rationale: "0.94 similarity + 0.02 recurrence".into(),
         gates: vec![],
         read_by: "a glance at its words".into(),
+        guard_gates: vec![],
         took_us: 800,
     };
     let plan = Plan {

@@ -8,7 +8,7 @@ use crate::journal::{Asked, JournalRecord, JournalWrite, approval_key, without_r
 use crate::plan;
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
-use hale_model::{ApprovalId, Decision, IncidentId, OutcomeStatus, Stage};
+use hale_model::{Analysis, ApprovalId, Decision, IncidentId, OutcomeStatus, Stage};
 use ractor::ActorRef;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -187,7 +187,7 @@ pub(super) fn build_request(
     shared: &Shared,
     Proposal {
         setup,
-        review,
+        mut review,
         hazards,
         ..
     }: Proposal,
@@ -200,6 +200,8 @@ pub(super) fn build_request(
     if let Some(decision) = &mut decision {
         replace_start_hazards(decision, &hazards);
     }
+    // Guards add their gates after the plan is resolved.
+    review.analysis = Analysis::of(&setup.intent.incident, decision.as_ref());
     let (rationale, confidence_ppm) = match &decision {
         Some(decision) => (plan::rationale(decision), plan::confidence_ppm(decision)),
         None => (

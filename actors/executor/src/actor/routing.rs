@@ -172,7 +172,6 @@ impl State {
             return;
         }
         let incident = plan::with_finite_numbers(incident);
-        let why = plan::with_cause(why, &decision);
         let status = OutcomeStatus::Escalated;
         let mode = Mode::Autonomous;
         let finished = without_run(incident, Some(decision), None, mode, status, why, wall());

@@ -425,6 +425,7 @@ pub(crate) fn decision(incident: &Incident, route: Route, playbook: &str) -> Dec
         rationale: "it fits".into(),
         gates: vec![],
         read_by: "a glance at its words".into(),
+        guard_gates: vec![],
         took_us: 5,
     }
 }

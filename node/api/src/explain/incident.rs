@@ -75,9 +75,6 @@ pub fn reason(why: &Why, approval: Option<&ApprovalView>) -> String {
     if decision.is_held() {
         return "A maintenance window pauses remediation and notifications".into();
     }
-    if let (None, Some(cause)) = (matched(decision), decision.cause()) {
-        return format!("No playbook matches the cause, {cause}");
-    }
     if matched(decision).is_none() {
         return format!(
             "No playbook matches: the best confidence, {confidence}, is below the approval threshold"
@@ -85,6 +82,10 @@ pub fn reason(why: &Why, approval: Option<&ApprovalView>) -> String {
     }
     if let Some(clause) = failed_gates(decision) {
         return format!("Confidence is {confidence}, but {clause}");
+    }
+    let pending = approval.filter(|request| request.is_pending());
+    if let Some(reason) = pending.and_then(|a| a.review.analysis.guard_reasons.last()) {
+        return format!("A guard requires approval: {reason}");
     }
     // The executor can still require approval or refuse after every gate has passed.
     let is_stopped =

@@ -1,10 +1,10 @@
-//! Handlers of the routes that concern all hosts: summaries and incidents.
+//! Handlers of the routes that concern all hosts: summaries, incidents and changes.
 
 use super::size;
 use crate::backend::Reply;
 use crate::call::Call;
-use crate::request::{IncidentFilter, IncidentQuery};
-use crate::response::{ClusterSummary, Incidents};
+use crate::request::{ChangeQuery, IncidentFilter, IncidentQuery};
+use crate::response::{ChangeList, ClusterSummary, Incidents};
 
 /// The number of incidents from which those in a limited scope are selected.
 const MAX_INCIDENTS: usize = 1000;
@@ -33,6 +33,21 @@ pub(crate) async fn incidents(c: Call) -> Reply<Incidents> {
         hosts.retain(|host| c.check_host(host).is_ok());
     }
     Ok(found)
+}
+
+pub(crate) async fn changes(c: Call) -> Reply<ChangeList> {
+    let query = ChangeQuery {
+        host: c.parsed("host")?,
+        service: c.parsed("service")?,
+        since: c.parsed("since")?,
+        limit: size(&c, 50),
+    };
+    match (&query.host, &query.service) {
+        (Some(host), Some(service)) => c.check_scope(host, Some(service))?,
+        (Some(host), None) => c.check_host(host)?,
+        (None, _) => {}
+    }
+    c.backend().changes(query).await
 }
 
 pub(crate) async fn recorded_incidents(c: Call) -> Reply<Incidents> {

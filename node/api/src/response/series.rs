@@ -1,6 +1,6 @@
 //! Responses about time series and their baselines.
 
-use hale_model::{HostName, Reading, Severity, Timestamp};
+use hale_model::{Change, HostName, Reading, Severity, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,10 @@ pub struct SeriesView {
     pub points: Vec<PointView>,
     /// The retained anomalous periods, oldest first.
     pub anomalies: Vec<EpisodeView>,
+    /// The changes of the series' service during these readings, newest first and without diffs.
+    /// A series of the host has those of every service. At most 20.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Change>,
     /// The reasons for the latest reading's anomaly score.
     pub explanation: ExplanationView,
 }

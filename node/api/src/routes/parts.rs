@@ -48,6 +48,19 @@ pub(super) const INCIDENTS: &[Parameter] = &[
         "Selects incidents that opened at or after this RFC 3339 time.",
     ),
 ];
+pub(super) const CHANGES: &[Parameter] = &[
+    parameter("host", ValueKind::Name, "Queries only this host."),
+    parameter("service", ValueKind::Name, "Filters by service."),
+    parameter(
+        "since",
+        ValueKind::Time,
+        "Selects changes at or after this RFC 3339 time, and older ones that are still in place but not `good`.",
+    ),
+    limit(
+        crate::ChangeQuery::MAX_LIMIT as u64,
+        "The maximum number of changes. Default: 50.",
+    ),
+];
 pub(super) const FACTS: &[Parameter] = &[parameter(
     "service",
     ValueKind::Name,

@@ -163,6 +163,11 @@ impl HostBackend for Fake {
         Ok(serde_json::from_value(view).unwrap())
     }
 
+    async fn changes(&self, query: ChangeQuery) -> Reply<ChangeList> {
+        self.record_call(query.path());
+        Ok(crate::changes::list("db-01", "shop", &[1]))
+    }
+
     async fn fleet(&self) -> Reply<hale_api::Fleet> {
         let view = json!({
             "hosts": [{"host": host(), "health": "healthy", "problems": [], "incidents_open": 0}],
@@ -220,6 +225,7 @@ impl HostBackend for Fake {
             step_seconds: 30.0,
             points: vec![point],
             anomalies: vec![anomaly],
+            changes: vec![crate::changes::change("shop", 1)],
             explanation: ExplanationView {
                 why: vec!["92 is 6.5σ above the 71 expected".into()],
                 surprise: 6.5,
@@ -293,6 +299,10 @@ impl IncidentBackend for Fake {
             incident: IncidentRow::of(&incident(), Some(&decision()), Some(OutcomeStatus::Success)),
             decision: Some(decision()),
             story: vec![timeline_event("a story")],
+            analysis: Analysis {
+                changes: vec![crate::changes::change("shop", 1)],
+                ..Analysis::default()
+            },
             outcome: Some(outcome()),
             entry: entry_ref(),
         })

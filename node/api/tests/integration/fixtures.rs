@@ -151,6 +151,7 @@ pub(crate) fn decision() -> Decision {
             flip: "below 0.90 it would ask".into(),
         }],
         read_by: "first-stage ranker".into(),
+        guard_gates: vec![],
         took_us: 900,
     }
 }

@@ -160,7 +160,8 @@ fn service_table(
             },
             html! {
                 a href=(url(&format!("{base}/metrics"), "service", name)) { "Metrics" } " · "
-                a href=(url(&format!("{base}/facts"), "service", name)) { "Facts" }
+                a href=(url(&format!("{base}/facts"), "service", name)) { "Facts" } " · "
+                a href=(Params::default().with("host", &status.host).with("service", name).url("/ui/changes")) { "Changes" }
             },
         ]
     };

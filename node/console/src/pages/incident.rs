@@ -118,12 +118,13 @@ fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>)
     let is_unmeasured = |stage, detail: &serde_json::Value| {
         stage == Stage::Resolved && detail["recovered"] == false
     };
+    // The request has the analysis even if the incident's host does not respond.
+    let request = approval.filter(|_| is_waiting && view.recorded.is_some());
+    let analysis = request.map_or(&why.analysis, |request| &request.review.analysis);
     let doubt = why.story.iter().find(|e| is_unmeasured(e.stage, &e.detail));
     html! {
         dl #summary .card {
-            @if let Some(cause) = why.decision.as_ref().and_then(|d| d.cause()) {
-                dt { "Cause" } dd { (sentence(&cause)) }
-            }
+            (view::changes::analysis(analysis, v.now))
             dt { "Action" } dd { strong { (plain(&action)) } }
             @if outcome.is_some() || view.recorded.is_none() {
                 dt { @if view.recorded.is_some() { "Result" } @else { "Reason" } } dd { (plain(&reason)) }

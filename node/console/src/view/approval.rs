@@ -59,6 +59,7 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                         (incident_link(&a.incident, if review.title.is_empty() { a.incident.to_string() } else { title(&review.title) }))
                         @for line in &review.evidence { p.log { (line) } }
                     }
+                    (super::changes::analysis(&review.analysis, v.now))
                 }
                 dt { "Will run" } dd { (steps(&review.steps)) }
                 @if !review.targets.is_empty() {

@@ -1,8 +1,8 @@
-//! Draws a series as SVG: its values, the band of its baseline, its anomalies and marked moments.
+//! Draws a series as SVG: its values, the band of its baseline, anomalies, changes and other marks.
 
 use super::text::clock;
 use crate::client::Client;
-use crate::params::segment;
+use crate::params::{segment, url};
 use hale_api::{PointView, Problem, SeriesView};
 use hale_model::human::number;
 use hale_model::{HostName, SeriesKey, Timestamp};
@@ -134,6 +134,8 @@ pub(crate) fn chart(
     let marks = marks
         .iter()
         .filter(|m| (scale.from..=scale.until).contains(&m.at));
+    let mut changes = Vec::from_iter(&view.changes);
+    changes.retain(|change| (scale.from..=scale.until).contains(&change.at));
     let readouts = points
         .iter()
         .map(|p| format!("{:.0} {}", scale.x(p.at), readout(p)));
@@ -148,12 +150,24 @@ pub(crate) fn chart(
                         @let x = format!("{:.0}", scale.x(mark.at));
                         line.mark.action[mark.is_action] x1=(x) x2=(x) y1="0" y2="1000" {}
                     }
+                    @for change in &changes {
+                        @let x = format!("{:.0}", scale.x(change.at));
+                        line.mark.change x1=(x) x2=(x) y1="0" y2="1000" { title { (change.summary) } }
+                    }
                     line.cursor x1="-10" x2="-10" y1="0" y2="1000" {}
                 }
                 div.x-axis aria-hidden="true" { span { (clock(scale.from)) } span { (clock(scale.until)) " UTC" } }
             }
             p.key {
                 span.key-value { "Value" } span.key-band { "Normal range" }
+                @if let Some(newest) = changes.first() {
+                    span.key-mark.change {
+                        a href=(url("/ui/changes", "host", &view.host)) title=(newest.summary) {
+                            (newest.service) " changed " (clock(newest.at))
+                            @if changes.len() > 1 { " and " (changes.len() - 1) " earlier" }
+                        }
+                    }
+                }
                 @for mark in marks {
                     span.key-mark.action[mark.is_action] { (mark.label) " " (clock(mark.at)) }
                 }

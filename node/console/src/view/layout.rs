@@ -10,10 +10,11 @@ use hale_api::Problem;
 use maud::{DOCTYPE, Markup, html};
 
 /// The path and label of each entry of the menu.
-const MENU: [(&str, &str); 7] = [
+const MENU: [(&str, &str); 8] = [
     ("/ui/", "Overview"),
     ("/ui/incidents", "Incidents"),
     ("/ui/approvals", "Approvals"),
+    ("/ui/changes", "Changes"),
     ("/ui/hosts", "Hosts"),
     ("/ui/playbooks", "Playbooks"),
     ("/ui/audit", "Audit"),

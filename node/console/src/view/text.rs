@@ -6,6 +6,8 @@ use maud::{Markup, html};
 use std::fmt::Write;
 use std::time::Duration;
 
+pub(crate) use hale_model::human::utc;
+
 /// Returns whether a character can hide or reorder text, or control a terminal once it is copied.
 fn is_deceptive(c: char) -> bool {
     (c.is_control() && c != '\n' && c != '\t')
@@ -92,12 +94,6 @@ fn capitalized(text: &str) -> String {
     let mut chars = text.chars();
     let first = chars.next().map(|c| c.to_ascii_uppercase());
     first.into_iter().chain(chars).collect()
-}
-
-/// Formats a time as `2026-02-12 11:26:00 UTC`.
-pub(crate) fn utc(at: Timestamp) -> String {
-    let text = at.to_string().replace('T', " ");
-    format!("{} UTC", text.split('.').next().unwrap_or_default())
 }
 
 /// Formats the time of day as `11:26:00`.

@@ -152,6 +152,7 @@ impl Node {
             fleet_cache: Default::default(),
             slots: pipeline.slots.clone(),
             notifier: pipeline.notifier(),
+            known_good: pipeline.known_good.clone(),
             library: library.clone(),
             cache,
             feed,

@@ -7,7 +7,7 @@ use crate::support::{IDLE_INTERVAL, next_tick, now};
 use hale_host::facts::{self, Facts, Target};
 use hale_host::known_good::{Recorder, Store};
 use hale_host::{Clients, ReadError};
-use hale_model::change::{ServiceChanges, Skipped};
+use hale_model::change::{Change, ServiceChanges, Skipped};
 use hale_model::port::port;
 use hale_model::{Event, Incident, ServiceName, Timestamp, redact};
 use serde_json::Value;
@@ -83,6 +83,16 @@ impl KnownGood {
         let mut all = tasks.join_all().await;
         all.sort_by(|a, b| a.service.cmp(&b.service));
         all
+    }
+
+    /// Returns the changes that the recorders have found so far, without reading the host.
+    pub(crate) fn recorded(&self, service: Option<&ServiceName>, since: Timestamp) -> Vec<Change> {
+        let config = self.config.current();
+        let names = config.executor.services.keys();
+        let selected = names.filter(|name| service.is_none_or(|wanted| wanted == *name));
+        selected
+            .flat_map(|name| self.store.changes(name, since).changes)
+            .collect()
     }
 
     async fn changes(self, service: ServiceName, since: Timestamp) -> ServiceChanges {

@@ -3,6 +3,7 @@
 //! No call waits for the ledger or the network. Each returns once its notice is on this node's disk.
 
 mod alert;
+mod analysis;
 mod node;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,7 @@ use hale_model::notify::{Notice, NoticeKind};
 use hale_model::record::Record;
 use hale_model::review::Review;
 use hale_model::sync::lock;
-use hale_model::{HostName, Incident, IncidentId, PlaybookName, ServiceName, Severity};
+use hale_model::{Analysis, HostName, Incident, IncidentId, PlaybookName, ServiceName, Severity};
 use hale_notify::Engine;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -126,6 +127,7 @@ impl Notifier {
         let unknown = Alert {
             incident: Some(approval.incident.clone()),
             severity: review.severity.unwrap_or(Severity::Warning),
+            analysis: review.analysis.clone(),
             ..self.own_alert(review.service.clone(), approval.playbook.as_str(), title)
         };
         let kind = NoticeKind::Approval {
@@ -135,8 +137,8 @@ impl Notifier {
         let id = &approval.id;
         let next = format!("`hale approve {id}` or `hale deny {id}`");
         let text = wording::approval(approval, &review);
-        let details = wording::plan(approval, &review);
-        self.report(kind, unknown, text, details, next).await;
+        let plan = wording::plan(approval, &review);
+        self.report(kind, unknown, text, plan, next).await;
     }
 
     /// Notifies that the host share circuit breaker delays a run.
@@ -180,6 +182,7 @@ impl Notifier {
         let unknown = Alert {
             incident: Some(record.incident_id.clone()),
             severity: anomaly.map_or(Severity::Warning, |a| a.severity),
+            analysis: context.analysis.clone(),
             ..self.own_alert(service, signal, context.title.clone())
         };
         if let Some(kind) = wording::kind(record) {
@@ -235,20 +238,27 @@ impl Notifier {
         kind: NoticeKind,
         unknown: Alert,
         text: String,
-        details: String,
+        plan: String,
         next: String,
     ) {
         let id = unknown.incident.clone();
         let known = || lock(&self.0.incidents).get(id.as_ref()?).cloned();
-        let alert = known().map_or(unknown, |known| known.alert);
+        let analysis = unknown.analysis.clone();
+        let mut alert = known().map_or(unknown, |known| known.alert);
+        // A request or record explains its own plan, even if the incident was evaluated again.
+        if analysis != Analysis::default() {
+            alert.analysis = analysis;
+        }
         let opens = kind.opens();
-        let notice = self.notice(kind, Alert { text, ..alert });
-        self.submit(Notice {
-            details,
-            next,
-            ..notice
-        })
-        .await;
+        let notice = self.notice(
+            kind,
+            Alert {
+                text,
+                plan,
+                ..alert
+            },
+        );
+        self.submit(Notice { next, ..notice }).await;
         if let Some(known) = known().filter(|known| opens && known.is_recovered) {
             self.resolve(known.alert).await;
         }
@@ -264,6 +274,8 @@ impl Notifier {
             incident: None,
             title,
             text: String::new(),
+            analysis: Analysis::default(),
+            plan: String::new(),
         }
     }
 

@@ -278,6 +278,7 @@ mod tests {
                 needed: String::new(),
                 flip: String::new(),
             }],
+            guard_gates: vec![],
             took_us: 0,
         }
     }

@@ -1,7 +1,7 @@
 //! Sends one request to many hosts.
 
 use super::NodeState;
-use crate::cluster::remote::Request;
+use crate::cluster::remote::{Request, Response};
 use hale_api::{Code, Reply};
 use hale_model::{HostName, NodeId};
 use serde::de::DeserializeOwned;
@@ -38,6 +38,17 @@ impl NodeState {
         request: Request,
         is_selected: impl Fn(&HostName) -> bool,
     ) -> Responses<T> {
+        let decode = |_: &HostName, response: Response| response.read::<T>();
+        self.query_hosts_with(request, is_selected, decode).await
+    }
+
+    /// Like [`Self::query_hosts`], but passes each response to `read` as it arrives.
+    pub(super) async fn query_hosts_with<T: Send + 'static>(
+        &self,
+        request: Request,
+        is_selected: impl Fn(&HostName) -> bool,
+        read: impl Fn(&HostName, Response) -> Reply<T> + Clone + Send + Sync + 'static,
+    ) -> Responses<T> {
         let Some(cluster) = &self.cluster else {
             return (Vec::new(), Vec::new());
         };
@@ -49,8 +60,9 @@ impl NodeState {
             roster.into_iter().partition(|(n, _)| alive.contains(n));
         let requests = asked.into_iter().map(|(node, host)| {
             let (cluster, request) = (Arc::clone(cluster), request.clone());
+            let (read, sender) = (read.clone(), host.clone());
             // A stream, because the gateway keeps sessions with only a few hosts at a time.
-            let response = async move { cluster.forward(node, &request).await?.read::<T>() };
+            let response = async move { read(&sender, cluster.forward(node, &request).await?) };
             (host, response)
         });
         let (responses, mut silent) = gather(requests.collect()).await;

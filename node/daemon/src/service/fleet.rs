@@ -9,7 +9,7 @@ use hale_api::{
     Problem, Reply, Status, UnhealthyHost, Why,
 };
 use hale_consensus::Ledger;
-use hale_model::{HostName, IncidentId};
+use hale_model::{Analysis, HostName, IncidentId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -188,6 +188,7 @@ impl NodeState {
         };
         Ok(Why {
             incident: super::audit::recorded_row(&view),
+            analysis: Analysis::of(&view.incident, None),
             decision: None,
             story: Vec::new(),
             outcome: view.outcome,

@@ -8,8 +8,8 @@ use crate::support::text::percent_encode;
 use async_trait::async_trait;
 use hale_api::backend::HostBackend;
 use hale_api::{
-    BaselineQuery, ClusterSummary, Consistency, ExcludeRequest, Excluded, FactsView, Fleet,
-    HostView, Reply, SeriesView, States, StatesRequest, Status,
+    BaselineQuery, ChangeList, ChangeQuery, ClusterSummary, Consistency, ExcludeRequest, Excluded,
+    FactsView, Fleet, HostView, Reply, SeriesView, States, StatesRequest, Status,
 };
 use hale_model::{HostName, Reading, SeriesKey, ServiceName};
 use serde_json::Value;
@@ -34,6 +34,10 @@ impl HostBackend for NodeBackend {
             return super::facts::read(&self.node, service).await;
         };
         super::facts::read_remote(&self.node, node, service).await
+    }
+
+    async fn changes(&self, query: ChangeQuery) -> Reply<ChangeList> {
+        super::changes::list(self, query).await
     }
 
     async fn fleet(&self) -> Reply<Fleet> {
@@ -75,7 +79,9 @@ impl HostBackend for NodeBackend {
             let path = format!("/v1/hosts/{host}/series/{series}");
             return self.node.call_node(node, Request::get(path)).await;
         }
-        self.node.series(series).await
+        let mut view = self.node.series(series).await?;
+        view.changes = super::changes::marks(&self.node, &view);
+        Ok(view)
     }
 
     async fn states(&self, host: HostName, request: StatesRequest) -> Reply<States> {

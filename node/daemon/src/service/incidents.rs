@@ -13,7 +13,7 @@ use hale_api::{
 };
 use hale_consensus::Ledger;
 use hale_model::ledger::ApprovalState;
-use hale_model::{ApprovalId, Decision, Incident, IncidentId, Outcome, OutcomeStatus};
+use hale_model::{Analysis, ApprovalId, Decision, Incident, IncidentId, Outcome, OutcomeStatus};
 
 #[async_trait]
 impl IncidentBackend for NodeBackend {
@@ -142,6 +142,7 @@ impl NodeState {
         Ok(Why {
             incident: self.row(&incident, decisions.last()),
             decision: decisions.last().cloned(),
+            analysis: Analysis::of(&incident, decisions.last()),
             story: self.feed.of_incident(&id),
             outcome: self.outcome(&id),
             entry: cached.map(|e| e.entry),

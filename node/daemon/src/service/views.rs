@@ -32,6 +32,7 @@ pub(crate) fn series_of(host: HostName, detail: &SeriesDetail) -> Option<hale_ap
         step_seconds: detail.view.step_seconds,
         points: detail.points.iter().map(point).collect(),
         anomalies: detail.episodes.iter().map(episode).collect(),
+        changes: Vec::new(),
         explanation: ExplanationView {
             why: explanation.why.clone(),
             surprise: explanation.surprise,

@@ -1,4 +1,4 @@
-//! Lays out `hale why`: the lead, then evidence, facts, candidates, gates, timeline and result.
+//! Lays out `hale why`: the lead, then cause, evidence, facts, candidates, gates, timeline, result.
 
 use super::Context;
 use crate::cli::CliError;
@@ -17,7 +17,7 @@ const MAX_LINES_PER_ITEM: usize = 3;
 
 /// Lines that fit the terminal.
 pub(in crate::cli) struct Page<'a> {
-    out: &'a Out,
+    pub(super) out: &'a Out,
     pub(super) lines: Vec<String>,
 }
 
@@ -45,8 +45,7 @@ impl<'a> Page<'a> {
 
     /// Adds wrapped text after a short prefix. Hides CEL and cuts it short unless `--verbose`.
     pub(in crate::cli) fn item(&mut self, prefix: &str, style: Style, item: &str) {
-        let indent = " ".repeat(text::width(prefix));
-        let columns = MAX_WIDTH.saturating_sub(indent.len());
+        let columns = MAX_WIDTH.saturating_sub(text::width(prefix));
         let mut lines = match self.out.verbose {
             true => text::wrap(&text::clean(item), columns),
             false => text::wrap(&text::one_line(&explain::hide_expressions(item)), columns),
@@ -55,6 +54,12 @@ impl<'a> Page<'a> {
             let rest = lines.split_off(MAX_LINES_PER_ITEM - 1).join(" ");
             lines.push(text::shorten(&rest, columns));
         }
+        self.hanging(prefix, style, &lines);
+    }
+
+    /// Adds lines, the first after a prefix and the others indented to match.
+    pub(super) fn hanging(&mut self, prefix: &str, style: Style, lines: &[String]) {
+        let indent = " ".repeat(text::width(prefix));
         for (n, line) in lines.iter().enumerate() {
             let prefix = if n == 0 { prefix } else { &indent };
             let line = self.out.paint(style, line);
@@ -63,7 +68,7 @@ impl<'a> Page<'a> {
     }
 
     /// Adds a list, and counts the items beyond `max` unless `--verbose` shows them.
-    fn list(&mut self, items: &[String], max: usize) {
+    pub(in crate::cli) fn list(&mut self, items: &[String], max: usize) {
         let limit = self.out.limit(max);
         for item in items.iter().take(limit) {
             self.item("  - ", Style::Plain, item);
@@ -111,9 +116,15 @@ pub(super) fn render<'a>(why: &Why, context: &Context, out: &'a Out) -> Page<'a>
         let line = text::shorten(&explain::hide_expressions(&line), MAX_WIDTH - label.len());
         page.lines.push(out.paint(Style::Bold, &label) + &line);
     }
+    let mut analysis = Page::new(out);
+    analysis.analysis(&why.analysis);
+    if !analysis.lines.is_empty() {
+        page.heading("Cause and changes");
+        page.lines.append(&mut analysis.lines);
+    }
     evidence(&mut page, why, context);
     if let Some(decision) = &why.decision {
-        facts(&mut page, decision);
+        facts(&mut page, decision, why.analysis.cause.is_some());
         candidates(&mut page, decision);
         gate_list(&mut page, decision);
     }
@@ -142,13 +153,15 @@ fn evidence(page: &mut Page<'_>, why: &Why, context: &Context) {
 }
 
 /// Lists the cause, then the facts that the probes read; without `--verbose`, only the best
-/// candidate's.
-fn facts(page: &mut Page<'_>, decision: &Decision) {
+/// candidate's, and none that the page already shows.
+fn facts(page: &mut Page<'_>, decision: &Decision, has_cause: bool) {
     let verbose = page.out.verbose;
     let best = decision.chosen().into_iter().flat_map(|m| &m.findings);
     let of_best = |path: &str| best.clone().any(|f| f.facts.contains_key(path));
     let mut facts = Vec::from_iter(decision.facts());
     facts.retain(|(path, _)| verbose || *path == "cause" || of_best(path));
+    let is_shown = |path: &str| path.starts_with("changes") || (has_cause && path == "cause");
+    facts.retain(|(path, _)| verbose || !is_shown(path));
     facts.sort_by_key(|(path, _)| *path != "cause");
     let lines = facts.iter().flat_map(|(p, v)| explain::fact_lines(p, v));
     let lines: Vec<String> = lines.collect();

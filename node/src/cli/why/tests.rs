@@ -308,3 +308,27 @@ fn every_line_fits_100_columns_whatever_the_node_sends() {
         }
     }
 }
+
+#[test]
+fn a_change_is_shown_verbatim_but_cannot_control_the_terminal() {
+    let mut why = incident(0.98, "execute", &[], None);
+    why["cause"] = json!("Unknown directive `a > b`");
+    why["changes"] = json!([{
+        "service": "shop", "at": AT, "part": "configuration", "kind": "modified",
+        "state": "pending", "subject": "/a", "summary": "/a\nb changed",
+        "diff": format!("@@ -1 +1 @@\n-  if `a > b`\n+\x1b[2J\n{}", format!("+{}\n", "語".repeat(99)).repeat(40)),
+    }]);
+    let lines = rendered(&why, &Context::default(), false);
+    assert_eq!(
+        lines[5..10],
+        [
+            "  cause       Unknown directive `a > b`",
+            "  change      /a b changed (2026-02-12 11:26:00 UTC; pending, not loaded)",
+            "              @@ -1 +1 @@",
+            "              -  if `a > b`",
+            "              +\u{fffd}[2J",
+        ]
+    );
+    assert!(lines.iter().all(|line| line.width() <= 100));
+    assert!(lines.concat().contains("and 3 more with --verbose"));
+}

@@ -395,6 +395,7 @@ impl Simulation {
             route,
             rationale: String::new(),
             gates: vec![],
+            guard_gates: vec![],
             took_us: 0,
         };
         let decided = Box::new(Decided { incident, decision });

@@ -59,6 +59,13 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Operator, Reach::Host)
             .body(json::<ExcludeRequest>())
             .json(h::exclude),
+        get("/v1/changes", "changes")
+            .about(
+                "Lists the changes of every host's services with redacted diffs; needs no quorum",
+            )
+            .needs(Role::Viewer, Reach::Any)
+            .query(CHANGES)
+            .json(h::changes),
         get("/v1/incidents", "incidents")
             .about("Lists incidents, newest first")
             .needs(Role::Viewer, Reach::Any)

@@ -1,15 +1,18 @@
 //! The subject of a notification, and the key by which the same fault on many hosts is grouped.
 
+use super::analysis;
+use super::wording::MAX_PLAN_BYTES;
 use crate::support::text::one_line;
+use hale_model::human::truncate;
 use hale_model::notify::{Notice, NoticeKind};
 use hale_model::{
-    Digest, HostName, Incident, IncidentId, ServiceName, Severity, Timestamp, redact,
+    Analysis, Digest, HostName, Incident, IncidentId, ServiceName, Severity, Timestamp, redact,
 };
-use hale_notify::truncate;
 use std::collections::BTreeMap;
 
 const MAX_TITLE_BYTES: usize = 500;
-const MAX_TEXT_BYTES: usize = 2000;
+/// Slack shows 3,000 characters in one section.
+const MAX_TEXT_BYTES: usize = 2800;
 const MAX_TAGS: usize = 32;
 /// The maximum length of an environment, or of a tag's name or value.
 const MAX_LABEL_BYTES: usize = 128;
@@ -30,6 +33,10 @@ pub(crate) struct Alert {
     pub(crate) title: String,
     /// Plain text.
     pub(crate) text: String,
+    /// The cause and the changes, which precede the text.
+    pub(crate) analysis: Analysis,
+    /// The plan of an approval request, which follows the diffs.
+    pub(crate) plan: String,
 }
 
 impl Alert {
@@ -51,12 +58,30 @@ impl Alert {
             incident: Some(incident.id.clone()),
             title: incident.title.clone(),
             text: text.into(),
+            analysis: Analysis::of(incident, None),
+            plan: String::new(),
         }
     }
 
     /// Returns the notice: redacted, and within the ledger's size limit.
-    pub(super) fn into_notice(self, kind: NoticeKind, environment: &str, at: Timestamp) -> Notice {
+    pub(super) fn into_notice(
+        mut self,
+        kind: NoticeKind,
+        environment: &str,
+        at: Timestamp,
+    ) -> Notice {
         let identity = format!("{kind:?} {self:?} {at}");
+        // These follow a message that gave the cause.
+        if matches!(kind, NoticeKind::Recovered | NoticeKind::Update) {
+            self.analysis = Analysis::default();
+        }
+        let own = redact::text(&self.text).into_owned();
+        let mut lines = analysis::lines(&self.analysis, &format!("{} {own}", self.title));
+        lines.push(own);
+        let diffs = analysis::diffs(
+            &self.analysis,
+            MAX_PLAN_BYTES.saturating_sub(self.plan.len()),
+        );
         let tags = self.tags.iter().take(MAX_TAGS);
         let short = |text: &str| truncate(text, MAX_LABEL_BYTES);
         Notice {
@@ -69,11 +94,11 @@ impl Alert {
             environment: short(environment),
             tags: tags.map(|(k, v)| (short(k), short(v))).collect(),
             title: truncate(&one_line(&redact::text(&self.title)), MAX_TITLE_BYTES),
-            text: truncate(&redact::text(&self.text), MAX_TEXT_BYTES),
+            text: truncate(&lines.join("\n"), MAX_TEXT_BYTES),
             host: self.host,
             service: self.service,
             incident: self.incident,
-            details: String::new(),
+            details: format!("{diffs}\n{}", self.plan).trim().to_owned(),
             next: String::new(),
             receivers: vec![],
         }

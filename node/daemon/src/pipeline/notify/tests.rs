@@ -6,8 +6,12 @@ use hale_model::notify::Receiver;
 use hale_model::{Timestamp, wire};
 
 fn notice(text: &str) -> Notice {
+    alert(text).into_notice(NoticeKind::Raised, "production", Timestamp::default())
+}
+
+fn alert(text: &str) -> Alert {
     let tags = (0..1000).map(|n| (format!("{n}{text}"), text.to_owned()));
-    let alert = Alert {
+    Alert {
         key: text.into(),
         severity: Severity::Critical,
         host: HostName::new("h".repeat(255)).unwrap(),
@@ -16,8 +20,9 @@ fn notice(text: &str) -> Notice {
         incident: None,
         title: text.into(),
         text: text.into(),
-    };
-    alert.into_notice(NoticeKind::Raised, "production", Timestamp::default())
+        analysis: Analysis::default(),
+        plan: String::new(),
+    }
 }
 
 #[test]
@@ -36,4 +41,71 @@ fn the_largest_notice_fits_the_ledger() {
         ..notice(&"ä ".repeat(5000))
     };
     assert!(wire::encode(&largest).unwrap().len() <= MAX_NOTICE_BYTES);
+}
+
+/// Returns an alert whose analysis has `count` of everything, with `padding` after each text.
+fn explained(text: &str, count: usize, padding: &str) -> Alert {
+    let padded = |text: &str| format!("{text}{padding}");
+    let change = serde_json::json!({
+        "service": "shop", "at": "2026-02-12T11:25:00Z", "part": "configuration",
+        "kind": "modified", "state": "unverified", "subject": "/etc/a\nb",
+        "summary": padded("/etc/a\nb changed"), "evidence": padded("bad port"),
+        "diff": padded("@@ -1 +1 @@\n-port 80\n+port \x1b[2J\n"),
+    });
+    let analysis = Analysis {
+        cause: Some(padded("It exited: bad port.")),
+        holders: vec![padded("cron holds 90 % of the memory"); count],
+        changes: vec![serde_json::from_value(change).unwrap(); count],
+        changes_omitted: 0,
+        guard_reasons: vec![padded("/data is not mounted"); count],
+    };
+    Alert {
+        analysis,
+        plan: "Steps:".into(),
+        ..alert(text)
+    }
+}
+
+#[test]
+fn a_notice_gives_the_cause_the_change_and_the_guard_once_before_what_hale_did() {
+    let sent = |kind, text| explained(text, 1, "").into_notice(kind, "", Timestamp::default());
+    for kind in [
+        NoticeKind::Raised,
+        NoticeKind::Fixed {
+            is_unattended: true,
+        },
+    ] {
+        let notice = sent(kind, "The outcome.");
+        assert_eq!(
+            Vec::from_iter(notice.text.lines()),
+            [
+                "Cause: It exited: bad port.",
+                "Holder: cron holds 90 % of the memory",
+                "Change: /etc/a b changed (2026-02-12 11:25:00 UTC; the cause)",
+                "Guard: /data is not mounted",
+                "The outcome.",
+            ]
+        );
+        let diff = "Diff of /etc/a b:\n  @@ -1 +1 @@\n  -port 80\n  +port \u{fffd}[2J\nSteps:";
+        assert_eq!(notice.details, diff);
+    }
+    let refused = sent(
+        NoticeKind::Raised,
+        "/data is not mounted; nothing was changed",
+    );
+    assert_eq!(refused.text.matches("not mounted").count(), 1);
+    assert_eq!(sent(NoticeKind::Recovered, "Normal.").text, "Normal.");
+}
+
+#[test]
+fn a_long_analysis_displaces_neither_the_outcome_nor_the_plan() {
+    let mut alert = explained("The outcome.", 10, &"ä".repeat(285));
+    alert.plan = "p".repeat(wording::MAX_PLAN_BYTES - 200);
+    let plan = alert.plan.clone();
+    let notice = alert.into_notice(NoticeKind::Raised, "", Timestamp::default());
+    for part in ["; the cause)", "7 more", "Guard: /data", "The outcome."] {
+        assert!(notice.text.contains(part), "{part}: {}", notice.text);
+    }
+    assert!(notice.details.ends_with(&plan) && notice.details.contains("shortened"));
+    assert!(notice.details.len() <= wording::MAX_PLAN_BYTES);
 }

@@ -2,12 +2,12 @@
 
 use crate::pipeline::timeline::human_duration;
 use hale_model::decision::format_confidence;
+use hale_model::human::truncate;
 use hale_model::ledger::{Approval, EntryRef};
 use hale_model::notify::NoticeKind;
 use hale_model::record::Record;
 use hale_model::review::Review;
 use hale_model::{OutcomeStatus, redact};
-use hale_notify::truncate;
 
 /// The maximum length of a plan in a notification.
 pub(super) const MAX_PLAN_BYTES: usize = 8000;
@@ -64,7 +64,15 @@ pub(super) fn approval(approval: &Approval, review: &Review) -> String {
     facts.extend((review.requested_by.iter()).map(|by| format!("requested by {by}")));
     facts.push(format!("incident {}", approval.incident));
     let (playbook, version) = (&approval.playbook, &approval.version);
-    let (facts, rationale) = (facts.join(", "), &approval.rationale);
+    // A guard's reason has a line of its own.
+    let reasons = &review.analysis.guard_reasons;
+    let mut sentences = Vec::from_iter(approval.rationale.split(" Gate "));
+    sentences.retain(|s| {
+        !reasons
+            .iter()
+            .any(|r| s.contains(&format!(": {r} (required")))
+    });
+    let (facts, rationale) = (facts.join(", "), sentences.join(" Gate "));
     format!("{playbook} {version}\n{facts}.\n{rationale}")
 }
 
@@ -74,6 +82,13 @@ pub(super) fn plan(approval: &Approval, review: &Review) -> String {
         let lines = lines.iter().flat_map(|line| line.lines());
         lines.fold(format!("{heading}:"), |text, line| text + "\n  " + line)
     };
+    let mut review = review.clone();
+    review.evidence.retain(|line| {
+        let message = line
+            .split_once(" × ")
+            .map_or(line.as_str(), |(_, message)| message);
+        !review.analysis.mentions(message)
+    });
     let sections: Vec<_> = review.sections().into_iter().map(section).collect();
     let plan = redact::text(&sections.join("\n")).into_owned();
     if plan.len() <= MAX_PLAN_BYTES {

@@ -140,7 +140,10 @@ fn from_record(entry: &Entry) -> Option<IncidentView> {
     let worst = context.anomalies.iter().map(|a| a.severity).max();
     let anomalies = context.anomalies.iter();
     let anomalies = anomalies.map(|a| format!("{} was {} ({:+.1}σ)", a.metric, a.value, a.sigma));
-    let evidence = anomalies.chain(context.events).chain(context.top_consumers);
+    let evidence = anomalies
+        .chain(context.events)
+        .chain(context.top_consumers)
+        .chain(context.analysis.holders);
     let details = RecordedDetails {
         evidence: evidence.collect(),
         playbook: record.decision.playbook_selected,
@@ -166,6 +169,8 @@ fn from_record(entry: &Entry) -> Option<IncidentView> {
         severity: context.severity.or(worst).unwrap_or(Severity::Warning),
         title: context.title,
         traces: context.traces,
+        cause: context.analysis.cause,
+        changes: context.analysis.changes,
         recurrence_30d: context.recurrence_30d,
         ..view.incident
     };
