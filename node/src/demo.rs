@@ -1,4 +1,4 @@
-//! `hale demo`: starts a cluster of real nodes on this machine, injects 3 real faults and shows
+//! `hale demo`: starts a cluster of real nodes on this machine, injects 4 real faults and shows
 //! their remediation. The leader is killed during the last one. Nothing is left behind.
 
 mod client;
@@ -205,6 +205,7 @@ async fn run_fault(
         fault: fault.name(),
         healed,
         story: timeline.story,
+        changes: timeline.changes,
         proof,
     });
     Ok(())

@@ -89,6 +89,10 @@ async fn run(command: Command, globals: &Globals) -> ExitCode {
             let served = demo::service::restart(&args.dir, args.port).await;
             served.map(|()| ExitCode::SUCCESS).map_err(Into::into)
         }
+        Command::DemoService(DemoServiceCommand::Check { file }) => {
+            let read = demo::service::read_config(&file);
+            read.map(|_| ExitCode::SUCCESS).map_err(Into::into)
+        }
         Command::StepHelper { unit } => return step_helper::run(&unit).await,
     };
     result.unwrap_or_else(|e| cli::failed(&*e, globals))

@@ -5,7 +5,7 @@ use crate::demo::fleet::Fleet;
 use crate::demo::forming::seats;
 use crate::demo::loss::Survival;
 use crate::demo::world::World;
-use hale_model::{Stage, TimelineEvent};
+use hale_model::{Change, Stage, TimelineEvent};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,6 +20,8 @@ pub(super) struct Healing {
     pub(super) healed: bool,
     /// Its events, each with the seconds since the injection.
     pub(super) story: Vec<(TimelineEvent, f64)>,
+    /// The changes that Hale found to be the cause.
+    pub(super) changes: Vec<Change>,
     /// The result of the demo's independent check.
     pub(super) proof: String,
 }
@@ -130,6 +132,7 @@ impl Healing {
             "seconds_to_detect": at(Stage::Detected),
             "seconds_to_record": at(Stage::Recorded),
             "proof": self.proof,
+            "changes": self.changes,
             "story": story,
         })
     }

@@ -1,12 +1,13 @@
 //! The demo's output: coloured on a terminal, plain elsewhere.
 //!
 //! Without `--verbose`, each message is one line of at most 100 columns, and a run that succeeds
-//! prints at most 60 lines:
+//! prints at most 68 lines:
 //!
 //! | part | lines |
 //! | --- | --- |
 //! | title, services and cluster start | 12 |
-//! | each of 3 faults: 2 for the heading, 7 rows (see `summary`), 1 for the result | 30 |
+//! | each of 4 faults: 2 for the heading, 7 rows (see `summary`), 1 for the result | 40 |
+//! | the change of the configuration, and its diff | 3 |
 //! | loss of the leader | 7 |
 //! | audit log and closing summary | 6 |
 //!
@@ -16,7 +17,7 @@ use crate::demo::fleet::Fleet;
 use crate::demo::loss::Survival;
 use crate::demo::outcome::Chains;
 use crate::demo::summary::Summary;
-use hale_model::{Stage, TimelineEvent};
+use hale_model::{Change, Stage, TimelineEvent};
 use hale_node::support::text::{self, MAX_WIDTH};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
@@ -41,6 +42,9 @@ pub(super) enum Style {
     Good,
     Bad,
 }
+
+/// The width of a row's time and label.
+const ROW_INDENT: usize = 21;
 
 const NORMAL: &str = "0";
 const BOLD: &str = "1";
@@ -191,6 +195,15 @@ impl Screen {
         self.step(since, event.stage.as_str(), style, &event.text);
     }
 
+    /// Prints a change, and the lines that it removed and added.
+    pub(super) fn change(&mut self, change: &Change, since: Duration) {
+        self.step(since, "changed", Style::Plain, &change.summary);
+        for line in change.diff_lines().filter(|l| l.starts_with(['-', '+'])) {
+            let colour = if line.starts_with('-') { RED } else { GREEN };
+            self.message(&" ".repeat(ROW_INDENT), colour, line);
+        }
+    }
+
     pub(super) fn proof(&mut self, is_fixed: bool, proof: &str) {
         match is_fixed {
             true => self.marked(GREEN, "✓ Fixed:", proof),
@@ -268,7 +281,13 @@ impl Screen {
         self.note("In another terminal, with the data directory of any node:");
         let (hale, dir) = (fleet.called(), last.data_dir.display());
         let cluster: &[&str] = if several { &["members", "voters"] } else { &[] };
-        let always = ["ui", "incidents --state all", "audit tail", "audit verify"];
+        let always = [
+            "ui",
+            "changes",
+            "incidents --state all",
+            "audit tail",
+            "audit verify",
+        ];
         for command in cluster.iter().chain(&always) {
             self.line(&format!("  {hale} {command} --data-dir {dir}"));
         }

@@ -11,12 +11,51 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
+pub(super) const GOOD_CONFIG: &str = "timeout_ms = 2000\n";
+const BAD_CONFIG: &str = "timeout_ms = 5s\n";
+
 pub(super) fn pid_file(dir: &Path) -> PathBuf {
-    dir.join("shop.pid")
+    dir.join("service.pid")
+}
+
+pub(super) fn config_file(dir: &Path) -> PathBuf {
+    dir.join("service.conf")
+}
+
+pub(super) fn log_file(dir: &Path) -> PathBuf {
+    dir.join("error.log")
+}
+
+/// Returns the configuration's only setting. Implements `hale demo-service check`.
+pub(crate) fn read_config(path: &Path) -> Result<Duration, DemoError> {
+    let name = path.display();
+    let text = fs::read_to_string(path).map_err(cannot(&format!("read {name}")))?;
+    let value = text.trim().strip_prefix("timeout_ms = ");
+    let timeout = value
+        .and_then(|value| value.parse().ok())
+        .map(Duration::from_millis);
+    let why = format!("invalid configuration in {name}:1: timeout_ms must be a number");
+    timeout.ok_or(DemoError::Failed(why))
+}
+
+/// Creates a service's directory and configuration, starts it and waits until it is healthy.
+pub(super) async fn install(dir: &Path, port: u16) -> Result<(), DemoError> {
+    fs::create_dir_all(dir).map_err(cannot("create a scratch directory"))?;
+    write(&config_file(dir), GOOD_CONFIG)?;
+    start(dir, port)?;
+    wait_until_healthy(port, Duration::from_secs(5)).await
+}
+
+/// Deploys an invalid configuration and restarts the service, which then exits.
+pub(super) fn misconfigure(dir: &Path, port: u16) -> Result<(), DemoError> {
+    write(&config_file(dir), BAD_CONFIG)?;
+    stop(dir);
+    start(dir, port)
 }
 
 /// Serves `200 ok` on loopback, and deadlocks on SIGUSR1. Implements `hale demo-service run`.
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
+    let timeout = read_config(&config_file(dir))?;
     let listener = TcpListener::bind(("127.0.0.1", port))
         .await
         .map_err(cannot(&format!("listen on 127.0.0.1:{port}")))?;
@@ -35,9 +74,7 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
         };
         tokio::spawn(async move {
             // The timeout drops a client that sends nothing.
-            tokio::time::timeout(Duration::from_secs(2), answer(stream))
-                .await
-                .ok();
+            tokio::time::timeout(timeout, answer(stream)).await.ok();
         });
     }
 }
@@ -74,16 +111,20 @@ pub(crate) async fn restart(dir: &Path, port: u16) -> Result<(), DemoError> {
 }
 
 /// Starts the service in the background, in a process group of its own.
-pub(super) fn start(dir: &Path, port: u16) -> Result<(), DemoError> {
+fn start(dir: &Path, port: u16) -> Result<(), DemoError> {
     let io = cannot("start the demo's service");
     let program = std::env::current_exe().map_err(io)?;
+    let log = fs::File::options()
+        .create(true)
+        .append(true)
+        .open(log_file(dir));
     let mut command = std::process::Command::new(program);
     command
         .args(["demo-service", "run", "--port", &port.to_string(), "--dir"])
         .arg(dir)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(Stdio::null());
+        .stderr(log.map_err(io)?);
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     command.spawn().map(drop).map_err(io)
 }
@@ -108,13 +149,12 @@ pub(super) fn stop(dir: &Path) {
     fs::remove_file(pid_file(dir)).ok();
 }
 
-/// Kills the service, and any restart command that an interrupted playbook left running.
+/// Kills the services in a directory, and any restart command that an interrupted playbook left running.
 pub(super) fn sweep(dir: &Path) {
-    let ours = dir.to_string_lossy();
     let is_ours = |pid: &rustix::process::Pid| {
         let args = proc::of(pid.as_raw_pid()).arguments().unwrap_or_default();
         let mut args = args.iter().map(String::as_str).skip(1);
-        args.next() == Some("demo-service") && args.any(|a| a == ours)
+        args.next() == Some("demo-service") && args.any(|a| Path::new(a).starts_with(dir))
     };
     let all = || {
         let pids = proc::list().unwrap_or_default().into_iter();

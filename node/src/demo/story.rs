@@ -6,7 +6,8 @@ use crate::demo::client::Events;
 use crate::demo::loss::{self, Loss};
 use crate::demo::screen::Screen;
 use crate::demo::world::World;
-use hale_model::{IncidentId, Stage, TimelineEvent, Timestamp};
+use hale_model::{Change, IncidentId, Stage, TimelineEvent, Timestamp};
+use serde::Deserialize;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -34,6 +35,8 @@ pub(super) struct Follower<'a> {
 pub(super) struct Timeline {
     /// Each event with the seconds since the injection.
     pub(super) story: Vec<(TimelineEvent, f64)>,
+    /// The changes that Hale found to be the cause.
+    pub(super) changes: Vec<Change>,
     /// The leader that was killed.
     pub(super) loss: Option<Loss>,
 }
@@ -55,6 +58,7 @@ impl Follower<'_> {
         let mut ours: Vec<IncidentId> = Vec::new();
         let mut timeline = Timeline {
             story: Vec::new(),
+            changes: Vec::new(),
             loss: None,
         };
         loop {
@@ -77,6 +81,11 @@ impl Follower<'_> {
             let status = event.detail["status"].as_str().unwrap_or_default();
             let status = status.to_owned();
             let since = self.broken.elapsed();
+            if let (Stage::Confident, Some(id), []) =
+                (stage, &event.incident, &timeline.changes[..])
+            {
+                timeline.changes = self.show_causes(id, since).await?;
+            }
             self.screen.event(&event, since);
             timeline.story.push((event, since.as_secs_f64()));
             // When its pre-checks abort a playbook, Hale tries another.
@@ -95,6 +104,22 @@ impl Follower<'_> {
                 }
             }
         }
+    }
+
+    /// Prints and returns the changes that caused an incident.
+    async fn show_causes(
+        &mut self,
+        id: &IncidentId,
+        since: Duration,
+    ) -> Result<Vec<Change>, DemoError> {
+        let path = format!("/v1/incidents/{id}/why");
+        let why = self.world.holder().api.get(&path).await?;
+        let mut changes = Vec::<Change>::deserialize(&why["changes"]).unwrap_or_default();
+        changes.retain(|change| change.evidence.is_some());
+        for change in &changes {
+            self.screen.change(change, since);
+        }
+        Ok(changes)
     }
 
     fn belongs(&self, event: &TimelineEvent, ours: &mut Vec<IncidentId>) -> bool {

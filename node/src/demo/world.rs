@@ -1,4 +1,4 @@
-//! The demo's environment: a scratch directory with a service, a log, PostgreSQL if it is
+//! The demo's environment: a scratch directory with 2 services, a log, PostgreSQL if it is
 //! installed, and the nodes, one of which monitors them. Dropping it stops and removes everything.
 
 use crate::demo::fleet::{Fleet, Member};
@@ -15,6 +15,7 @@ pub(super) struct World {
     /// The scratch directory.
     pub(super) dir: PathBuf,
     pub(super) shop_port: u16,
+    pub(super) billing_port: u16,
     /// PostgreSQL, if it is installed.
     pub(super) postgres: Option<Cluster>,
     busy: Option<tokio::task::JoinHandle<bool>>,
@@ -31,6 +32,7 @@ impl World {
         let mut ports = FreePorts::new();
         let mut world = Self {
             shop_port: ports.take().map_err(cannot("find a free port"))?,
+            billing_port: ports.take().map_err(cannot("find a free port"))?,
             fleet: Fleet::plan(&dir, nodes, &mut ports)?,
             // Not the first node, because that is the initial leader.
             affected: usize::from(nodes > 1),
@@ -41,10 +43,10 @@ impl World {
         };
         std::fs::create_dir_all(world.dir.join("reports"))
             .map_err(cannot("create a scratch directory"))?;
-        service::start(&world.dir, world.shop_port)?;
-        service::wait_until_healthy(world.shop_port, Duration::from_secs(5)).await?;
+        service::install(&world.dir.join("shop"), world.shop_port).await?;
+        service::install(&world.dir.join("billing"), world.billing_port).await?;
         world.write_a_log()?;
-        screen.note("Started `shop` (a service with a health check) and `reports` (a log writer)");
+        screen.note("Started `shop` and `billing` (services with health checks), and `reports` (a log writer)");
         // The `postgres` user must be able to reach its directory.
         let open = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(&world.dir, open)
@@ -121,7 +123,7 @@ impl World {
     fn services(&self) -> Result<String, DemoError> {
         let program = std::env::current_exe().map_err(cannot("find this program"))?;
         let quoted = |p: &Path| format!("{:?}", p.to_string_lossy());
-        let dir = quoted(&self.dir);
+        let (dir, billing_dir) = (quoted(&self.dir.join("shop")), self.dir.join("billing"));
         let mut text = format!(
             r#"[[telemetry.health]]
 service = "shop"
@@ -136,6 +138,19 @@ service = "reports"
 health_url = "http://127.0.0.1:{shop}/health"
 restart_command = [{program}, "demo-service", "restart", "--port", "{shop}", "--dir", {dir}]
 
+[services.billing]
+health_url = "http://127.0.0.1:{billing}/health"
+pid_file = {billing_pid}
+log_path = {billing_log}
+config_paths = [{billing_config}]
+config_test = [{program}, "demo-service", "check", {billing_config}]
+restart_command = [{program}, "demo-service", "restart", "--port", "{billing}", "--dir", {billing_home}]
+
+# A restore changes the host, so by default it needs approval until it has earned autonomy.
+[[decision.rules]]
+playbook = "config_restore"
+level = "auto"
+
 [services.reports]
 log_dir = {reports}
 
@@ -143,6 +158,11 @@ log_dir = {reports}
 full_percent = 0  # of its disk: its logs are cut however much room there is
 "#,
             shop = self.shop_port,
+            billing = self.billing_port,
+            billing_home = quoted(&billing_dir),
+            billing_pid = quoted(&service::pid_file(&billing_dir)),
+            billing_log = quoted(&service::log_file(&billing_dir)),
+            billing_config = quoted(&service::config_file(&billing_dir)),
             reports = quoted(&self.dir.join("reports")),
             reports_log = quoted(&self.log_file()),
             program = quoted(&program),

@@ -478,7 +478,14 @@ fn assert_demo_is_brief(faults: usize) {
     command.env("TMPDIR", scratch.dir());
     let result = run(&mut command, DEMO_TIMEOUT).succeeded();
     let output = result.stdout + &result.stderr;
-    assert!(output.lines().count() <= 60, "{output}");
+    assert!(output.lines().count() <= 68, "{output}");
+    for text in [
+        "-timeout_ms = 2000",
+        "+timeout_ms = 5s",
+        "config_restore succeeded",
+    ] {
+        assert!(output.contains(text), "{text}:\n{output}");
+    }
     assert_fits(&output);
     let sections: Vec<&str> = output.split("✗ Fault:").skip(1).collect();
     assert_eq!(sections.len(), faults, "{output}");
@@ -512,7 +519,11 @@ fn the_demo_repairs_every_fault_survives_a_leader_kill_and_cleans_up() {
     assert_eq!(report["healed"], true, "{report:#}");
     assert_eq!(report["chain"]["valid"], true, "{report:#}");
     let faults = report["faults"].as_array().unwrap();
-    assert!(faults.len() >= 2, "{report:#}");
+    assert!(faults.len() >= 3, "{report:#}");
+    assert_eq!(
+        faults[0]["changes"][0]["part"], "configuration",
+        "{report:#}"
+    );
     for fault in faults {
         assert_eq!(fault["healed"], true, "{fault:#}");
         let stages: Vec<&str> = fault["story"]
