@@ -18,6 +18,7 @@ pub mod mount;
 pub mod mysql_query;
 pub mod process;
 pub mod redis_command;
+pub mod restore;
 pub mod script;
 pub mod service;
 pub mod sql_query;
@@ -130,6 +131,7 @@ step_types! {
     Sysctl(sysctl::SysctlStep),
     Link(link::LinkStep),
     Mount(mount::MountStep),
+    Restore(restore::RestoreStep),
     Wait(wait::WaitStep),
     LogCheck(log_check::LogStep),
     MetricCheck(metric_check::MetricStep),
@@ -215,6 +217,8 @@ pub enum Subject<'a> {
     Files(&'a file::FileStep),
     /// The paths that the step names.
     Paths(&'a file::path::PathStep),
+    /// The paths that the step restores from a snapshot.
+    Snapshot(&'a restore::RestoreStep),
     /// The processes that the step searches for.
     Processes(&'a process::ProcessMatch),
     /// A database server.

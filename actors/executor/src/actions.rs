@@ -23,6 +23,7 @@ mod path;
 pub(crate) mod process;
 mod redis_command;
 pub mod requirements;
+mod restore;
 mod running_state;
 mod script;
 mod service;
@@ -300,6 +301,7 @@ async fn dispatch(attempt: &Attempt<'_>) -> Tried {
         Action::Sysctl(step) => sysctl::run(attempt, step).await,
         Action::Link(step) => link::run(attempt, step).await,
         Action::Mount(step) => mount::run(attempt, step).await,
+        Action::Restore(step) => Box::pin(restore::run(attempt, step)).await,
         Action::Wait(step) => attempt.cancellable(wait::run(attempt, step)).await,
         Action::LogCheck(step) => attempt.cancellable(log_check::run(attempt, step)).await,
         Action::MetricCheck(step) => attempt.cancellable(metric_check::run(attempt, step)).await,

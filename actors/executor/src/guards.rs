@@ -11,6 +11,7 @@ mod downstream;
 mod failing_check;
 mod known_good;
 pub(crate) mod operator_activity;
+mod restore;
 mod startup;
 mod subject;
 mod withdrawals;
@@ -19,6 +20,7 @@ pub use closed_listener::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 pub(crate) use disruption::UNREADABLE;
 pub(crate) use downstream::{DOWNSTREAM, EXPORT_TIMEOUT};
 pub(crate) use known_good::{is_start_hazard, replace_start_hazards};
+pub use restore::AUTO_REVERT;
 pub(crate) use startup::Stalled;
 pub(crate) use subject::stem;
 
@@ -333,6 +335,9 @@ impl<'a> Guards<'a> {
             let found = Box::pin(self.withdrawal(steps, is_first)).await;
             let reading = found.map(|why| why.map(withdrawal_gate).map(Verdict::NeedsApproval));
             self.apply("the target", WITHDRAWN, reading)?;
+        }
+        if let Some(gate) = self.restore_gate(&steps.certain, permit.may_reverse) {
+            return Err(Verdict::NeedsApproval(gate));
         }
         let change = steps.certain.iter().find(|step| step.is_change(self.env));
         match change.filter(|_| !permit.may_change) {

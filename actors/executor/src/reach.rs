@@ -231,6 +231,8 @@ impl Boundary<'_> {
                 Some(false) => Err("the database of another service".into()),
                 _ => self.unknown("a database that may be another service's"),
             },
+            // Other services may read the same files.
+            Subject::Snapshot(_) => self.unknown("paths that its checks find"),
             Subject::Host => Err("the kernel, the network or a mount".into()),
             Subject::Nothing => Ok(()),
             Subject::Unknown => {

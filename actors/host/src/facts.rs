@@ -43,6 +43,7 @@ pub mod postgres;
 pub mod process;
 pub mod rabbitmq;
 pub mod redis;
+pub mod restore;
 pub mod rsyslog;
 pub mod service;
 pub mod space;
@@ -138,6 +139,7 @@ facts! {
     process: Process,
     rabbitmq: Rabbitmq,
     redis: Redis,
+    restore: Restore,
     rsyslog: Rsyslog,
     service: Service,
     space: Space,

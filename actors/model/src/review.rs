@@ -189,6 +189,9 @@ fn describe(action: &Value) -> String {
             let named = |v: &Value| format!("{} = {}", text(&v["name"]), text(&v["expression"]));
             vec![items("values").map(named).collect::<Vec<_>>().join("; ")]
         }
+        "restore" if action["actions"].is_array() => {
+            vec![items("actions").map(text).collect::<Vec<_>>().join("; ")]
+        }
         "undo" => vec!["restore".into(), text(&action["restores"])],
         // A narrow table must not cut off what is changed.
         "file" => {

@@ -4,6 +4,7 @@ mod attributes;
 mod content;
 mod create;
 mod entry;
+pub(super) mod revert;
 
 use super::attempt::blocking;
 use super::file::Selection;

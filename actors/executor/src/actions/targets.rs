@@ -244,6 +244,11 @@ impl Tools {
                 };
                 resolved.targets.rules.insert(ANY_MATCH.into(), rule);
             }
+            Subject::Snapshot(restore) => {
+                let (_, reverts) = Box::pin(super::restore::select(self, restore, env)).await?;
+                let paths = reverts.into_iter().map(|revert| revert.path);
+                resolved.files = paths.map(|path| (path, Timestamp::default())).collect();
+            }
             Subject::Processes(matching) => pids = process::matching(matching, env).await,
             _ if rules.is_empty() => pids = signaled(step, env),
             _ => {}

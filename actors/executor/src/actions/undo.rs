@@ -3,7 +3,8 @@
 //! crash of the node.
 
 use super::{
-    Attempt, Tried, link, lock, mount, mysql_query, path, redis_command, running_state, sysctl,
+    Attempt, Tried, link, lock, mount, mysql_query, path, redis_command, restore, running_state,
+    sysctl,
 };
 use crate::actions::ActionError::{self, Failed, Interrupted};
 use crate::run::ActionResult;
@@ -24,6 +25,7 @@ pub(crate) enum State {
     Mysql(mysql_query::State),
     Redis(redis_command::State),
     Running(running_state::State),
+    Rejection(restore::State),
 }
 
 /// The state before a step changed it.
@@ -123,6 +125,7 @@ impl Attempt<'_> {
             State::Mount(state) => mount::set(self, state).await,
             State::Mysql(state) => mysql_query::set(self, state).await,
             State::Running(state) => running_state::set(self, state).await,
+            State::Rejection(state) => restore::set(self, state).await,
             State::Redis(state) => redis_command::set(self, state).await,
         }
     }

@@ -344,6 +344,10 @@ async fn foresee_gates(
     {
         decision.require_approval(gate);
     }
+    if let Some(gate) = guards.foreseen_restore(permit.may_reverse) {
+        decision.gates.retain(|known| known.name != gate.name);
+        decision.require_approval(gate);
+    }
     if let Some(gate) = guards.foreseen_downstream().await {
         decision.gates.retain(|known| known.name != gate.name);
         decision.require_approval(gate);

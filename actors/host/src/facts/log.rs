@@ -40,6 +40,9 @@ pub struct Log {
     /// All lines of the period, oldest first.
     #[serde(skip)]
     pub(super) all: Vec<Line>,
+    /// The stack frames of the period.
+    #[serde(skip)]
+    pub(super) frames: Vec<String>,
 }
 
 impl Log {
@@ -89,8 +92,14 @@ pub(super) async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
         blocking(move || sources.read(since)),
         journal_lines(unit, since)
     );
-    let mut all = in_journal?;
-    all.extend(in_files?.into_iter().flat_map(clean));
+    let mut logs = vec![in_journal?];
+    logs.extend(in_files?);
+    let frames = logs.iter().flatten().map(|line| &line.text);
+    let frames = frames
+        .filter(|text| STACK_FRAME.matches(text))
+        .cloned()
+        .collect();
+    let mut all = Vec::from_iter(logs.into_iter().flat_map(clean));
     if all.iter().all(|line| line.author != Author::Service)
         && (unit.is_none() || service.is_running)
     {
@@ -105,7 +114,7 @@ pub(super) async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     let latest = published.rev().take(MAX_PUBLISHED_LINES);
     let mut lines: Vec<String> = latest.map(|line| excerpt(&line.text)).collect();
     lines.reverse();
-    Ok(Log { lines, all })
+    Ok(Log { lines, all, frames })
 }
 
 pub(super) fn opened_at(target: &Target) -> Option<Timestamp> {
@@ -152,7 +161,7 @@ async fn journal_lines(unit: Option<&Unit>, since: Timestamp) -> Result<Vec<Line
                 .map(|text| Line { at, author, text }),
         );
     }
-    Ok(clean(lines))
+    Ok(lines)
 }
 
 /// Returns the incident's log lines, which may have come from syslog or OTLP.

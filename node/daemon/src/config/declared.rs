@@ -33,11 +33,10 @@ impl DeclaredSensors {
             Some(_) => Err(error(fact, "must be a quoted string")),
         };
         text("software")?;
-        if facts.get("keep_running").is_some_and(|v| !v.is_boolean()) {
-            return Err(error(
-                "keep_running",
-                "must be true or false, without quotes",
-            ));
+        for switch in ["keep_running", hale_executor::guards::AUTO_REVERT] {
+            if facts.get(switch).is_some_and(|v| !v.is_boolean()) {
+                return Err(error(switch, "must be true or false, without quotes"));
+            }
         }
         let is_valid =
             |limit: &str| duration::parse(limit).is_some_and(|d| d <= MAX_REOPEN_TIMEOUT);

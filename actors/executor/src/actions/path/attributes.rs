@@ -3,6 +3,7 @@
 use super::entry::{Entry, kind, objection};
 use crate::actions::ActionError::{self, Invalid};
 use crate::actions::Attempt;
+use hale_host::known_good;
 use hale_host::path::{Access, Last};
 use hale_playbooks::Template;
 use hale_playbooks::steps::file::mode::FileMode;
@@ -120,6 +121,16 @@ impl Wanted {
         };
         let path = entry.path.clone();
         (from != to).then_some(Change { path, from, to })
+    }
+}
+
+impl From<known_good::Attributes> for Wanted {
+    fn from(known: known_good::Attributes) -> Self {
+        Self {
+            uid: Some(known.uid),
+            gid: Some(known.gid),
+            mode: Some(FileMode::octal(known.mode)),
+        }
     }
 }
 

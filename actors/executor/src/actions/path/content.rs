@@ -298,7 +298,7 @@ pub(super) fn install(
 }
 
 /// Copies ACLs, security labels and other extended attributes.
-fn copy_extended_attributes(from: &File, to: &File) -> io::Result<()> {
+pub(super) fn copy_extended_attributes(from: &File, to: &File) -> io::Result<()> {
     let (mut names, mut value) = (vec![0_u8; MAX_XATTR_BYTES], vec![0_u8; MAX_XATTR_BYTES]);
     // The file system may not support them.
     let length = flistxattr(from, &mut names[..]).unwrap_or(0);

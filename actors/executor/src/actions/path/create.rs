@@ -216,10 +216,20 @@ fn keep_link_owner(entry: &Entry, new: &OsStr) -> rustix::io::Result<()> {
     else {
         return Ok(());
     };
+    set_link_owner(entry, new, old.uid(), old.gid())
+}
+
+/// Sets the owner of a new link beside an entry.
+pub(super) fn set_link_owner(
+    entry: &Entry,
+    new: &OsStr,
+    uid: u32,
+    gid: u32,
+) -> rustix::io::Result<()> {
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let link = openat(&entry.directory, new, flags, Mode::empty())?;
     // This fails if another kind of file has taken the name meanwhile.
     readlinkat(&link, "", vec![])?;
-    let (uid, gid) = (Uid::from_raw(old.uid()), Gid::from_raw(old.gid()));
+    let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
     chownat(&link, "", Some(uid), Some(gid), AtFlags::EMPTY_PATH)
 }

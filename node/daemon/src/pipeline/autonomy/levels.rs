@@ -13,6 +13,9 @@ use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
 
+/// The playbooks that a service's `auto_revert` allows in `safe` mode too.
+const REVERTS: [&str; 3] = ["config_restore", "definition_restore", "release_restore"];
+
 /// A snapshot of the inputs that determine autonomy levels.
 #[derive(Clone, Copy)]
 pub(crate) struct Levels<'a> {
@@ -112,6 +115,12 @@ impl Levels<'_> {
         known.is_some_and(|k| k.impact == Impact::Change)
     }
 
+    fn is_allowed_revert(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
+        let settings = service.and_then(|name| self.config.services.get(name.as_str()));
+        let setting = settings.and_then(|all| all.get(hale_executor::guards::AUTO_REVERT));
+        REVERTS.contains(&playbook.as_str()) && setting.is_some_and(|value| *value == true)
+    }
+
     /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the
     /// service.
     fn within_safe_mode(
@@ -123,6 +132,7 @@ impl Levels<'_> {
         if level < Level::Auto
             || self.config.decision.mode() == NodeMode::Auto
             || !self.is_change(playbook)
+            || self.is_allowed_revert(playbook, service)
         {
             return (level, why);
         }

@@ -1,0 +1,117 @@
+//! `restore`: undoes changes to a service from its snapshots. No file content enters its result or
+//! the journal: the rejected version is renamed, and the rollback renames it back.
+
+use super::attempt::blocking;
+use super::service::config_test;
+use super::{Attempt, Tools, Tried, now, path, text, undo};
+use crate::actions::ActionError::{self, Failed, Invalid, Refused};
+use crate::run::ActionResult;
+use hale_host::facts::restore::reverts;
+use hale_host::known_good::Revert;
+use hale_model::change::Part;
+use hale_model::{Digest, ServiceName, StepStatus, Timestamp};
+use hale_playbooks::Env;
+use hale_playbooks::steps::restore::RestoreStep;
+use hale_playbooks::steps::service::{ServiceOperation, ServiceStep};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// Whether a state of a path is remembered as rejected, and since when.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct State {
+    service: ServiceName,
+    fingerprint: Digest,
+    rejected_at: Option<Timestamp>,
+}
+
+pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
+    let (service, reverts) = Box::pin(select(attempt.tools, step, attempt.env)).await?;
+    let known = attempt.tools.clients.known_good.rejections(&service)?;
+    let mut rejected = vec![];
+    // Directories and permissions come first, because the files may need them.
+    for revert in reverts.iter().rev() {
+        rejected.extend(Box::pin(path::revert::apply(attempt, &service, revert)).await?);
+        let state = |rejected_at| {
+            let (service, fingerprint) = (service.clone(), revert.fingerprint);
+            undo::State::Rejection(State {
+                service,
+                fingerprint,
+                rejected_at,
+            })
+        };
+        let previous = state(known.get(&revert.fingerprint).copied());
+        attempt.change(previous, state(Some(now()))).await?;
+    }
+    // The test takes its options from the unit, which systemd has not read again yet.
+    let has = |part| reverts.iter().any(|revert| revert.part == part);
+    if has(Part::Configuration) && !has(Part::Definition) {
+        Box::pin(validate(attempt)).await?;
+    }
+    let done = Vec::from_iter(reverts.iter().map(|revert| revert.description.as_str()));
+    let mut message = format!("done: {}", done.join("; "));
+    if !rejected.is_empty() {
+        message += &format!("; the rejected version is kept as {}", rejected.join(", "));
+    }
+    let result = json!({"changed": true, "count": reverts.len(), "rejected": rejected});
+    Ok(ActionResult::success(result, message))
+}
+
+/// Returns the reverts that a step names, if their files are still as they were when it was planned.
+pub(super) async fn select(
+    tools: &Tools,
+    step: &RestoreStep,
+    env: &Env,
+) -> Result<(ServiceName, Vec<Revert>), ActionError> {
+    let facts = crate::facts::about(env, &tools.clients);
+    let service = facts
+        .target()
+        .text("name")
+        .and_then(|name| ServiceName::new(name).ok());
+    let service =
+        service.ok_or_else(|| Invalid("a restore needs a service; use `--service`".into()))?;
+    let actions = serde_json::from_value::<Vec<String>>(step.actions.render(env)?).ok();
+    let actions = actions.filter(|actions| !actions.is_empty());
+    let actions = actions.ok_or_else(|| Invalid("`actions` lists nothing to restore".into()))?;
+    let (possible, version) = (reverts(&facts, &service).await?, text(&step.version, env)?);
+    let find = |action: &String| {
+        possible
+            .iter()
+            .find(|one| one.description == *action)
+            .cloned()
+    };
+    match actions.iter().map(find).collect::<Option<Vec<_>>>() {
+        Some(chosen) if Revert::version_of(&chosen) == version => Ok((service, chosen)),
+        _ => Err(Refused(format!(
+            "the files of {service} have changed since the restore was planned; see `hale changes`"
+        ))),
+    }
+}
+
+/// Undoes the step if the product's test rejects the known good configuration too. A test that
+/// cannot run leaves the verdict to the verification.
+async fn validate(attempt: &Attempt<'_>) -> Result<(), ActionError> {
+    let test = ServiceStep {
+        operation: ServiceOperation::TestConfig,
+        unit: None,
+        argv: vec![],
+    };
+    match config_test::run(attempt, &test).await {
+        Ok(tested) if tested.status != StepStatus::Success || tested.result["valid"] == false => {
+            attempt.restore(&attempt.perform.step.name).await?;
+            Err(Failed(format!(
+                "the known good version fails too: {}",
+                tested.message
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
+    let store = attempt.tools.clients.known_good.clone();
+    blocking(move || {
+        let saved = store.set_rejected(&state.service, state.fingerprint, state.rejected_at);
+        saved.map_err(|e| Failed(format!("failed to record the rejected change: {e}")))
+    })
+    .await
+}

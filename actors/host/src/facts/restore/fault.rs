@@ -1,0 +1,142 @@
+//! Gathers what the rules of [`crate::known_good::blame`] need to know about a failure.
+
+use crate::facts::cause::Kind;
+use crate::facts::log::{self, Author, Line};
+use crate::facts::text::Pattern;
+use crate::facts::unit::Unit;
+use crate::facts::{Facts, blocking, port, tool};
+use crate::known_good::Snapshot;
+use crate::known_good::blame::Fault;
+use crate::proc::net;
+use crate::{ReadError, address};
+use hale_model::Timestamp;
+use hale_model::change::{Change, Part, State};
+use hale_model::log_meaning::{Meaning, is_any, is_os_error};
+use serde::Deserialize;
+use std::time::SystemTime;
+
+/// How many of the last lines of a failed start count as its error, whatever their wording.
+const MAX_FINAL_LINES: usize = 3;
+const ERRORS: [Meaning; 4] = [
+    Meaning::Complaint,
+    Meaning::BadConfig,
+    Meaning::ParseError,
+    Meaning::NoModuleOrDevice,
+];
+static HARMLESS: Pattern = Pattern::new(r"^.{0,60}\b(warn(ing)?|notice|note|info|debug)[\]:\s]");
+
+pub(super) async fn observe(
+    facts: &Facts,
+    latest: &Snapshot,
+    changes: &[Change],
+) -> Result<Fault, ReadError> {
+    let cause = facts.cause().await?.cloned().unwrap_or_default();
+    let (unit, health) = (facts.unit().await?, facts.health().await?);
+    let service = facts.service().await?.cloned().unwrap_or_default();
+    let (log, incident) = (
+        Box::pin(log::since_fault(facts)).await?,
+        &facts.target().incident,
+    );
+    let is_looping = unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
+    let mut events = incident["events"].as_array().into_iter().flatten();
+    let has_failed_check = events.any(|event| event["kind"] == "check_failed");
+    let is_unhealthy = has_failed_check || health.is_some_and(|health| !health.is_up);
+    let is_failing = match cause.kind {
+        Kind::Starting | Kind::Busy | Kind::Maintenance | Kind::Stopped | Kind::Finished => false,
+        _ => {
+            is_unhealthy
+                || unit
+                    .is_some_and(|unit| unit.is_down() || unit.is_crash_looping && health.is_none())
+        }
+    };
+    let tried = incident["tags"]["tried_in_vain"]
+        .as_str()
+        .unwrap_or_default();
+    let was_restarted = is_looping || tried.contains("restart");
+    let has_moved = changes
+        .iter()
+        .any(|c| c.part == Part::Network && c.state != State::Good);
+    let is_sudden = match cause.kind {
+        Kind::Crashed => true,
+        Kind::Hung => !has_moved,
+        // A kill soon after a deploy looks like a failed start.
+        _ => unit.is_some_and(|unit| unit.is_down() && unit.signal != 0),
+    };
+    let mut errors = errors(&log.all, !service.is_running);
+    let now = log::timestamp(SystemTime::now());
+    errors.extend(health.and_then(|health| Some((now, health.body.clone()?))));
+    // The line that shows the cause is the best one to quote.
+    errors.sort_by_key(|(_, text)| cause.evidence.as_deref() != Some(text.trim()));
+    let was_tried = |change: &Change| {
+        let is_logged = errors
+            .iter()
+            .any(|(_, text)| Meaning::BadConfig.matches(text) || text.contains(&change.subject));
+        let is_due = is_failing || is_logged || change.state == State::Unverified;
+        change.part == Part::Configuration && change.state != State::Good && is_due
+    };
+    let rejection = match changes.iter().any(was_tried) {
+        true => Box::pin(tool::config_rejection(facts.target())).await,
+        false => None,
+    };
+    let peers = latest.peers.clone();
+    let has_lost_peer = cause
+        .peer
+        .iter()
+        .any(|peer| peers.contains(peer) && cause.kind == Kind::DependencyDown)
+        || facts.dependencies().await?.is_some_and(|all| !all.all_up);
+    let own = latest.listens.clone();
+    Ok(Fault {
+        has_lost_peer: has_lost_peer
+            || blocking(move || peers.difference(&own).any(|peer| is_closed(peer))).await?,
+        is_isolated: is_sudden && !was_restarted || service.is_suspended,
+        crashed_at: unit.and_then(|unit| crash_after(unit, latest.taken_at)),
+        began_at: Timestamp::deserialize(&incident["opened_at"]).ok(),
+        cause: cause.kind,
+        summary: cause.summary,
+        peer: cause.peer,
+        frames: log.frames,
+        is_failing,
+        was_restarted,
+        errors,
+        rejection,
+    })
+}
+
+/// Returns the error messages: the service's newest first, and then systemd's.
+fn errors(lines: &[Line], has_exited: bool) -> Vec<(Timestamp, String)> {
+    let mut lines = Vec::from_iter(lines.iter().rev());
+    lines.sort_by_key(|line| line.author == Author::Systemd);
+    let error = |(index, line): (usize, &Line)| {
+        let text = match line.author {
+            Author::Client => without_request(&line.text)?,
+            _ => line.text.clone(),
+        };
+        let is_final = has_exited && index < MAX_FINAL_LINES && line.author == Author::Service;
+        let is_error = (is_final || is_any(&text, &ERRORS)) && !HARMLESS.matches(&text);
+        (is_error || is_os_error(&text)).then_some((line.at, text))
+    };
+    lines.into_iter().enumerate().filter_map(error).collect()
+}
+
+/// Returns nginx's error about a request and the upstream's address, without what the client sent.
+fn without_request(line: &str) -> Option<String> {
+    let (error, rest) = line.split_once(", client: ")?;
+    let url = rest.rsplit_once(", upstream: \"").map(|(_, url)| url);
+    Some(match url.and_then(|url| url.split(['/', '"']).nth(2)) {
+        Some(upstream) => format!("{error} {upstream}"),
+        None => error.to_owned(),
+    })
+}
+
+/// Returns when the run that was going on at a time ended, if it failed.
+fn crash_after(unit: &Unit, since: Timestamp) -> Option<Timestamp> {
+    let (at, has_failed) = unit.history.ends.iter().find(|(at, _)| *at > since)?;
+    has_failed.then_some(*at)
+}
+
+/// Returns whether a peer on this host is not known to listen.
+fn is_closed(peer: &str) -> bool {
+    let local =
+        address::split(peer).filter(|(host, _)| host.parse().is_ok_and(port::is_own_address));
+    local.is_some_and(|(_, port)| !net::listeners_on(port).is_ok_and(|all| !all.is_empty()))
+}

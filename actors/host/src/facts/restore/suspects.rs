@@ -1,0 +1,96 @@
+//! Adds to each change its other paths and the difference in its text. Every function blocks.
+
+use crate::known_good::blame::{Edit, Suspect};
+use crate::known_good::{Goal, Revert, Snapshot, Store};
+use crate::path::{self, Last};
+use crate::proc::net;
+use crate::{ReadError, address};
+use hale_model::change::{Change, Kind, State};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Returns the suspects, and for each the way to undo it.
+pub(super) fn all(
+    mut changes: Vec<Change>,
+    snapshots: &[Arc<Snapshot>],
+    store: &Store,
+) -> Result<(Vec<Suspect>, Vec<Option<Revert>>), ReadError> {
+    // What a changed link has brought into use goes out of use with it.
+    let targets = changes
+        .iter()
+        .filter_map(|c| Some((c.state == State::Good, target(Path::new(&c.subject))?)));
+    let targets = Vec::from_iter(targets);
+    changes.retain(|change| {
+        let is_behind = |(is_good, target): &(bool, PathBuf)| {
+            *is_good == (change.state == State::Good)
+                && Path::new(&change.subject).starts_with(target)
+        };
+        change.kind != Kind::Added || !targets.iter().any(is_behind)
+    });
+    let known = snapshots
+        .iter()
+        .take(1)
+        .flat_map(|latest| latest.links.keys());
+    let links = Vec::from_iter(known.filter_map(|link| Some((link, target(link)?))));
+    let live = live_addresses(snapshots)?;
+    let examine = |change: Change| {
+        let (path, revert) = (Path::new(&change.subject), Revert::of(&change, snapshots));
+        let through =
+            |(link, target): &(&PathBuf, PathBuf)| Some(link.join(path.strip_prefix(target).ok()?));
+        let aliases = links.iter().filter_map(through).chain(target(path));
+        let aliases = aliases.map(|alias| alias.to_string_lossy().trim_end_matches('/').to_owned());
+        let aliases = aliases.collect();
+        let texts = revert
+            .as_ref()
+            .and_then(|revert| texts(&change, revert, store));
+        let edit = texts.map(|(old, new)| Edit::between(&old, &new, &live));
+        (
+            Suspect {
+                change,
+                aliases,
+                edit,
+            },
+            revert,
+        )
+    };
+    Ok(changes.into_iter().map(examine).unzip())
+}
+
+/// Returns where a symbolic link leads.
+fn target(link: &Path) -> Option<PathBuf> {
+    path::link_target(link)
+        .ok()
+        .filter(|_| link.is_absolute())?;
+    Some(path::resolve(link, Last::Follow).ok()?.path())
+}
+
+/// Returns the known good text and the current one.
+fn texts(change: &Change, revert: &Revert, store: &Store) -> Option<(String, String)> {
+    let old = match &revert.goal {
+        Goal::File(digest, _) => {
+            String::from_utf8(store.content(&change.service, digest).ok()?).ok()?
+        }
+        Goal::Absent => String::new(),
+        Goal::Link(..) | Goal::Attributes(_) | Goal::Directory => return None,
+    };
+    let new = match path::is_absent(&revert.path) {
+        true => String::new(),
+        false => path::read_to_string(&revert.path).ok()?,
+    };
+    Some((old, new))
+}
+
+/// Returns this host's names and open ports, and the hosts and ports of the service's peers.
+fn live_addresses(snapshots: &[Arc<Snapshot>]) -> Result<BTreeSet<String>, ReadError> {
+    let mut live = BTreeSet::from(["localhost".to_owned(), "127.0.0.1".to_owned()]);
+    let listeners = net::tcp()?
+        .into_iter()
+        .filter(|socket| socket.remote_address.port() == 0);
+    live.extend(listeners.map(|socket| socket.local_address.port().to_string()));
+    let peers = snapshots.iter().take(1).flat_map(|latest| &latest.peers);
+    for (host, port) in peers.filter_map(|peer| address::split(peer)) {
+        live.extend([host.to_owned(), port.to_string()]);
+    }
+    Ok(live)
+}

@@ -1,0 +1,297 @@
+//! Ties changes to a fault. The rules are pure; `facts.restore` gathers their input.
+//!
+//! A change that a test or an error names is the cause. Only if there is none does Hale reason by
+//! elimination. `docs/restores.md` lists the rules.
+
+mod edit;
+mod mention;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use edit::Edit;
+
+use crate::facts::Facts;
+use crate::facts::cause::Kind as Cause;
+use hale_model::Timestamp;
+use hale_model::change::{Change, Kind, Part, State};
+use hale_model::log_meaning::Meaning;
+use std::path::Path;
+use std::time::Duration;
+
+/// Changes that are at most this far apart belong to one deploy.
+const DEPLOY_PERIOD: Duration = Duration::from_secs(60);
+/// Log files are dated to the second.
+const DATING_ERROR: Duration = Duration::from_secs(2);
+
+/// A change, with what an error could say about it.
+#[derive(Debug, Clone)]
+pub(crate) struct Suspect {
+    pub(crate) change: Change,
+    /// Its other paths: where it leads, and the links that lead to it.
+    pub(crate) aliases: Vec<String>,
+    /// How its text changed, if both versions are known.
+    pub(crate) edit: Option<Edit>,
+}
+
+/// What is known about a service's failure.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Fault {
+    pub(crate) cause: Cause,
+    pub(crate) summary: String,
+    /// Whether a check or the unit is failing now.
+    pub(crate) is_failing: bool,
+    /// Whether it crashed or hung once, so that a restart is the first thing to try.
+    pub(crate) is_isolated: bool,
+    /// Whether it has failed again after a restart.
+    pub(crate) was_restarted: bool,
+    /// Whether a server or unit that it used while it was healthy is down.
+    pub(crate) has_lost_peer: bool,
+    /// The server that it cannot reach.
+    pub(crate) peer: Option<String>,
+    /// When the incident began.
+    pub(crate) began_at: Option<Timestamp>,
+    /// When its last healthy run ended, if that was a crash and not a stop.
+    pub(crate) crashed_at: Option<Timestamp>,
+    /// Its error messages, newest first.
+    pub(crate) errors: Vec<(Timestamp, String)>,
+    /// The stack frames of those errors.
+    pub(crate) frames: Vec<String>,
+    /// The output of the product's test, if that rejects the configuration.
+    pub(crate) rejection: Option<String>,
+}
+
+/// Why a change counts as the cause.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Tie {
+    /// Not yet redacted.
+    pub(crate) evidence: String,
+    /// Whether the product's own test shows it.
+    pub(crate) is_tested: bool,
+    /// Why a person must confirm it, whatever the service's settings allow.
+    pub(crate) doubt: Option<&'static str>,
+}
+
+impl Tie {
+    fn new(evidence: impl Into<String>) -> Self {
+        Self {
+            evidence: evidence.into(),
+            is_tested: false,
+            doubt: None,
+        }
+    }
+
+    fn doubted_if(self, applies: bool, doubt: &'static str) -> Self {
+        let doubt = self.doubt.or(applies.then_some(doubt));
+        Self { doubt, ..self }
+    }
+}
+
+/// Sets the `evidence` of the changes that are tied to the service's fault. If the fault cannot be
+/// examined, they remain suspects, and `facts.restore` has the error.
+pub async fn annotate(facts: &Facts, changes: &mut [Change]) {
+    if changes.is_empty() {
+        return;
+    }
+    let Ok(Some(restore)) = facts.restore().await else {
+        return;
+    };
+    for change in changes {
+        let is_same = |tied: &&Change| {
+            tied.summary == change.summary
+                && (tied.state == State::Good) == (change.state == State::Good)
+        };
+        let tied = restore.tied.iter().find(is_same);
+        change.evidence = tied.and_then(|tied| tied.evidence.clone());
+    }
+}
+
+/// Returns the tie of each suspect, if it has one.
+pub(crate) fn ties(suspects: &[Suspect], fault: &Fault) -> Vec<Option<Tie>> {
+    // Files on a volume that is gone only appear to have changed.
+    let is_unmounted = |s: &Suspect| s.change.part == Part::Mount && s.change.state != State::Good;
+    if suspects.iter().any(is_unmounted) {
+        return vec![None; suspects.len()];
+    }
+    let rules =
+        [named, rejected, eliminated, failed_later];
+    let mut by_rule = rules.iter().map(|rule| {
+        let ties = suspects.iter().map(|one| rule(one, suspects, fault));
+        ties.collect::<Vec<_>>()
+    });
+    let found = by_rule.find(|ties| ties.iter().any(Option::is_some));
+    let direct = found.unwrap_or_else(|| vec![None; suspects.len()]);
+    let inherited = |suspect: &Suspect| {
+        let mut pairs = suspects.iter().zip(&direct);
+        let (lead, tie) = pairs.find(|(lead, tie)| tie.is_some() && suspect.belongs_to(lead))?;
+        Some(Tie {
+            doubt: tie.as_ref()?.doubt,
+            ..Tie::new(format!("it changed together with {}", lead.change.subject))
+        })
+    };
+    let pairs = suspects.iter().zip(&direct);
+    pairs
+        .map(|(suspect, tie)| tie.clone().or_else(|| inherited(suspect)))
+        .collect()
+}
+
+/// The test or an error names the change.
+fn named(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
+    let change = &suspect.change;
+    let mut tested = fault.rejection.iter().flat_map(|output| output.lines());
+    if matches!(change.part, Part::Permissions | Part::Directory) {
+        let mut lines = suspect.errors(fault).chain(tested);
+        let line = lines.find(|line| !fault.is_isolated && mention::of_place(suspect, line))?;
+        return Some(Tie::new(line).doubted_if(!fault.is_failing, "its checks still pass"));
+    }
+    if !suspect.is_content() || change.state == State::Good {
+        return None;
+    }
+    if let Some(line) = tested.find(|line| mention::of_content(suspect, line)) {
+        return Some(test_failed(line));
+    }
+    if !fault.is_failing || fault.is_isolated || suspect.is_cosmetic() {
+        return None;
+    }
+    let is_code = change.part == Part::Release;
+    let names = |line: &&str| {
+        !(fault.has_lost_peer && mention::is_about_a_peer(line))
+            && (mention::of_content(suspect, line)
+                || is_code && Meaning::NoModuleOrDevice.matches(line))
+    };
+    let tie = Tie::new(suspect.errors(fault).find(names)?);
+    // A service may read its configuration again at any time, but not its code.
+    let is_unloaded = is_code && change.state == State::Pending;
+    (!is_unloaded && !fault.is_explained_by_the_host())
+        .then(|| tie.doubted_if(fault.has_lost_peer, "a dependency is down as well"))
+}
+
+/// The test rejects the configuration without naming a changed file.
+fn rejected(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
+    let output = fault.rejection.as_ref()?;
+    let is_new = suspect.change.part == Part::Configuration && suspect.change.state != State::Good;
+    (is_new && !suspect.is_cosmetic() && !mention::is_about_the_host(output))
+        .then(|| test_failed(output))
+}
+
+fn test_failed(output: &str) -> Tie {
+    Tie {
+        is_tested: true,
+        ..Tie::new(format!("the configuration test fails: {output}"))
+    }
+}
+
+/// The service has failed ever since it loaded the change, and nothing else explains that.
+fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> {
+    if !fault.is_failing || fault.is_isolated || fault.has_lost_peer || !suspect.may_cause(fault) {
+        return None;
+    }
+    let change = &suspect.change;
+    let rivals = Vec::from_iter(all.iter().filter(|other| other.may_cause(fault)));
+    let leads = rivals.iter().filter(|one| !rivals.iter().any(|lead| one.belongs_to(lead)));
+    let is_indirect = match fault.cause {
+        Cause::DependencyDown => !suspect.edit.iter().any(|e| e.replaces_a_live_address),
+        Cause::MissingFile | Cause::PermissionDenied => true,
+        Cause::OutOfMemory | Cause::ResourceLimit => change.part == Part::Release,
+        _ => false,
+    };
+    let is_late = fault.began_at.is_some_and(|at| change.at.since(at) > DEPLOY_PERIOD);
+    let crashed_first = change.part != Part::Release && fault.crashed_at > Some(change.at);
+    let error = suspect.errors(fault).next().unwrap_or(&fault.summary);
+    let tie = Tie::new(format!("it has failed ever since it loaded this change: {error}"));
+    Some(
+        tie.doubted_if(is_late || crashed_first, "it first failed before it loaded the change")
+            .doubted_if(leads.count() > 1, "the error does not show which change is the cause")
+            .doubted_if(is_indirect, "the error may have another cause"),
+    )
+}
+
+/// The change passed the checks, but a restart has not helped and the error points to it.
+fn failed_later(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
+    if suspect.change.state != State::Good || !suspect.is_content() || suspect.is_cosmetic() {
+        return None;
+    }
+    let is_own = fault.is_failing && fault.was_restarted && !fault.has_lost_peer;
+    let is_in_code = matches!(fault.cause, Cause::Crashed | Cause::CrashLoop | Cause::Erroring);
+    let is_in_frames = suspect.change.part == Part::Release
+        && fault.frames.iter().any(|frame| mention::of_path(suspect, frame));
+    let points = |line: &&str| {
+        !mention::is_about_a_peer(line)
+            && (mention::of_content(suspect, line) || is_in_code && is_in_frames)
+    };
+    let line = suspect.errors(fault).find(points)?;
+    let tie = Tie::new(format!("a restart has not helped: {line}"));
+    (is_own && !fault.is_explained_by_the_host())
+        .then(|| tie.doubted_if(true, "the service passed its checks after the change"))
+}
+
+impl Fault {
+    /// Returns whether the service would fail with any version of its files.
+    fn is_explained_by_the_host(&self) -> bool {
+        use Cause::{DataCorrupt, DiskFull, Locked, ReadOnlyFilesystem, StaleLock};
+        matches!(self.cause, DiskFull | ReadOnlyFilesystem | DataCorrupt | StaleLock | Locked)
+    }
+}
+
+impl Suspect {
+    fn is_content(&self) -> bool {
+        matches!(self.change.part, Part::Release | Part::Definition | Part::Configuration)
+    }
+
+    fn is_cosmetic(&self) -> bool {
+        self.change.kind == Kind::Modified && self.edit.iter().any(|edit| edit.is_cosmetic)
+    }
+
+    fn is_loaded(&self) -> bool {
+        self.is_content() && self.change.state == State::Unverified && !self.is_cosmetic()
+    }
+
+    /// Returns the errors since the change. The time of a removal or of new permissions is inexact.
+    fn errors<'a>(&self, fault: &'a Fault) -> impl Iterator<Item = &'a str> + use<'a> {
+        let is_dated = self.is_content() && self.change.kind != Kind::Removed;
+        let since = is_dated.then(|| self.change.at.minus(DATING_ERROR));
+        let errors = fault.errors.iter().filter(move |(at, _)| Some(*at) >= since);
+        errors.map(|(_, text)| text.as_str())
+    }
+
+    /// Returns whether a change of this kind can lead to this kind of failure.
+    fn may_cause(&self, fault: &Fault) -> bool {
+        let explains = |edit: &Edit| {
+            edit.changes_an_address && fault.peer.iter().all(|peer| edit.has_part_of(peer))
+        };
+        let is_setting = self.change.part != Part::Release;
+        let is_outage = || self.errors(fault).any(mention::is_about_a_peer);
+        self.is_loaded()
+            && match fault.cause {
+                Cause::DependencyDown => is_setting && self.edit.iter().any(explains),
+                Cause::Unreachable => self.edit.iter().any(|edit| edit.changes_an_address),
+                Cause::AuthFailed => is_setting,
+                Cause::BadConfig | Cause::QueryRejected | Cause::MissingFile => true,
+                Cause::PermissionDenied | Cause::OutOfMemory | Cause::ResourceLimit => true,
+                Cause::Crashed | Cause::CrashLoop | Cause::Hung | Cause::Erroring | Cause::Unknown => {
+                    !is_outage() || is_setting && self.edit.iter().any(explains)
+                }
+                _ => false,
+            }
+    }
+
+    /// Returns whether restoring `lead` without this change would leave a state that never ran.
+    fn belongs_to(&self, lead: &Self) -> bool {
+        let (own, other) = (&self.change, &lead.change);
+        let is_close = own.at.since(other.at).max(other.at.since(own.at)) <= DEPLOY_PERIOD;
+        let (path, leading) = (Path::new(&own.subject), Path::new(&other.subject));
+        let took_away = |test: fn(&Edit) -> bool| {
+            own.state == other.state && !self.is_cosmetic() && self.edit.iter().any(test)
+        };
+        is_close
+            && match (other.part, own.part) {
+                (Part::Release, Part::Definition) => took_away(|edit| edit.removes_a_line),
+                (Part::Release, Part::Configuration) => took_away(|edit| edit.removes_a_name),
+                // One `chown` often covers several files, and a start fails on the first.
+                (Part::Permissions, Part::Permissions) => {
+                    path.starts_with(leading) || path.parent() == leading.parent()
+                }
+                (Part::Directory, Part::Directory) => path.starts_with(leading),
+                _ => false,
+            }
+    }
+}

@@ -1,0 +1,68 @@
+//! Whether an error message is about a change.
+
+use super::Suspect;
+use hale_model::change::{Kind, Part};
+use hale_model::log_meaning::{Meaning, is_any, is_os_error};
+
+const OF_PEERS: [Meaning; 6] = [
+    Meaning::NameNotResolved,
+    Meaning::ConnectFailed,
+    Meaning::NoRoute,
+    Meaning::PeerUnresponsive,
+    Meaning::DatabaseNotReady,
+    Meaning::DatabaseLost,
+];
+const OF_ACCESS: [Meaning; 3] = [Meaning::PermissionDenied, Meaning::NotPermitted, Meaning::WrongFileMode];
+const OF_ABSENCE: [Meaning; 2] = [Meaning::NoSuchFile, Meaning::NoDestination];
+
+pub(super) fn is_about_a_peer(line: &str) -> bool {
+    is_any(line, &OF_PEERS)
+}
+
+/// Such an error names a configuration file only as the place that asked for the resource.
+pub(super) fn is_about_the_host(line: &str) -> bool {
+    is_os_error(line) || is_about_a_peer(line) || is_any(line, &OF_ACCESS)
+}
+
+/// Returns whether an error is about a missing directory, or about an owner or mode.
+pub(super) fn of_place(suspect: &Suspect, line: &str) -> bool {
+    let meanings: &[Meaning] = match suspect.change.part {
+        Part::Directory => &OF_ABSENCE,
+        _ => &OF_ACCESS,
+    };
+    // A program that tries to create its directory reports that it may not.
+    let cannot_create = suspect.change.kind == Kind::Removed && is_any(line, &OF_ACCESS);
+    (is_any(line, meanings) || cannot_create) && of_path(suspect, line)
+}
+
+/// Returns whether an error is about the content of a file or a release.
+pub(super) fn of_content(suspect: &Suspect, line: &str) -> bool {
+    let change = &suspect.change;
+    let is_missing = change.kind != Kind::Modified && is_any(line, &OF_ABSENCE);
+    let is_its_own = match change.part {
+        Part::Release if is_any(line, &OF_ABSENCE) => true,
+        Part::Release if suspect.edit.is_none() && is_any(line, &OF_ACCESS) => true,
+        _ => is_missing || !is_about_the_host(line),
+    };
+    is_its_own && of_path(suspect, line) || suspect.edit.iter().any(|edit| edit.shows_in(line))
+}
+
+/// Returns whether a line names the suspect, or a path below it.
+pub(super) fn of_path(suspect: &Suspect, line: &str) -> bool {
+    let subject = &suspect.change.subject;
+    // systemd starts each of its lines with the name of the unit's file.
+    let name = subject.rsplit('/').next();
+    let name = name.filter(|name| name.contains('.') && suspect.change.part != Part::Definition);
+    let paths = suspect.aliases.iter().chain([subject]).map(String::as_str);
+    let mut paths = paths.filter(|path| path.starts_with('/')).chain(name);
+    paths.any(|path| contains_path(line, path))
+}
+
+fn contains_path(line: &str, path: &str) -> bool {
+    let is_name = |c: char| c.is_alphanumeric() || "_-@".contains(c);
+    line.match_indices(path).any(|(at, _)| {
+        let (before, after) = (&line[..at], &line[at + path.len()..]);
+        !before.ends_with(|c| is_name(c) || c == '/' || c == '.')
+            && !after.trim_start_matches('.').starts_with(is_name)
+    })
+}

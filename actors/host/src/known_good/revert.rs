@@ -1,0 +1,228 @@
+//! What it takes to undo a change. This only reads; the executor's `restore` step acts.
+
+use super::{Attributes, Purpose, Snapshot};
+use crate::account::Names;
+use crate::path::{self, Last, Resolved};
+use crate::proc::mounts;
+use hale_model::change::{Change, Part, State};
+use hale_model::{Digest, Timestamp};
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Only the package manager may replace what is in these directories, except in `/usr/local`.
+const PACKAGED: [&str; 5] = ["/usr", "/lib", "/lib64", "/bin", "/sbin"];
+/// How many entries of a data directory are examined for their owner.
+const MAX_ENTRIES: usize = 1000;
+
+/// The state to which a path returns.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Goal {
+    /// A file with the stored content.
+    File(Digest, Attributes),
+    /// A symbolic link with this target.
+    Link(PathBuf, Attributes),
+    /// No file.
+    Absent,
+    /// The same file, with this owner and mode.
+    Attributes(Attributes),
+    /// A directory, which is the last of [`Revert::directories`].
+    Directory,
+}
+
+/// The undoing of one change.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Revert {
+    /// The part of the service.
+    pub part: Part,
+    /// The path, without symbolic links in its directory.
+    pub path: PathBuf,
+    /// What it returns to.
+    pub goal: Goal,
+    /// The missing directories to create first, outermost first.
+    pub directories: Vec<(PathBuf, Attributes)>,
+    /// What an approver reads. It has no file content.
+    pub description: String,
+    /// Identifies the rejected state when it returns. It never leaves the host.
+    pub fingerprint: Digest,
+    /// The withdrawal that this would reverse.
+    pub(crate) withdrawal: Option<String>,
+    /// Identifies both versions by their metadata, which reveals nothing of their content.
+    version: String,
+}
+
+impl Revert {
+    /// Returns how to undo a change, if the snapshots, newest first, allow that. This blocks.
+    pub fn of(change: &Change, snapshots: &[Arc<Snapshot>]) -> Option<Self> {
+        let path = Path::new(&change.subject);
+        let is_packaged = PACKAGED.iter().any(|top| path.starts_with(top));
+        if !path.is_absolute() || is_packaged && !path.starts_with("/usr/local") {
+            return None;
+        }
+        // A link that has appeared on the way must not redirect the restore.
+        let found = path::resolve(path, Last::Keep).ok();
+        let found = found.filter(|found| found.path() == path)?;
+        let towards = |snapshot: &Arc<Snapshot>| Self::towards(snapshot, change.part, &found);
+        let (latest, earlier) = snapshots.split_first()?;
+        match (change.state, towards(latest)) {
+            (State::Good, None) => earlier.iter().find_map(towards),
+            // The path has changed again since.
+            (State::Good, Some(_)) => None,
+            (_, revert) => revert,
+        }
+    }
+
+    /// Returns a value that changes if any version on either side of the reverts does.
+    pub fn version_of(all: &[Self]) -> String {
+        let mut parts = Vec::from_iter(all.iter().map(|one| one.version.as_bytes()));
+        parts.sort_unstable();
+        Digest::of_parts(&parts).to_string()
+    }
+
+    /// Returns the fingerprint that the restored state would have if it were rejected.
+    pub(crate) fn goal_fingerprint(&self) -> Digest {
+        fingerprint(&self.path, &self.goal)
+    }
+
+    fn towards(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Self> {
+        let (path, now) = (found.path(), found.metadata().ok());
+        let (current, goal) = match part {
+            Part::Permissions => (Goal::Attributes(attributes(now?)), permissions(snapshot, found)?),
+            Part::Directory => {
+                let purpose = snapshot.places.get(&path)?.purpose;
+                let is_disposable = matches!(purpose, Purpose::Log | Purpose::Runtime);
+                (is_disposable && now.is_none()).then_some((Goal::Absent, Goal::Directory))?
+            }
+            Part::Release | Part::Definition | Part::Configuration => {
+                (current(found)?, content(snapshot, part, found)?)
+            }
+            Part::Mount | Part::Network | Part::Role => return None,
+        };
+        let missing = path.ancestors().take(found.missing_components());
+        let missing = missing.skip(usize::from(goal != Goal::Directory));
+        let directories = missing.map(|missing| directory(snapshot, missing));
+        let mut directories = directories.collect::<Option<Vec<_>>>()?;
+        directories.reverse();
+        let description = describe(&path, &goal, snapshot.taken_at);
+        let identity = match &current {
+            Goal::File(..) => format!("{:?}", now.map(|m| (m.ino(), m.len(), m.ctime(), m.ctime_nsec()))),
+            other => format!("{other:?}"),
+        };
+        let revert = Self {
+            version: format!("{description}\0{identity}\0{directories:?}"),
+            withdrawal: withdrawal(snapshot, found, &goal),
+            fingerprint: fingerprint(&path, &current),
+            part,
+            path,
+            goal,
+            directories,
+            description,
+        };
+        (revert.fingerprint != revert.goal_fingerprint()).then_some(revert)
+    }
+}
+
+fn attributes(of: &Metadata) -> Attributes {
+    Attributes { uid: of.uid(), gid: of.gid(), mode: of.mode() & 0o7777 }
+}
+
+fn fingerprint(path: &Path, state: &Goal) -> Digest {
+    let state = match state {
+        Goal::File(content, _) => format!("file {content}"),
+        Goal::Link(target, _) => format!("link {}", target.display()),
+        Goal::Attributes(Attributes { uid, gid, mode }) => format!("mode {uid} {gid} {mode}"),
+        Goal::Absent => "absent".into(),
+        Goal::Directory => "directory".into(),
+    };
+    Digest::of_parts(&[path.as_os_str().as_encoded_bytes(), state.as_bytes()])
+}
+
+/// Returns the file or link that is at a path now, unless it cannot be read.
+fn current(found: &Resolved) -> Option<Goal> {
+    Some(match found.metadata().ok() {
+        None => Goal::Absent,
+        Some(now) if now.is_symlink() => Goal::Link(found.link_target().ok()?, attributes(now)),
+        Some(now) => Goal::File(Digest::of(found.read_to_string().ok()?.as_bytes()), attributes(now)),
+    })
+}
+
+fn content(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Goal> {
+    let path = found.path();
+    if let Some(link) = snapshot.links.get(&path) {
+        let target = path::resolve(path.parent()?.join(&link.target), Last::Follow).ok()?;
+        let can_return = part != Part::Release && snapshot.files.contains_key(&target.path());
+        let leads_somewhere = target.metadata().is_ok() || can_return;
+        return leads_somewhere.then(|| Goal::Link(link.target.clone(), link.attributes));
+    }
+    if let Some(file) = snapshot.files.get(&path) {
+        return Some(Goal::File(file.content?, file.attributes));
+    }
+    // An older file is only newly used by this service, and others may need it.
+    let is_new = found.metadata().ok()?.ctime() >= snapshot.taken_at.as_millis() / 1000;
+    let was_there = snapshot.places.contains_key(&path)
+        || snapshot.skipped.iter().any(|file| Path::new(&file.path) == path);
+    (is_new && !was_there && part != Part::Release).then_some(Goal::Absent)
+}
+
+fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
+    let (path, now) = (found.path(), found.metadata().ok()?);
+    let place = snapshot.places.get(&path);
+    let file = snapshot.files.get(&path).map(|file| file.attributes);
+    let known = file.or(place.map(|place| place.attributes))?;
+    // The snapshot does not list a data directory, so it cannot undo a recursive `chown`.
+    let is_foreign = |entry: std::fs::DirEntry| entry.metadata().is_ok_and(|m| m.uid() == now.uid());
+    let is_partial = now.uid() != known.uid
+        && place.is_some_and(|place| place.purpose == Purpose::Data)
+        && found.entries().is_ok_and(|all| all.take(MAX_ENTRIES).any(is_foreign));
+    let is_same_kind = !now.is_symlink() && now.is_dir() == place.is_some_and(|p| p.is_directory);
+    (is_same_kind && !is_partial).then_some(Goal::Attributes(known))
+}
+
+/// Returns a missing directory as it was, unless an empty one would hide a loss of data or a volume.
+fn directory(snapshot: &Snapshot, path: &Path) -> Option<(PathBuf, Attributes)> {
+    let place = snapshot.places.get(path).filter(|place| place.is_directory)?;
+    let mut below = snapshot.places.iter().filter(|(other, _)| other.starts_with(path));
+    let mounted = mounts::all().ok()?;
+    let is_safe = below.all(|(_, place)| {
+        let mut points = place.mount.iter().map(|mount| &mount.point);
+        place.purpose != Purpose::Data && points.all(|at| mounted.iter().any(|m| m.point == *at))
+    });
+    is_safe.then(|| (path.to_owned(), place.attributes))
+}
+
+fn withdrawal(snapshot: &Snapshot, found: &Resolved, goal: &Goal) -> Option<String> {
+    let (Goal::File(_, known) | Goal::Attributes(known)) = goal else {
+        return None;
+    };
+    let (path, now) = (found.path(), found.metadata().ok()?);
+    let name = path.display();
+    if found.link_target().is_ok_and(|target| target == Path::new("/dev/null")) {
+        return Some(format!("{name} was masked"));
+    }
+    if now.is_file() && known.mode & !now.mode() & 0o111 != 0 {
+        return Some(format!("an execute bit of {name} was removed"));
+    }
+    // A file that was written again may just have got the wrong umask.
+    let is_untouched = now.mtime() <= snapshot.taken_at.as_millis() / 1000;
+    let is_input = snapshot.places.get(&path).is_none_or(|place| place.purpose == Purpose::Input);
+    let was_granted = now.is_file() && is_input && known.uid == 0;
+    (was_granted && is_untouched && matches!(goal, Goal::Attributes(_)))
+        .then(|| format!("the service's access to {name} was revoked"))
+}
+
+fn describe(path: &Path, goal: &Goal, taken_at: Timestamp) -> String {
+    let path = path.display();
+    let text = match goal {
+        Goal::File(..) => format!("restore {path} as of {taken_at}"),
+        Goal::Link(target, _) => format!("point {path} back to {}", target.display()),
+        Goal::Absent => format!("set {path} aside"),
+        Goal::Directory => format!("create {path} again, empty"),
+        Goal::Attributes(Attributes { uid, gid, mode }) => format!(
+            "return {path} to {}:{} and mode {mode:04o}",
+            Names::of_users().get(*uid),
+            Names::of_groups().get(*gid)
+        ),
+    };
+    hale_model::redact::text(&text).replace(char::is_control, "?")
+}

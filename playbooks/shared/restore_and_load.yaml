@@ -1,0 +1,14 @@
+summary: Undo the changes that `may_restore` found, and make the service load the result.
+steps:
+  - name: restore
+    type: restore
+    actions: ${facts.restore.actions}
+    version: ${facts.restore.version}
+    timeout: 60s
+  - name: reload_units
+    type: command
+    when: has(facts.unit) && 'definition' in facts.restore.parts
+    argv: [systemctl, daemon-reload]
+    timeout: 60s
+  - { name: reload, type: service, operation: reload, when: checks.load.by_reload, timeout: 60s }
+  - { name: restart, type: service, operation: restart, when: checks.load.by_restart, timeout: 3m }
