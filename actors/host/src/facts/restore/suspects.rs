@@ -84,9 +84,7 @@ fn texts(change: &Change, revert: &Revert, store: &Store) -> Option<(String, Str
 /// Returns this host's names and open ports, and the hosts and ports of the service's peers.
 fn live_addresses(snapshots: &[Arc<Snapshot>]) -> Result<BTreeSet<String>, ReadError> {
     let mut live = BTreeSet::from(["localhost".to_owned(), "127.0.0.1".to_owned()]);
-    let listeners = net::tcp()?
-        .into_iter()
-        .filter(|socket| socket.remote_address.port() == 0);
+    let listeners = net::listeners()?.into_iter();
     live.extend(listeners.map(|socket| socket.local_address.port().to_string()));
     let peers = snapshots.iter().take(1).flat_map(|latest| &latest.peers);
     for (host, port) in peers.filter_map(|peer| address::split(peer)) {
