@@ -3,8 +3,13 @@
 //! A test loads modules and creates the files that the configuration names, so a user who can write the
 //! configuration gets the privileges of the test. It runs as root only if root alone controls it.
 
+mod exec_start;
 pub(crate) mod includes;
 mod inputs;
+mod product_test;
+mod service;
+
+pub use service::{Service, Verdict, lacking_rights};
 
 use crate::belonging::User;
 use crate::command::PATH;

@@ -9,6 +9,7 @@ mod layout;
 mod mask;
 mod places;
 mod recorder;
+mod revert;
 pub mod role;
 mod running;
 mod scan;
@@ -22,11 +23,12 @@ mod watch;
 
 pub use mask::Mask;
 pub use recorder::{Recorder, Verdict};
+pub use revert::{Goal, Revert};
 pub use snapshot::{
     Attributes, DataRole, File, Habits, Link, Mount, Origin, Place, Purpose, Snapshot,
 };
 pub use sources::Sources;
-pub use store::Store;
+pub use store::{Rejections, Store};
 
 use crate::ReadError;
 use crate::facts::{Facts, blocking};

@@ -26,7 +26,7 @@ pub(crate) struct State {
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
     let (service, reverts) = Box::pin(select(attempt.tools, step, attempt.env)).await?;
-    let known = attempt.tools.clients.known_good.rejections(&service)?;
+    let known = attempt.tools.clients.known_good.rejections(&service);
     let mut rejected = vec![];
     // Directories and permissions come first, because the files may need them.
     for revert in reverts.iter().rev() {
@@ -109,9 +109,6 @@ async fn validate(attempt: &Attempt<'_>) -> Result<(), ActionError> {
 
 pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, ActionError> {
     let store = attempt.tools.clients.known_good.clone();
-    blocking(move || {
-        let saved = store.set_rejected(&state.service, state.fingerprint, state.rejected_at);
-        saved.map_err(|e| Failed(format!("failed to record the rejected change: {e}")))
-    })
-    .await
+    blocking(move || Ok(store.set_rejected(&state.service, state.fingerprint, state.rejected_at)))
+        .await
 }

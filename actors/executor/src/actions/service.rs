@@ -1,8 +1,6 @@
 //! `service`: controls the target through its unit, or else through its configured command.
 
 pub(super) mod config_test;
-mod exec_start;
-mod product_test;
 
 use super::{Attempt, Tried, command, systemd_unit};
 use crate::actions::ActionError::Invalid;

@@ -7,7 +7,7 @@ use super::text::excerpt;
 use super::{Facts, Read, blocking};
 use crate::ReadError;
 use crate::known_good::blame::{self, Suspect, Tie};
-use crate::known_good::{self, Rejections, Revert};
+use crate::known_good::{self, Mask, Rejections, Revert};
 use hale_model::ServiceName;
 use hale_model::change::{Change, Part};
 use serde::Serialize;
@@ -55,10 +55,11 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
         return Ok(None);
     };
     let fault = Box::pin(fault::observe(facts, latest, &changes)).await?;
+    let mask = known_good::mask(facts).await;
     blocking(move || {
         let (suspects, reverts) = suspects::all(changes, &snapshots, &store)?;
         let ties = blame::ties(&suspects, &fault);
-        let restore = plan(&suspects, ties, reverts, &store.rejections(&service)?);
+        let restore = plan(&suspects, ties, reverts, &store.rejections(&service), &mask);
         Ok(Some(restore).filter(|restore| !restore.tied.is_empty()))
     })
     .await?
@@ -71,13 +72,8 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
 pub async fn reverts(facts: &Facts, service: &ServiceName) -> Result<Vec<Revert>, ReadError> {
     let changes = Box::pin(known_good::differences(facts)).await?;
     let snapshots = facts.clients.known_good.all(service)?;
-    blocking(move || {
-        changes
-            .iter()
-            .filter_map(|change| Revert::of(change, &snapshots))
-            .collect()
-    })
-    .await
+    let all = blocking(move || Revert::all(&changes, &snapshots)).await?;
+    Ok(all.into_iter().flatten().collect())
 }
 
 fn plan(
@@ -85,6 +81,7 @@ fn plan(
     ties: Vec<Option<Tie>>,
     reverts: Vec<Option<Revert>>,
     rejections: &Rejections,
+    mask: &Mask,
 ) -> Restore {
     let (mut restore, mut chosen) = (Restore::default(), Vec::<Revert>::new());
     for ((suspect, tie), revert) in suspects.iter().zip(ties).zip(reverts) {
@@ -96,7 +93,7 @@ fn plan(
         {
             continue;
         }
-        let mut evidence = excerpt(&without_private_values(tie.evidence, suspects));
+        let mut evidence = excerpt(&without_private_values(mask.apply(&tie.evidence), suspects));
         if let Some(at) = revert
             .as_ref()
             .and_then(|one| rejections.get(&one.fingerprint))

@@ -1,11 +1,14 @@
 //! The only programs that facts run. Each has a fixed subcommand that changes nothing.
 
 use crate::ReadError;
-use crate::config_test::ConfigTest;
+use crate::config_test::{ConfigTest, Service};
 use crate::{Journal, Output, Runner};
+use std::time::Duration;
 
 /// The limit for each output stream of a tool.
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
+/// Leaves time for the probe that waits for the test.
+const CONFIG_TEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A read-only command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +78,21 @@ impl Tool {
         };
         Ok(runner.run(&argv).await?)
     }
+}
+
+/// Returns the output of the service's configuration test, if it can run and rejects the files.
+pub(super) async fn config_rejection(target: &super::Target) -> Option<String> {
+    let given = target.settings.get("config_test").cloned();
+    let given = given.and_then(|argv| serde_json::from_value::<Vec<String>>(argv).ok());
+    let runner = runner().timeout(CONFIG_TEST_TIMEOUT);
+    let service = Service::read(target.text("unit"), &target.settings, runner.clone())
+        .await
+        .ok()?;
+    let verdict = service
+        .run(given.filter(|argv| !argv.is_empty()), runner)
+        .await
+        .ok()?;
+    (verdict.is_valid == Some(false)).then_some(verdict.output)
 }
 
 /// Returns the client for reading the journal.

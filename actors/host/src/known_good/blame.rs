@@ -112,8 +112,7 @@ pub(crate) fn ties(suspects: &[Suspect], fault: &Fault) -> Vec<Option<Tie>> {
     if suspects.iter().any(is_unmounted) {
         return vec![None; suspects.len()];
     }
-    let rules =
-        [named, rejected, eliminated, failed_later];
+    let rules = [named, rejected, eliminated, failed_later];
     let mut by_rule = rules.iter().map(|rule| {
         let ties = suspects.iter().map(|one| rule(one, suspects, fault));
         ties.collect::<Vec<_>>()
@@ -187,21 +186,34 @@ fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> 
     }
     let change = &suspect.change;
     let rivals = Vec::from_iter(all.iter().filter(|other| other.may_cause(fault)));
-    let leads = rivals.iter().filter(|one| !rivals.iter().any(|lead| one.belongs_to(lead)));
+    let is_one_deploy = rivals.len() == 1
+        || rivals
+            .iter()
+            .any(|lead| rivals.iter().all(|one| one.belongs_to(lead)));
     let is_indirect = match fault.cause {
         Cause::DependencyDown => !suspect.edit.iter().any(|e| e.replaces_a_live_address),
         Cause::MissingFile | Cause::PermissionDenied => true,
         Cause::OutOfMemory | Cause::ResourceLimit => change.part == Part::Release,
         _ => false,
     };
-    let is_late = fault.began_at.is_some_and(|at| change.at.since(at) > DEPLOY_PERIOD);
+    let is_late = fault
+        .began_at
+        .is_some_and(|at| change.at.since(at) > DEPLOY_PERIOD);
     let crashed_first = change.part != Part::Release && fault.crashed_at > Some(change.at);
     let error = suspect.errors(fault).next().unwrap_or(&fault.summary);
-    let tie = Tie::new(format!("it has failed ever since it loaded this change: {error}"));
+    let tie = Tie::new(format!(
+        "it has failed ever since it loaded this change: {error}"
+    ));
     Some(
-        tie.doubted_if(is_late || crashed_first, "it first failed before it loaded the change")
-            .doubted_if(leads.count() > 1, "the error does not show which change is the cause")
-            .doubted_if(is_indirect, "the error may have another cause"),
+        tie.doubted_if(
+            is_late || crashed_first,
+            "it first failed before it loaded the change",
+        )
+        .doubted_if(
+            !is_one_deploy,
+            "the error does not show which change is the cause",
+        )
+        .doubted_if(is_indirect, "the error may have another cause"),
     )
 }
 
@@ -211,9 +223,15 @@ fn failed_later(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> 
         return None;
     }
     let is_own = fault.is_failing && fault.was_restarted && !fault.has_lost_peer;
-    let is_in_code = matches!(fault.cause, Cause::Crashed | Cause::CrashLoop | Cause::Erroring);
+    let is_in_code = matches!(
+        fault.cause,
+        Cause::Crashed | Cause::CrashLoop | Cause::Erroring
+    );
     let is_in_frames = suspect.change.part == Part::Release
-        && fault.frames.iter().any(|frame| mention::of_path(suspect, frame));
+        && fault
+            .frames
+            .iter()
+            .any(|frame| mention::of_path(suspect, frame));
     let points = |line: &&str| {
         !mention::is_about_a_peer(line)
             && (mention::of_content(suspect, line) || is_in_code && is_in_frames)
@@ -228,13 +246,19 @@ impl Fault {
     /// Returns whether the service would fail with any version of its files.
     fn is_explained_by_the_host(&self) -> bool {
         use Cause::{DataCorrupt, DiskFull, Locked, ReadOnlyFilesystem, StaleLock};
-        matches!(self.cause, DiskFull | ReadOnlyFilesystem | DataCorrupt | StaleLock | Locked)
+        matches!(
+            self.cause,
+            DiskFull | ReadOnlyFilesystem | DataCorrupt | StaleLock | Locked
+        )
     }
 }
 
 impl Suspect {
     fn is_content(&self) -> bool {
-        matches!(self.change.part, Part::Release | Part::Definition | Part::Configuration)
+        matches!(
+            self.change.part,
+            Part::Release | Part::Definition | Part::Configuration
+        )
     }
 
     fn is_cosmetic(&self) -> bool {
@@ -249,7 +273,10 @@ impl Suspect {
     fn errors<'a>(&self, fault: &'a Fault) -> impl Iterator<Item = &'a str> + use<'a> {
         let is_dated = self.is_content() && self.change.kind != Kind::Removed;
         let since = is_dated.then(|| self.change.at.minus(DATING_ERROR));
-        let errors = fault.errors.iter().filter(move |(at, _)| Some(*at) >= since);
+        let errors = fault
+            .errors
+            .iter()
+            .filter(move |(at, _)| Some(*at) >= since);
         errors.map(|(_, text)| text.as_str())
     }
 
@@ -267,9 +294,11 @@ impl Suspect {
                 Cause::AuthFailed => is_setting,
                 Cause::BadConfig | Cause::QueryRejected | Cause::MissingFile => true,
                 Cause::PermissionDenied | Cause::OutOfMemory | Cause::ResourceLimit => true,
-                Cause::Crashed | Cause::CrashLoop | Cause::Hung | Cause::Erroring | Cause::Unknown => {
-                    !is_outage() || is_setting && self.edit.iter().any(explains)
-                }
+                Cause::Crashed
+                | Cause::CrashLoop
+                | Cause::Hung
+                | Cause::Erroring
+                | Cause::Unknown => !is_outage() || is_setting && self.edit.iter().any(explains),
                 _ => false,
             }
     }
@@ -284,6 +313,7 @@ impl Suspect {
         };
         is_close
             && match (other.part, own.part) {
+                (Part::Release, Part::Release) => own.state == other.state,
                 (Part::Release, Part::Definition) => took_away(|edit| edit.removes_a_line),
                 (Part::Release, Part::Configuration) => took_away(|edit| edit.removes_a_name),
                 // One `chown` often covers several files, and a start fails on the first.

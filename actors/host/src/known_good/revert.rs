@@ -1,12 +1,12 @@
 //! What it takes to undo a change. This only reads; the executor's `restore` step acts.
 
+use super::scan::Scan;
 use super::{Attributes, Purpose, Snapshot};
 use crate::account::Names;
-use crate::path::{self, Last, Resolved};
+use crate::path::{self, Access, Control, Last, Resolved};
 use crate::proc::mounts;
-use hale_model::change::{Change, Part, State};
+use hale_model::change::{Change, Kind, Part, State};
 use hale_model::{Digest, Timestamp};
-use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -53,8 +53,20 @@ pub struct Revert {
 }
 
 impl Revert {
-    /// Returns how to undo a change, if the snapshots, newest first, allow that. This blocks.
-    pub fn of(change: &Change, snapshots: &[Arc<Snapshot>]) -> Option<Self> {
+    /// Returns how to undo each change, if the snapshots, newest first, allow that. This blocks.
+    pub(crate) fn all(changes: &[Change], snapshots: &[Arc<Snapshot>]) -> Vec<Option<Self>> {
+        let has_additions = changes.iter().any(|change| change.kind == Kind::Added);
+        let latest = snapshots.first().filter(|_| has_additions);
+        let present = latest
+            .map(|latest| Scan::of(&latest.sources).state)
+            .unwrap_or_default();
+        changes
+            .iter()
+            .map(|change| Self::of(change, snapshots, &present))
+            .collect()
+    }
+
+    fn of(change: &Change, snapshots: &[Arc<Snapshot>], present: &Snapshot) -> Option<Self> {
         let path = Path::new(&change.subject);
         let is_packaged = PACKAGED.iter().any(|top| path.starts_with(top));
         if !path.is_absolute() || is_packaged && !path.starts_with("/usr/local") {
@@ -63,7 +75,15 @@ impl Revert {
         // A link that has appeared on the way must not redirect the restore.
         let found = path::resolve(path, Last::Keep).ok();
         let found = found.filter(|found| found.path() == path)?;
-        let towards = |snapshot: &Arc<Snapshot>| Self::towards(snapshot, change.part, &found);
+        let towards = |snapshot: &Arc<Snapshot>| {
+            let revert = Self::towards(snapshot, change.part, &found)?;
+            let origin = match revert.goal {
+                Goal::Absent if change.kind != Kind::Added => return None,
+                Goal::Absent => present.origins.get(path),
+                _ => snapshot.origins.get(path),
+            };
+            revert.lends_nothing_to(&origin?.named_by).then_some(revert)
+        };
         let (latest, earlier) = snapshots.split_first()?;
         match (change.state, towards(latest)) {
             (State::Good, None) => earlier.iter().find_map(towards),
@@ -85,10 +105,27 @@ impl Revert {
         fingerprint(&self.path, &self.goal)
     }
 
+    /// Returns whether the accounts that led Hale to the path could do the same, or owned it.
+    fn lends_nothing_to(&self, accounts: &Control) -> bool {
+        let owner = match &self.goal {
+            Goal::Attributes(known) => Some(known.uid),
+            Goal::Directory => self.directories.last().map(|(_, known)| known.uid),
+            Goal::File(..) | Goal::Link(..) | Goal::Absent => None,
+        };
+        let access = if matches!(self.goal, Goal::Attributes(_)) {
+            Access::Own
+        } else {
+            Access::Replace
+        };
+        let found = path::resolve_for(accounts, &self.path, Last::Keep);
+        owner.is_some() && owner == accounts.sole_user()
+            || found.is_ok_and(|found| found.require(access).is_ok())
+    }
+
     fn towards(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Self> {
         let (path, now) = (found.path(), found.metadata().ok());
         let (current, goal) = match part {
-            Part::Permissions => (Goal::Attributes(attributes(now?)), permissions(snapshot, found)?),
+            Part::Permissions => (Goal::Attributes(now?.into()), permissions(snapshot, found)?),
             Part::Directory => {
                 let purpose = snapshot.places.get(&path)?.purpose;
                 let is_disposable = matches!(purpose, Purpose::Log | Purpose::Runtime);
@@ -106,7 +143,10 @@ impl Revert {
         directories.reverse();
         let description = describe(&path, &goal, snapshot.taken_at);
         let identity = match &current {
-            Goal::File(..) => format!("{:?}", now.map(|m| (m.ino(), m.len(), m.ctime(), m.ctime_nsec()))),
+            Goal::File(..) => format!(
+                "{:?}",
+                now.map(|m| (m.ino(), m.len(), m.ctime(), m.ctime_nsec()))
+            ),
             other => format!("{other:?}"),
         };
         let revert = Self {
@@ -121,10 +161,6 @@ impl Revert {
         };
         (revert.fingerprint != revert.goal_fingerprint()).then_some(revert)
     }
-}
-
-fn attributes(of: &Metadata) -> Attributes {
-    Attributes { uid: of.uid(), gid: of.gid(), mode: of.mode() & 0o7777 }
 }
 
 fn fingerprint(path: &Path, state: &Goal) -> Digest {
@@ -142,13 +178,19 @@ fn fingerprint(path: &Path, state: &Goal) -> Digest {
 fn current(found: &Resolved) -> Option<Goal> {
     Some(match found.metadata().ok() {
         None => Goal::Absent,
-        Some(now) if now.is_symlink() => Goal::Link(found.link_target().ok()?, attributes(now)),
-        Some(now) => Goal::File(Digest::of(found.read_to_string().ok()?.as_bytes()), attributes(now)),
+        Some(now) if now.is_symlink() => Goal::Link(found.link_target().ok()?, now.into()),
+        Some(now) => Goal::File(
+            Digest::of(found.read_to_string().ok()?.as_bytes()),
+            now.into(),
+        ),
     })
 }
 
 fn content(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Goal> {
     let path = found.path();
+    if snapshot.unloaded.contains(&path) {
+        return None;
+    }
     if let Some(link) = snapshot.links.get(&path) {
         let target = path::resolve(path.parent()?.join(&link.target), Last::Follow).ok()?;
         let can_return = part != Part::Release && snapshot.files.contains_key(&target.path());
@@ -158,11 +200,7 @@ fn content(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Goal> {
     if let Some(file) = snapshot.files.get(&path) {
         return Some(Goal::File(file.content?, file.attributes));
     }
-    // An older file is only newly used by this service, and others may need it.
-    let is_new = found.metadata().ok()?.ctime() >= snapshot.taken_at.as_millis() / 1000;
-    let was_there = snapshot.places.contains_key(&path)
-        || snapshot.skipped.iter().any(|file| Path::new(&file.path) == path);
-    (is_new && !was_there && part != Part::Release).then_some(Goal::Absent)
+    (part != Part::Release && !snapshot.places.contains_key(&path)).then_some(Goal::Absent)
 }
 
 fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
@@ -171,18 +209,27 @@ fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
     let file = snapshot.files.get(&path).map(|file| file.attributes);
     let known = file.or(place.map(|place| place.attributes))?;
     // The snapshot does not list a data directory, so it cannot undo a recursive `chown`.
-    let is_foreign = |entry: std::fs::DirEntry| entry.metadata().is_ok_and(|m| m.uid() == now.uid());
+    let is_foreign =
+        |entry: std::fs::DirEntry| entry.metadata().is_ok_and(|m| m.uid() == now.uid());
     let is_partial = now.uid() != known.uid
         && place.is_some_and(|place| place.purpose == Purpose::Data)
-        && found.entries().is_ok_and(|all| all.take(MAX_ENTRIES).any(is_foreign));
+        && found
+            .entries()
+            .is_ok_and(|all| all.take(MAX_ENTRIES).any(is_foreign));
     let is_same_kind = !now.is_symlink() && now.is_dir() == place.is_some_and(|p| p.is_directory);
     (is_same_kind && !is_partial).then_some(Goal::Attributes(known))
 }
 
 /// Returns a missing directory as it was, unless an empty one would hide a loss of data or a volume.
 fn directory(snapshot: &Snapshot, path: &Path) -> Option<(PathBuf, Attributes)> {
-    let place = snapshot.places.get(path).filter(|place| place.is_directory)?;
-    let mut below = snapshot.places.iter().filter(|(other, _)| other.starts_with(path));
+    let place = snapshot
+        .places
+        .get(path)
+        .filter(|place| place.is_directory)?;
+    let mut below = snapshot
+        .places
+        .iter()
+        .filter(|(other, _)| other.starts_with(path));
     let mounted = mounts::all().ok()?;
     let is_safe = below.all(|(_, place)| {
         let mut points = place.mount.iter().map(|mount| &mount.point);
@@ -197,7 +244,10 @@ fn withdrawal(snapshot: &Snapshot, found: &Resolved, goal: &Goal) -> Option<Stri
     };
     let (path, now) = (found.path(), found.metadata().ok()?);
     let name = path.display();
-    if found.link_target().is_ok_and(|target| target == Path::new("/dev/null")) {
+    if found
+        .link_target()
+        .is_ok_and(|target| target == Path::new("/dev/null"))
+    {
         return Some(format!("{name} was masked"));
     }
     if now.is_file() && known.mode & !now.mode() & 0o111 != 0 {
@@ -205,7 +255,10 @@ fn withdrawal(snapshot: &Snapshot, found: &Resolved, goal: &Goal) -> Option<Stri
     }
     // A file that was written again may just have got the wrong umask.
     let is_untouched = now.mtime() <= snapshot.taken_at.as_millis() / 1000;
-    let is_input = snapshot.places.get(&path).is_none_or(|place| place.purpose == Purpose::Input);
+    let is_input = snapshot
+        .places
+        .get(&path)
+        .is_none_or(|place| place.purpose == Purpose::Input);
     let was_granted = now.is_file() && is_input && known.uid == 0;
     (was_granted && is_untouched && matches!(goal, Goal::Attributes(_)))
         .then(|| format!("the service's access to {name} was revoked"))

@@ -3,6 +3,9 @@
 
 mod disk;
 mod history;
+mod rejections;
+
+pub use rejections::Rejections;
 
 use super::mask::{self, Mask};
 use super::{Snapshot, layout};

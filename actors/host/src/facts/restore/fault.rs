@@ -38,8 +38,8 @@ pub(super) async fn observe(
         &facts.target().incident,
     );
     let is_looping = unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
-    let mut events = incident["events"].as_array().into_iter().flatten();
-    let has_failed_check = events.any(|event| event["kind"] == "check_failed");
+    let events = incident["events"].as_array().map_or(&[][..], Vec::as_slice);
+    let has_failed_check = events.iter().any(|event| event["kind"] == "check_failed");
     let is_unhealthy = has_failed_check || health.is_some_and(|health| !health.is_up);
     let is_failing = match cause.kind {
         Kind::Starting | Kind::Busy | Kind::Maintenance | Kind::Stopped | Kind::Finished => false,

@@ -5,37 +5,26 @@ use crate::known_good::{Goal, Revert, Snapshot, Store};
 use crate::path::{self, Last};
 use crate::proc::net;
 use crate::{ReadError, address};
-use hale_model::change::{Change, Kind, State};
+use hale_model::change::Change;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Returns the suspects, and for each the way to undo it.
 pub(super) fn all(
-    mut changes: Vec<Change>,
+    changes: Vec<Change>,
     snapshots: &[Arc<Snapshot>],
     store: &Store,
 ) -> Result<(Vec<Suspect>, Vec<Option<Revert>>), ReadError> {
-    // What a changed link has brought into use goes out of use with it.
-    let targets = changes
-        .iter()
-        .filter_map(|c| Some((c.state == State::Good, target(Path::new(&c.subject))?)));
-    let targets = Vec::from_iter(targets);
-    changes.retain(|change| {
-        let is_behind = |(is_good, target): &(bool, PathBuf)| {
-            *is_good == (change.state == State::Good)
-                && Path::new(&change.subject).starts_with(target)
-        };
-        change.kind != Kind::Added || !targets.iter().any(is_behind)
-    });
+    let reverts = Revert::all(&changes, snapshots);
     let known = snapshots
         .iter()
         .take(1)
         .flat_map(|latest| latest.links.keys());
     let links = Vec::from_iter(known.filter_map(|link| Some((link, target(link)?))));
     let live = live_addresses(snapshots)?;
-    let examine = |change: Change| {
-        let (path, revert) = (Path::new(&change.subject), Revert::of(&change, snapshots));
+    let examine = |(change, revert): (Change, Option<Revert>)| {
+        let path = Path::new(&change.subject);
         let through =
             |(link, target): &(&PathBuf, PathBuf)| Some(link.join(path.strip_prefix(target).ok()?));
         let aliases = links.iter().filter_map(through).chain(target(path));
@@ -54,7 +43,7 @@ pub(super) fn all(
             revert,
         )
     };
-    Ok(changes.into_iter().map(examine).unzip())
+    Ok(changes.into_iter().zip(reverts).map(examine).unzip())
 }
 
 /// Returns where a symbolic link leads.

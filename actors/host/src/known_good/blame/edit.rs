@@ -8,8 +8,9 @@ use std::net::Ipv4Addr;
 /// A shorter word appears in errors by chance.
 const MIN_WORD_BYTES: usize = 3;
 const QUOTES: [char; 3] = ['"', '\'', '`'];
-static ADDRESS: Pattern =
-    Pattern::new(r"://|(host|hostname|port|addr|address|server|listen|bind|dsn)\b|[a-z0-9]:\d{2,5}\b");
+static ADDRESS: Pattern = Pattern::new(
+    r"://|(host|hostname|port|addr|address|server|listen|bind|dsn)\b|[a-z0-9]:\d{2,5}\b",
+);
 
 /// The difference between two versions of a file, without comments.
 #[derive(Debug, Clone, Default)]
@@ -41,7 +42,10 @@ impl Edit {
         let owned = |word: &&str| (*word).to_owned();
         Self {
             introduced: new_words.difference(&old_words).map(owned).collect(),
-            names: old_names.symmetric_difference(&new_names).map(owned).collect(),
+            names: old_names
+                .symmetric_difference(&new_names)
+                .map(owned)
+                .collect(),
             is_cosmetic,
             removes_a_line: !old.is_subset(&new),
             removes_a_name: !old_names.is_subset(&new_names),
@@ -60,7 +64,9 @@ impl Edit {
                 if before.ends_with(QUOTES) && after.starts_with(QUOTES) && !is_loopback(word) {
                     true
                 } else if word.bytes().all(|byte| byte.is_ascii_digit()) {
-                    [":", "port ", "port=", "', "].iter().any(|end| before.ends_with(end))
+                    [":", "port ", "port=", "', "]
+                        .iter()
+                        .any(|end| before.ends_with(end))
                 } else {
                     !is_loopback(word) && !word.chars().all(char::is_alphabetic)
                 }
@@ -88,7 +94,8 @@ impl Edit {
 }
 
 fn is_loopback(word: &str) -> bool {
-    word == "localhost" || [Ok(Ipv4Addr::LOCALHOST), Ok(Ipv4Addr::UNSPECIFIED)].contains(&word.parse())
+    word == "localhost"
+        || [Ok(Ipv4Addr::LOCALHOST), Ok(Ipv4Addr::UNSPECIFIED)].contains(&word.parse())
 }
 
 /// Returns the lines that have an effect. Indentation and carriage returns may have one.

@@ -12,7 +12,11 @@ const OF_PEERS: [Meaning; 6] = [
     Meaning::DatabaseNotReady,
     Meaning::DatabaseLost,
 ];
-const OF_ACCESS: [Meaning; 3] = [Meaning::PermissionDenied, Meaning::NotPermitted, Meaning::WrongFileMode];
+const OF_ACCESS: [Meaning; 3] = [
+    Meaning::PermissionDenied,
+    Meaning::NotPermitted,
+    Meaning::WrongFileMode,
+];
 const OF_ABSENCE: [Meaning; 2] = [Meaning::NoSuchFile, Meaning::NoDestination];
 
 pub(super) fn is_about_a_peer(line: &str) -> bool {

@@ -18,7 +18,11 @@ fn suspect(part: Part, subject: &str) -> Suspect {
         diff: None,
         evidence: None,
     };
-    Suspect { change, aliases: vec![], edit: None }
+    Suspect {
+        change,
+        aliases: vec![],
+        edit: None,
+    }
 }
 
 fn release() -> Suspect {
@@ -26,7 +30,11 @@ fn release() -> Suspect {
 }
 
 fn edited(path: &str, old: &str, new: &str) -> Suspect {
-    let part = if path == ENV { Part::Definition } else { Part::Configuration };
+    let part = if path == ENV {
+        Part::Definition
+    } else {
+        Part::Configuration
+    };
     Suspect {
         edit: Some(Edit::between(old, new, &["5432".to_owned()].into())),
         ..suspect(part, path)
@@ -44,7 +52,12 @@ fn in_state(state: State, mut suspect: Suspect) -> Suspect {
 
 fn fault(cause: Cause, error: &str) -> Fault {
     let errors = vec![(Timestamp::from_secs(101), error.into())];
-    Fault { cause, errors, is_failing: true, ..Fault::default() }
+    Fault {
+        cause,
+        errors,
+        is_failing: true,
+        ..Fault::default()
+    }
 }
 
 #[track_caller]
@@ -67,7 +80,11 @@ fn a_release_that_never_worked_is_tied_whatever_its_error_says() {
         (Cause::Erroring, "Fehler 17"),
     ] {
         check(&[release()], &fault(cause, error), "tied");
-        check(&[in_state(State::Pending, release())], &fault(cause, error), "-");
+        check(
+            &[in_state(State::Pending, release())],
+            &fault(cause, error),
+            "-",
+        );
     }
 }
 
@@ -76,15 +93,38 @@ fn an_independent_cause_clears_a_deploy() {
     let deploy = [release(), unrelated()];
     for (cause, error) in [
         (Cause::DependencyDown, "error: db:5432: Connection refused"),
-        (Cause::CrashLoop, "/srv/shop/current/shop: Connection refused"),
-        (Cause::DiskFull, "/srv/shop/current/a: No space left on device"),
-        (Cause::PortInUse, "/srv/shop/current/shop: Address already in use"),
+        (
+            Cause::CrashLoop,
+            "/srv/shop/current/shop: Connection refused",
+        ),
+        (
+            Cause::DiskFull,
+            "/srv/shop/current/a: No space left on device",
+        ),
+        (
+            Cause::PortInUse,
+            "/srv/shop/current/shop: Address already in use",
+        ),
     ] {
         check(&deploy, &fault(cause, error), "- -");
     }
     let silent = fault(Cause::Erroring, "error");
-    check(&deploy, &Fault { has_lost_peer: true, ..silent.clone() }, "- -");
-    check(&deploy, &Fault { is_isolated: true, ..silent.clone() }, "- -");
+    check(
+        &deploy,
+        &Fault {
+            has_lost_peer: true,
+            ..silent.clone()
+        },
+        "- -",
+    );
+    check(
+        &deploy,
+        &Fault {
+            is_isolated: true,
+            ..silent.clone()
+        },
+        "- -",
+    );
     check(&[release(), suspect(Part::Mount, "/srv")], &silent, "- -");
 }
 
@@ -92,7 +132,11 @@ fn an_independent_cause_clears_a_deploy() {
 fn an_error_that_cites_a_new_value_or_a_lost_name_ties_only_that_edit() {
     for (old, new, error) in [
         ("DB=db1", "DB=db-2.lan", "lookup db-2.lan: no such host"),
-        ("U=http://a:81/x", "U=http://a:9091/x", "upstream: \"http://a:9091/\""),
+        (
+            "U=http://a:81/x",
+            "U=http://a:9091/x",
+            "upstream: \"http://a:9091/\"",
+        ),
         ("POOL=5", "POOL=five", "ValueError: invalid literal: 'five'"),
         ("A=1\nAPI_URL=x", "A=1", "KeyError: 'API_URL'"),
     ] {
@@ -104,8 +148,16 @@ fn an_error_that_cites_a_new_value_or_a_lost_name_ties_only_that_edit() {
 #[test]
 fn a_refused_connection_is_tied_only_to_an_edit_of_an_address() {
     let refused = fault(Cause::DependencyDown, "[Errno 111] Connection refused");
-    check(&[edited(ENV, "DB_PORT=5432", "DB_PORT=5433")], &refused, "tied");
-    check(&[edited(ENV, "DB_HOST=a", "DB_HOST=b")], &refused, "doubted");
+    check(
+        &[edited(ENV, "DB_PORT=5432", "DB_PORT=5433")],
+        &refused,
+        "tied",
+    );
+    check(
+        &[edited(ENV, "DB_HOST=a", "DB_HOST=b")],
+        &refused,
+        "doubted",
+    );
     check(&[edited(ENV, "LIMIT=5432", "LIMIT=111")], &refused, "-");
 }
 
@@ -115,7 +167,11 @@ fn a_release_takes_along_only_what_its_predecessor_needs() {
     let all = [release(), renamed, unrelated()];
     check(&all, &fault(Cause::MissingFile, NO_MODULE), "tied tied -");
     check(&all[..2], &fault(Cause::Erroring, "error"), "tied tied");
-    check(&all, &fault(Cause::Erroring, "error"), "doubted doubted doubted");
+    check(
+        &all,
+        &fault(Cause::Erroring, "error"),
+        "doubted doubted doubted",
+    );
 }
 
 #[test]
@@ -144,9 +200,19 @@ fn the_test_ties_the_file_that_it_names_unless_it_blames_the_host() {
     for (output, expected) in [
         ("unexpected end in /etc/shop/b.conf:3", "- tested"),
         ("unexpected end in /etc/shop/b.conf.in:3", "tested tested"),
-        ("/etc/shop/b.conf:3: /a.pem: No such file or directory", "- -"),
+        (
+            "/etc/shop/b.conf:3: /a.pem: No such file or directory",
+            "- -",
+        ),
     ] {
-        check(&all, &Fault { rejection: Some(output.into()), ..Fault::default() }, expected);
+        check(
+            &all,
+            &Fault {
+                rejection: Some(output.into()),
+                ..Fault::default()
+            },
+            expected,
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! The changes of one service over time.
 
-use hale_model::Timestamp;
 use hale_model::change::{Change, Kind, Part, State};
+use hale_model::{Digest, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 
@@ -14,6 +14,8 @@ pub(super) struct History {
     open: Vec<Change>,
     /// The changes that became good or were undone, oldest first.
     closed: Vec<Change>,
+    /// The states that restores have undone, newest first.
+    pub(super) rejections: Vec<(Digest, Timestamp)>,
 }
 
 fn is_same(a: &Change, b: &Change) -> bool {

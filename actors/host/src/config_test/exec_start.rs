@@ -1,6 +1,6 @@
 //! The command line and environment with which systemd starts a unit.
 
-use hale_host::Properties;
+use crate::Properties;
 use std::collections::BTreeMap;
 
 pub(super) type Variables = BTreeMap<String, String>;
@@ -30,8 +30,7 @@ pub(super) fn environment_paths(shown: &Properties) -> impl Iterator<Item = &str
 
 /// Returns the variables of the unit and of its environment files. This blocks.
 pub(super) fn variables(shown: &Properties) -> Variables {
-    let texts =
-        environment_paths(shown).filter_map(|path| hale_host::path::read_to_string(path).ok());
+    let texts = environment_paths(shown).filter_map(|path| crate::path::read_to_string(path).ok());
     let mut all = environment(shown);
     all.extend(texts.flat_map(|text| parse_file(&text)));
     all

@@ -1,7 +1,7 @@
 //! Derives a product's own configuration test from the command line of its unit.
 
 use super::exec_start;
-use hale_host::Properties;
+use crate::Properties;
 
 /// A product's test: the daemon's names, the command, and the daemon's options that select its
 /// configuration. A command that starts with `_` runs the daemon itself. The options are passed on,
@@ -53,7 +53,7 @@ pub(super) fn of_unit(unit: &Properties) -> Option<Vec<String>> {
             .iter()
             .any(|word| word.starts_with("--config.file"))
     {
-        argv.push(hale_host::path::is_file(file).then(|| (*file).to_owned())?);
+        argv.push(crate::path::is_file(file).then(|| (*file).to_owned())?);
     }
     Some(argv)
 }
