@@ -75,7 +75,7 @@ pub fn search_order(within: &Path, known: impl Iterator<Item = PathBuf>) -> Vec<
 }
 
 fn same_file_system(a: &Path, b: &Path) -> bool {
-    let device = |p: &Path| hale_host::path::metadata(p).map(|m| m.dev()).ok();
+    let device = |p: &Path| path::metadata(p).map(|m| m.dev()).ok();
     device(a).is_some() && device(a) == device(b)
 }
 
