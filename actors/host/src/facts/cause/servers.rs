@@ -68,7 +68,7 @@ fn may_lack_server(evidence: &Evidence) -> bool {
         && evidence.failed_at().is_some()
         && !evidence.service.is_proxy
         && !evidence.service.is_backend
-        && (evidence.fails_to_start() || lost_one)
+        && (evidence.fails_to_start() && !evidence.has_tried_change() || lost_one)
 }
 
 pub(super) async fn examine(facts: &Facts, evidence: &mut Evidence) {
@@ -265,10 +265,14 @@ impl Servers {
         let peers: Vec<Verdict> = peers.collect();
         let mut others = self.neighbors.iter().filter(|n| candidates(n));
         let backends: Vec<&Neighbor> = self.neighbors.iter().filter(|n| n.is_backend).collect();
-        if let Some(down) = peers.iter().find(|peer| matches!(peer, Verdict::Down(_))) {
-            down.clone()
-        } else if peers.contains(&Verdict::Recovered) || others.any(|n| n.has_recovered(evidence)) {
+        let down = peers.iter().find(|peer| matches!(peer, Verdict::Down(_)));
+        let has_recovered = peers.contains(&Verdict::Recovered)
+            || down.is_none() && others.any(|n| n.has_recovered(evidence));
+        // A start shows whether the service still needs a peer that remains down.
+        if has_recovered && (down.is_none() || !evidence.service.is_running) {
             Verdict::Recovered
+        } else if let Some(down) = down {
+            down.clone()
         } else if peers.is_empty() && backends.is_empty()
             || backends.iter().any(|n| !n.is_ready)
             || evidence.has_tried_change()
