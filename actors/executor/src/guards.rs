@@ -19,7 +19,7 @@ mod withdrawals;
 pub use closed_listener::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 pub(crate) use disruption::UNREADABLE;
 pub(crate) use downstream::{DOWNSTREAM, EXPORT_TIMEOUT};
-pub(crate) use known_good::{is_start_hazard, replace_start_hazards};
+pub(crate) use known_good::{is_start_hazard, replace_start_hazards, start_warnings};
 pub use restore::AUTO_REVERT;
 pub(crate) use startup::Stalled;
 pub(crate) use subject::stem;

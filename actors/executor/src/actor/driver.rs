@@ -272,7 +272,12 @@ impl Driver {
                 keys.extend(approval.map(journal::approval_key));
                 keys.sort();
                 keys.dedup();
-                if let Some(next) = succession::submit_report(&self.shared, *finished, keys).await {
+                let mut finished = *finished;
+                // Only a report that closes a lease may differ from its copy in the journal.
+                if finished.close.is_some() {
+                    self.shared.warn_of_start(&mut finished).await;
+                }
+                if let Some(next) = succession::submit_report(&self.shared, finished, keys).await {
                     let _ = self.executor.cast(Message::Successor(Box::new(next)));
                 }
             }

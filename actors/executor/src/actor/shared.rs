@@ -342,7 +342,7 @@ impl Shared {
     }
 
     /// Submits a report for an incident without a run. The journal holds it until it is accepted.
-    pub(super) fn report(self: &Arc<Self>, finished: Finished, remove: Vec<String>) {
+    pub(super) fn report(self: &Arc<Self>, mut finished: Finished, remove: Vec<String>) {
         let shared = Arc::clone(self);
         let outcome = &finished.report.outcome;
         let stage = match outcome.status.as_str() {
@@ -360,6 +360,7 @@ impl Shared {
             );
         }
         tokio::spawn(async move {
+            shared.warn_of_start(&mut finished).await;
             let key = format!(
                 "told_{}_{:08x}/00000000",
                 finished.report.incident.id,
@@ -376,6 +377,28 @@ impl Shared {
             }
             shared.submit_report(finished, vec![key]).await;
         });
+    }
+
+    /// Adds to an escalation what starting its service would risk.
+    pub(super) async fn warn_of_start(&self, finished: &mut Finished) {
+        let (incident, outcome) = (&finished.report.incident, &mut finished.report.outcome);
+        let is_escalation = outcome.status == hale_model::OutcomeStatus::Escalated;
+        let store = self.tools.clients.known_good.clone();
+        let has_no_snapshot =
+            |service: &hale_model::ServiceName| matches!(store.latest(service), Ok(None));
+        let Some(service) = incident
+            .service
+            .clone()
+            .filter(|s| is_escalation && !has_no_snapshot(s))
+        else {
+            return;
+        };
+        for warning in crate::guards::start_warnings(store, service).await {
+            if !outcome.reason.contains(&warning) {
+                let reason = outcome.reason.trim_end_matches('.');
+                outcome.reason = format!("{reason}. Warning: {warning}.");
+            }
+        }
     }
 
     /// Submits a report, retrying until it is accepted, and then removes `keys` from the journal.

@@ -5,10 +5,11 @@ mod hazard;
 
 use super::subject::Subject;
 use super::{Guards, Steps, Verdict, runner, target_of, unknown_gate};
-use hale_host::proc::mounts;
+use hale_host::known_good::Store;
+use hale_host::proc::{self, mounts};
 use hale_host::unit::propagation;
 use hale_host::{ReadError, work};
-use hale_model::{Decision, Gate};
+use hale_model::{Decision, Gate, ServiceName};
 use hale_playbooks::effects::{Effect, Target};
 use hale_playbooks::language::Step;
 use hazard::Hazard;
@@ -39,6 +40,22 @@ pub(crate) fn replace_start_hazards(decision: &mut Decision, gates: &[Gate]) {
     for gate in gates {
         decision.require_approval(gate.clone());
     }
+}
+
+/// Describes the hazards of a service that is down, for an operator who may start it by hand.
+pub(crate) async fn start_warnings(store: Store, service: ServiceName) -> Vec<String> {
+    let read = move || {
+        let snapshot = store.latest(&service)?.unwrap_or_default();
+        let hazards = Hazard::all(&snapshot, &mounts::all()?);
+        Ok(match &snapshot.unit {
+            Some(unit) if !hazards.is_empty() && proc::in_unit(unit)?.is_empty() => hazards
+                .iter()
+                .map(|hazard| hazard.gate(unit).value)
+                .collect(),
+            _ => Vec::new(),
+        })
+    };
+    work::scan("the snapshot", read).await.unwrap_or_default()
 }
 
 impl Guards<'_> {
@@ -158,7 +175,7 @@ impl Guards<'_> {
         };
         let named = self.subject(target).await?;
         if let Some(chosen) = &named.chosen {
-            let processes = hale_host::proc::existing(&subject.pids().await?)?;
+            let processes = proc::existing(&subject.pids().await?)?;
             let main = processes.iter().min_by_key(|p| (p.started_ticks, p.pid));
             return Ok(main.is_some_and(|main| chosen.contains(&main.pid)));
         }
