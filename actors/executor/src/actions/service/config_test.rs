@@ -17,7 +17,7 @@ use std::path::PathBuf;
 const TEST_SETTINGS: [&str; 3] = ["config_test", "config_check_command", "php_fpm_test"];
 
 /// Performs `test_config`.
-pub(super) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
+pub(in crate::actions) async fn run(attempt: &Attempt<'_>, step: &ServiceStep) -> Tried {
     let service = service(attempt, step.unit.as_ref()).await?;
     let given = Some(attempt.argv(&step.argv)?).filter(|argv| !argv.is_empty());
     let given = given.or_else(|| step.command(attempt.env));
