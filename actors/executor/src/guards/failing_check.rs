@@ -50,7 +50,7 @@ impl Guards<'_> {
             subject.name
         );
         // A change, such as a higher limit, may be worth the interruption.
-        Ok(Some(match self.playbook.metadata.impact {
+        Ok(Some(match self.playbook.impact {
             Impact::Routine => Verdict::Refused(why),
             Impact::Change => approval("overload", why, "a service that hangs", "approve the plan"),
         }))
