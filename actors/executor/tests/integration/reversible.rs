@@ -4,6 +4,7 @@ mod accounts;
 mod chosen_paths;
 mod content;
 mod inspect;
+mod restore;
 use crate::support::{context, env, perform, stop, tools, until};
 use crate::world::{World, incident};
 use hale_executor::actions::{Context, Tools};

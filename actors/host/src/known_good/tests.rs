@@ -1,5 +1,6 @@
 //! Captures of real files, for a service whose starts and reloads the tests declare.
 
+mod reverts;
 mod storage;
 
 use super::adopt::Loads;

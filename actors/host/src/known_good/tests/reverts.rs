@@ -1,0 +1,70 @@
+//! What a snapshot can undo, and what it must not.
+
+use super::*;
+
+/// Returns the reverts that the latest snapshot allows after an amendment.
+fn reverts(host: &Host, amend: impl FnOnce(&mut Snapshot)) -> Vec<Revert> {
+    let mut snapshot = Snapshot::clone(&host.latest());
+    amend(&mut snapshot);
+    let all = Revert::all(&host.changes(), &[Arc::new(snapshot)]);
+    all.into_iter().flatten().collect()
+}
+
+#[test]
+fn a_link_returns_only_to_a_release_that_still_exists() {
+    let host = started();
+    host.write("releases/42/shop.py", "import b\n");
+    host.link("current", "releases/42");
+    assert!(
+        reverts(&host, |_| {})[0]
+            .description
+            .ends_with("current back to releases/41")
+    );
+    fs::remove_dir_all(host.path("releases/41")).unwrap();
+    assert_eq!(reverts(&host, |_| {}), []);
+}
+
+#[test]
+fn a_directory_returns_unless_it_held_data_or_its_mount_is_gone() {
+    let host = started();
+    fs::remove_dir_all(host.path("logs")).unwrap();
+    let count = |amend: fn(&mut Place)| {
+        let log = host.path("logs/shop.log");
+        reverts(&host, |known| amend(known.places.get_mut(&log).unwrap())).len()
+    };
+    assert_eq!(count(|_| {}), 1);
+    assert_eq!(count(|place| place.purpose = Purpose::Data), 0);
+    assert_eq!(
+        count(|place| place.mount.as_mut().unwrap().point = "/no/such".into()),
+        0
+    );
+}
+
+#[test]
+fn a_file_that_another_account_named_is_not_replaced_for_it() {
+    let host = started();
+    host.write("etc/shop.conf", "port 81\n");
+    assert_eq!(reverts(&host, |_| {}).len(), 1);
+    let named = |known: &mut Snapshot| {
+        let origin = known.origins.get_mut(&host.path("etc/shop.conf")).unwrap();
+        origin.named_by = Control::of_user(54_321);
+    };
+    assert_eq!(reverts(&host, named), []);
+}
+
+#[test]
+fn a_removed_execute_bit_is_a_withdrawal() {
+    let host = Host::new();
+    let chmod = |mode| {
+        fs::set_permissions(
+            host.path("releases/41/shop.py"),
+            PermissionsExt::from_mode(mode),
+        )
+        .unwrap()
+    };
+    chmod(0o755);
+    host.record(later(), None);
+    chmod(0o644);
+    let withdrawal = reverts(&host, |_| {}).remove(0).withdrawal;
+    assert!(withdrawal.unwrap().contains("execute bit"));
+}
