@@ -31,11 +31,12 @@ pub(crate) fn rolls_itself_back(node: &Node) -> bool {
 }
 
 /// Returns whether the steps' own rollbacks leave nothing to explain: every other step is read-only
-/// or controls a service.
+/// or controls a service, or is a reload that the rollback repeats.
 pub(crate) fn needs_no_rollback(root: &Node) -> bool {
     let steps = root.list("steps");
     let is_covered = |action: Action| {
         action.restores().is_some()
+            || action.is_repeatable(&crate::Env::new())
             || matches!(
                 action.subject(),
                 Subject::Nothing | Subject::Unit(_) | Subject::Service(_)
