@@ -234,6 +234,9 @@ impl<'a> Guards<'a> {
         }
         for (effect, subject) in &affected {
             if matches!(effect, Effect::Restart(_) | Effect::Stop(_)) {
+                if Box::pin(self.was_restarted(subject)).await == Ok(true) {
+                    return Err(Verdict::Recovered);
+                }
                 self.await_responses(subject).await?;
             }
         }

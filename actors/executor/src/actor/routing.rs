@@ -261,12 +261,6 @@ async fn plan_for(
         }
         _ => {}
     }
-    if route == Route::Ask {
-        let current = (shared.ports.incident)(incident.id.clone()).await;
-        if current.is_some_and(|i| i.state == IncidentState::Resolved) {
-            return None;
-        }
-    }
     let objection = match &proposal {
         Some(proposal) => Box::pin(objection_to(shared, proposal, &decision)).await,
         None if decision.is_last_resort() => {
@@ -278,6 +272,12 @@ async fn plan_for(
         }
         None => None,
     };
+    if route == Route::Ask {
+        let current = (shared.ports.incident)(incident.id.clone()).await;
+        if current.is_some_and(|i| i.state == IncidentState::Resolved) {
+            return None;
+        }
+    }
     if let Some((reason, needs_operator)) = objection {
         let reason = hale_model::redact::text(&reason).into_owned();
         tracing::info!(incident = %incident.id, playbook = %playbook.name, "not requesting approval: {reason}");
@@ -317,6 +317,13 @@ async fn objection_to(
         reasons.extend(guards.foreseen_disruption().await);
         if !reasons.is_empty() {
             return Some((reasons.join("; "), true));
+        }
+    }
+    if proposal.refusal.is_none() {
+        let (setup, (_running, stop)) = (&proposal.setup, Stop::channel());
+        let guards = shared.guards(&setup.intent, &setup.playbook, &proposal.env, stop);
+        if let Some(why) = guards.foreseen_overload().await {
+            return Some((why, true));
         }
     }
     let (action, check) = proposal

@@ -3,7 +3,10 @@
 
 use super::subject::Subject;
 use super::{Checks, Guards, Reading, Verdict, approval};
+use crate::actions::now;
+use hale_host::ReadError;
 use hale_host::facts::{Facts, cause, health};
+use hale_playbooks::effects::Effect;
 use hale_playbooks::language::Impact;
 use std::sync::Arc;
 
@@ -17,6 +20,22 @@ impl Guards<'_> {
         self.apply(&subject.name, "still completes requests", reading)
     }
 
+    /// Returns the overload for which a routine plan must not be offered. It waits as a run would.
+    pub(crate) async fn foreseen_overload(&self) -> Option<String> {
+        if self.playbook.impact != Impact::Routine {
+            return None;
+        }
+        let steps = self.steps_from(0);
+        for (effect, subject) in self.affected(&steps.certain, &[]).await.ok()? {
+            if matches!(effect, Effect::Restart(_) | Effect::Stop(_))
+                && let Ok(Some(Verdict::Refused(why))) = Box::pin(self.overload(&subject)).await
+            {
+                return Some(why);
+            }
+        }
+        None
+    }
+
     /// Requires approval if the subject's check has never passed.
     pub(super) async fn require_proven_check(&self, subject: &Subject) -> Result<(), Verdict> {
         if !self.is_unattended() {
@@ -24,6 +43,34 @@ impl Guards<'_> {
         }
         let reading = Box::pin(self.unproven_check(subject)).await;
         self.apply(&subject.name, "has ever passed its checks", reading)
+    }
+
+    /// Returns whether the incident's service is healthy after a restart that overtook this routine
+    /// run, such as one for the incident of its proxy.
+    pub(super) async fn was_restarted(&self, subject: &Subject) -> Result<bool, ReadError> {
+        let is_routine = self.is_unattended() && self.playbook.impact == Impact::Routine;
+        let is_own = subject.service.is_some() && subject.service == self.intent.plan.service;
+        let Some(decision) = self
+            .intent
+            .decision
+            .as_ref()
+            .filter(|_| is_routine && is_own)
+        else {
+            return Ok(false);
+        };
+        let checks = match subject.service.clone() {
+            Some(service) => (self.ports.checks)(service).await,
+            None => None,
+        };
+        if checks.is_none_or(|checks| checks.failing_at.is_some()) {
+            return Ok(false);
+        }
+        let facts = self.facts_about(subject);
+        let unit = facts
+            .unit()
+            .await?
+            .filter(|unit| unit.is_active && unit.restarts == 0);
+        Ok(unit.is_some_and(|unit| unit.uptime_seconds < now().since(decision.at).as_secs()))
     }
 
     async fn overload(&self, subject: &Subject) -> Reading {

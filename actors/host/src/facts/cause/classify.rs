@@ -38,9 +38,12 @@ pub(super) fn classify(evidence: &Evidence) -> Cause {
     if matches!(cause.kind, Kind::Crashed | Kind::Hung | Kind::Erroring) {
         cause.cleared = evidence.cleared();
     }
+    if cause.kind == Kind::DiskFull && cause.path.is_none() {
+        cause.path = full_disk(evidence).and_then(|full| full.path);
+    }
     let mut cause = cause.summarized();
     if let Some(cleared) = cause.cleared {
-        cause.summary += &format!("; an earlier cause is gone ({})", cleared.description());
+        cause.summary += &format!("; the cause \"{}\" has gone since", cleared.description());
     }
     let fails = evidence.service.is_running && evidence.health.as_ref().is_some_and(|h| !h.is_up);
     let may_be_the_check = matches!(
@@ -292,8 +295,10 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
         Some(Failure::ProcessGone | Failure::ProcessZombie) => measured(Kind::Crashed),
         _ => measured(Kind::Unknown),
     };
+    // The start of an HTML page says no more than its status.
+    let body = health.body.clone().filter(|body| !body.starts_with('<'));
     Cause {
-        evidence: cause.evidence.or_else(|| health.body.clone()),
+        evidence: cause.evidence.or(body),
         ..cause
     }
 }
@@ -318,7 +323,8 @@ fn of_silence(evidence: &Evidence) -> Cause {
         // The guard waits for the rest of the period before a restart.
         None if traffic.waiting > 0 => Cause {
             is_confirmed: traffic.period >= HANG_TIMEOUT,
-            ..Cause::suspected(Kind::Hung).because(format!("it {traffic}"))
+            ..Cause::suspected(Kind::Hung)
+                .because(format!("it hangs or is very slow, and so far {traffic}"))
         },
         None => Cause::measured(Kind::Hung),
     }

@@ -37,6 +37,8 @@ const LOST_CONNECTION: [Meaning; 3] = [Meaning::DatabaseLost, Meaning::Disconnec
 pub(super) struct Neighbor {
     pub(super) is_backend: bool,
     pub(super) is_ready: bool,
+    /// Its name, if it is down and served DNS when it was healthy.
+    pub(super) lost_resolver: Option<String>,
     pub(super) ports: BTreeSet<u16>,
     /// The age of its oldest process, if it runs.
     pub(super) age: Option<Duration>,
@@ -183,7 +185,15 @@ async fn neighbor(facts: &Facts) -> Option<Neighbor> {
         Some(is_active && is_up && !is_unready)
     };
     let runs = service.is_running && !service.is_suspended;
+    let snapshot = facts.known_good().ok().flatten();
+    let is_dns = |local: &String| address::split(local).is_some_and(|(_, port)| port == DNS_PORT);
+    let is_lost = !runs && snapshot.is_some_and(|known| known.listens.iter().any(is_dns));
     Some(Neighbor {
+        lost_resolver: facts
+            .target()
+            .text("name")
+            .filter(|_| is_lost)
+            .map(str::to_owned),
         is_backend: service.is_backend,
         is_ready: runs && matches!(timeout(READY_TIMEOUT, is_ready).await, Ok(Some(true))),
         ports,
@@ -289,9 +299,12 @@ impl Servers {
                 .neighbors
                 .iter()
                 .filter(|n| n.ports.contains(&DNS_PORT));
+            let lost = self.neighbors.iter().find_map(|n| n.lost_resolver.clone());
             return match resolvers.any(|n| n.has_recovered(evidence)) {
                 true => Verdict::Recovered,
-                false => Verdict::Unknown,
+                false => lost
+                    .filter(|_| !finding.is_cleared)
+                    .map_or(Verdict::Unknown, Verdict::Down),
             };
         }
         // A chain of exceptions names the address in only one of its lines.

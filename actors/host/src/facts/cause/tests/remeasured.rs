@@ -34,6 +34,7 @@ fn with_server(mut evidence: Evidence, listens: bool, is_ready: bool, age: u64) 
         logged: [(PEER.to_owned(), listens)].into(),
         neighbors: vec![Neighbor {
             is_backend: true,
+            lost_resolver: None,
             is_ready,
             ports: [6543].into(),
             age: Some(Duration::from_secs(age)),
