@@ -13,7 +13,7 @@ use crate::{Optional, Properties, ReadError, path, systemd};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a process works for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub(crate) struct Member {
     pub(crate) anonymous_bytes: u64,
     pub(crate) shared_bytes: u64,
     user: String,
-    unit: Option<String>,
+    pub(crate) unit: Option<String>,
 }
 
 /// What starts jobs on the host.
@@ -74,11 +74,13 @@ impl Owners {
     /// Reads all processes that this account may see.
     ///
     /// # Errors
-    /// If they cannot be listed within 5 s.
+    /// If they cannot be listed within 10 s.
     pub async fn read() -> Result<Self, ReadError> {
+        let (timers, members) =
+            tokio::join!(Box::pin(timers()), tokio::task::spawn_blocking(members));
         // No program starts on a host without free PIDs. A timer's job is then named by its unit.
-        let timers = Box::pin(timers()).await.unwrap_or_default();
-        let scan = move || -> Result<Self, ReadError> {
+        let (timers, members) = (timers.unwrap_or_default(), members??);
+        let scan = move || {
             let transient = path::list("/run/systemd/transient").into_iter().flatten();
             let schedules = Schedules {
                 entries: crontab::all(),
@@ -88,9 +90,9 @@ impl Owners {
                     .collect(),
             };
             let command = |pid: i32| proc::of(pid).cmdline().unwrap_or_default();
-            Ok(attribute::all(members()?, &schedules, &command))
+            attribute::all(members, &schedules, &command)
         };
-        tokio::task::spawn_blocking(scan).await?
+        Ok(tokio::task::spawn_blocking(scan).await?)
     }
 
     /// Returns the processes of a job that have no terminal and that its user could signal.

@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::OnceCell;
 
 /// The limit for one resource, so that a hung mount or server does not hide the others.
-const RESOURCE_TIMEOUT: Duration = Duration::from_secs(6);
+const RESOURCE_TIMEOUT: Duration = Duration::from_secs(11);
 /// The use from which a limit counts as nearly reached.
 const NEARLY_FULL_PERCENT: u64 = 90;
 /// The share from which the overlapping runs of a job explain a shortage.
@@ -85,6 +85,22 @@ pub enum Kind {
 impl Holders {
     const MAX_ITEMS: usize = 10;
 
+    /// Combines the resources. Finding nothing proves nothing if a search timed out.
+    fn of(results: Vec<Found>) -> Result<Self, ReadError> {
+        let (mut all, mut timed_out) = (Self::default(), false);
+        for result in results {
+            timed_out |= matches!(result, Err(ReadError::TimedOut(_)));
+            match result {
+                Ok(items) => all.items.extend(items),
+                Err(why) => all.unreadable.push(excerpt(&why.to_string())),
+            }
+        }
+        match timed_out && all.items.is_empty() {
+            true => Err(ReadError::TimedOut(all.unreadable.join("; "))),
+            false => Ok(all),
+        }
+    }
+
     /// Returns the holders as an incident carries them, each named `KIND:NAME`.
     pub fn consumers(&self) -> Vec<Consumer> {
         let consumer = |holder: &Holder| {
@@ -115,9 +131,10 @@ impl Survey<'_> {
         self.owners.get_or_try_init(Owners::read).await
     }
 
-    async fn sockets(&self) -> Result<&[Connection], ReadError> {
-        let all = Box::pin(self.sockets.get_or_try_init(tool::sockets)).await?;
-        Ok(all.as_slice())
+    async fn sockets(&self) -> Result<(&[Connection], &Owners), ReadError> {
+        let sockets = Box::pin(self.sockets.get_or_try_init(tool::sockets));
+        let (all, owners) = tokio::join!(sockets, self.owners());
+        Ok((all?.as_slice(), owners?))
     }
 
     /// Returns whether a shortage of something that the target shares with others may concern it:
@@ -150,13 +167,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Holders> {
         examine("Redis", Box::pin(connections::holders(&survey, "redis"))),
         examine("workers", Box::pin(workers::holders(&survey))),
     ]);
-    let mut all = Holders::default();
-    for result in results.await {
-        match result {
-            Ok(items) => all.items.extend(items),
-            Err(why) => all.unreadable.push(excerpt(&why.to_string())),
-        }
-    }
+    let mut all = Holders::of(results.await)?;
     for item in &mut all.items {
         if item.kind == Kind::OverlappingJob && !explains_fault(item.resource, facts).await {
             item.kind = Kind::Job;
@@ -175,8 +186,10 @@ pub(super) async fn read(facts: &Facts) -> Read<Holders> {
 
 async fn examine(resource: &str, search: BoxFuture<'_, Found>) -> Found {
     match tokio::time::timeout(RESOURCE_TIMEOUT, search).await {
+        Err(_) | Ok(Err(ReadError::TimedOut(_))) => {
+            Err(ReadError::TimedOut(format!("{resource}: timed out")))
+        }
         Ok(found) => found.map_err(|why| ReadError::Unreadable(format!("{resource}: {why}"))),
-        Err(_) => Err(ReadError::TimedOut(format!("{resource}: timed out"))),
     }
 }
 

@@ -27,11 +27,22 @@ pub(super) struct Callers {
 }
 
 /// Returns the processes among which a service's listener is.
-pub(super) async fn server_pids(facts: &Facts) -> Result<BTreeSet<i32>, ReadError> {
-    let (service, unit) = (facts.service().await?, facts.unit().await?);
-    let main = unit.and_then(|unit| i32::try_from(unit.main_pid).ok());
-    let listed = service.into_iter().flat_map(|s| s.pids.iter().copied());
-    Ok(listed.chain(main).filter(|pid| *pid > 0).collect())
+pub(super) async fn server_pids(
+    facts: &Facts,
+    owners: &Owners,
+) -> Result<BTreeSet<i32>, ReadError> {
+    let unit = facts.target().text("unit");
+    let members = owners
+        .members
+        .values()
+        .filter(|m| unit.is_some() && m.unit.as_deref() == unit);
+    let mut pids = BTreeSet::from_iter(members.map(|member| member.process.pid));
+    if pids.is_empty()
+        && let Some(service) = facts.service().await?
+    {
+        pids.extend(&service.pids);
+    }
+    Ok(pids)
 }
 
 fn host(address: &str) -> Option<&str> {

@@ -7,10 +7,10 @@ use super::{Found, Holder, Survey, is_nearly_full};
 use crate::clients::is_server;
 use crate::clients::postgres::{Address, Server};
 use crate::facts::database::{Pool, Reachability, State};
-use crate::facts::{Facts, Read, Target};
+use crate::facts::{Facts, Read, Target, service};
 use crate::owners::Owners;
 use crate::proc::sockets::Connection;
-use crate::{address, proc};
+use crate::{ReadError, address, proc};
 use hale_model::products::{MYSQL_PORT, POSTGRESQL_PORT, REDIS_PORT};
 use std::collections::BTreeSet;
 
@@ -20,7 +20,8 @@ const MAX_SERVERS: usize = 4;
 /// How full a server is.
 #[derive(Debug, Default)]
 pub(super) struct Load {
-    pub(super) is_target: bool,
+    /// Whether it did not respond in time.
+    pub(super) is_silent: bool,
     /// Whether it refuses clients, or is about to.
     pub(super) is_full: bool,
     /// The connections in use and their limit. Both are 0 if the server cannot be queried.
@@ -35,20 +36,25 @@ pub(super) struct Load {
 pub(super) async fn holders(survey: &Survey<'_>, product: &str) -> Found {
     let facts = survey.facts;
     if is_server(facts.target(), product) {
-        return of_server(survey, facts, product, true).await;
+        // A server that is only nearly full concerns its own incident, but harms no client yet.
+        let load = load(facts, product).await?;
+        let load = load.filter(|load| load.is_full || is_nearly_full(load.used, load.limit));
+        return of_server(survey, Some(facts), product, load).await;
     }
-    let is_client = facts.service().await?.is_some_and(|s| !s.is_backend);
+    let is_client = !service::identify(facts.target()).is_backend;
     if !is_client || !survey.is_affected(&["connections", "clients", "error"]) {
         return Ok(vec![]);
     }
-    let servers = servers(facts, product);
-    if servers.is_empty() {
-        return of_server(survey, facts, product, false).await;
+    let servers = Vec::from_iter(servers(facts, product).into_iter().map(|s| facts.about(s)));
+    // The client's own facts describe the only server, and `facts.cause` reads them anyway.
+    if servers.len() <= 1 {
+        let load = load(facts, product).await?.filter(|load| load.is_full);
+        return of_server(survey, servers.first(), product, load).await;
     }
     let mut found = vec![];
-    for server in servers {
-        let server = Box::new(facts.about(server));
-        found.extend(of_server(survey, &server, product, false).await?);
+    for server in &servers {
+        let load = load(server, product).await?.filter(|load| load.is_full);
+        found.extend(of_server(survey, Some(server), product, load).await?);
     }
     Ok(found)
 }
@@ -74,20 +80,23 @@ fn servers(facts: &Facts, product: &str) -> Vec<Target> {
     servers.take(MAX_SERVERS).map(with_incident).collect()
 }
 
-/// A server that is only nearly full concerns its own incident, but harms no client yet.
-async fn of_server(survey: &Survey<'_>, server: &Facts, product: &str, is_own: bool) -> Found {
-    let load = load(server, product).await?.unwrap_or_default();
-    if !(load.is_full || is_own && is_nearly_full(load.used, load.limit)) {
+/// Returns the clients of an exhausted server, which may be one of the node's services.
+async fn of_server(
+    survey: &Survey<'_>,
+    service: Option<&Facts>,
+    product: &str,
+    exhausted: Option<Load>,
+) -> Found {
+    let Some(load) = exhausted else {
         return Ok(vec![]);
-    }
-    let (name, pids) = match server.target().text("name") {
-        Some(name) if load.is_target && is_server(server.target(), product) => {
-            (name, clients::server_pids(server).await?)
-        }
-        _ => (product, BTreeSet::new()),
     };
-    let (all, owners) = (survey.sockets().await?, survey.owners().await?);
-    Ok(load.holders(name, pids, all, owners))
+    let (all, owners) = survey.sockets().await?;
+    let pids = match service {
+        Some(service) => clients::server_pids(service, owners).await?,
+        None => BTreeSet::new(),
+    };
+    let name = service.and_then(|service| service.target().text("name"));
+    Ok(load.holders(name.unwrap_or(product), pids, all, owners))
 }
 
 async fn load(facts: &Facts, product: &str) -> Read<Load> {
@@ -96,7 +105,7 @@ async fn load(facts: &Facts, product: &str) -> Read<Load> {
         .number("port")
         .filter(|_| is_server(facts.target(), product));
     let configured = configured.and_then(|port| u16::try_from(port).ok());
-    Ok(match product {
+    let found = match product {
         "postgresql" => facts.postgres().await?.map(|found| {
             let port = postgres_port(facts)
                 .or(configured)
@@ -119,7 +128,11 @@ async fn load(facts: &Facts, product: &str) -> Read<Load> {
             }
             load
         }),
-    })
+    };
+    match found.as_ref().is_some_and(|load| load.is_silent) {
+        true => Err(ReadError::TimedOut(format!("{product} does not respond"))),
+        false => Ok(found),
+    }
 }
 
 fn postgres_port(facts: &Facts) -> Option<u16> {
@@ -135,7 +148,7 @@ fn postgres_port(facts: &Facts) -> Option<u16> {
 impl Load {
     fn of(server: &Reachability, pool: Option<&Pool>, port: u16) -> Self {
         Self {
-            is_target: server.is_target,
+            is_silent: server.state == State::Timeout,
             is_full: server.state == State::Full || pool.is_some_and(|pool| pool.is_full),
             used: pool.map_or(0, |pool| pool.total.unsigned_abs()),
             limit: pool.map_or(0, |pool| pool.limit.unsigned_abs()),

@@ -46,10 +46,10 @@ pub(super) fn describe(owner: &Owner, owners: &Owners) -> String {
         Owner::Program { name, user } => format!("the program {name} (user {user})"),
         Owner::Job(id) => match owners.jobs.get(id) {
             Some(job) if job.runs > 1 => format!(
-                "the job `{}` ({}, {} runs at once)",
+                "the job {} ({}, {} runs at once)",
                 job.command, job.source, job.runs
             ),
-            Some(job) => format!("the job `{}` ({})", job.command, job.source),
+            Some(job) => format!("the job {} ({})", job.command, job.source),
             None => format!("the job {id}"),
         },
     }

@@ -182,9 +182,12 @@ impl Contents {
         for place in &self.places {
             let name = place.path.to_string_lossy();
             let inside = |h: &&Handle| !h.is_deleted && Path::new(&h.path).starts_with(&place.path);
-            let writer = self.open.iter().filter(inside).max_by_key(|h| h.bytes);
-            let subject = match (writer.and_then(|h| owners.of(h.pid)), &place.user) {
-                (Some(owner), _) => {
+            let writers = self.open.iter().filter(inside);
+            let writer = writers
+                .filter_map(|h| Some((h.bytes, owners.of(h.pid)?)))
+                .max();
+            let subject = match (writer, &place.user) {
+                (Some((_, owner)), _) => {
                     format!("{name}, written by {},", share::describe(&owner, owners))
                 }
                 (None, Some(user)) => format!("{name}, written by the user {user},"),

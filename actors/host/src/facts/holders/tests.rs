@@ -60,7 +60,7 @@ fn the_clients_of_a_server_that_refuses_the_node_are_counted_by_their_sockets() 
     assert_eq!(
         texts(&items),
         [
-            "the job `/opt/sync` (/etc/cron.d/app, 2 runs at once) holds 8 (80 %) of the 10 \
+            "the job /opt/sync (/etc/cron.d/app, 2 runs at once) holds 8 (80 %) of the 10 \
              connections to db, which is full",
             "the client 10.0.0.9 holds 2 (20 %) of the 10 connections to db, which is full",
         ]
@@ -192,5 +192,8 @@ fn space_is_held_by_a_large_file_and_inodes_by_a_tree_of_small_directories() {
 #[tokio::test(start_paused = true)]
 async fn a_resource_that_hangs_is_reported_as_unknown() {
     let found = examine("disks", Box::pin(std::future::pending())).await;
-    assert_eq!(found, Err(ReadError::TimedOut("disks: timed out".into())));
+    assert_eq!(
+        Holders::of(vec![Ok(vec![]), found]),
+        Err(ReadError::TimedOut("disks: timed out".into()))
+    );
 }

@@ -20,8 +20,8 @@ pub(super) async fn holders(survey: &Survey<'_>) -> Found {
     if !is_saturated(facts).await? {
         return Ok(vec![]);
     }
-    let pids = clients::server_pids(facts).await?;
-    let (all, owners) = (survey.sockets().await?, survey.owners().await?);
+    let (all, owners) = survey.sockets().await?;
+    let pids = clients::server_pids(facts, owners).await?;
     let name = facts.target().text("name").unwrap_or("the service");
     Ok(occupants(name, &pids, all, owners))
 }
