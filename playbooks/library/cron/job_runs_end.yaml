@@ -18,13 +18,7 @@ metadata:
   references:
     - https://man7.org/linux/man-pages/man1/flock.1.html
 
-diagnose:
-  - name: runs_hold_the_resource
-    type: condition
-    condition: has(facts.holders.overlapping_job)
-    measures: true
-    timeout: 7s
-
+# It needs no probe: a measurement nominates it, and this check repeats that before the request.
 pre_execution_checks:
   - name: runs_still_hold_the_resource
     type: condition
