@@ -9,7 +9,7 @@ use crate::ReadError;
 use crate::known_good::blame::{self, Suspect, Tie};
 use crate::known_good::{self, Mask, Rejections, Revert};
 use hale_model::ServiceName;
-use hale_model::change::{Change, Part};
+use hale_model::change::{Change, Kind, Part};
 use serde::Serialize;
 
 /// The most paths that one restore changes.
@@ -23,7 +23,7 @@ pub struct Restore {
     /// The parts to restore, in this order: `release`, `definition`, `configuration`,
     /// `permissions` and `directory`.
     pub parts: Vec<String>,
-    /// What a `restore` step would do. It is empty if the snapshots cannot undo the changes.
+    /// What a `restore` step would do. It is empty if the snapshots cannot undo every change.
     pub actions: Vec<String>,
     /// Identifies the current and the known good versions.
     pub version: String,
@@ -45,7 +45,7 @@ pub struct Restore {
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Restore> {
-    let changes = Box::pin(known_good::differences(facts)).await?;
+    let mut changes = Box::pin(known_good::differences(facts)).await?;
     let Some(service) = changes.first().map(|change| change.service.clone()) else {
         return Ok(None);
     };
@@ -55,6 +55,13 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
         return Ok(None);
     };
     let fault = Box::pin(fault::observe(facts, latest, &changes)).await?;
+    // A start does not load the unit files that systemd has not read again.
+    let is_stale = facts
+        .unit()
+        .await?
+        .is_some_and(|unit| unit.needs_daemon_reload);
+    changes
+        .retain(|c| !(is_stale && c.part == Part::Definition && c.subject.contains("/systemd/")));
     let mask = known_good::mask(facts).await;
     blocking(move || {
         let (suspects, reverts) = suspects::all(changes, &snapshots, &store)?;
@@ -84,6 +91,7 @@ fn plan(
     mask: &Mask,
 ) -> Restore {
     let (mut restore, mut chosen) = (Restore::default(), Vec::<Revert>::new());
+    let mut is_partial = false;
     for ((suspect, tie), revert) in suspects.iter().zip(ties).zip(reverts) {
         let Some(tie) = tie else { continue };
         // That change is Hale's own restore.
@@ -104,10 +112,9 @@ fn plan(
                  such as configuration management: {evidence}"
             );
         }
-        let lacking = revert
-            .is_none()
-            .then_some("Hale cannot undo all of the changes");
-        restore.doubt = restore.doubt.or(tie.doubt.or(lacking).map(str::to_owned));
+        // The earlier version does not use what has been added.
+        is_partial |= revert.is_none() && suspect.change.kind != Kind::Added;
+        restore.doubt = restore.doubt.or(tie.doubt.map(str::to_owned));
         restore.fails_test |= tie.is_tested;
         restore.needs_auto_revert |= match suspect.change.part {
             Part::Permissions | Part::Directory => false,
@@ -121,7 +128,7 @@ fn plan(
             ..suspect.change.clone()
         });
     }
-    if chosen.len() > MAX_REVERTS {
+    if is_partial || chosen.len() > MAX_REVERTS {
         chosen.clear();
     }
     chosen.sort_by(|a, b| (a.part, &a.path).cmp(&(b.part, &b.path)));

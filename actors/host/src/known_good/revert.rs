@@ -1,7 +1,7 @@
 //! What it takes to undo a change. This only reads; the executor's `restore` step acts.
 
 use super::scan::Scan;
-use super::{Attributes, Purpose, Snapshot};
+use super::{Attributes, Purpose, Snapshot, layout};
 use crate::account::Names;
 use crate::path::{self, Access, Control, Last, Resolved};
 use crate::proc::mounts;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// Only the package manager may replace what is in these directories, except in `/usr/local`.
 const PACKAGED: [&str; 5] = ["/usr", "/lib", "/lib64", "/bin", "/sbin"];
-/// How many entries of a data directory are examined for their owner.
+/// How many entries of a directory are examined for their owner and mode.
 const MAX_ENTRIES: usize = 1000;
 
 /// The state to which a path returns.
@@ -198,9 +198,16 @@ fn content(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Goal> {
         return leads_somewhere.then(|| Goal::Link(link.target.clone(), link.attributes));
     }
     if let Some(file) = snapshot.files.get(&path) {
-        return Some(Goal::File(file.content?, file.attributes));
+        // The snapshot holds only a part of a release, and a key may have been destroyed on purpose.
+        let missing = found.missing_components();
+        let is_lost = part == Part::Release && missing > 1 || is_private_key(&path) && missing > 0;
+        return (!is_lost).then_some(Goal::File(file.content?, file.attributes));
     }
     (part != Part::Release && !snapshot.places.contains_key(&path)).then_some(Goal::Absent)
+}
+
+fn is_private_key(path: &Path) -> bool {
+    layout::is_key(path) && layout::name(path).contains("key")
 }
 
 fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
@@ -208,14 +215,21 @@ fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
     let place = snapshot.places.get(&path);
     let file = snapshot.files.get(&path).map(|file| file.attributes);
     let known = file.or(place.map(|place| place.attributes))?;
-    // The snapshot does not list a data directory, so it cannot undo a recursive `chown`.
-    let is_foreign =
-        |entry: std::fs::DirEntry| entry.metadata().is_ok_and(|m| m.uid() == now.uid());
-    let is_partial = now.uid() != known.uid
-        && place.is_some_and(|place| place.purpose == Purpose::Data)
+    // The snapshot does not list a whole tree, so it cannot undo a recursive `chown` or `chmod`.
+    let (purpose, new) = (place.map(|place| place.purpose), Attributes::from(now));
+    let has_changed_too = |entry: std::fs::DirEntry| {
+        let is_recorded = snapshot.origins.contains_key(&path.join(entry.file_name()));
+        entry
+            .metadata()
+            .is_ok_and(|inner| match new.uid == known.uid {
+                true => !is_recorded && Attributes::from(&inner) == new,
+                false => purpose == Some(Purpose::Data) && inner.uid() == new.uid,
+            })
+    };
+    let is_partial = matches!(purpose, Some(Purpose::Data | Purpose::Input))
         && found
             .entries()
-            .is_ok_and(|all| all.take(MAX_ENTRIES).any(is_foreign));
+            .is_ok_and(|all| all.take(MAX_ENTRIES).any(has_changed_too));
     let is_same_kind = !now.is_symlink() && now.is_dir() == place.is_some_and(|p| p.is_directory);
     (is_same_kind && !is_partial).then_some(Goal::Attributes(known))
 }
@@ -249,6 +263,9 @@ fn withdrawal(snapshot: &Snapshot, found: &Resolved, goal: &Goal) -> Option<Stri
         .is_ok_and(|target| target == Path::new("/dev/null"))
     {
         return Some(format!("{name} was masked"));
+    }
+    if matches!(goal, Goal::File(..)) && is_private_key(&path) {
+        return Some(format!("the private key {name} was replaced"));
     }
     if now.is_file() && known.mode & !now.mode() & 0o111 != 0 {
         return Some(format!("an execute bit of {name} was removed"));

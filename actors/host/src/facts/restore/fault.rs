@@ -13,6 +13,7 @@ use hale_model::Timestamp;
 use hale_model::change::{Change, Part, State};
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
 use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 /// How many of the last lines of a failed start count as its error, whatever their wording.
@@ -106,6 +107,9 @@ pub(super) async fn observe(
 fn errors(lines: &[Line], has_exited: bool) -> Vec<(Timestamp, String)> {
     let mut lines = Vec::from_iter(lines.iter().rev());
     lines.sort_by_key(|line| line.author == Author::Systemd);
+    // A failing service repeats itself, with other times and IDs.
+    let mut seen = BTreeSet::new();
+    lines.retain(|line| seen.insert(line.text.replace(|c: char| c.is_ascii_digit(), "")));
     let error = |(index, line): (usize, &Line)| {
         let text = match line.author {
             Author::Client => without_request(&line.text)?,

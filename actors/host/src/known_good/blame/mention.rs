@@ -3,6 +3,7 @@
 use super::Suspect;
 use hale_model::change::{Kind, Part};
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
+use hale_model::pattern::Pattern;
 
 const OF_PEERS: [Meaning; 6] = [
     Meaning::NameNotResolved,
@@ -19,36 +20,40 @@ const OF_ACCESS: [Meaning; 3] = [
 ];
 const OF_ABSENCE: [Meaning; 2] = [Meaning::NoSuchFile, Meaning::NoDestination];
 
+/// A program refuses a file that is too open, or that has the wrong owner.
+static REFUSED_MODE: Pattern =
+    Pattern::new(r"\b(permissions|owner(ship)?|owned by|world.(access|readable|writ\w+))\b");
+
 pub(super) fn is_about_a_peer(line: &str) -> bool {
     is_any(line, &OF_PEERS)
 }
 
 /// Such an error names a configuration file only as the place that asked for the resource.
 pub(super) fn is_about_the_host(line: &str) -> bool {
-    is_os_error(line) || is_about_a_peer(line) || is_any(line, &OF_ACCESS)
+    is_os_error(line) || is_about_a_peer(line) || is_about_access(line)
+}
+
+fn is_about_access(line: &str) -> bool {
+    is_any(line, &OF_ACCESS) || REFUSED_MODE.matches(line)
 }
 
 /// Returns whether an error is about a missing directory, or about an owner or mode.
 pub(super) fn of_place(suspect: &Suspect, line: &str) -> bool {
-    let meanings: &[Meaning] = match suspect.change.part {
-        Part::Directory => &OF_ABSENCE,
-        _ => &OF_ACCESS,
-    };
     // A program that tries to create its directory reports that it may not.
-    let cannot_create = suspect.change.kind == Kind::Removed && is_any(line, &OF_ACCESS);
-    (is_any(line, meanings) || cannot_create) && of_path(suspect, line)
+    let is_missing = || suspect.change.part == Part::Directory && is_any(line, &OF_ABSENCE);
+    of_path(suspect, line) && (is_about_access(line) || is_missing())
 }
 
 /// Returns whether an error is about the content of a file or a release.
 pub(super) fn of_content(suspect: &Suspect, line: &str) -> bool {
     let change = &suspect.change;
-    let is_missing = change.kind != Kind::Modified && is_any(line, &OF_ABSENCE);
-    let is_its_own = match change.part {
+    let is_missing = || change.kind != Kind::Modified && is_any(line, &OF_ABSENCE);
+    let is_its_own = || match change.part {
         Part::Release if is_any(line, &OF_ABSENCE) => true,
         Part::Release if suspect.edit.is_none() && is_any(line, &OF_ACCESS) => true,
-        _ => is_missing || !is_about_the_host(line),
+        _ => is_missing() || !is_about_the_host(line),
     };
-    is_its_own && of_path(suspect, line) || suspect.edit.iter().any(|edit| edit.shows_in(line))
+    of_path(suspect, line) && is_its_own() || suspect.edit.iter().any(|edit| edit.shows_in(line))
 }
 
 /// Returns whether a line names the suspect, or a path below it.
