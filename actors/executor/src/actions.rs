@@ -191,7 +191,11 @@ impl Tools {
     /// Performs a check or step. Nothing of it is still running when this returns.
     pub async fn perform(&self, context: &Context, perform: Perform, stop: Stop) -> ActionResult {
         let result = self.act_on_facts(context, perform, stop).await;
-        let result = result.unwrap_or_else(|why| ActionResult::failed(Value::Null, why));
+        let mut result = result.unwrap_or_else(|why| ActionResult::failed(Value::Null, why));
+        if let Some(service) = &context.service {
+            let mask = self.clients.known_good.mask(service).await;
+            result.message = mask.apply(&result.message);
+        }
         let secrets = lock(&context.secrets);
         ActionResult {
             result: secrets.mask_value(result.result),

@@ -92,6 +92,14 @@ pub(super) fn merge(
             copy(next, old, path);
         }
     }
+    for (path, known) in &old.files {
+        // The copy of an unchanged file stays valid even if the file cannot be read now.
+        if old.has_same_file(next, path)
+            && let Some(file) = next.files.get_mut(path)
+        {
+            file.content = file.content.or(known.content);
+        }
+    }
     if !pending.is_empty() {
         for source in &old.sources.list {
             if !is_behind(old, &switched, &source.path) {

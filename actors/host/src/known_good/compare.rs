@@ -285,7 +285,8 @@ impl Comparison<'_> {
             let at = self.time(path);
             let Some(was) = old.files.get(path) else {
                 // An older file is not new; only the include that leads to it is.
-                if at > old.started_at && !is_explained(new, path) {
+                let is_new = at > old.started_at || file.part == Part::Definition;
+                if is_new && !is_explained(new, path) {
                     self.add(path, file.part, Kind::Added, at, "was added");
                     self.add_diff(path, None, Some(path));
                 }

@@ -17,18 +17,20 @@ use hale_model::ServiceName;
 use hale_model::change::Part;
 use hale_model::redact::MASK;
 use hale_model::sync::lock;
+use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
 const MAX_REPLACEMENTS: usize = 4096;
 /// Shorter values occur in messages by chance.
 const MIN_SECRET_BYTES: usize = 4;
 const MIN_OPAQUE_BYTES: usize = 8;
-/// How long a caller waits for changed files to be read, before it uses the previous mask.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a reading of the files may take before callers use the previous mask.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns whether a file's name shows that it holds nothing but keys or passwords.
 pub(super) fn is_key_file(path: &Path) -> bool {
@@ -64,6 +66,16 @@ impl Mask {
         text
     }
 
+    /// Masks every string in a JSON value.
+    pub fn apply_to_value(&self, value: &mut Value) {
+        match value {
+            Value::String(text) => *text = self.apply(text),
+            Value::Array(items) => items.iter_mut().for_each(|v| self.apply_to_value(v)),
+            Value::Object(fields) => fields.values_mut().for_each(|v| self.apply_to_value(v)),
+            _ => {}
+        }
+    }
+
     fn insert(&mut self, secret: &str, shown: &str) {
         if self.replacements.len() < MAX_REPLACEMENTS {
             let key = (Reverse(secret.len()), secret.to_owned());
@@ -72,6 +84,9 @@ impl Mask {
     }
 
     fn learn(&mut self, path: &Path, part: Part, text: &str) {
+        if layout::is_below(path, "/usr/bin /usr/sbin /usr/share") {
+            return;
+        }
         let is_key_file = is_key_file(path);
         // Code has the words of the service's own messages.
         let is_code = part == Part::Release;
@@ -84,7 +99,8 @@ impl Mask {
             }
             for value in line.hidden.iter().filter(|v| v.len() >= MIN_SECRET_BYTES) {
                 let is_word = value.len() < 12 && value.chars().all(char::is_alphabetic);
-                if is_code && !is_sensitive
+                if !is_sensitive && (is_code || shapes::is_endpoint(value))
+                    || shapes::is_rooted(value)
                     || shapes::is_harmless(value) && !shapes::is_number(value)
                 {
                     continue;
@@ -131,6 +147,8 @@ impl Mask {
 #[derive(Default)]
 pub(super) struct Cache {
     mask: Mutex<Arc<Mask>>,
+    /// When the reading in progress began.
+    began_at: Mutex<Option<Instant>>,
     /// What the mask was built from. A hung mount blocks only the thread that holds this lock.
     basis: Arc<tokio::sync::Mutex<(super::Sources, Watch)>>,
 }
@@ -145,16 +163,23 @@ impl Cache {
         let cache = Arc::clone(&self);
         let refresh = async move {
             let mut basis = Arc::clone(&cache.basis).lock_owned().await;
+            *lock(&cache.began_at) = Some(Instant::now());
             let rebuild = move || {
                 if basis.0 != snapshot.sources || basis.1.has_changed() {
-                    let (mask, watch) = Mask::read(&store, &service, &snapshot);
+                    let (mut mask, watch) = Mask::read(&store, &service, &snapshot);
+                    // The logs still quote a version that has been taken back.
+                    for ((_, secret), shown) in &lock(&cache.mask).replacements {
+                        mask.insert(secret, shown);
+                    }
                     *lock(&cache.mask) = Arc::new(mask);
                     *basis = (snapshot.sources.clone(), watch);
                 }
+                *lock(&cache.began_at) = None;
             };
             tokio::task::spawn_blocking(rebuild).await
         };
-        if tokio::time::timeout(REFRESH_TIMEOUT, refresh)
+        let began_at = lock(&self.began_at).unwrap_or_else(Instant::now);
+        if timeout_at(began_at + REFRESH_TIMEOUT, refresh)
             .await
             .is_err()
         {

@@ -25,8 +25,8 @@ const MAX_DESCRIPTORS: usize = 512;
 pub(super) const MAX_ADDRESSES: usize = 64;
 /// The start of the kernel's default `ip_local_port_range`.
 const MIN_EPHEMERAL_PORT: u16 = 32_768;
-/// The kernel rounds a start time down to this.
-const TICK: Duration = Duration::from_millis(10);
+/// The kernel rounds a start time down to 10 ms, and timestamps have whole milliseconds.
+const START_MARGIN: Duration = Duration::from_millis(12);
 /// Two readings of one event's time differ by less than this.
 pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_millis(250);
 /// A reload starts all workers within this time. Workers that are recycled have different ages.
@@ -49,7 +49,9 @@ pub(super) struct Running {
 }
 
 pub(super) fn start_of(process: &Process) -> Timestamp {
-    now().minus(process.elapsed()).plus(TICK)
+    // In this order, a delay cannot move the start to before the edit that it followed.
+    let age = process.elapsed();
+    now().minus(age).plus(START_MARGIN)
 }
 
 pub(super) fn identity(process: &Process) -> (i32, u64) {

@@ -93,7 +93,8 @@ pub(super) fn find(target: &Target, running: &Running) -> Found {
     if let Some(unit) = &running.unit {
         found.add_unit(unit);
     }
-    found.add_settings(target);
+    let account = running.main().and_then(|main| author(main.pid));
+    found.add_settings(target, &account.unwrap_or_default());
     for process in running.main().into_iter().chain(&running.server) {
         found.add_process(process.pid, running.unit.is_some());
     }
@@ -175,7 +176,7 @@ impl Found {
         }
     }
 
-    fn add_settings(&mut self, target: &Target) {
+    fn add_settings(&mut self, target: &Target, account: &Control) {
         let root = Control::default();
         for (key, value) in &target.settings {
             let listed = value.as_array().into_iter().flatten().chain([value]);
@@ -193,7 +194,9 @@ impl Found {
                     "pid_file" | "socket" | "lock_file" | "runtime_dir" | "tmp_dir" => {
                         self.add_place(place, Some(Purpose::Runtime), &root);
                     }
-                    "data_dir" | "spool_dir" | "mount" => {
+                    // Discovery takes this one from the process.
+                    "data_dir" => self.add_place(place, Some(Purpose::Data), account),
+                    "spool_dir" | "mount" => {
                         self.add_place(place, Some(Purpose::Data), &root);
                     }
                     _ => {}

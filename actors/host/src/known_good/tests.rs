@@ -1,5 +1,6 @@
 //! Captures of real files, for a service whose starts and reloads the tests declare.
 
+mod recording;
 mod reverts;
 mod storage;
 

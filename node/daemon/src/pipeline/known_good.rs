@@ -4,15 +4,15 @@ use super::secrets::Secrets;
 use super::{Context, Dependencies};
 use crate::config::SharedConfig;
 use crate::support::{IDLE_INTERVAL, next_tick, now};
+use hale_executor::journal::Finished;
 use hale_host::facts::{self, Facts, Target};
 use hale_host::known_good::{Recorder, Store};
 use hale_host::{Clients, ReadError};
 use hale_model::change::{Change, ServiceChanges, Skipped};
 use hale_model::port::port;
-use hale_model::{Event, Incident, ServiceName, Timestamp, redact};
+use hale_model::{Event, ServiceName, Timestamp, redact};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
@@ -29,7 +29,6 @@ const COMPARE_TIMEOUT: Duration = facts::TIMEOUT;
 pub(crate) struct KnownGood {
     pub(super) store: Store,
     config: SharedConfig,
-    data_dir: PathBuf,
 }
 
 impl KnownGood {
@@ -37,34 +36,25 @@ impl KnownGood {
         Self {
             store: Store::open(deps.data_dir.join(DIRECTORY)),
             config: deps.config.clone(),
-            data_dir: deps.data_dir.clone(),
         }
     }
 
-    /// Returns new facts about the incident's service, or about the host.
-    pub(crate) fn facts(&self, incident: &Incident) -> Facts {
-        let described = hale_executor::env::of_incident(incident);
-        self.about(incident.service.as_ref(), described)
-    }
-
-    /// Each call has clients of its own, so that no database connection stays open.
-    fn about(&self, service: Option<&ServiceName>, incident: Value) -> Facts {
-        let config = self.config.current();
-        let mut settings = serde_json::Map::new();
-        if let Some(name) = service {
-            settings.insert("name".into(), name.as_str().into());
-            let own = config.executor.services.get(name);
-            settings.extend(own.cloned().unwrap_or_default());
-        }
+    /// Returns new facts with clients of their own, so that no database connection stays open.
+    fn facts(&self, service: &ServiceName) -> Facts {
+        let (config, mut target) = (self.config.current(), Target::default());
+        let own = config.executor.services.get(service);
+        target.settings.extend(own.cloned().unwrap_or_default());
+        target
+            .settings
+            .insert("name".into(), service.as_str().into());
         let mut clients = config.executor.clients();
         clients.known_good = self.store.clone();
-        clients.protected.push(self.data_dir.clone());
         let secrets = port(move |name: String| {
             let secret = Secrets::new(&config).resolve(&name);
             async move { secret.map_err(ReadError::Unreadable) }
         });
         let clients = Arc::new(Clients::new(clients, secrets));
-        Facts::new(Target { settings, incident }, clients)
+        Facts::new(target, clients)
     }
 
     /// Returns the changes since a time, and older ones that are not good yet. An unknown service
@@ -96,7 +86,7 @@ impl KnownGood {
     }
 
     async fn changes(self, service: ServiceName, since: Timestamp) -> ServiceChanges {
-        let facts = self.about(Some(&service), Value::Null);
+        let facts = self.facts(&service);
         let compare = Box::pin(hale_host::known_good::differences(&facts));
         let failure = match tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
             Ok(result) => result.err().map(|error| error.to_string()),
@@ -108,6 +98,25 @@ impl KnownGood {
             reason: format!("the comparison failed: {}", redact::text(&why)),
         }));
         listed
+    }
+
+    /// Masks the output of a run's steps, which the run itself needed as it was.
+    pub(super) async fn mask_output(&self, finished: &mut Finished) {
+        let report = &mut finished.report;
+        let Some(service) = &report.incident.service else {
+            return;
+        };
+        let mask = self.store.mask(service).await;
+        let logs = [
+            &mut report.pre_check_log,
+            &mut report.execution_log,
+            &mut report.verification_log,
+            &mut report.rollback_log,
+        ];
+        for line in logs.into_iter().flatten() {
+            mask.apply_to_value(&mut line.result);
+        }
+        report.outcome.reason = mask.apply(&report.outcome.reason);
     }
 
     /// Masks what events quote of the secrets in their service's files.
@@ -162,7 +171,7 @@ impl Context {
 
     async fn record_service(self: Arc<Self>, service: ServiceName) {
         let (known_good, name) = (self.known_good.clone(), service.clone());
-        let facts = move || known_good.about(Some(&name), Value::Null);
+        let facts = move || known_good.facts(&name);
         let interval = self.deps.config.current().telemetry.interval.0;
         let mut recorder = Recorder::new(service.clone(), interval, facts);
         next_tick(BUSY_INTERVAL).await;

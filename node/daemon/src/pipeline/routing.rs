@@ -186,7 +186,8 @@ impl Context {
         self.publish(subject.event(progress.at, progress.stage, progress.text, detail));
     }
 
-    pub(super) async fn on_finished(self: Arc<Self>, finished: Finished) -> Result<(), String> {
+    pub(super) async fn on_finished(self: Arc<Self>, mut finished: Finished) -> Result<(), String> {
+        self.known_good.mask_output(&mut finished).await;
         let evidence = self.evidence_from(&finished.report).await;
         let id = finished.report.incident.id.clone();
         self.report_changes(&finished);

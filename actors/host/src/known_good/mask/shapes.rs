@@ -29,6 +29,11 @@ static NUMBER: Pattern =
 static HOST: Pattern = Pattern::new(
     r"^[a-z0-9.-]+\.(com|net|org|io|internal|local|lan|example|invalid|test)(:\d{1,5})?$|^(localhost|\*|[\d.]{7,15}):\d{1,6}$",
 );
+/// A unit, a file of a common type, or a WSGI application.
+static OBJECT: Pattern = Pattern::new(
+    r"\.(service|socket|target|timer|mount|conf|cfg|ini|ya?ml|json|toml|py|js|so|html|log|pid|sock|db|rdb|aof)$|:app(lication)?$",
+);
+static ENDPOINT: Pattern = Pattern::new(r"^[a-z0-9._:\[\]-]+:\d{2,5}$");
 static URL: Pattern =
     Pattern::new(r"^([a-z][a-z0-9+:]{1,20}://)(.*@|)([a-z0-9._-]*(?::\d{1,6})?)(/.*|\?.*|)$");
 
@@ -122,11 +127,21 @@ pub(super) fn is_number(value: &str) -> bool {
     NUMBER.matches(value)
 }
 
+/// Returns whether a value looks like a host and port, which errors name for their own reasons.
+pub(super) fn is_endpoint(value: &str) -> bool {
+    ENDPOINT.matches(value)
+}
+
+/// Returns whether a value is a path in one of the system's directories.
+pub(super) fn is_rooted(value: &str) -> bool {
+    is_below(Path::new(value), ROOTS)
+}
+
 fn is_path(value: &str) -> bool {
     let path = value.trim_start_matches("unix:").trim_start_matches('-');
     // A release is often named by its date.
     let is_part = |part: &str| is_plain(part) || part.chars().all(|c| c.is_ascii_digit());
-    path == "/" || is_below(Path::new(path), ROOTS) && path.split('/').all(is_part)
+    path == "/" || is_rooted(path) && path.split('/').all(is_part)
 }
 
 /// Returns whether a value may be shown under any name that does not introduce a secret.
@@ -141,6 +156,9 @@ pub(super) fn is_harmless(value: &str) -> bool {
             .is_ok()
         || value.parse::<SocketAddr>().is_ok()
         || HOST.matches(value) && value.split(':').all(is_plain)
+        || OBJECT.matches(value)
+            && value.split(['@', ':']).all(is_plain)
+            && !(value.contains('@') && value.contains(':'))
         || is_path(value)
 }
 

@@ -69,6 +69,8 @@ fn directives_ports_hosts_and_paths_stay_readable() {
         "<port>8080</port>",
         "Environment=PORT=8081",
         "ExecStart=/usr/bin/python3 /srv/shop/current/shop.py --wrokers 4",
+        "After=network.target postgresql@15-main.service",
+        "ExecStart=/usr/bin/gunicorn -w 2 shop.wsgi:app",
         "import pricing_rules",
     ] {
         assert_eq!(shown(text), text);
