@@ -178,6 +178,11 @@ impl Rows {
 
 /// Returns whether the target is a server of a product, and not a proxy or monitor of it.
 pub(crate) fn is_server(target: &Target, product: &str) -> bool {
+    // A discovered application may only be named after a product, as `redis-dashboard` is.
+    let checks = target.settings.get("health_checks");
+    if checks.is_some_and(|checks| checks[0]["passive"] == true) {
+        return false;
+    }
     let names = ["software", "unit", "name"].map(|key| target.text(key));
     let name = names
         .into_iter()

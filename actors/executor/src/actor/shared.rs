@@ -383,16 +383,10 @@ impl Shared {
     pub(super) async fn warn_of_start(&self, finished: &mut Finished) {
         let (incident, outcome) = (&finished.report.incident, &mut finished.report.outcome);
         let is_escalation = outcome.status == hale_model::OutcomeStatus::Escalated;
-        let store = self.tools.clients.known_good.clone();
-        let has_no_snapshot =
-            |service: &hale_model::ServiceName| matches!(store.latest(service), Ok(None));
-        let Some(service) = incident
-            .service
-            .clone()
-            .filter(|s| is_escalation && !has_no_snapshot(s))
-        else {
+        let Some(service) = incident.service.as_ref().filter(|_| is_escalation) else {
             return;
         };
+        let store = &self.tools.clients.known_good;
         for warning in crate::guards::start_warnings(store, service).await {
             if !outcome.reason.contains(&warning) {
                 let reason = outcome.reason.trim_end_matches('.');

@@ -43,9 +43,11 @@ pub(crate) fn replace_start_hazards(decision: &mut Decision, gates: &[Gate]) {
 }
 
 /// Describes the hazards of a service that is down, for an operator who may start it by hand.
-pub(crate) async fn start_warnings(store: Store, service: ServiceName) -> Vec<String> {
+pub(crate) async fn start_warnings(store: &Store, service: &ServiceName) -> Vec<String> {
+    let Ok(Some(snapshot)) = store.latest(service) else {
+        return vec![];
+    };
     let read = move || {
-        let snapshot = store.latest(&service)?.unwrap_or_default();
         let hazards = Hazard::all(&snapshot, &mounts::all()?);
         Ok(match &snapshot.unit {
             Some(unit) if !hazards.is_empty() && proc::in_unit(unit)?.is_empty() => hazards
@@ -55,7 +57,7 @@ pub(crate) async fn start_warnings(store: Store, service: ServiceName) -> Vec<St
             _ => Vec::new(),
         })
     };
-    work::scan("the snapshot", read).await.unwrap_or_default()
+    work::scan("the mounts", read).await.unwrap_or_default()
 }
 
 impl Guards<'_> {
@@ -146,7 +148,7 @@ impl Guards<'_> {
             }
             Ok(found)
         };
-        work::scan("the snapshots", read).await
+        work::scan("the mounts", read).await
     }
 
     async fn contact(&self, step: &Step, subject: &Subject) -> Result<Contact, ReadError> {

@@ -70,7 +70,12 @@ impl Config {
             .into_iter()
             .chain(checked)
             .chain(logged);
-        services.any(|service| self.is_same_application(&service, application))
+        let mut upstreams = self
+            .services
+            .values()
+            .filter_map(|f| text(f, "upstream_unit"));
+        upstreams.any(|unit| unit == application.unit || unit == application.name())
+            || services.any(|service| self.is_same_application(&service, application))
     }
 
     fn is_same_application(&self, service: &ServiceName, found: &Application) -> bool {
@@ -273,6 +278,7 @@ mod tests {
         for (setting, is_covered) in [
             ("unit = 'shop.web@1'", true),
             ("port = 8000", true),
+            ("upstream_unit = 'shop.web@1.service'", true),
             ("health_url = 'http://localhost:8000/up'", true),
             ("health_url = 'http://web-2:8000/up'", false),
             ("unit = 'shop.web@2'", false),
