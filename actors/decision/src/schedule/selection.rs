@@ -86,7 +86,8 @@ impl<'a> Selection<'a> {
         match basis {
             Basis::Change => true,
             // A restart frees nothing that another program holds.
-            Basis::Holder => !is_plan || is_restart,
+            // If an operator must approve either plan, the request is for the one that treats the cause.
+            Basis::Holder => !is_plan || is_restart || by_text.decision.route != Route::Execute,
             // Another start must not circumvent the level of the playbook that matches.
             Basis::Unblocked => {
                 let gate = by_text.decision.gate("confidence_to_execute");
