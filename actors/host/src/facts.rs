@@ -175,6 +175,8 @@ pub struct Facts {
     target: Target,
     pub(crate) clients: Arc<Clients>,
     cache: Cache,
+    /// The differences from the snapshot, which several facts need.
+    pub(crate) differences: OnceCell<Result<Vec<hale_model::Change>, ReadError>>,
 }
 
 /// Some facts as JSON. One that does not apply is in neither map.
@@ -193,6 +195,7 @@ impl Facts {
             target,
             clients,
             cache: Cache::default(),
+            differences: OnceCell::new(),
         }
     }
 

@@ -77,6 +77,11 @@ fn service_of(facts: &Facts) -> Option<ServiceName> {
 /// # Errors
 /// If the snapshot, the mount table or the state of the service cannot be read.
 pub async fn differences(facts: &Facts) -> Result<Vec<Change>, ReadError> {
+    let read = || Box::pin(read_differences(facts));
+    facts.differences.get_or_init(read).await.clone()
+}
+
+async fn read_differences(facts: &Facts) -> Result<Vec<Change>, ReadError> {
     let Some((service, snapshot)) = own_snapshot(facts)? else {
         return Ok(vec![]);
     };

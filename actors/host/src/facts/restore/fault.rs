@@ -31,13 +31,16 @@ pub(super) async fn observe(
     latest: &Snapshot,
     changes: &[Change],
 ) -> Result<Fault, ReadError> {
-    let cause = facts.cause().await?.cloned().unwrap_or_default();
+    // The health check may cause the error that the log shows.
+    let log = Box::pin(async {
+        facts.health().await?;
+        log::since_fault(facts).await
+    });
+    let (cause, log) = tokio::join!(facts.cause(), log);
+    let (cause, log) = (cause?.cloned().unwrap_or_default(), log?);
     let (unit, health) = (facts.unit().await?, facts.health().await?);
     let service = facts.service().await?.cloned().unwrap_or_default();
-    let (log, incident) = (
-        Box::pin(log::since_fault(facts)).await?,
-        &facts.target().incident,
-    );
+    let incident = &facts.target().incident;
     let is_looping = unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
     let events = incident["events"].as_array().map_or(&[][..], Vec::as_slice);
     let has_failed_check = events.iter().any(|event| event["kind"] == "check_failed");
@@ -64,6 +67,9 @@ pub(super) async fn observe(
         _ => unit.is_some_and(|unit| unit.is_down() && unit.signal != 0),
     };
     let mut errors = errors(&log.all, !service.is_running);
+    let is_relayed = service.is_proxy
+        && errors.is_empty()
+        && health.and_then(|health| health.status) >= Some(500);
     let now = log::timestamp(SystemTime::now());
     errors.extend(health.and_then(|health| Some((now, health.body.clone()?))));
     // The line that shows the cause is the best one to quote.
@@ -88,6 +94,7 @@ pub(super) async fn observe(
     let own = latest.listens.clone();
     Ok(Fault {
         has_lost_peer: has_lost_peer
+            || is_relayed
             || blocking(move || peers.difference(&own).any(|peer| is_closed(peer))).await?,
         is_isolated: is_sudden && !was_restarted || service.is_suspended,
         crashed_at: unit.and_then(|unit| crash_after(unit, latest.taken_at)),
