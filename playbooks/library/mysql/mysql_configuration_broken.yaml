@@ -43,7 +43,6 @@ diagnose:
     argv: [timeout, "5", "${target.config_test}"]
     expect_exit: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 124, 127]
     expect: >-
-      result.exit > 12 || result.stderr.matches("unknown variable '(innodb|query.cache|thread|temptable)") ? null :
+      result.exit > 12 ? null :
       result.exit != 0 || result.stderr.matches('(?i)unknown suffix|error while setting value')
     timeout: 6s
-    reason: mysql_foreign_option_loosen may be able to repair an unknown tuning option.

@@ -10,7 +10,7 @@ metadata:
   tags: [tls, ssl, key, permissions, chmod]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: [postgresql, mongodb, ssh, sshd]
   not_when: [the key does not match the certificate, permission denied]
   signature:
