@@ -2,7 +2,7 @@
 
 from checks import require, wait_for
 from playwright.sync_api import expect
-from world import MARKUP
+from world import CONFIG_NAME, MARKUP
 
 SECRET = "tr0ub4dor-and-3"
 
@@ -13,7 +13,7 @@ def listed(s):
 
 def require_diff(visitor, selector):
     visitor.sees(f"{selector} .diff .bad", "-workers = 4")
-    visitor.sees(f"{selector} .diff", MARKUP)
+    visitor.sees(selector, CONFIG_NAME)
     require(not visitor.page.query_selector("main img, main script"), "a diff became markup")
     require(SECRET not in visitor.page.content(), "the page has the secret")
 

@@ -73,7 +73,7 @@ def filters_are_kept_in_the_address(s):
     expect(s.admin.page).to_have_url(re.compile(r"search=SHOP\+web"))
     s.admin.page.reload()
     expect(s.admin.page.locator("#results li")).to_have_count(1)
-    s.admin.open("/ui/incidents?state=resolved")
+    s.admin.open("/ui/incidents?state=resolved&service=shop")
     s.admin.sees("#results", "No incident matches")
 
 

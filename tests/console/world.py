@@ -14,6 +14,7 @@ PORT = 7400
 MARKUP = '<img src=x onerror="window.pwned=1"><script>window.pwned=1</script>'
 # Clears a terminal, sets its title, and reverses the text that follows.
 HOSTILE = f"{MARKUP} \x1b[2J\x1b]0;title\x07 \u202egnp.exe \u2066"
+CONFIG_NAME = "<img src=x>shop.conf"
 
 COMMON = f"""
 [notify]
@@ -81,7 +82,7 @@ class World:
         self.directory = directory
         self.log = directory / "billing.log"
         self.log.touch()
-        self.config, binary_file = directory / "shop.conf", directory / "prices.db"
+        self.config, binary_file = directory / CONFIG_NAME, directory / "prices.db"
         self.config.write_text("workers = 4\n")
         binary_file.write_bytes(b"\0\1\2")
         script = directory / "restart-shop"
