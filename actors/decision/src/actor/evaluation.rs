@@ -4,9 +4,10 @@
 use super::{ConsumersAsked, Decided, DiagnosisAsked, PolicyAsked, Ports, endpoint};
 use crate::confidence::{self, GateInput, Policy, ProbeStatus, last_resort};
 use crate::incident::describe;
+use crate::ranking::early_stop;
+use crate::ranking::nomination::{self, Basis};
 use crate::ranking::query::Query;
 use crate::ranking::{Ranker, Ranking, Stage};
-use crate::ranking::{early_stop, nomination};
 use crate::schedule::attempts::Findings;
 use crate::schedule::search::{Next, Search};
 use crate::schedule::selection::{Choice, Selection};
@@ -30,6 +31,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(18);
 const MAX_CONSUMER_SERIES: usize = 3;
 
 /// The inputs of one evaluation.
+#[derive(Clone)]
 pub(super) struct Evaluation {
     pub(super) incident: Incident,
     pub(super) attempts: Attempts,
@@ -45,13 +47,7 @@ impl Evaluation {
         let start = Instant::now();
         self.incident.top_consumers = consumers(&self.incident, &self.ports).await;
         let query = Query::from(&*describe::by_software(&self.incident, &self.software));
-        // The measurement is requested first, so that the probes share its facts.
-        let measuring = measure(self.attempts.annotate(&self.incident), &self.ports);
-        let (measurement, by_text) =
-            tokio::join!(Box::pin(measuring), Box::pin(self.by_text(&query)));
-        measurement.apply_to(&mut self.incident);
-        let choice = self.by_measurement(&query, &measurement, by_text?);
-        let choice = Box::pin(choice).await;
+        let (measurement, choice) = Box::pin(self.choose(&query)).await?;
         let offer = Box::pin(self.last_resort(&choice)).await;
         let (mut decision, mut probes) = (offer.unwrap_or(choice.decision), choice.probes);
         self.selection().explain_withheld(&mut decision);
@@ -59,6 +55,42 @@ impl Evaluation {
         *probes.measurement = measurement;
         let incident = self.incident;
         Ok((Decided { incident, decision }, probes))
+    }
+
+    /// Measures the incident while it searches by text. A confirmed restore ends the search.
+    async fn choose(&mut self, query: &Query) -> Result<(Measurement, Choice), JoinError> {
+        let before = self.clone();
+        let expects_restore = self.incident.changes.iter().any(|c| c.evidence.is_some());
+        let mut measuring = Box::pin(measure(
+            self.attempts.annotate(&self.incident),
+            &before.ports,
+        ));
+        let mut searching = Box::pin(before.by_text(query));
+        let (measurement, found) = tokio::select! {
+            // The measurement is requested first, so that the probes share its facts.
+            biased;
+            measurement = &mut measuring => (measurement, None),
+            found = &mut searching, if !expects_restore => (measuring.await, Some(found?)),
+        };
+        measurement.apply_to(&mut self.incident);
+        let selection = self.selection();
+        let restore = match self.nominated(query, &measurement, &[Basis::Change]).await {
+            Some(restore) if selection.is_nominated_plan(&restore) => {
+                return Ok((measurement, restore));
+            }
+            other => other,
+        };
+        let mut choice = match found {
+            Some(found) => found,
+            None => searching.await?,
+        };
+        let mut bases = vec![Basis::Holder, Basis::Unblocked];
+        bases.retain(|basis| selection.yields_to(&choice, *basis));
+        let other = self.nominated(query, &measurement, &bases).await;
+        for nominated in other.into_iter().chain(restore) {
+            choice = selection.nominated_or_matched(nominated, choice);
+        }
+        Ok((measurement, choice))
     }
 
     fn selection(&self) -> Selection<'_> {
@@ -90,31 +122,26 @@ impl Evaluation {
         Ok(self.selection().best_or_fallback(best, fallback))
     }
 
-    /// Probes the playbooks that the measurement nominates, and returns one of them or `by_text`.
-    async fn by_measurement(
+    /// Probes the playbooks that are nominated on one of these bases, and returns the best.
+    async fn nominated(
         &self,
         query: &Query,
         measurement: &Measurement,
-        by_text: Choice,
-    ) -> Choice {
-        let (entries, selection) = (self.ranker.entries(), self.selection());
+        bases: &[Basis],
+    ) -> Option<Choice> {
+        let entries = self.ranker.entries();
         let is_unblocked = measurement.condition == Condition::Unblocked;
         let mut nominees = nomination::nominees(entries, &self.incident, query, is_unblocked);
         nominees.retain(|n| {
-            !self.attempts.includes(&entries[n.entry].name)
-                && selection.yields_to(&by_text, n.basis)
+            !self.attempts.includes(&entries[n.entry].name) && bases.contains(&n.basis)
         });
         if nominees.is_empty() {
-            return by_text;
+            return None;
         }
         let probed = nominees.iter().map(|nominee| nominee.entry).collect();
         let (findings, status) = self.probe_all(probed).await;
         let ranking = nomination::rank(entries, query, &nominees, findings);
-        let nominated = self.apply_gates(query, &ranking, &status).await;
-        match ranking.nomination {
-            Some(_) => selection.nominated_or_matched(nominated, by_text),
-            None => by_text.over(nominated),
-        }
+        Some(self.apply_gates(query, &ranking, &status).await)
     }
 
     /// Returns the offer of a restart, if `choice` has no plan and nothing forbids one.

@@ -6,6 +6,7 @@ use super::{Attempts, RecheckState};
 use crate::catalogue::Entry;
 use crate::confidence::{self, last_resort};
 use crate::ranking::nomination::Basis;
+use hale_model::decision::NOMINATED_GATE;
 use hale_model::{Decision, Finding, Incident, Route};
 
 /// The result of one search.
@@ -23,12 +24,16 @@ impl Choice {
         findings.filter(|f| f.is_strong && f.found == Some(true))
     }
 
+    fn is_nominated(&self) -> bool {
+        self.decision.gate(NOMINATED_GATE).is_some()
+    }
+
     fn is_confirmed(&self) -> bool {
         self.confirmations().next().is_some()
     }
 
     /// Returns this choice, with the pending probes of one that was passed over.
-    pub(crate) fn over(mut self, other: Self) -> Self {
+    fn over(mut self, other: Self) -> Self {
         self.probes.add_pending(other.probes);
         self
     }
@@ -98,9 +103,15 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Prefers the nominated playbook, unless only the match may run.
+    /// Returns whether the probes of a nominated playbook allow it, and its plan may be reported.
+    pub(crate) fn is_nominated_plan(self, choice: &Choice) -> bool {
+        choice.is_nominated() && self.is_usable(choice)
+    }
+
+    /// Prefers a nominated playbook that its probes allow, unless only the match may run.
     pub(crate) fn nominated_or_matched(self, nominated: Choice, by_text: Choice) -> Choice {
-        match self.is_usable(&nominated) || !self.is_usable(&by_text) {
+        let is_preferred = self.is_usable(&nominated) || !self.is_usable(&by_text);
+        match nominated.is_nominated() && is_preferred {
             true => nominated.over(by_text),
             false => by_text.over(nominated),
         }
