@@ -135,7 +135,7 @@ struct Snapshots {
 }
 
 impl Snapshots {
-    async fn new(argv: &[&str]) -> Self {
+    async fn new(argv: &[&str], store: Store) -> Self {
         let notes = tempfile::NamedTempFile::new().unwrap();
         let mut playbook = playbook("repair", notes.path());
         playbook.steps = vec![step("act", command(argv))];
@@ -143,9 +143,9 @@ impl Snapshots {
         let settings = json!({"shop": {"keep_running": true}, "db": {}});
         let config = ExecutorConfig {
             services: serde_json::from_value(settings).unwrap(),
+            known_good: store.clone(),
             ..ExecutorConfig::default()
         };
-        let store = config.known_good.clone();
         let world = World::with(Default::default(), vec![playbook], config).await;
         Self {
             world,
@@ -208,7 +208,7 @@ async fn only_a_lost_volume_or_a_primary_with_replicas_holds_a_run() {
             None,
         ),
     ] {
-        let host = Snapshots::new(argv).await;
+        let host = Snapshots::new(argv, Store::default()).await;
         host.save(service, snapshot);
         host.world.decide(&incident(1), route, "repair").await;
         if let Some(reason) = reason {
@@ -220,11 +220,31 @@ async fn only_a_lost_volume_or_a_primary_with_replicas_holds_a_run() {
 
 #[tokio::test]
 async fn an_approval_does_not_cover_a_hazard_that_arose_after_its_request() {
-    let host = Snapshots::new(START).await;
+    let host = Snapshots::new(START, Store::default()).await;
     host.world.decide(&incident(1), Route::Ask, "repair").await;
     let request = host.world.pending_request().await;
     host.save("shop", with_lost_volume());
     host.world.answer(&request, ApprovalState::Approved);
     host.approve("/no/volume (/dev/sdb1) is not mounted").await;
+    host.wait_for_the_run().await;
+}
+
+#[tokio::test]
+async fn a_start_needs_approval_if_the_snapshot_is_damaged() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = || Store::open(directory.path().to_owned());
+    let shop = ServiceName::new("shop").unwrap();
+    open().save(&shop, Default::default()).unwrap();
+    let entries = |of: &std::path::Path| of.read_dir().unwrap().map(|e| e.unwrap().path());
+    for file in entries(directory.path()).flat_map(|service| entries(&service)) {
+        if file.is_file() {
+            std::fs::write(file, "{").unwrap();
+        }
+    }
+    let host = Snapshots::new(START, open()).await;
+    host.world
+        .decide(&incident(1), Route::Execute, "repair")
+        .await;
+    host.approve("could not check whether the run starts").await;
     host.wait_for_the_run().await;
 }
