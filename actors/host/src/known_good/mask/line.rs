@@ -3,6 +3,7 @@
 use super::shapes;
 use hale_model::pattern::Pattern;
 use hale_model::redact::MASK;
+use std::net::SocketAddr;
 
 const PUNCTUATION: &str = "=,;{}()<>[]\\";
 const QUOTES: [char; 3] = ['"', '\'', '`'];
@@ -190,6 +191,12 @@ impl<'a> Parser<'a> {
             }
             self.line.shown += &format!("# {MASK}");
             self.rest = "";
+        } else if first == '['
+            && self.rest[..value_length(self.rest)]
+                .parse::<SocketAddr>()
+                .is_ok()
+        {
+            self.bare(first);
         } else if first.is_whitespace()
             || PUNCTUATION.contains(first)
             || first == ':' && !self.rest.starts_with("::")
