@@ -520,6 +520,8 @@ fn too_many_cases_are_rejected() {
 fn a_proven_playbook_needs_a_resolved_case() {
     let playbooks = [("restart".into(), true), ("purge".into(), false)].into();
     assert!(validate::unproven(&[case("a", RESOLVED)], &playbooks).is_empty());
+    let approved = case("a", &format!("{ASKED}\napprove = true"));
+    assert!(validate::unproven(&[approved], &playbooks).is_empty());
     assert_eq!(validate::unproven(&[case("a", ASKED)], &playbooks).len(), 1);
 }
 

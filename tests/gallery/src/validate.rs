@@ -95,11 +95,11 @@ pub(crate) fn size(cases: usize) -> Vec<String> {
     (cases > MAX_CASES).then_some(problem).into_iter().collect()
 }
 
-/// Reports each proven playbook that no case expects to resolve a fault.
+/// Reports each proven playbook that no case expects to resolve a fault, alone or with approval.
 pub(crate) fn unproven(cases: &[Case], playbooks: &Playbooks) -> Vec<String> {
     let specs = cases.iter().map(|case| &case.spec);
     let covered: BTreeSet<&String> = specs
-        .filter(|spec| spec.expect == Expect::Resolved)
+        .filter(|spec| spec.expect == Expect::Resolved || spec.approve == Some(true))
         .flat_map(|spec| spec.playbook.iter().chain(&spec.also))
         .collect();
     playbooks
