@@ -69,6 +69,10 @@ def the_incident_its_request_and_its_message_show_the_edit(s):
 
 def a_dead_host_is_named(s):
     visitor = s.visitor().log_in("vic")
-    visitor.open("/ui/changes")
+
+    def lists_the_edit():
+        visitor.open("/ui/changes")
+        return "shop.conf" in visitor.page.inner_text("#results")
+
+    wait_for("the other host's change", lists_the_edit)
     visitor.sees("#results", "db-1 did not respond")
-    visitor.sees("#results", "shop.conf")

@@ -28,7 +28,17 @@ impl State {
         tokio::spawn(async move {
             let incident = plan::settled(plan::with_finite_numbers(incident));
             let facts = cache.about(&shared.env(&incident, &BTreeMap::new()).await);
-            let _ = reply.send(read(&facts, incident.service.is_some()).await);
+            let mut measured = read(&facts, incident.service.is_some()).await;
+            // On a host that is too slow for a comparison, the last one still names the suspects.
+            if let Some(service) = &incident.service
+                && measured.changes.is_none()
+                && incident.changes.is_empty()
+            {
+                let store = &shared.tools.clients.known_good;
+                let recorded = store.changes(service, incident.opened_at).changes;
+                measured.changes = Some(recorded.into_iter().take(MAX_ITEMS).collect());
+            }
+            let _ = reply.send(measured);
         });
     }
 

@@ -1,6 +1,6 @@
 //! An incident's cause, and changes with their diffs.
 
-use super::text::{relative, words};
+use super::text::{relative, sentence, words};
 use super::{Tone, badge};
 use hale_model::analysis::Relevance;
 use hale_model::{Analysis, Change, Timestamp};
@@ -12,7 +12,7 @@ const MAX_OPEN_LINES: usize = 25;
 /// Returns the cause, the holders and the changes as the rows of a description list.
 pub(crate) fn analysis(analysis: &Analysis, now: Timestamp) -> Markup {
     html! {
-        @if let Some(cause) = &analysis.cause { dt { "Cause" } dd { (cause) } }
+        @if let Some(cause) = &analysis.cause { dt { "Cause" } dd { (sentence(cause)) } }
         @for holder in &analysis.holders { dt { "Holder" } dd { (holder) } }
         @for change in &analysis.changes {
             dt { "Change" }

@@ -5,7 +5,7 @@ use super::{Context, Dependencies};
 use crate::config::SharedConfig;
 use crate::support::{IDLE_INTERVAL, next_tick, now};
 use hale_executor::journal::Finished;
-use hale_host::facts::{self, Facts, Target};
+use hale_host::facts::{Facts, Target};
 use hale_host::known_good::{Recorder, Store};
 use hale_host::{Clients, ReadError};
 use hale_model::change::{Change, ServiceChanges, Skipped};
@@ -21,8 +21,8 @@ use tokio::task::{AbortHandle, JoinSet};
 const DIRECTORY: &str = "known-good";
 /// The interval of a recorder that waits for its service to settle.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
-/// The time limit for comparing one service on request.
-const COMPARE_TIMEOUT: Duration = facts::TIMEOUT;
+/// The time limit for comparing one service on request. Another node waits only 3 s for the list.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The snapshots of this host's services.
 #[derive(Clone)]
