@@ -43,7 +43,9 @@ fn setup(matching: &'static [&'static str], refuted: &'static [&'static str]) ->
 
 /// Reports an unhealthy service that logs `lines`, and waits out any deferral.
 async fn failing(setup: Setup, lines: &[&str]) -> Node {
-    let node = start(setup).await;
+    // Clones of a setup share their disk, and with it their incidents.
+    let disk = Arc::default();
+    let node = start(Setup { disk, ..setup }).await;
     let (anomalies, mut events) = unhealthy_service();
     let service = events[0].service.clone().unwrap();
     let logged = |line: &&str| event(EventSource::Log, Some(service.as_str()), Level::Error, line);
