@@ -122,6 +122,8 @@ fn start(dir: &Path, port: u16) -> Result<(), DemoError> {
     command
         .args(["demo-service", "run", "--port", &port.to_string(), "--dir"])
         .arg(dir)
+        // Snapshots include the settings in a working directory, which must not be the user's.
+        .current_dir(dir)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(log.map_err(io)?);
