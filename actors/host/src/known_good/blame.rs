@@ -112,7 +112,7 @@ pub(crate) fn ties(suspects: &[Suspect], fault: &Fault) -> Vec<Option<Tie>> {
     if suspects.iter().any(is_unmounted) {
         return vec![None; suspects.len()];
     }
-    let rules = [named, rejected, eliminated, failed_later];
+    let rules = [named, implied, rejected, eliminated, failed_later];
     let mut by_rule = rules.iter().map(|rule| {
         let ties = suspects.iter().map(|one| rule(one, suspects, fault));
         ties.collect::<Vec<_>>()
@@ -162,6 +162,18 @@ fn named(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
     let is_unloaded = is_code && change.state == State::Pending;
     (!is_unloaded && !fault.is_explained_by_the_host())
         .then(|| tie.doubted_if(fault.has_lost_peer, "a dependency is down as well"))
+}
+
+/// An error that names no path is of the kind that a changed place causes.
+fn implied(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
+    let is_place = matches!(suspect.change.part, Part::Permissions | Part::Directory);
+    if !is_place || suspect.change.state == State::Good || !fault.is_failing || fault.is_isolated {
+        return None;
+    }
+    let line = suspect
+        .errors(fault)
+        .find(|line| mention::of_some_place(suspect, line))?;
+    Some(Tie::new(line).doubted_if(true, "the error does not name the path"))
 }
 
 /// The test rejects the configuration without naming a changed file.

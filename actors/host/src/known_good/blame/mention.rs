@@ -44,6 +44,16 @@ pub(super) fn of_place(suspect: &Suspect, line: &str) -> bool {
     of_path(suspect, line) && (is_about_access(line) || is_missing())
 }
 
+/// Returns whether an error could be about the suspect, but has no absolute path.
+pub(super) fn of_some_place(suspect: &Suspect, line: &str) -> bool {
+    let mut words = line.split([' ', '"', '\'', '(', '=']);
+    !words.any(|word| word.starts_with('/'))
+        && match suspect.change.part {
+            Part::Directory => is_any(line, &OF_ABSENCE),
+            _ => is_any(line, &OF_ACCESS),
+        }
+}
+
 /// Returns whether an error is about the content of a file or a release.
 pub(super) fn of_content(suspect: &Suspect, line: &str) -> bool {
     let change = &suspect.change;

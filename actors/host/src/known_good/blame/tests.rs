@@ -222,6 +222,7 @@ fn permissions_are_tied_only_by_a_denial_at_or_below_their_path() {
     for (error, expected) in [
         ("/var/log/shop/a.log: Permission denied", "tied"),
         ("/var/log/shop2/a.log: Permission denied", "-"),
+        ("Cannot open the log: Permission denied", "doubted"),
         ("error, see /var/log/shop/a.log", "-"),
     ] {
         check(&all, &fault(Cause::PermissionDenied, error), expected);
