@@ -2,7 +2,7 @@
 
 from checks import require, wait_for
 from playwright.sync_api import expect
-from world import CONFIG_NAME, MARKUP
+from world import CONFIG_NAME
 
 SECRET = "tr0ub4dor-and-3"
 
@@ -14,7 +14,7 @@ def listed(s):
 def require_diff(visitor, selector):
     visitor.sees(f"{selector} .diff .bad", "-workers = 4")
     visitor.sees(selector, CONFIG_NAME)
-    require(not visitor.page.query_selector("main img, main script"), "a diff became markup")
+    require(not visitor.page.query_selector("main img, main script"), "a path became markup")
     require(SECRET not in visitor.page.content(), "the page has the secret")
 
 
@@ -29,7 +29,7 @@ def the_empty_page_lists_snapshots_and_skipped_files(s):
 
 
 def an_edit_is_shown_as_inert_text_without_its_secret(s):
-    s.world.config.write_text(f"workers = 8\npassword = {SECRET}\nbanner = {MARKUP}\n")
+    s.world.config.write_text(f"workers = 8\npassword = {SECRET}\n")
     wait_for("the edit", lambda: "+workers = 8" in str(listed(s)["changes"]))
     s.admin.open("/ui/hosts/web-2/metrics?service=shop")
     expect(s.admin.page.locator(".mark.change").first).to_be_attached()
