@@ -64,7 +64,9 @@ pub(super) async fn observe(
         Kind::Crashed => true,
         Kind::Hung => !has_moved,
         // A kill soon after a deploy looks like a failed start.
-        _ => unit.is_some_and(|unit| unit.is_down() && unit.signal != 0),
+        _ => unit.is_some_and(|unit| {
+            unit.is_down() && matches!(unit.result.as_str(), "signal" | "core-dump")
+        }),
     };
     let mut errors = errors(&log.all, !service.is_running);
     let is_relayed = service.is_proxy
