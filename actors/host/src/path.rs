@@ -136,7 +136,7 @@ pub fn before_wildcards(glob: &Path) -> PathBuf {
     }
 }
 
-fn read_bounded(file: File) -> io::Result<Vec<u8>> {
+pub(crate) fn read_bounded(file: File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![];
     if file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
         let kind = io::ErrorKind::FileTooLarge;

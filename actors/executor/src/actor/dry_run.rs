@@ -53,13 +53,19 @@ pub(super) async fn describe(
 ) -> Result<DryRun, Error> {
     let (playbook, plan) = (&setup.playbook, setup.intent.plan.clone());
     let mut rehearsal = Rehearsal::new(shared, setup);
-    let (mut checks, mut steps) = (vec![], vec![]);
+    let (mut checks, mut steps) = (Vec::<LogLine>::new(), vec![]);
     for check in &playbook.pre_execution_checks {
         let is_long =
             matches!(check.action, Action::Wait(ref wait) if wait.duration > MAX_DRY_RUN_WAIT);
         match is_long || check.may_change() || !may_run(check) {
             true => steps.push(describe_step(Phase::PreChecks, check, &rehearsal.env)),
             false => checks.push(rehearsal.perform(check, check.timeout, false).await),
+        }
+    }
+    if let Some(service) = &plan.service {
+        let mask = shared.tools.clients.known_good.mask(service).await;
+        for check in &mut checks {
+            mask.apply_to_value(&mut check.result);
         }
     }
     let parts = [

@@ -42,9 +42,14 @@ impl State {
         let facts = Facts::new(target, Arc::clone(&self.shared.tools.clients));
         tokio::spawn(async move {
             let names: Vec<String> = NAMES.iter().map(ToString::to_string).collect();
-            let snapshot = facts.snapshot(&names).await;
+            let mut snapshot = facts.snapshot(&names).await;
+            let mask = hale_host::known_good::mask(&facts).await;
+            for value in snapshot.values.values_mut() {
+                mask.apply_to_value(value);
+            }
             let errors = snapshot.errors.into_iter();
-            let errors = errors.map(|(name, why)| (name, redact::text(&why).into_owned()));
+            let errors =
+                errors.map(|(name, why)| (name, redact::text(&mask.apply(&why)).into_owned()));
             let _ = reply.send(Ok(Inspection {
                 service: redacted(facts.target().settings.clone()),
                 facts: redacted(snapshot.values),

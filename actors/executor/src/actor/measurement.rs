@@ -38,6 +38,12 @@ impl State {
                 let recorded = store.changes(service, incident.opened_at).changes;
                 measured.changes = Some(recorded.into_iter().take(MAX_ITEMS).collect());
             }
+            let mask = hale_host::known_good::mask(&facts).await;
+            measured.cause = measured.cause.map(|cause| mask.apply(&cause));
+            for holder in measured.holders.iter_mut().flatten() {
+                holder.name = mask.apply(&holder.name);
+                holder.text = mask.apply(&holder.text);
+            }
             let _ = reply.send(measured);
         });
     }

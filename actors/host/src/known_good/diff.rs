@@ -65,6 +65,9 @@ pub(super) fn unified(path: &Path, old: &str, new: &str) -> Option<String> {
     if lines.len() > MAX_LINES {
         shown.push(format!("\\ {} more lines", lines.len() - MAX_LINES));
     }
+    if !old.is_empty() && !old.contains("\r\n") && new.contains("\r\n") {
+        shown.push("\\ the new version has CRLF line endings".to_owned());
+    }
     (!shown.is_empty()).then(|| shown.join("\n"))
 }
 

@@ -15,7 +15,7 @@ use super::watch::Watch;
 use super::{Snapshot, Store, layout};
 use hale_model::ServiceName;
 use hale_model::change::Part;
-use hale_model::redact::MASK;
+use hale_model::redact::{self, MASK};
 use hale_model::sync::lock;
 use serde_json::Value;
 use std::cmp::Reverse;
@@ -25,7 +25,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-const MAX_REPLACEMENTS: usize = 4096;
+const MAX_REPLACEMENTS: usize = 5120;
+/// The remaining room is for the values that a name marks as secrets.
+const MAX_ORDINARY_REPLACEMENTS: usize = 4096;
+/// No message quotes a longer text in full.
+const MAX_SECRET_BYTES: usize = 8 << 10;
 /// Shorter values occur in messages by chance.
 const MIN_SECRET_BYTES: usize = 4;
 const MIN_OPAQUE_BYTES: usize = 8;
@@ -77,7 +81,7 @@ impl Mask {
     }
 
     fn insert(&mut self, secret: &str, shown: &str) {
-        if self.replacements.len() < MAX_REPLACEMENTS {
+        if self.replacements.len() < MAX_REPLACEMENTS && secret.len() <= MAX_SECRET_BYTES {
             let key = (Reverse(secret.len()), secret.to_owned());
             self.replacements.insert(key, shown.to_owned());
         }
@@ -92,10 +96,18 @@ impl Mask {
         let is_code = part == Part::Release;
         for (original, line) in text.lines().map(str::trim).zip(lines(text)) {
             let is_sensitive = line.is_sensitive || is_key_file;
+            if !is_sensitive && self.replacements.len() >= MAX_ORDINARY_REPLACEMENTS {
+                continue;
+            }
             let is_statement =
                 original.len() >= MIN_OPAQUE_BYTES && original.contains([' ', '\t', '=', ':']);
             if is_statement && !is_code && !line.hidden.is_empty() {
                 self.insert(original, line.shown.trim());
+                // Events and the output of tests arrive with a part of the line already redacted.
+                let redacted = redact::text(original);
+                if redacted.len() >= MIN_OPAQUE_BYTES && !line.shown.contains(&*redacted) {
+                    self.insert(&redacted, line.shown.trim());
+                }
             }
             for value in line.hidden.iter().filter(|v| v.len() >= MIN_SECRET_BYTES) {
                 let is_word = value.len() < 12 && value.chars().all(char::is_alphabetic);

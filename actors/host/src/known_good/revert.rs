@@ -180,7 +180,7 @@ fn current(found: &Resolved) -> Option<Goal> {
         None => Goal::Absent,
         Some(now) if now.is_symlink() => Goal::Link(found.link_target().ok()?, now.into()),
         Some(now) => Goal::File(
-            Digest::of(found.read_to_string().ok()?.as_bytes()),
+            Digest::of(&path::read_bounded(found.open().ok()?).ok()?),
             now.into(),
         ),
     })
@@ -215,6 +215,14 @@ fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
     let place = snapshot.places.get(&path);
     let file = snapshot.files.get(&path).map(|file| file.attributes);
     let known = file.or(place.map(|place| place.attributes))?;
+    // What another account has written must not become root's, because Hale trusts root's files.
+    if known.uid == 0
+        && now.uid() != 0
+        && let Some(digest) = snapshot.files.get(&path).and_then(|file| file.content)
+        && current(found) != Some(Goal::File(digest, now.into()))
+    {
+        return None;
+    }
     // The snapshot does not list a whole tree, so it cannot undo a recursive `chown` or `chmod`.
     let (purpose, new) = (place.map(|place| place.purpose), Attributes::from(now));
     let has_changed_too = |entry: std::fs::DirEntry| {

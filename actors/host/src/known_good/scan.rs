@@ -112,7 +112,10 @@ impl Scan {
         self.tried += 1;
         if self.tried <= MAX_PATHS && visit.depth <= MAX_DEPTH {
             self.queue.push_back(visit);
-        } else if path::metadata(&visit.source.path).is_ok() {
+        } else if self.state.skipped.len() < MAX_SKIPPED
+            && path::resolve_for(&visit.source.named_by, &visit.source.path, Last::Follow)
+                .is_ok_and(|found| found.metadata().is_ok())
+        {
             let error = io::Error::other("the configuration is too large or too deeply nested");
             self.skip(&visit.source.path, &error);
         }
@@ -120,6 +123,13 @@ impl Scan {
 
     /// Returns the sorted entries of a directory, below the path as it was given.
     fn list(&mut self, directory: &Path, by: &Control) -> Vec<PathBuf> {
+        if self.tried > MAX_PATHS {
+            self.skip(
+                directory,
+                &io::Error::other("the configuration is too large"),
+            );
+            return vec![];
+        }
         let entries = path::resolve_for(by, directory, Last::Enter).and_then(|d| d.entries());
         let entries = entries.inspect_err(|error| self.skip(directory, error));
         let entries = entries.into_iter().flatten().take(MAX_PATHS);

@@ -230,3 +230,27 @@ fn an_account_gets_no_copy_of_what_it_cannot_read() {
     assert_eq!(copies(Control::default()), (3, 0));
     assert_eq!(copies(Control::of_user(54_321)), (1, 2));
 }
+
+#[test]
+fn a_diff_names_new_line_endings() {
+    let shown = diff::unified(&PathBuf::from("/etc/a.conf"), "port 80\n", "port 80\r\n");
+    assert!(shown.unwrap().ends_with("CRLF line endings"));
+}
+
+#[test]
+fn a_glob_through_looping_links_stops_listing_at_the_limit() {
+    let host = Host::new();
+    host.write("etc/shop.conf", "include loop/*/*/*/none.conf\n");
+    fs::create_dir(host.path("etc/loop")).unwrap();
+    for n in 0..20 {
+        host.link(&format!("etc/loop/{n}"), ".");
+    }
+    host.record(later(), None);
+    let latest = host.latest();
+    assert!(
+        latest
+            .skipped
+            .iter()
+            .any(|s| s.reason.ends_with("too large"))
+    );
+}

@@ -9,9 +9,12 @@ use hale_host::known_good::{Attributes, Goal, Revert};
 use hale_host::path::{Access, Last};
 use hale_model::{Digest, ServiceName};
 use rustix::fs::{FileType, RenameFlags, renameat_with, symlinkat};
+use rustix::io::Errno;
 use std::fs::{File, Permissions};
 use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+
+const ACL_ATTRIBUTE: &str = "system.posix_acl_access";
 
 /// Applies a revert, and returns where the rejected version is kept.
 pub(in crate::actions) async fn apply(
@@ -101,6 +104,7 @@ async fn write(
     with_protected(attempt, move |protected| {
         let entry = open(&path, protected)?;
         let written = content::install(&entry, &bytes, RenameFlags::NOREPLACE, |file| {
+            drop_foreign_acl(file, rustix::fs::fstat(&entry.directory)?.st_uid, known.uid)?;
             fchown(file, Some(known.uid), Some(known.gid))?;
             if let Some(rejected) = rejected.filter(is_owners) {
                 content::copy_extended_attributes(&rejected, file)?;
@@ -110,6 +114,18 @@ async fn write(
         written.map_err(|e| entry.error("restore", e))
     })
     .await
+}
+
+/// Removes the ACL that a new file inherits from another account's directory. That account could
+/// otherwise delete a file that it cannot read, and read the restored one.
+fn drop_foreign_acl(file: &File, directory_owner: u32, owner: u32) -> Result<(), Errno> {
+    if directory_owner == 0 || directory_owner == owner {
+        return Ok(());
+    }
+    match rustix::fs::fremovexattr(file, ACL_ATTRIBUTE) {
+        Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(()),
+        other => other,
+    }
 }
 
 /// Creates a link with its known owner, because one of root's could lead anywhere.
@@ -141,4 +157,26 @@ async fn link(
         created.map_err(|e| entry.error("link", e))
     })
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustix::fs::{XattrFlags, fgetxattr, fsetxattr};
+
+    #[test]
+    fn only_the_acl_from_another_accounts_directory_is_dropped() {
+        let file = tempfile::tempfile().unwrap();
+        let mut acl = vec![2_u8, 0, 0, 0];
+        // The owner, user 7, the group, the mask and all others may read.
+        for tag in [1_u8, 2, 4, 16, 32] {
+            acl.extend_from_slice(&[tag, 0, 4, 0, 7, 0, 0, 0]);
+        }
+        let is_supported = fsetxattr(&file, ACL_ATTRIBUTE, &acl, XattrFlags::empty()).is_ok();
+        for (directory_owner, remains) in [(0, is_supported), (7, false), (7, false)] {
+            drop_foreign_acl(&file, directory_owner, 0).unwrap();
+            let found = fgetxattr(&file, ACL_ATTRIBUTE, &mut [0_u8; 64][..]);
+            assert_eq!(found.is_ok(), remains);
+        }
+    }
 }

@@ -42,6 +42,8 @@ struct Context {
     closer: Option<String>,
     /// Lines that are indented by more than this continue a masked value.
     indent: Option<usize>,
+    /// Whether the line that opened the block or value has the name of a secret.
+    is_below_secret: bool,
     /// Whether the section's title is that of secrets.
     is_secret_section: bool,
     /// Whether the previous line ended with a backslash, and if so, whether within a secret.
@@ -77,14 +79,17 @@ impl Context {
         }
         if let Some(closer) = self.closer.take() {
             self.closer = (!text.contains(&closer)).then_some(closer);
+            line.is_sensitive |= self.is_below_secret;
             line.shown = MASK.into();
         } else if is_nested && !text.is_empty() {
+            line.is_sensitive |= self.is_below_secret;
             line.shown = MASK.into();
         } else if comment.is_some() {
             self.closer = closer(text).filter(|_| text.starts_with("/*") || text.starts_with('<'));
         } else if !text.is_empty() {
             self.closer = closer(text).or(line.open_quote.map(String::from));
             self.continuation = text.ends_with('\\').then_some(line.is_sensitive);
+            self.is_below_secret = line.is_sensitive;
             let is_folded = line.shown.ends_with(MASK)
                 && line.shown.contains([':', '='])
                 && depth == margin.len();

@@ -103,3 +103,39 @@ fn any_text_yields_one_line_per_line() {
         assert_eq!(lines(&text).len(), text.lines().count());
     }
 }
+
+fn mask_of(text: &str) -> Mask {
+    let mut mask = Mask::default();
+    mask.learn(Path::new("/etc/a.conf"), Part::Configuration, text);
+    mask
+}
+
+#[test]
+fn a_partly_redacted_line_is_still_recognized() {
+    let text = "login swordfish password=hunter2";
+    let masked = mask_of(text).apply(&redact::text(text));
+    assert!(!masked.contains("swordfish"), "{masked}");
+}
+
+#[test]
+fn a_value_below_the_name_of_a_secret_is_one() {
+    for text in [
+        "tokens:\n  - blue-horse",
+        "password = \"\"\"\nblue-horse\n\"\"\"",
+    ] {
+        assert_eq!(mask_of(text).apply("bad blue-horse"), "bad ***");
+    }
+}
+
+#[test]
+fn a_long_list_leaves_room_for_passwords() {
+    let list = Vec::from_iter((0..MAX_REPLACEMENTS).map(|n| format!("deny visitor{n}x")));
+    let mask = mask_of(&format!("{}\npassword hunter2", list.join("\n")));
+    assert_eq!(mask.apply("bad hunter2"), "bad ***");
+}
+
+#[test]
+fn a_very_long_value_is_not_kept() {
+    let text = format!("blob {}", "x1".repeat(MAX_SECRET_BYTES));
+    assert!(mask_of(&text).replacements.is_empty());
+}

@@ -68,3 +68,34 @@ fn a_removed_execute_bit_is_a_withdrawal() {
     let withdrawal = reverts(&host, |_| {}).remove(0).withdrawal;
     assert!(withdrawal.unwrap().contains("execute bit"));
 }
+
+#[test]
+fn a_restored_file_is_recognized_in_any_encoding() {
+    let host = Host::new();
+    let path = host.path("etc/shop.conf");
+    fs::write(&path, b"# caf\xe9\n").unwrap();
+    host.record(later(), None);
+    host.write("etc/shop.conf", "port 81\n");
+    let changes = host.changes();
+    assert!(Revert::all(&changes, &[host.latest()])[0].is_some());
+    fs::write(&path, b"# caf\xe9\n").unwrap();
+    assert!(Revert::all(&changes, &[host.latest()])[0].is_none());
+}
+
+#[test]
+fn what_another_account_wrote_is_not_given_to_root() {
+    let host = started();
+    let path = host.path("etc/shop.conf");
+    // Without root this fails, and the file is another account's already.
+    let _ = std::os::unix::fs::chown(&path, Some(54_321), None);
+    fs::set_permissions(&path, PermissionsExt::from_mode(0o604)).unwrap();
+    let returns_to_root = || {
+        let all = reverts(&host, |known| {
+            known.files.get_mut(&path).unwrap().attributes.uid = 0;
+        });
+        all.iter().any(|one| one.part == Part::Permissions)
+    };
+    assert!(returns_to_root());
+    host.write("etc/shop.conf", "port 81\n");
+    assert!(!returns_to_root());
+}
