@@ -10,7 +10,7 @@ metadata:
   tags: [logs, shipper, logrotate, permissions, mode]
   impact: change
   idempotent: true
-  proof: proven
+  proof: linted
   services: []
   not_when: [read-only file system]
   signature:

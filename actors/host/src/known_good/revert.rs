@@ -210,6 +210,12 @@ fn is_private_key(path: &Path) -> bool {
     layout::is_key(path) && layout::name(path).contains("key")
 }
 
+/// Returns whether a known mode would let every user read a file that was written since.
+fn publishes(snapshot: &Snapshot, now: &std::fs::Metadata, known: Attributes) -> bool {
+    let is_new = now.mtime() > snapshot.taken_at.as_millis() / 1000;
+    now.is_file() && is_new && known.mode & !now.mode() & 0o004 != 0
+}
+
 fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
     let (path, now) = (found.path(), found.metadata().ok()?);
     let place = snapshot.places.get(&path);
@@ -239,7 +245,9 @@ fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
             .entries()
             .is_ok_and(|all| all.take(MAX_ENTRIES).any(has_changed_too));
     let is_same_kind = !now.is_symlink() && now.is_dir() == place.is_some_and(|p| p.is_directory);
-    (is_same_kind && !is_partial).then_some(Goal::Attributes(known))
+    // An approver could not see what such a file holds now.
+    let is_unseen = purpose == Some(Purpose::Input) && publishes(snapshot, now, known);
+    (is_same_kind && !is_partial && !is_unseen).then_some(Goal::Attributes(known))
 }
 
 /// Returns a missing directory as it was, unless an empty one would hide a loss of data or a volume.
@@ -284,6 +292,11 @@ fn withdrawal(snapshot: &Snapshot, found: &Resolved, goal: &Goal) -> Option<Stri
         .places
         .get(&path)
         .is_none_or(|place| place.purpose == Purpose::Input);
+    if is_input && matches!(goal, Goal::Attributes(_)) && publishes(snapshot, now, *known) {
+        return Some(format!(
+            "{name} has new content and was closed to other users"
+        ));
+    }
     let was_granted = now.is_file() && is_input && known.uid == 0;
     (was_granted && is_untouched && matches!(goal, Goal::Attributes(_)))
         .then(|| format!("the service's access to {name} was revoked"))
