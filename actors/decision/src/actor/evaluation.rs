@@ -53,7 +53,7 @@ impl Evaluation {
         self.selection().explain_withheld(&mut decision);
         decision.took_us = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX);
         *probes.measurement = measurement;
-        let incident = self.incident;
+        let incident = self.attempts.for_run(self.incident);
         Ok((Decided { incident, decision }, probes))
     }
 

@@ -128,6 +128,16 @@ impl Attempts {
         incident.tags.insert(tag, names.join(" "));
         incident
     }
+
+    /// Returns the incident as a run sees it. A failed restart may be what ties a change to the
+    /// fault, so the checks of a restore must know of it as the probes did.
+    pub(crate) fn for_run(&self, incident: Incident) -> Incident {
+        let is_tied = incident.changes.iter().any(|c| c.evidence.is_some());
+        match is_tied && !self.ineffective.is_empty() {
+            true => self.annotate(&incident),
+            false => incident,
+        }
+    }
 }
 
 /// Builds a finding that rules a playbook out as a fallback.

@@ -127,10 +127,14 @@ impl Scheduler {
     }
 
     pub(super) fn on_measurement_due(&mut self, now: Instant, id: &IncidentId) {
+        // An evaluation makes its own measurement, but that of a recheck may be discarded.
+        let evaluation = self.states.get(id).and_then(|state| state.evaluation);
+        let is_due = self.is_waiting(now, id) && evaluation.is_none_or(|e| e.is_recheck);
+        // A failed restart can tie a change to the fault, so both must see the same attempts.
         let incident = self
             .open_incident(id)
-            .filter(|_| self.is_waiting(now, id))
-            .cloned();
+            .filter(|_| is_due)
+            .map(|incident| self.store.attempts(id).annotate(incident));
         match incident {
             Some(incident) => self.effects.push(Effect::Measure(Box::new(incident))),
             None => self.schedule_measurement(now, id),

@@ -136,3 +136,28 @@ fn what_an_approved_run_causes_is_not_reported() {
     ];
     check(Ask, &steps, "ask:a@6");
 }
+
+#[test]
+fn a_restore_learns_of_the_restart_that_failed() {
+    use hale_model::change::{Change, Kind, Part, State};
+    let simulation = check(Escalate, &[], "escalate:a@6");
+    let mut incident = simulation.scheduler.incidents().remove(0);
+    let attempts = crate::schedule::Attempts {
+        ineffective: vec![PlaybookName::new("service_restart").unwrap()],
+        ..Default::default()
+    };
+    assert_eq!(attempts.for_run(incident.clone()).tags, incident.tags);
+    incident.changes.push(Change {
+        service: hale_model::ServiceName::new("db").unwrap(),
+        at: incident.opened_at,
+        part: Part::Release,
+        kind: Kind::Modified,
+        state: State::Unverified,
+        subject: "/srv/db/current".into(),
+        summary: String::new(),
+        diff: None,
+        evidence: Some("a restart has not helped".into()),
+    });
+    let tags = attempts.for_run(incident).tags;
+    assert_eq!(tags["tried_in_vain"], "service_restart");
+}
