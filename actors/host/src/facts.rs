@@ -177,6 +177,8 @@ pub struct Facts {
     cache: Cache,
     /// The differences from the snapshot, which several facts need.
     pub(crate) differences: OnceCell<Result<Vec<hale_model::Change>, ReadError>>,
+    /// The log as it was after the health check.
+    checked_log: OnceCell<Result<log::Log, ReadError>>,
 }
 
 /// Some facts as JSON. One that does not apply is in neither map.
@@ -196,6 +198,7 @@ impl Facts {
             clients,
             cache: Cache::default(),
             differences: OnceCell::new(),
+            checked_log: OnceCell::new(),
         }
     }
 

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// How long a decision waits for one of these facts.
 const READ_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long the facts outlast their measurement, for the probes of the playbooks that it nominates.
+const FACTS_TTL: Duration = Duration::from_secs(1);
 /// Limit on each of an incident's changes and holders.
 const MAX_ITEMS: usize = 16;
 
@@ -45,10 +47,12 @@ impl State {
                 holder.text = mask.apply(&holder.text);
             }
             let _ = reply.send(measured);
+            tokio::time::sleep(FACTS_TTL).await;
+            drop(cache);
         });
     }
 
-    /// Returns the facts of an incident's measurement in progress, or new ones.
+    /// Returns the facts of an incident's current measurement, or new ones.
     pub(super) fn facts_of(&self, incident: &IncidentId) -> Arc<Cache> {
         let current = self.measuring.get(incident).and_then(Weak::upgrade);
         current.unwrap_or_else(|| Arc::new(Cache::new(Arc::clone(&self.shared.tools.clients))))

@@ -210,7 +210,7 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     let (health, dependencies, service) =
         tokio::join!(facts.health(), facts.dependencies(), facts.service());
     let (log, port, is_remote) = tokio::join!(
-        Box::pin(log::since_fault(facts)),
+        Box::pin(log::after_check(facts)),
         facts.port(),
         is_remote(target)
     );

@@ -80,8 +80,14 @@ pub(super) async fn read(facts: &Facts) -> Read<Log> {
     since_fault(facts).await.map(Some)
 }
 
-/// Reads the log now, bypassing the cache: a health check may just have caused new lines.
-pub(super) async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
+/// Returns the log as it was after the health check, which may cause new lines.
+pub(super) async fn after_check(facts: &Facts) -> Result<Log, ReadError> {
+    facts.health().await?;
+    let read = || Box::pin(since_fault(facts));
+    facts.checked_log.get_or_init(read).await.clone()
+}
+
+async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     let (target, unit) = (facts.target(), facts.unit().await?);
     let service = facts.service().await?.cloned().unwrap_or_default();
     let now = timestamp(SystemTime::now());

@@ -8,7 +8,7 @@ use crate::proc::sockets::Connection;
 use crate::proxy_config::{self, Upstream};
 use crate::traffic::{self, FACT_TIMEOUT, HANG_TIMEOUT, Traffic};
 use crate::{ReadError, belonging, proc};
-use futures_util::future::join_all;
+use futures_util::future::{FutureExt, join_all};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -97,7 +97,13 @@ async fn measure(facts: &Facts) -> Result<Load, ReadError> {
     let Some(service) = facts.service().await?.filter(|s| !s.is_suspended) else {
         return Ok(load);
     };
-    let own = traffic::observe(&service.pids, checked_port(facts.target()), FACT_TIMEOUT);
+    // A proxy that has answered is not overloaded itself, and sampling is expensive.
+    let health = facts.health().now_or_never();
+    let pids: &[i32] = match health {
+        Some(Ok(Some(health))) if health.status.is_some() => &[],
+        _ => service.pids.as_slice(),
+    };
+    let own = traffic::observe(pids, checked_port(facts.target()), FACT_TIMEOUT);
     let behind = async {
         match service.is_proxy {
             true => overloaded_upstream(facts, &service.pids).await,

@@ -31,11 +31,7 @@ pub(super) async fn observe(
     latest: &Snapshot,
     changes: &[Change],
 ) -> Result<Fault, ReadError> {
-    // The health check may cause the error that the log shows.
-    let log = Box::pin(async {
-        facts.health().await?;
-        log::since_fault(facts).await
-    });
+    let log = Box::pin(log::after_check(facts));
     let (cause, log) = tokio::join!(facts.cause(), log);
     let (cause, log) = (cause?.cloned().unwrap_or_default(), log?);
     let (unit, health) = (facts.unit().await?, facts.health().await?);
