@@ -66,6 +66,13 @@ diagnose:
     condition: facts.cause.kind in ['crashed', 'hung', 'stopped']
     timeout: 4s
     reason: An application that responds with an error is alive, and may only pass on another server's.
+  - name: upstream_has_worked_as_deployed
+    type: condition
+    when: >-
+      params.unit != 'none' && has(facts.changes) &&
+      facts.changes.items.exists(c, c.state == 'unverified' && c.part in ['release', 'definition', 'configuration'])
+    condition: facts.cause.kind == 'none'
+    reason: The application has not been healthy since it changed. Its own incident leads to a restart or a restore.
   - name: proxy_runs
     type: systemd_unit
     when: has(service.unit)
