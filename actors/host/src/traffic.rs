@@ -9,6 +9,7 @@ mod tracker;
 use crate::proc::closed::Subscription;
 use crate::proc::{self, sockets};
 use crate::{ReadError, facts::tool};
+use hale_model::analysis::OVERLOADED;
 use hale_model::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -76,7 +77,7 @@ impl fmt::Display for Traffic {
         let plural = |count: u64| if count == 1 { "" } else { "s" };
         let (completed, waiting) = (self.completed, self.waiting);
         if completed > 0 && waiting > 0 {
-            f.write_str("is overloaded and still ")?;
+            write!(f, "{OVERLOADED} ")?;
         }
         write!(
             f,
@@ -150,6 +151,9 @@ async fn sample(
         let started = Instant::now();
         let all = Box::pin(sockets::with_half_closed(tool::runner())).await;
         let closed = events.as_ref().map(Subscription::drain).unwrap_or_default();
+        if proc::of(leader).stat().is_err() {
+            tracker.forget_clients();
+        }
         let traffic = all.map(|all| tracker.update(began.elapsed(), &all, &closed));
         if sender.send(traffic).is_err() {
             return;

@@ -169,3 +169,11 @@ fn a_unix_socket_is_judged_by_the_turnover_of_its_connections() {
     assert!(!scene.at(4, &held(41, 0), &[]).is_served());
     assert!(scene.at(5, &held(43, 44), &[]).is_served());
 }
+
+#[test]
+fn connections_that_end_with_the_server_were_not_served() {
+    let mut scene = Scene::tcp();
+    scene.at(0, &[waiting(1), waiting(2)], &[]);
+    scene.tracker.update(Duration::from_secs(1), &[], &[]);
+    assert!(!scene.at(3, &[waiting(3)], &[]).is_served());
+}

@@ -76,6 +76,12 @@ impl Tracker {
         }
     }
 
+    /// Forgets the clients of a server that has died. Their connections end without a response.
+    pub(super) fn forget_clients(&mut self) {
+        self.clients.clear();
+        self.rounds.clear();
+    }
+
     /// Takes the host's sockets, and the connections that have closed since the previous sample.
     pub(super) fn update(
         &mut self,
@@ -84,6 +90,9 @@ impl Tracker {
         closed: &[Closed],
     ) -> Traffic {
         let listeners = self.listeners(all);
+        if listeners.is_empty() {
+            self.forget_clients();
+        }
         let mut round = Round {
             at,
             ..Round::default()

@@ -11,6 +11,7 @@ use crate::facts::unit::Unit;
 use crate::health::FailureKind;
 use crate::startup::Startup;
 use crate::traffic::HANG_TIMEOUT;
+use hale_model::analysis::MAY_HANG;
 use std::ops::RangeInclusive;
 
 const SIGABRT: u64 = 6;
@@ -132,7 +133,8 @@ fn of_clean_exit(unit: &Unit, evidence: &Evidence) -> Cause {
 fn ending(unit: &Unit) -> String {
     match (unit.result.as_str(), unit.signal) {
         ("exit-code", 0) => format!("exit status {}", unit.exit_status),
-        ("signal" | "core-dump", signal) => format!("signal {signal}"),
+        // A stop command that fails after a kill determines the result.
+        ("signal" | "core-dump" | "exit-code", signal) => format!("signal {signal}"),
         (result, _) => result.to_owned(),
     }
 }
@@ -323,8 +325,7 @@ fn of_silence(evidence: &Evidence) -> Cause {
         // The guard waits for the rest of the period before a restart.
         None if traffic.waiting > 0 => Cause {
             is_confirmed: traffic.period >= HANG_TIMEOUT,
-            ..Cause::suspected(Kind::Hung)
-                .because(format!("it hangs or is very slow, and so far {traffic}"))
+            ..Cause::suspected(Kind::Hung).because(format!("it {MAY_HANG}, and so far {traffic}"))
         },
         None => Cause::measured(Kind::Hung),
     }

@@ -94,8 +94,14 @@ impl Evidence {
 
     /// Returns the newest logged cause that still applies.
     pub(super) fn logged(&self, counts: impl Fn(&Finding) -> bool) -> Option<Cause> {
-        let mut findings = self.findings.iter().filter(|f| !f.is_cleared);
-        findings.find(|f| counts(f)).map(|f| f.cause.clone())
+        static POSITION: Pattern = Pattern::new(r" in /\S+:\d+|line \d+ of /");
+        let findings = || self.findings.iter().filter(|f| !f.is_cleared && counts(f));
+        let newest = findings().next()?;
+        // A parser's last line names the main file, even if the error is in an included one.
+        let located = findings()
+            .take_while(|f| f.is_final && f.cause.kind == Kind::BadConfig)
+            .find(|f| POSITION.matches(f.cause.evidence.as_deref().unwrap_or_default()));
+        Some(located.unwrap_or(newest).cause.clone())
     }
 
     /// Returns when a daemon failed, if it is down. A job must not simply run again.

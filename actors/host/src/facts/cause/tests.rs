@@ -94,6 +94,22 @@ fn an_unexplained_error_is_a_crash_only_after_a_good_run() {
 }
 
 #[test]
+fn a_kill_is_named_although_the_stop_command_failed() {
+    let killed = unit(&KILLED.replace("signal", "exit-code"));
+    assert_eq!(classify(&killed).summary, "the service crashed: signal 9");
+}
+
+#[test]
+fn an_invalid_configuration_names_the_file_with_the_error() {
+    let log = [
+        (1, "unknown directive \"a\" in /etc/web/d/shop.conf:5"),
+        (1, "configuration file /etc/web/main.conf test failed"),
+    ];
+    let path = with_log(unit(FAILED_START), &log).path;
+    assert_eq!(path.as_deref(), Some("/etc/web/d/shop.conf"));
+}
+
+#[test]
 fn a_job_never_counts_as_crashed_or_stopped() {
     let kind = |shown: &str| classify(&unit(shown)).kind;
     assert_eq!(kind(&format!("{KILLED} Type=oneshot")), Kind::Unknown);

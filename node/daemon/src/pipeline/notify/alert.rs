@@ -75,6 +75,9 @@ impl Alert {
         if matches!(kind, NoticeKind::Recovered | NoticeKind::Update) {
             self.analysis = Analysis::default();
         }
+        if matches!(kind, NoticeKind::Fixed { .. }) {
+            self.analysis.guard_reasons.clear();
+        }
         let own = redact::text(&self.text).into_owned();
         let mut lines = analysis::lines(&self.analysis, &format!("{} {own}", self.title));
         lines.push(own);

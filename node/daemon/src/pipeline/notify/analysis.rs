@@ -3,7 +3,7 @@
 //! Each part has its own limit, so that a long one cannot push out the others.
 
 use crate::support::text::{clean, one_line};
-use hale_model::analysis::shorten_diff;
+use hale_model::analysis::{MAY_HANG, OVERLOADED, shorten_diff};
 use hale_model::human::truncate;
 use hale_model::{Analysis, Change};
 
@@ -19,7 +19,14 @@ const MAX_DIFF_BYTES: usize = 1200;
 /// Returns the lines that precede what Hale did. They leave out what `rest` of the message says.
 pub(super) fn lines(analysis: &Analysis, rest: &str) -> Vec<String> {
     let is_new = |text: &&String| !rest.contains(text.trim_end_matches('.'));
-    let cause = analysis.cause.iter().filter(is_new);
+    // A guard observes the service for longer than the reading of the cause does.
+    let is_overloaded = rest.contains(OVERLOADED)
+        || analysis
+            .guard_reasons
+            .iter()
+            .any(|r| r.contains(OVERLOADED));
+    let holds = |cause: &&String| !(is_overloaded && cause.contains(MAY_HANG));
+    let cause = analysis.cause.iter().filter(is_new).filter(holds);
     let mut lines = Vec::from_iter(cause.map(|cause| format!("Cause: {cause}")));
     let holders = analysis.holders.iter().filter(is_new).take(MAX_HOLDERS);
     lines.extend(part("Holder", holders));

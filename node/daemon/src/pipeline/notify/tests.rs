@@ -75,17 +75,18 @@ fn a_notice_gives_the_cause_the_change_and_the_guard_once_before_what_hale_did()
             is_unattended: true,
         },
     ] {
+        let mut expected = vec![
+            "Cause: It exited: bad port.",
+            "Holder: cron holds 90 % of the memory",
+            "Change: /etc/a b changed (2026-02-12 11:25:00 UTC; the cause)",
+            "Guard: /data is not mounted",
+            "The outcome.",
+        ];
+        if matches!(kind, NoticeKind::Fixed { .. }) {
+            expected.retain(|line| !line.starts_with("Guard:"));
+        }
         let notice = sent(kind, "The outcome.");
-        assert_eq!(
-            Vec::from_iter(notice.text.lines()),
-            [
-                "Cause: It exited: bad port.",
-                "Holder: cron holds 90 % of the memory",
-                "Change: /etc/a b changed (2026-02-12 11:25:00 UTC; the cause)",
-                "Guard: /data is not mounted",
-                "The outcome.",
-            ]
-        );
+        assert_eq!(Vec::from_iter(notice.text.lines()), expected);
         let diff = "Diff of /etc/a b:\n  @@ -1 +1 @@\n  -port 80\n  +port \u{fffd}[2J\nSteps:";
         assert_eq!(notice.details, diff);
     }
@@ -108,4 +109,18 @@ fn a_long_analysis_displaces_neither_the_outcome_nor_the_plan() {
     }
     assert!(notice.details.ends_with(&plan) && notice.details.contains("shortened"));
     assert!(notice.details.len() <= wording::MAX_PLAN_BYTES);
+}
+
+#[test]
+fn a_measured_overload_replaces_a_suspected_hang() {
+    let suspected = Analysis {
+        cause: Some("it hangs or is very slow".into()),
+        ..Analysis::default()
+    };
+    let count = |rest: &str| analysis::lines(&suspected, rest).len();
+    assert_eq!(
+        count("shop is overloaded and still completed 6 requests"),
+        0
+    );
+    assert_eq!(count("every verification passed"), 1);
 }

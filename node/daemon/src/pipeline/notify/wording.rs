@@ -1,6 +1,7 @@
 //! The text of notifications about records and approval requests.
 
 use crate::pipeline::timeline::human_duration;
+use hale_model::analysis::OVERLOADED;
 use hale_model::decision::format_confidence;
 use hale_model::human::truncate;
 use hale_model::ledger::{Approval, EntryRef};
@@ -37,16 +38,26 @@ pub(super) fn end_of_manual_run(record: &Record) -> Option<&'static str> {
     }
 }
 
+/// Formats a confidence. A manual run and the restart of last resort have none.
+fn confidence(value: f64) -> Option<String> {
+    (value > 0.0).then(|| format_confidence(value))
+}
+
 pub(super) fn outcome(record: &Record, entry: Option<&EntryRef>) -> String {
     let (decision, outcome) = (&record.decision, &record.outcome);
     let mut text = String::new();
-    if let Some(playbook) = &decision.playbook_selected {
+    // An overload disproves the match.
+    let is_disproved =
+        outcome.reason.contains(OVERLOADED) && outcome.reason.ends_with("nothing was changed");
+    if let Some(playbook) = &decision.playbook_selected
+        && !is_disproved
+    {
         let by = decision.approved_by.as_deref();
         text += &format!(
-            "{playbook} {} ({}, confidence {}{}): ",
+            "{playbook} {} ({}{}{}): ",
             decision.playbook_version.as_deref().unwrap_or_default(),
             human_duration(outcome.resolution_time_seconds),
-            format_confidence(decision.confidence),
+            confidence(decision.confidence).map_or(String::new(), |c| format!(", confidence {c}")),
             by.map_or(String::new(), |by| format!(", approved by {by}"))
         );
     }
@@ -58,8 +69,8 @@ pub(super) fn outcome(record: &Record, entry: Option<&EntryRef>) -> String {
 }
 
 pub(super) fn approval(approval: &Approval, review: &Review) -> String {
-    let confidence = format_confidence(f64::from(approval.confidence_ppm) / 1e6);
-    let mut facts = vec![format!("Confidence {confidence}")];
+    let shown = confidence(f64::from(approval.confidence_ppm) / 1e6);
+    let mut facts = Vec::from_iter(shown.map(|c| format!("confidence {c}")));
     facts.extend((!review.impact.is_empty()).then(|| format!("impact {}", review.impact)));
     facts.extend((review.requested_by.iter()).map(|by| format!("requested by {by}")));
     facts.push(format!("incident {}", approval.incident));
@@ -72,7 +83,10 @@ pub(super) fn approval(approval: &Approval, review: &Review) -> String {
             .iter()
             .any(|r| s.contains(&format!(": {r} (required")))
     });
-    let (facts, rationale) = (facts.join(", "), sentences.join(" Gate "));
+    let (mut facts, rationale) = (facts.join(", "), sentences.join(" Gate "));
+    if let Some(initial) = facts.get_mut(..1) {
+        initial.make_ascii_uppercase();
+    }
     format!("{playbook} {version}\n{facts}.\n{rationale}")
 }
 
