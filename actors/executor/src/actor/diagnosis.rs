@@ -180,11 +180,20 @@ async fn diagnose(
         let skipped = || Some(skipped_finding(probe, started.elapsed()));
         found.entry(*id).or_insert_with(skipped);
     }
-    let all = merge_findings(all, &found);
+    let mut all = merge_findings(all, &found);
     let share = match lease {
         Some(lease) => Some(shared_lease::release(shared, lease).await),
         None => None,
     };
+    if let Some(service) = &incident.service {
+        let mask = shared.tools.clients.known_good.mask(service).await;
+        for finding in all.iter_mut().flat_map(|(_, findings)| findings) {
+            finding.saw = mask.apply(&finding.saw);
+            for value in finding.facts.values_mut() {
+                mask.apply_to_value(value);
+            }
+        }
+    }
     Diagnosis { found: all, share }
 }
 

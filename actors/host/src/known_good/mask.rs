@@ -11,8 +11,10 @@ mod tests;
 pub(super) use line::lines;
 
 use super::scan::Scan;
+use super::sources::Role;
 use super::watch::Watch;
 use super::{Snapshot, Store, layout};
+use crate::path::{Last, resolve_for};
 use hale_model::ServiceName;
 use hale_model::change::Part;
 use hale_model::redact::{self, MASK};
@@ -136,7 +138,7 @@ impl Mask {
 
     /// Reads the files as they are now and as they were. This blocks.
     fn read(store: &Store, service: &ServiceName, snapshot: &Snapshot) -> (Self, Watch) {
-        let (mut mask, scan) = (Self::default(), Scan::of(&snapshot.sources));
+        let (mut mask, scan) = (Self::default(), scan_with_environment(snapshot));
         let mut files = Vec::from_iter(&scan.state.files);
         // An error most likely quotes a changed file, so the limit must not drop those.
         files.sort_by_key(|(path, _)| snapshot.has_same_file(&scan.state, path));
@@ -152,6 +154,39 @@ impl Mask {
             }
         }
         (mask, scan.watch)
+    }
+}
+
+/// Scans a snapshot's sources, and the environment files that the service has gained since.
+fn scan_with_environment(snapshot: &Snapshot) -> Scan {
+    let mut sources = snapshot.sources.clone();
+    for source in &snapshot.sources.list {
+        if source.role == Role::CodeDirectory {
+            sources.add(
+                source.path.join(".env"),
+                Role::Environment,
+                &source.named_by,
+            );
+        }
+    }
+    let (scan, known) = (Scan::of(&sources), sources.list.len());
+    for (path, file) in &scan.state.files {
+        if file.part == Part::Definition
+            && let Some(origin) = scan.state.origins.get(path)
+            && let Ok(unit) = resolve_for(&origin.named_by, path, Last::Follow)
+            && let Some(text) = scan.text(path)
+        {
+            for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
+                if key.trim() == "EnvironmentFile" {
+                    let named = value.trim().trim_start_matches('-');
+                    sources.add(named, Role::Environment, &unit.authors());
+                }
+            }
+        }
+    }
+    match sources.list.len() == known {
+        true => scan,
+        false => Scan::of(&sources),
     }
 }
 

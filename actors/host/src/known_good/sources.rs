@@ -345,7 +345,8 @@ impl Found {
         let own = target.text("name").unwrap_or_default();
         for (name, by) in [(stem.trim_end_matches("-server"), &root), (own, &account)] {
             // Another instance of the product may own the default directories.
-            let is_instance = self.names_configuration && products::of_service(name).is_some();
+            let is_instance = self.names_configuration && products::of_service(name).is_some()
+                || is_other_instance(name, running.property("Id"));
             if is_instance || !name.starts_with(char::is_alphanumeric) || name.contains('/') {
                 continue;
             }
@@ -385,6 +386,14 @@ impl Found {
             }
         }
     }
+}
+
+/// Returns whether a service that is named after a backend runs outside that product's default unit.
+pub(super) fn is_other_instance(name: &str, unit: &str) -> bool {
+    let is_packaged =
+        products::of_service(name) == products::of_service(unit.trim_end_matches(".service"));
+    products::of_service(name)
+        .is_some_and(|product| product.is_backend() && (unit.contains('@') || !is_packaged))
 }
 
 /// Returns the file behind `shop.wsgi:app` or `-m shop`.

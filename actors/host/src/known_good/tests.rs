@@ -254,3 +254,23 @@ fn a_glob_through_looping_links_stops_listing_at_the_limit() {
             .any(|s| s.reason.ends_with("too large"))
     );
 }
+
+#[test]
+fn only_the_default_instance_of_a_backend_owns_its_directories() {
+    for unit in ["", "reports.service", "postgresql@15-reports.service"] {
+        assert!(sources::is_other_instance("postgresql", unit), "{unit}");
+        assert!(!sources::is_other_instance("shop", unit), "{unit}");
+    }
+    assert!(!sources::is_other_instance(
+        "postgresql",
+        "postgresql.service"
+    ));
+}
+
+#[tokio::test]
+async fn a_new_environment_file_beside_the_code_is_masked() {
+    let (host, secret) = (started(), "Zq8xT3vLm9Rw");
+    assert_eq!(host.store.mask(&shop()).await.apply(secret), secret);
+    host.write("releases/41/.env", &format!("API_TOKEN={secret}\n"));
+    assert_eq!(host.store.mask(&shop()).await.apply(secret), "***");
+}
