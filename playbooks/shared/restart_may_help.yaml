@@ -33,3 +33,10 @@ steps:
       facts.service.is_proxy ? facts.cause.kind != 'dependency_down' && facts.?health.?status.orValue(0) < 500 :
       facts.cause.kind != 'resource_limit'
     reason: The proxy's upstream fails, or the server's clients have exhausted it.
+  - name: connections_are_available
+    type: condition
+    when: facts.cause.kind == 'dependency_down' && has(facts.unit)
+    condition: >-
+      !facts.holders.items.exists(h, h.resource == 'connections' && h.percent > 50 &&
+      h.kind in ['unit', 'job', 'overlapping_job'] && h.name != facts.unit.name)
+    reason: Another unit or job holds the connections that the service needs.

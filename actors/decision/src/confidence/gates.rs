@@ -156,7 +156,8 @@ fn confidence_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
 /// Says why the host does not support the first playbook. A custom playbook may rest on its text,
 /// and so may the match for another system's report.
 fn lack_of_support(g: &GateInput<'_>) -> Option<&'static str> {
-    let evidence = g.first()?.evidence;
+    let first = g.first()?;
+    let evidence = first.evidence;
     if evidence.is_refuted {
         return Some("a probe contradicts the closest candidate");
     }
@@ -167,6 +168,11 @@ fn lack_of_support(g: &GateInput<'_>) -> Option<&'static str> {
         )
     };
     let needs_evidence = g.policy.needs_measurement && !g.incident.events.iter().any(is_report);
+    let timed_out = first.findings.iter().any(|f| f.is_strong && f.timed_out)
+        || *g.probe_status == ProbeStatus::TimedOut && g.entries[first.entry].has_probes;
+    if needs_evidence && timed_out && evidence.found == 0 {
+        return Some("the probes of the closest candidate timed out");
+    }
     (needs_evidence && evidence.kinds() == 0)
         .then_some("only its wording supports the closest candidate")
 }

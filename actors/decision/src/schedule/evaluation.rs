@@ -131,7 +131,8 @@ impl Scheduler {
             return;
         }
         let state = self.state(id);
-        state.discarded = 0;
+        // Only an evaluation that still has the plan may be discarded, because a message is overdue.
+        state.discarded = MAX_DISCARDED - u32::from(state.evaluation.is_some());
         if let Some(recheck) = &mut state.recheck {
             recheck.forget(&plan.playbook);
         }
@@ -146,7 +147,10 @@ impl Scheduler {
     }
 
     pub(super) fn retry_withheld(&mut self, now: Instant, id: &IncidentId) {
-        if std::mem::take(&mut self.state(id).awaits_withheld_retry)
+        // On a slow host, a retry would discard the decision that replaces the plan.
+        if self.state(id).evaluation.is_some() && self.store.awaits_replacement(id) {
+            self.start_timer(id, Timer::WithheldRetry, WITHHELD_RETRY_SCHEDULE[0]);
+        } else if std::mem::take(&mut self.state(id).awaits_withheld_retry)
             && self.store.forget_withheld(id)
         {
             self.reevaluate(now, id);
@@ -287,8 +291,11 @@ impl Scheduler {
         if is_obsolete {
             return self.store.release(&id);
         }
-        let is_new = self.store.record_decision(&decided);
         let measurement = std::mem::take(&mut self.state(&id).measurement);
+        if route == Route::Escalate && measurement.rules_out_restart() {
+            self.store.end_last_resort(&id);
+        }
+        let is_new = self.store.record_decision(&decided);
         if is_new && let Some(considered) = self.store.considered(&id) {
             let has_plan = route > Route::Escalate && !decided.decision.is_last_resort();
             considered.record_decision(&measurement, has_plan);

@@ -46,6 +46,18 @@ impl State {
         if decision.is_last_resort() && self.request_of(&incident.id).is_some() {
             return;
         }
+        if decision.route == Route::Escalate
+            && let Some(offer) = self.request_of(&incident.id).cloned()
+            && offer.approval.state == ApprovalState::Waiting
+            && offer
+                .decision
+                .as_ref()
+                .is_some_and(Decision::is_last_resort)
+        {
+            self.withdraw(&offer, "a restart is no longer offered");
+            // The operator must learn why, even after an earlier escalation.
+            self.escalated.retain(|id| *id != incident.id);
+        }
         let chosen = decision.chosen().map(|m| m.playbook.clone());
         let playbook = chosen.as_ref().and_then(|name| self.playbook(name));
         let playbook = match (decision.route, chosen, playbook) {

@@ -161,3 +161,39 @@ fn a_restore_learns_of_the_restart_that_failed() {
     let tags = attempts.for_run(incident).tags;
     assert_eq!(tags["tried_in_vain"], "service_restart");
 }
+
+#[test]
+fn a_withheld_plan_is_not_retried_before_its_replacement_is_decided() {
+    let simulation = run(&[
+        Verdict(Ask, "a"),
+        Start("db", Down),
+        Until(10),
+        Slow(true),
+        Send("db", withheld),
+        Wait(50),
+    ]);
+    let id = simulation.scheduler.incidents().remove(0).id;
+    assert_eq!(simulation.scheduler.store.attempts(&id).withheld.len(), 1);
+}
+
+#[test]
+fn a_measured_blocker_ends_only_the_offer_of_last_resort() {
+    let last_resort = crate::confidence::last_resort::PLAYBOOK;
+    for (playbook, cause, expected) in [
+        (last_resort, BLOCKED, true),
+        (last_resort, Cause(Condition::Failing, "hung"), false),
+        ("a", BLOCKED, false),
+    ] {
+        let simulation = run(&[
+            Cause(Condition::Failing, "crash_loop"),
+            Verdict(Ask, playbook),
+            Start("db", Down),
+            Until(10),
+            cause,
+            Verdict(Escalate, "b"),
+            Wait(30),
+        ]);
+        let log = simulation.log.join(" ");
+        assert_eq!(log.contains("escalate:b"), expected, "{log}");
+    }
+}
