@@ -275,6 +275,9 @@ async fn examine_process(facts: &Facts, evidence: &mut Evidence) {
             databases::fault(facts, true)
         );
         evidence.blocked_by = peer.or(database);
+        if let Some(port) = evidence.port.as_mut().filter(|_| evidence.service.is_proxy) {
+            port.confirm_backlog().await;
+        }
     } else if failure == Some(FailureKind::HttpStatus) && !evidence.service.is_proxy {
         evidence.blocked_by = databases::fault(facts, false).await;
     }

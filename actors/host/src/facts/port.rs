@@ -9,6 +9,8 @@ use std::net::{IpAddr, UdpSocket};
 use std::time::Duration;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+const BACKLOG_SAMPLES: u32 = 4;
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The service's `port`, or else the port of its health check. It is absent unless that is on this host.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -93,7 +95,26 @@ pub(super) async fn read(facts: &Facts) -> Read<Port> {
     blocking(move || Port::of(number, &own.unwrap_or_default()).map(Some)).await?
 }
 
+fn backlog(listeners: &[net::TcpSocket]) -> u64 {
+    listeners.iter().map(|s| u64::from(s.rx_queue)).sum()
+}
+
 impl Port {
+    /// Lowers `backlog` to its minimum over a second. A listener that accepts connections also
+    /// has a backlog for a moment.
+    pub(super) async fn confirm_backlog(&mut self) {
+        for _ in 0..BACKLOG_SAMPLES {
+            if self.backlog == 0 {
+                return;
+            }
+            tokio::time::sleep(BACKLOG_INTERVAL).await;
+            let number = self.number;
+            if let Ok(Ok(sockets)) = blocking(move || net::listeners_on(number)).await {
+                self.backlog = self.backlog.min(backlog(&sockets));
+            }
+        }
+    }
+
     /// Returns whether the listener receives the connections to a host, which defaults to loopback.
     pub(super) fn covers(&self, host: Option<&str>) -> bool {
         let wanted = host.and_then(|host| host.parse().ok());
@@ -120,7 +141,7 @@ impl Port {
         Ok(Self {
             number,
             is_listening: !sockets.is_empty(),
-            backlog: sockets.iter().map(|s| u64::from(s.rx_queue)).sum(),
+            backlog: backlog(&sockets),
             addresses: addresses.collect(),
             is_own,
             holder: holder.map(|process| Holder {
@@ -136,6 +157,19 @@ impl Port {
 mod tests {
     use super::*;
     use std::net::{TcpListener, TcpStream};
+
+    #[tokio::test]
+    async fn only_a_backlog_that_lasts_is_confirmed() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let _waiting = TcpStream::connect(address).unwrap();
+        let mut port = Port::of(address.port(), &[]).unwrap();
+        port.confirm_backlog().await;
+        assert_eq!(port.backlog, 1);
+        let _accepted = listener.accept().unwrap();
+        port.confirm_backlog().await;
+        assert_eq!(port.backlog, 0);
+    }
 
     #[test]
     fn a_listener_has_a_holder_and_a_backlog() {
