@@ -55,11 +55,12 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
         return Ok(None);
     };
     let fault = Box::pin(fault::observe(facts, latest, &changes)).await?;
-    // A start does not load the unit files that systemd has not read again.
+    // A start does not load the unit files that systemd has not read again. For a unit that it has
+    // rejected, systemd reports every drop-in as unread.
     let is_stale = facts
         .unit()
         .await?
-        .is_some_and(|unit| unit.needs_daemon_reload);
+        .is_some_and(|unit| unit.needs_daemon_reload && unit.load_state == "loaded");
     changes
         .retain(|c| !(is_stale && c.part == Part::Definition && c.subject.contains("/systemd/")));
     let mask = known_good::mask(facts).await;
