@@ -217,6 +217,7 @@ impl<'a> Guards<'a> {
         let mut effects = self.playbook.steps.iter().flat_map(|s| s.effects(self.env));
         let mut steps = self.playbook.steps.iter();
         if effects.any(|e| matches!(&e, Effect::Restart(t) | Effect::Stop(t) if is_own(t)))
+            && !Box::pin(self.may_only_reload(&own)).await
             || self.is_unattended() && steps.any(|step| step.action.runs_a_script(self.env))
         {
             self.await_startup(&own).await?;

@@ -17,6 +17,17 @@ impl Guards<'_> {
         self.restore_gate(&self.steps_from(0).certain, may_reverse)
     }
 
+    /// Returns whether the run restores a service that has finished starting. Its checks then choose
+    /// between a reload and a restart, and only the restart has to wait for a recovery.
+    pub(super) async fn may_only_reload(&self, own: &super::subject::Subject) -> bool {
+        let restores = |step: &Step| matches!(step.action.subject(), Subject::Snapshot(_));
+        if !self.playbook.steps.iter().any(restores) {
+            return false;
+        }
+        let status = self.status(own).await;
+        matches!(status, Ok(Some(status)) if !status.startup.is_starting())
+    }
+
     pub(super) fn restore_gate(&self, steps: &[&Step], may_reverse: bool) -> Option<Gate> {
         // The playbook's `target` may name another service, but cannot grant this.
         let target = crate::facts::target(self.env);
