@@ -150,11 +150,15 @@ async fn sample(
         }
         let started = Instant::now();
         let all = Box::pin(sockets::with_half_closed(tool::runner())).await;
-        let closed = events.as_ref().map(Subscription::drain).unwrap_or_default();
+        let (closed, is_complete) = events.as_ref().map(Subscription::drain).unwrap_or_default();
+        let at = began.elapsed();
+        if !is_complete {
+            tracker.record_lost_events(at);
+        }
         if proc::of(leader).stat().is_err() {
             tracker.forget_clients();
         }
-        let traffic = all.map(|all| tracker.update(began.elapsed(), &all, &closed));
+        let traffic = all.map(|all| tracker.update(at, &all, &closed));
         if sender.send(traffic).is_err() {
             return;
         }

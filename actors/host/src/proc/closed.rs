@@ -52,17 +52,24 @@ impl Subscription {
         open().map_err(|errno| ReadError::io("the kernel's socket events", &errno.into()))
     }
 
-    /// Returns those since the last call, without waiting. The kernel drops what exceeds the buffer.
-    pub(crate) fn drain(&self) -> Vec<Closed> {
+    /// Returns those since the last call, without waiting, and whether that is all of them. The kernel
+    /// drops what exceeds the buffer.
+    pub(crate) fn drain(&self) -> (Vec<Closed>, bool) {
+        let mut is_complete = true;
         let (mut all, mut buffer) = (vec![], [0_u8; 2048]);
         for _ in 0..MAX_MESSAGES {
             match net::recv(&self.0, &mut buffer[..], RecvFlags::DONTWAIT) {
-                Ok((length, _)) => all.extend(buffer.get(..length).and_then(parse)),
-                Err(Errno::NOBUFS | Errno::INTR) => {}
+                Ok((length, _)) => match buffer.get(..length).and_then(parse) {
+                    Some(closed) => all.push(closed),
+                    None => is_complete = false,
+                },
+                Err(Errno::NOBUFS) => is_complete = false,
+                Err(Errno::INTR) => {}
+                Err(Errno::AGAIN) => return (all, is_complete),
                 Err(_) => break,
             }
         }
-        all
+        (all, false)
     }
 }
 
@@ -114,7 +121,7 @@ mod tests {
             let mut client = TcpStream::connect(address).unwrap();
             listener.accept().unwrap().0.write_all(&[0; 50]).unwrap();
             client.read_to_end(&mut vec![]).unwrap();
-            let mut all = subscription.drain().into_iter();
+            let mut all = subscription.drain().0.into_iter();
             all.find(|closed| closed.port == address.port())
         });
         let closed = closed.unwrap();

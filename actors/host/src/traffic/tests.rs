@@ -92,8 +92,23 @@ fn late_work_for_a_client_that_has_left_counts_unless_the_worker_was_killed() {
 fn a_lost_event_errs_on_the_side_of_overload() {
     let mut scene = Scene::tcp();
     scene.at(0, &[waiting(1)], &[]);
+    scene.tracker.record_lost_events(Duration::from_secs(1));
     assert!(!scene.at(1, &[], &[]).is_served());
     assert!(scene.at(3, &[], &[]).is_served());
+}
+
+#[test]
+fn a_request_whose_client_sent_a_reset_counts_only_once_its_worker_ends_it() {
+    for (worker, expected) in [(7, true), (8, false)] {
+        let mut scene = Scene::tcp();
+        let info = format!(r#"users:(("shop",pid={worker},fd=3)) {PENDING}"#);
+        scene.at(0, &[client("ESTAB", 1, &info)], &[]);
+        for second in 1..10 {
+            assert!(!scene.at(second, &[waiting(2)], &[]).is_served());
+        }
+        let seen = scene.at(10, &[waiting(2)], &[closed(1, 0, 0)]);
+        assert_eq!(seen.is_served(), expected);
+    }
 }
 
 #[test]

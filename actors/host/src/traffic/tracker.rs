@@ -35,6 +35,9 @@ enum State {
     Waits,
     /// The client gave up at this time.
     Abandoned(Duration),
+    /// A waiting client's connection is no longer listed, but its socket still exists. This follows a
+    /// reset, with which HAProxy ends a check, for as long as the server keeps the request.
+    Unlisted,
 }
 
 struct Client {
@@ -62,6 +65,7 @@ pub(super) struct Tracker {
     clients: BTreeMap<Key, Client>,
     rounds: VecDeque<Round>,
     waited_since: Option<Duration>,
+    events_lost_at: Option<Duration>,
 }
 
 impl Tracker {
@@ -73,6 +77,7 @@ impl Tracker {
             clients: BTreeMap::new(),
             rounds: VecDeque::new(),
             waited_since: None,
+            events_lost_at: None,
         }
     }
 
@@ -80,6 +85,11 @@ impl Tracker {
     pub(super) fn forget_clients(&mut self) {
         self.clients.clear();
         self.rounds.clear();
+    }
+
+    /// Records that the sample at this time lacks some of the connections that have closed.
+    pub(super) fn record_lost_events(&mut self, at: Duration) {
+        self.events_lost_at = Some(at);
     }
 
     /// Takes the host's sockets, and the connections that have closed since the previous sample.
@@ -119,6 +129,11 @@ impl Tracker {
             let key = (Some(end.port), end.peer.clone());
             match self.clients.remove(&key) {
                 Some(client) if client.was_killed(&running) => {}
+                Some(client)
+                    if client.state == State::Unlisted && client.connection.is_of(&running) =>
+                {
+                    round.completed += 1
+                }
                 Some(client) => client.count(key, end.bytes_sent, end.bytes_acked, &mut round),
                 None if end.bytes_acked >= MIN_RESPONSE_BYTES && end.bytes_received > 1 => {
                     *round.prompt.entry(end.port).or_default() += 1;
@@ -126,15 +141,27 @@ impl Tracker {
                 None => {}
             }
         }
-        self.clients.retain(|(port, _), client| {
-            let is_gone = at > client.seen_at + port.map_or(Duration::ZERO, |_| EVENT_DELAY);
-            let was_served =
-                client.state == State::Waits || port.is_none() && client.has_lingered();
-            round.completed += u64::from(is_gone && was_served && !client.was_killed(&running));
-            !is_gone
-        });
+        self.expire(&running, &mut round);
         self.rounds.push_back(round);
         self.summary(at)
+    }
+
+    /// Handles the connections that have left the list without an event.
+    fn expire(&mut self, running: &BTreeSet<i32>, round: &mut Round) {
+        let lost_at = self.events_lost_at;
+        self.clients.retain(|(port, _), client| {
+            if round.at <= client.seen_at + port.map_or(Duration::ZERO, |_| EVENT_DELAY) {
+                return true;
+            }
+            let has_waited = matches!(client.state, State::Waits | State::Unlisted);
+            if has_waited && port.is_some() && lost_at.is_none_or(|at| at < client.seen_at) {
+                client.state = State::Unlisted;
+                return round.at <= client.seen_at + HANG_TIMEOUT;
+            }
+            let was_served = has_waited || port.is_none() && client.has_lingered();
+            round.completed += u64::from(was_served && !client.was_killed(running));
+            false
+        });
     }
 
     /// Beside a TCP port, a Unix socket without a queue is taken for a control socket.
@@ -253,7 +280,7 @@ impl Client {
         let is_delivered = acked >= self.connection.bytes_acked + MIN_RESPONSE_BYTES;
         let is_sent = sent >= self.connection.bytes_sent + MIN_RESPONSE_BYTES;
         match self.state {
-            State::Waits if is_delivered => round.completed += 1,
+            State::Waits | State::Unlisted if is_delivered => round.completed += 1,
             State::MayWait if is_delivered => round.reused.extend([key]),
             _ if is_sent && self.has_lingered() => round.completed += 1,
             _ => {}
