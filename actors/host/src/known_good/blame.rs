@@ -10,6 +10,8 @@ mod tests;
 
 pub(crate) use edit::Edit;
 
+use super::layout;
+use super::revert::is_private_key;
 use crate::facts::Facts;
 use crate::facts::cause::Kind as Cause;
 use hale_model::Timestamp;
@@ -328,6 +330,10 @@ impl Suspect {
                 (Part::Release, Part::Release) => own.state == other.state,
                 (Part::Release, Part::Definition) => took_away(|edit| edit.removes_a_line),
                 (Part::Release, Part::Configuration) => took_away(|edit| edit.removes_a_name),
+                (Part::Configuration, Part::Configuration) => {
+                    (own.state == State::Good) == (other.state == State::Good)
+                        && is_key_pair(path, leading)
+                }
                 // One `chown` often covers several files, and a start fails on the first.
                 (Part::Permissions, Part::Permissions) => {
                     path.starts_with(leading) || path.parent() == leading.parent()
@@ -336,4 +342,12 @@ impl Suspect {
                 _ => false,
             }
     }
+}
+
+/// Returns whether two paths look like a certificate and its private key, in either order.
+fn is_key_pair(a: &Path, b: &Path) -> bool {
+    layout::is_key(a)
+        && layout::is_key(b)
+        && is_private_key(a) != is_private_key(b)
+        && (a.parent() == b.parent() || a.file_stem() == b.file_stem())
 }

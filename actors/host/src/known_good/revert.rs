@@ -206,7 +206,7 @@ fn content(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Goal> {
     (part != Part::Release && !snapshot.places.contains_key(&path)).then_some(Goal::Absent)
 }
 
-fn is_private_key(path: &Path) -> bool {
+pub(super) fn is_private_key(path: &Path) -> bool {
     layout::is_key(path) && layout::name(path).contains("key")
 }
 

@@ -217,6 +217,24 @@ fn the_test_ties_the_file_that_it_names_unless_it_blames_the_host() {
 }
 
 #[test]
+fn a_key_takes_along_only_its_certificate() {
+    let mismatch = Fault {
+        rejection: Some("/ssl/private/a.key: key values mismatch".into()),
+        ..Fault::default()
+    };
+    for (other, expected) in [
+        ("/ssl/private/chain.pem", "tested tied"),
+        ("/ssl/certs/a.pem", "tested tied"),
+        ("/ssl/certs/b.pem", "tested -"),
+        ("/ssl/private/b.key", "tested -"),
+        ("/ssl/private/a.conf", "tested -"),
+    ] {
+        let all = ["/ssl/private/a.key", other].map(|path| suspect(Part::Configuration, path));
+        check(&all, &mismatch, expected);
+    }
+}
+
+#[test]
 fn permissions_are_tied_only_by_a_denial_at_or_below_their_path() {
     let all = [suspect(Part::Permissions, "/var/log/shop")];
     for (error, expected) in [
