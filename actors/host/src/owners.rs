@@ -35,6 +35,8 @@ pub(crate) struct Job {
     pub(crate) source: String,
     /// The number of runs in progress.
     pub(crate) runs: usize,
+    /// Whether a schedule starts it. Transient units without one may each serve a different client.
+    pub(crate) is_scheduled: bool,
     uid: u32,
 }
 

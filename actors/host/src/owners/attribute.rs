@@ -111,9 +111,12 @@ fn job(command: &str, runs: &[Run<'_>], schedules: &Schedules) -> Option<(String
         (Some(timer), _) => timer.as_str(),
         (None, Some(entry)) if entry.is_at_boot => return None,
         (None, Some(entry)) => entry.table.as_str(),
-        (None, None) if runs.len() == 1 && schedules.transient_units.contains(unit) => return None,
         (None, None) => unit,
     };
+    let is_scheduled = source != unit || !schedules.transient_units.contains(unit);
+    if !is_scheduled && runs.len() == 1 {
+        return None;
+    }
     let printable = redact::text(command).replace(char::is_control, " ");
     let shown: String = printable.chars().take(MAX_COMMAND_CHARS).collect();
     let id = match shown == command {
@@ -124,6 +127,7 @@ fn job(command: &str, runs: &[Run<'_>], schedules: &Schedules) -> Option<(String
         command: shown,
         source: source.to_owned(),
         runs: runs.len(),
+        is_scheduled,
         uid: leader.uid,
     };
     Some((id, job))

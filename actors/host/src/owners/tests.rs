@@ -28,7 +28,7 @@ pub(crate) fn owners(table: &str) -> Owners {
     let schedules = Schedules {
         entries: crontab::parse("/etc/cron.d/app", crontab),
         timers: [("report.service".into(), "report.timer".into())].into(),
-        transient_units: ["run-1.service".into()].into(),
+        transient_units: ["run-1.service".into(), "run-2.service".into()].into(),
     };
     attribute::all(members, &schedules, &|pid| commands[&pid].clone())
 }
@@ -67,6 +67,17 @@ fn the_workers_of_one_run_do_not_overlap() {
         "4 1 3 app report render\n5 1 3 app report render",
         &["1 of (app) render from report.timer: [4, 5]"],
     );
+}
+
+#[test]
+fn transient_units_are_scheduled_only_if_a_crontab_has_their_command() {
+    for (command, expected) in [("/opt/sync", true), ("query", false)] {
+        let all = owners(&format!(
+            "4 1 4 app run-1 {command}\n5 1 5 app run-2 {command}"
+        ));
+        let job = all.jobs.values().next().unwrap();
+        assert_eq!((job.runs, job.is_scheduled), (2, expected));
+    }
 }
 
 #[test]

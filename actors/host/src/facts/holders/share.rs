@@ -90,7 +90,8 @@ impl Shortage {
                 let job = owners.jobs.get(id);
                 let name = job.map_or(id, |job| &job.command);
                 let mut holder = self.holder(Kind::Job, name, &subject, amount);
-                if holder.percent >= MIN_OVERLAP_PERCENT && job.is_some_and(|job| job.runs > 1) {
+                let overlaps = job.is_some_and(|job| job.is_scheduled && job.runs > 1);
+                if overlaps && holder.percent >= MIN_OVERLAP_PERCENT {
                     holder.kind = Kind::OverlappingJob;
                 }
                 holder.job = Some(id.clone());
