@@ -1,7 +1,7 @@
 //! Whether an error message is about a change.
 
 use super::Suspect;
-use hale_model::change::{Kind, Part};
+use hale_model::change::{Kind, Part, State};
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
 use hale_model::pattern::Pattern;
 
@@ -64,6 +64,14 @@ pub(super) fn of_content(suspect: &Suspect, line: &str) -> bool {
         _ => is_missing() || !is_about_the_host(line),
     };
     of_path(suspect, line) && is_its_own() || suspect.edit.iter().any(|edit| edit.shows_in(line))
+}
+
+/// Returns whether an error may cite an addition, such as a user, because it is not loaded yet.
+pub(super) fn may_miss(suspect: &Suspect, line: &str) -> bool {
+    suspect.change.state == State::Pending
+        && suspect.edit.iter().any(|edit| !edit.removes_a_line)
+        && !of_path(suspect, line)
+        && !is_any(line, &[Meaning::BadConfig, Meaning::ParseError])
 }
 
 /// Returns whether a line names the suspect, or a path below it.

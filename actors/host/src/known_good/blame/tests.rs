@@ -235,6 +235,21 @@ fn a_key_takes_along_only_its_certificate() {
 }
 
 #[test]
+fn an_addition_that_is_not_loaded_is_not_blamed_for_its_absence() {
+    let added = |state| {
+        [in_state(
+            state,
+            edited(CONF, "queue a", "queue a\nqueue mail"),
+        )]
+    };
+    let absent = fault(Cause::Erroring, "error: no queue 'mail'");
+    check(&added(State::Pending), &absent, "-");
+    check(&added(State::Unverified), &absent, "tied");
+    let read = fault(Cause::Erroring, "error in /etc/shop/shop.conf:2");
+    check(&added(State::Pending), &read, "tied");
+}
+
+#[test]
 fn permissions_are_tied_only_by_a_denial_at_or_below_their_path() {
     let all = [suspect(Part::Permissions, "/var/log/shop")];
     for (error, expected) in [
