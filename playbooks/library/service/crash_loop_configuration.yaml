@@ -45,6 +45,11 @@ diagnose:
     when: facts.cause.kind != 'port_in_use'
     condition: facts.cause.kind in ['bad_config', 'auth_failed']
     reason: A port that is taken may or may not be an error in the configuration.
+  - name: command_is_current
+    type: condition
+    when: facts.unit.needs_daemon_reload && facts.unit.exit_status == 203
+    condition: "!facts.unit.needs_daemon_reload"
+    reason: systemd runs the command of an earlier unit file, which `systemd_daemon_reload` treats.
   - name: no_other_repair_applies
     type: journal
     since: 1h
