@@ -27,16 +27,15 @@ steps:
       'missing_file', 'permission_denied', 'port_in_use', 'read_only_filesystem', 'stale_lock', 'unreachable'])
     reason: What makes the service fail is still there.
   - name: fault_is_its_own
-    type: condition
-    when: facts.service.is_running && (facts.service.is_proxy || facts.service.is_backend)
-    condition: >-
-      facts.service.is_proxy ? facts.cause.kind != 'dependency_down' && facts.?health.?status.orValue(0) < 500 :
-      facts.cause.kind != 'resource_limit'
-    reason: The proxy's upstream fails, or the server's clients have exhausted it.
-  - name: connections_are_available
-    type: condition
-    when: facts.cause.kind == 'dependency_down' && has(facts.unit)
-    condition: >-
-      !facts.holders.items.exists(h, h.resource == 'connections' && h.percent > 50 &&
-      h.kind in ['unit', 'job', 'overlapping_job'] && h.name != facts.unit.name)
-    reason: Another unit or job holds the connections that the service needs.
+    type: value
+    values:
+      by_peers: >-
+        facts.service.is_running && (facts.service.is_proxy ?
+        facts.cause.kind == 'dependency_down' || facts.?health.?status.orValue(0) >= 500 :
+        facts.service.is_backend && facts.cause.kind == 'resource_limit')
+      by_holder: >-
+        facts.cause.kind == 'dependency_down' && has(facts.unit) &&
+        facts.holders.items.exists(h, h.resource == 'connections' && h.percent > 50 &&
+        h.kind in ['unit', 'job', 'overlapping_job'] && h.name != facts.unit.name)
+    expect: "!result.by_peers && !result.by_holder"
+    reason: The proxy's upstream fails, or clients have exhausted the server or the connections that it needs.

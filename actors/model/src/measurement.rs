@@ -35,11 +35,6 @@ pub struct Measurement {
 }
 
 impl Measurement {
-    /// Returns whether the service is blocked, overloaded or damaged, so that a restart cannot help.
-    pub fn rules_out_restart(&self) -> bool {
-        self.condition == Condition::Blocked || matches!(self.kind.as_str(), "Busy" | "DataCorrupt")
-    }
-
     /// Returns whether the service was measured to fail.
     pub fn is_failing(&self) -> bool {
         !matches!(self.condition, Condition::Unknown | Condition::Working)

@@ -292,9 +292,6 @@ impl Scheduler {
             return self.store.release(&id);
         }
         let measurement = std::mem::take(&mut self.state(&id).measurement);
-        if route == Route::Escalate && measurement.rules_out_restart() {
-            self.store.end_last_resort(&id);
-        }
         let is_new = self.store.record_decision(&decided);
         if is_new && let Some(considered) = self.store.considered(&id) {
             let has_plan = route > Route::Escalate && !decided.decision.is_last_resort();

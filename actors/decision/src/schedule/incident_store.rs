@@ -150,19 +150,6 @@ impl IncidentStore {
             .is_some_and(|r| r.occasion == Some(Occasion::Withheld))
     }
 
-    /// Lets an escalation replace an unanswered offer of the restart of last resort.
-    pub(super) fn end_last_resort(&mut self, id: &IncidentId) {
-        if let Some(record) = self.0.get_mut(id)
-            && !(record.is_answered || record.is_declined || record.is_escalated)
-            && record
-                .plan
-                .as_ref()
-                .is_some_and(|p| p.as_str() == confidence::last_resort::PLAYBOOK)
-        {
-            record.attempts.is_requested = false;
-        }
-    }
-
     /// Gives the withheld plans another try. Returns false if there is none, or a run has started.
     pub(super) fn forget_withheld(&mut self, id: &IncidentId) -> bool {
         let waits = |r: &&mut Record| r.run().is_none() && !r.attempts.withheld.is_empty();

@@ -177,12 +177,12 @@ fn a_withheld_plan_is_not_retried_before_its_replacement_is_decided() {
 }
 
 #[test]
-fn a_measured_blocker_ends_only_the_offer_of_last_resort() {
-    let last_resort = crate::confidence::last_resort::PLAYBOOK;
-    for (playbook, cause, expected) in [
-        (last_resort, BLOCKED, true),
-        (last_resort, Cause(Condition::Failing, "hung"), false),
-        ("a", BLOCKED, false),
+fn an_escalation_replaces_the_offer_of_last_resort_only_if_the_cause_changes() {
+    let playbook = crate::confidence::last_resort::PLAYBOOK;
+    for (cause, expected) in [
+        (BLOCKED, true),
+        (Cause(Condition::Failing, "busy"), true),
+        (Cause(Condition::Failing, "crash_loop"), false),
     ] {
         let simulation = run(&[
             Cause(Condition::Failing, "crash_loop"),
