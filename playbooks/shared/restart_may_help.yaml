@@ -30,12 +30,11 @@ steps:
     type: value
     values:
       by_peers: >-
-        facts.service.is_running && (facts.service.is_proxy ?
-        facts.cause.kind == 'dependency_down' || facts.?health.?status.orValue(0) >= 500 :
-        facts.service.is_backend && facts.cause.kind == 'resource_limit')
+        facts.service.is_proxy ? facts.cause.kind == 'dependency_down' || facts.?health.?status.orValue(0) >= 500 :
+        facts.service.is_backend && facts.cause.kind == 'resource_limit'
       by_holder: >-
-        facts.cause.kind == 'dependency_down' && has(facts.unit) &&
-        facts.holders.items.exists(h, h.resource == 'connections' && h.percent > 50 &&
+        has(facts.unit) && facts.holders.items.exists(h, h.resource == 'connections' && h.percent > 50 &&
         h.kind in ['unit', 'job', 'overlapping_job'] && h.name != facts.unit.name)
-    expect: "!result.by_peers && !result.by_holder"
+    expect: >-
+      !(facts.service.is_running && result.by_peers) && !(facts.cause.kind == 'dependency_down' && result.by_holder)
     reason: The proxy's upstream fails, or clients have exhausted the server or the connections that it needs.
