@@ -155,7 +155,8 @@ fn named(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
     }
     let is_code = change.part == Part::Release;
     let names = |line: &&str| {
-        !(fault.has_lost_peer && mention::is_about_a_peer(line))
+        let is_outage = fault.has_lost_peer && mention::is_about_a_peer(line);
+        !is_outage
             && !mention::may_miss(suspect, line)
             && (mention::of_content(suspect, line)
                 || is_code && Meaning::NoModuleOrDevice.matches(line))
