@@ -312,7 +312,12 @@ impl Scheduler {
                 self.state(&id).post_check = Some(PostCheck::new(now, false));
             }
             Event::Skipped(id) => self.state(&id).post_check = Some(PostCheck::new(now, true)),
-            Event::Verified(id) => self.set_attention(&id, Attention::Verified),
+            Event::Verified(id) => {
+                // A decision since `Succeeded` has ended the post-check, which alone revokes this.
+                let check = &mut self.state(&id).post_check;
+                check.get_or_insert(PostCheck::new(now, false));
+                self.set_attention(&id, Attention::Verified);
+            }
             Event::Notified(id) => self.set_attention(&id, Attention::Notified),
             Event::Answered(id) => {
                 let has_plan = self.is_open(&id) && self.store.is_decided(&id);

@@ -147,6 +147,9 @@ impl Scheduler {
     }
 
     pub(super) fn retry_withheld(&mut self, now: Instant, id: &IncidentId) {
+        if !self.is_open(id) {
+            return;
+        }
         // On a slow host, a retry would discard the decision that replaces the plan.
         if self.state(id).evaluation.is_some() && self.store.awaits_replacement(id) {
             self.start_timer(id, Timer::WithheldRetry, WITHHELD_RETRY_SCHEDULE[0]);
