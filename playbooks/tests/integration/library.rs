@@ -196,11 +196,14 @@ fn root_runs_no_file_utility_on_a_computed_path() {
     const UTILITIES: &str =
         "chgrp chmod chown cp gzip install ln mkdir mv rm rmdir tee touch truncate unlink";
     // Only root controls the paths that these steps compute.
-    const REVIEWED: [&str; 5] = [
+    const REVIEWED: [&str; 8] = [
         "haproxy_foreign_file_aside m",
+        "nginx_dead_site_link m",
+        "nginx_site_copy_aside m",
         "cron_script_executable chmod",
         "default_certificate_make rm",
         "k8s_control_plane_cert_renew cp",
+        "script_line_ends_repair cp",
         "tmp_mode_repair",
     ];
     let mut wrong = vec![];
