@@ -14,6 +14,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The consecutive polls that a unit must pass after an automatic restart. In a crash loop, a
+/// server may listen for a moment before its workers fail.
+const PASSES_AFTER_RESTART: u32 = 5;
 /// A start has stalled after this long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// An older process that shows no progress at all is observed for this long.
@@ -89,6 +92,7 @@ impl Guards<'_> {
         let (began, age) = (Instant::now(), first.startup.age.unwrap_or_default());
         let mut stalls_at = began + STALL_TIMEOUT.saturating_sub(age).max(MIN_OBSERVATION);
         let (mut leader, mut sign, mut has_restarted) = (first.leader, "it is active", false);
+        let mut passes = 0;
         while began.elapsed() < MAX_WAIT {
             sleep(POLL_INTERVAL).await;
             let Some(now) = self.status(subject).await? else {
@@ -96,7 +100,10 @@ impl Guards<'_> {
             };
             let is_stable = !now.unit.is_in_transition();
             let shows_readiness = now.checks.is_some() || first.startup.is_in_transition;
-            if is_stable && shows_readiness && !now.is_failing() {
+            let is_ready = is_stable && shows_readiness && !now.is_failing();
+            passes = if is_ready { passes + 1 } else { 0 };
+            let may_loop = now.unit.number("NRestarts") > Some(0);
+            if is_ready && (!may_loop || passes >= PASSES_AFTER_RESTART) {
                 return Ok(self.recovered(subject).filter(|_| first.is_failing()));
             }
             if now.leader != leader {
@@ -113,7 +120,7 @@ impl Guards<'_> {
             if let Some(progress) = tracker.progress(seen.clone()) {
                 (sign, stalls_at) = (progress, Instant::now() + STALL_TIMEOUT);
             }
-            if Instant::now() >= stalls_at {
+            if !is_ready && Instant::now() >= stalls_at {
                 // The progress may be in what could not be read.
                 if let Some(error) = seen.unread_work.or(seen.unread_connections) {
                     return Err(error);

@@ -8,7 +8,7 @@ const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,UnitFileState,Result
     FreezerState,ExecMainCode,ExecMainStatus,ActiveEnterTimestampMonotonic,\
     InactiveExitTimestampMonotonic,TriggeredBy,Requires,Wants,BindsTo,PartOf,ConsistsOf,\
     StopWhenUnneeded,ConditionResult,ConditionTimestampMonotonic,StatusText,WorkingDirectory,\
-    StateDirectory";
+    StateDirectory,NRestarts";
 
 /// The latest job that systemd ran for a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
