@@ -50,6 +50,7 @@ pub mod targets;
 pub mod time;
 pub mod timeline;
 pub mod trace;
+pub mod urgency;
 pub mod wire;
 
 pub use analysis::Analysis;
@@ -73,3 +74,4 @@ pub use source::{SourceState, SourceStatus};
 pub use time::Timestamp;
 pub use timeline::{Stage, TimelineEvent};
 pub use trace::TraceEvidence;
+pub use urgency::{Symptom, SymptomKind, Urgency};
