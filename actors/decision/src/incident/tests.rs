@@ -2,7 +2,7 @@
 
 use super::*;
 use expect_test::{Expect, expect};
-use hale_model::{BaselineStats, Consumer, Harm, Reading, ServiceName};
+use hale_model::{BaselineStats, Consumer, EventSource, Harm, Reading, ServiceName};
 use proptest::prelude::*;
 
 fn at(second: i64) -> Timestamp {

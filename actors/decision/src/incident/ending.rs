@@ -1,0 +1,84 @@
+//! Ends the incidents whose signals have stopped.
+
+use super::{Change, Correlator, Open, Quiet};
+use hale_model::{Event, Incident, IncidentId, IncidentState, Level, Observed, Timestamp};
+
+impl Correlator {
+    pub(super) fn end_quiet(
+        &mut self,
+        now: Timestamp,
+        observed: &Observed,
+        mut may_end: impl FnMut(&IncidentId, &Quiet) -> bool,
+    ) -> Vec<Change> {
+        let window = self.settings.window;
+        let mut changes = vec![];
+        let mut still_open = vec![];
+        for mut open in std::mem::take(&mut self.open) {
+            open.recovery.observe(&open.incident, observed);
+            let is_quiet = open.active.is_empty() && open.errors(observed).next().is_none();
+            let is_from_sensor = |e: &Event| e.source == hale_model::EventSource::Sensor;
+            // An extra cycle does not read the sensors, so their silence in it means nothing.
+            let is_blind = observed.is_extra && open.incident.events.iter().any(is_from_sensor);
+            open.quiet_rounds = if is_quiet {
+                open.quiet_rounds.saturating_add((!is_blind).into())
+            } else {
+                0
+            };
+            // Log lines come in bursts, so an incident without series must be silent for a window.
+            let only_events = open.incident.anomalies.is_empty();
+            let is_silent =
+                !only_events || open.last_event.is_none_or(|at| now.since(at) >= window);
+            let mut errors = open
+                .incident
+                .events
+                .iter()
+                .filter(|e| e.level >= Level::Error);
+            // The sender of an alert has already waited for the recovery to last.
+            let is_resolved_upstream = only_events
+                && errors.clone().next().is_some()
+                && errors.all(|e| e.source.is_resolved_upstream());
+            let has_stopped = is_quiet && is_resolved_upstream
+                || open.quiet_rounds >= self.settings.quiet_rounds && is_silent;
+            let quiet = open.note_quiet(now, has_stopped, observed);
+            if quiet.is_some_and(|quiet| may_end(&open.incident.id, &quiet)) {
+                self.memory
+                    .ended(open.incident.signature, open.incident.opened_at, now);
+                // Its lines must not open it again.
+                self.recent.retain(|(of, _)| *of != open.subject);
+                changes.push(Change::Resolved(open.ended(now)));
+            } else {
+                still_open.push(open);
+            }
+        }
+        self.open = still_open;
+        changes
+    }
+}
+
+impl Open {
+    /// Records whether the signals have stopped, and returns what that means if they have.
+    fn note_quiet(
+        &mut self,
+        now: Timestamp,
+        has_stopped: bool,
+        observed: &Observed,
+    ) -> Option<Quiet> {
+        let since = self.quiet.take().map_or(now, |(since, _)| since.min(now));
+        if !has_stopped {
+            return None;
+        }
+        let doubt = self.recovery.doubt(&self.incident, &observed.snapshot);
+        self.quiet = Some((since, doubt.clone()));
+        let lasted = now.since(since);
+        Some(Quiet { doubt, lasted })
+    }
+
+    fn ended(self, now: Timestamp) -> Incident {
+        Incident {
+            state: IncidentState::Resolved,
+            resolved_at: Some(now),
+            updated_at: now,
+            ..self.incident
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Adds anomalies and events to an open incident.
+
+use super::{MAX_EVIDENCE, Open, Subject, ordered};
+use hale_model::{Anomaly, Event, EventSource, Level, Severity, Timestamp};
+
+impl Open {
+    pub(super) fn takes_anomaly(&self, anomaly: &Anomaly) -> bool {
+        let of = Subject::of_series(&anomaly.reading);
+        of.is_same_place(&self.subject)
+            || (self.subject.is_service() && of.is_mentioned_in(&self.incident))
+    }
+
+    /// Stores the latest reading of a series. Returns whether the series is new, raised the severity
+    /// or reached its limit.
+    pub(super) fn add_anomaly(&mut self, now: Timestamp, anomaly: &Anomaly) -> bool {
+        let series = &anomaly.reading.series;
+        if anomaly.severity >= Severity::Warning {
+            self.active.insert(series.clone());
+        }
+        let list = &mut self.incident.anomalies;
+        let known = list.iter().position(|a| a.reading.series == *series);
+        match known {
+            Some(at) => list[at] = anomaly.clone(),
+            None if list.len() < MAX_EVIDENCE => list.push(anomaly.clone()),
+            None => return false,
+        }
+        let priority = |a: &Anomaly| (a.severity, ordered(a.reading.sigma.abs()));
+        list.sort_by_key(|a| std::cmp::Reverse(priority(a)));
+        self.incident.updated_at = now;
+        let is_severe = anomaly.severity >= Severity::Warning;
+        let has_reached_limit =
+            is_severe && anomaly.reading.is_at_limit() && self.ended.insert(series.clone());
+        self.raise(anomaly.severity) || (is_severe && known.is_none()) || has_reached_limit
+    }
+
+    pub(super) fn add_event(&mut self, now: Timestamp, event: &Event) -> bool {
+        self.last_event = Some(self.last_event.map_or(event.at, |at| at.max(event.at)));
+        let list = &mut self.incident.events;
+        let known = list
+            .iter()
+            .position(|e| e.template == event.template && e.origin == event.origin);
+        match known {
+            Some(at) => {
+                let count = list[at].count.saturating_add(event.count);
+                list[at] = Event {
+                    count,
+                    ..event.clone()
+                };
+            }
+            None if list.len() < MAX_EVIDENCE => list.push(event.clone()),
+            // A noisy log must not crowd out more important events.
+            None => {
+                let importance = |e: &Event| (e.source != EventSource::Log, e.level);
+                let least = list.iter_mut().rev().min_by_key(|e| importance(e));
+                match least.filter(|least| importance(least) < importance(event)) {
+                    Some(least) => *least = event.clone(),
+                    None => return false,
+                }
+            }
+        }
+        list.sort_by_key(|e| std::cmp::Reverse(e.level));
+        self.incident.updated_at = now;
+        let severity = if event.level >= Level::Critical {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        };
+        self.raise(severity) || known.is_none()
+    }
+
+    fn raise(&mut self, severity: Severity) -> bool {
+        let is_higher = severity > self.incident.severity;
+        self.incident.severity = self.incident.severity.max(severity);
+        is_higher
+    }
+}
