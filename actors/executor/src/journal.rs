@@ -419,6 +419,8 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         cause: None,
         changes: vec![],
         holders: vec![],
+        symptoms: vec![],
+        urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: lease.plan_digest,
         recurrence_30d: 0,

@@ -7,6 +7,7 @@ use crate::reading::{Anomaly, Severity};
 use crate::series::Event;
 use crate::time::Timestamp;
 use crate::trace::TraceEvidence;
+use crate::urgency::{Symptom, Urgency};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -66,8 +67,14 @@ pub struct Incident {
     pub state: IncidentState,
     /// The highest severity among the signals.
     pub severity: Severity,
-    /// A one-line summary.
+    /// The highest urgency that a symptom has had.
+    #[serde(default)]
+    pub urgency: Urgency,
+    /// A one-line statement of the worst symptom.
     pub title: String,
+    /// What is wrong: the symptoms that last, then those that ended, each with the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub symptoms: Vec<Symptom>,
     /// The anomalies, one per series, most severe first.
     pub anomalies: Vec<Anomaly>,
     /// The events, one per template, most severe first.

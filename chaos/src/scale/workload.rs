@@ -182,6 +182,8 @@ fn incident(host: &HostName, at: Timestamp, number: u32) -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        symptoms: vec![],
+        urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::ZERO,
         recurrence_30d: 0,

@@ -61,6 +61,8 @@ impl World {
             cause: None,
             changes: vec![],
             holders: vec![],
+            symptoms: vec![],
+            urgency: hale_model::Urgency::None,
             top_consumers: vec![],
             signature: Digest::ZERO,
             recurrence_30d: 0,

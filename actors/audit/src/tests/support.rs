@@ -89,6 +89,8 @@ fn incident() -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        symptoms: vec![],
+        urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(b"signature"),
         recurrence_30d: 3,

@@ -127,6 +127,8 @@ impl Correlator {
             cause: None,
             changes: vec![],
             holders: vec![],
+            symptoms: vec![],
+            urgency: hale_model::Urgency::None,
             top_consumers: vec![],
             recurrence_30d: self.memory.count_before(&signature, now),
             signature,

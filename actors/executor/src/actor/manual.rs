@@ -256,6 +256,8 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         cause: None,
         changes: vec![],
         holders: vec![],
+        symptoms: vec![],
+        urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(playbook.name.as_str().as_bytes()),
         recurrence_30d: 0,

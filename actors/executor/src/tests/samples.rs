@@ -49,6 +49,8 @@ pub(crate) fn incident() -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        symptoms: vec![],
+        urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(b"disk"),
         recurrence_30d: 2,

@@ -397,6 +397,8 @@ pub(crate) fn incident(n: u32) -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        symptoms: vec![],
+        urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(b"shop"),
         recurrence_30d: 0,

@@ -102,6 +102,8 @@ pub(crate) fn incident() -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        symptoms: vec![],
+        urgency: hale_model::Urgency::None,
         top_consumers: vec![Consumer {
             resource: "disk".into(),
             name: "pg_wal".into(),

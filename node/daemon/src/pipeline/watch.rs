@@ -256,6 +256,11 @@ impl FleetWatch {
             cause: None,
             changes: vec![],
             holders: vec![],
+            symptoms: vec![],
+            urgency: match severity {
+                Severity::Critical => hale_model::Urgency::Page,
+                _ => hale_model::Urgency::Notice,
+            },
             top_consumers: vec![],
             signature: Digest::of(format!("{host}\n{key}").as_bytes()),
             recurrence_30d: 0,

@@ -235,6 +235,8 @@ fn bare(
             cause: None,
             changes: vec![],
             holders: vec![],
+            symptoms: vec![],
+            urgency: hale_model::Urgency::None,
             top_consumers: Vec::new(),
             signature: Digest::ZERO,
             recurrence_30d: 0,
