@@ -71,10 +71,17 @@ pub(crate) fn with_webhook(run: Run<'_>, config: &str, url: &str) -> Result<Stri
         notify.insert("webhook_url".into(), url.into());
     } else if run.mode.is_some() {
         // Hale 0.5 has only one notifier.
-        let own = section(section(notify, "webhook")?, "gallery")?;
-        own.insert("url".into(), url.into());
-        own.insert("secret".into(), "the-runner-verifies-no-signature".into());
+        return with_signed_webhook(config, "gallery", url);
     }
+    toml::to_string(&all).map_err(|e| format!("hale.toml: {e}"))
+}
+
+/// Adds a signed webhook to a configuration.
+pub(crate) fn with_signed_webhook(config: &str, name: &str, url: &str) -> Result<String, String> {
+    let mut all: Table = toml::from_str(config).map_err(|e| format!("hale.toml: {e}"))?;
+    let own = section(section(section(&mut all, "notify")?, "webhook")?, name)?;
+    own.insert("url".into(), url.into());
+    own.insert("secret".into(), "the-runner-verifies-no-signature".into());
     toml::to_string(&all).map_err(|e| format!("hale.toml: {e}"))
 }
 

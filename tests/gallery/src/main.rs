@@ -27,6 +27,7 @@ mod score;
 mod stop;
 #[cfg(test)]
 mod tests;
+mod transcript;
 #[cfg(test)]
 mod validate;
 mod verdict;
@@ -83,6 +84,9 @@ fn run(options: &Options) -> Result<bool, String> {
         ));
     }
     let known = ExpectedFailures::read(options)?;
+    if let Some(path) = &options.messages {
+        std::fs::write(path, "").map_err(|e| format!("cannot write {}: {e}", path.display()))?;
+    }
     stop::listen();
     host::sweep();
     let results = Results::new(options);

@@ -2,8 +2,10 @@
 
 use super::case::Case;
 use super::node::Node;
+use super::runner::now;
 use super::stop;
-use super::verdict::Seen;
+use super::verdict::{Seen, seconds_between};
+use hale_model::Timestamp;
 use regex::{Regex, RegexBuilder};
 use serde::Deserialize;
 use serde_json::Value;
@@ -11,7 +13,11 @@ use std::cell::RefCell;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-/// How long after the outcome a notification may arrive.
+/// The default of `[notify] deadline`, until which a node may withhold a notification.
+pub(crate) const PAGING_DEADLINE: Duration = Duration::from_secs(60);
+/// How long the second webhook may lag behind the first.
+const RECORDER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long after it is due a notification may arrive.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A regular expression that ignores case.
@@ -34,6 +40,8 @@ impl TryFrom<String> for Pattern {
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     webhook: Option<(String, Receiver<String>)>,
+    /// A signed webhook, whose requests also have the time and the urgency.
+    recorder: Option<(String, Receiver<String>)>,
     texts: RefCell<Vec<String>>,
 }
 
@@ -47,6 +55,22 @@ impl Inbox {
         self.webhook.as_ref().map(|(url, _)| url.as_str())
     }
 
+    /// Starts a second webhook for the transcript.
+    pub(crate) fn record(&mut self) {
+        self.recorder = Some(hale_harness::webhook());
+    }
+
+    pub(crate) fn recorder_url(&self) -> Option<&str> {
+        self.recorder.as_ref().map(|(url, _)| url.as_str())
+    }
+
+    /// Takes the requests to the second webhook, once it has caught up with the first.
+    pub(crate) fn recorded(&self) -> Option<Vec<String>> {
+        let (_, new) = self.recorder.as_ref()?;
+        let due = (0..self.texts().len()).map_while(|_| new.recv_timeout(RECORDER_TIMEOUT).ok());
+        Some(due.chain(new.try_iter()).collect())
+    }
+
     /// Returns the text of each notification so far.
     pub(crate) fn texts(&self) -> Vec<String> {
         let requests = self.webhook.iter().flat_map(|(_, new)| new.try_iter());
@@ -57,7 +81,7 @@ impl Inbox {
 }
 
 /// Returns what a person reads of a request to either kind of webhook.
-fn text_of(request: &str) -> Option<String> {
+pub(crate) fn text_of(request: &str) -> Option<String> {
     let body: Value = serde_json::from_str(request.split_once("\r\n\r\n")?.1).ok()?;
     let fields = ["summary", "text", "details", "next"];
     let parts: Vec<&str> = fields
@@ -86,20 +110,36 @@ fn forbidden(case: &Case, source: &str, text: &str) -> Vec<String> {
         .collect()
 }
 
+/// Returns how long the node may still withhold a notification, or `None` if no open incident
+/// needs one.
+fn until_deadline(incidents: &[Value], now: Timestamp) -> Option<Duration> {
+    let urgent = incidents
+        .iter()
+        .filter(|row| row["state"] != "resolved" && row["urgency"] != "none");
+    let offsets = urgent.filter_map(|row| seconds_between(now, &row["opened_at"]));
+    let ages = offsets.map(|seconds| Duration::from_secs_f64(seconds.abs()));
+    ages.min().map(|age| PAGING_DEADLINE.saturating_sub(age))
+}
+
 /// Returns the violations of `says` and `never_says`.
 pub(crate) fn check(case: &Case, node: &Node<'_>, seen: &Seen) -> Result<Vec<String>, String> {
-    let is_due = node.inbox.url().is_some() && seen.anything().is_some();
+    if node.inbox.url().is_none() {
+        return Ok(vec![]);
+    }
+    let withheld_for = until_deadline(&node.incidents()?, now());
+    let is_due = seen.has_acted() || withheld_for.is_some();
+    let timeout = withheld_for.unwrap_or_default() + DELIVERY_TIMEOUT;
     let has_arrived = || {
         let texts = node.inbox.texts();
         (missing(case, &texts).is_empty() && !(is_due && texts.is_empty())).then_some(())
     };
     // After a timeout, the missing patterns are the better message.
-    stop::wait_for("a notification arrives", DELIVERY_TIMEOUT, has_arrived).ok();
+    stop::wait_for("a notification arrives", timeout, has_arrived).ok();
     let mut problems = missing(case, &node.inbox.texts());
     if case.spec.never_says.is_empty() {
         return Ok(problems);
     }
-    let incidents = node.list("/v1/incidents?state=all&limit=100", "incidents")?;
+    let incidents = node.incidents()?;
     let mut commands = vec![
         vec!["changes"],
         vec!["changes", "--json"],
@@ -128,6 +168,19 @@ pub(crate) fn check(case: &Case, node: &Node<'_>, seen: &Seen) -> Result<Vec<Str
 mod tests {
     use super::*;
     use crate::tests::case;
+
+    #[test]
+    fn only_an_open_incident_with_an_urgency_is_awaited_until_its_deadline() {
+        let left = |state: &str, urgency: &str, age: i64| {
+            let at = Timestamp::from_millis(1_000_000 - age * 1000);
+            let row = serde_json::json!({"state": state, "urgency": urgency, "opened_at": at});
+            until_deadline(&[row], Timestamp::from_millis(1_000_000)).map(|left| left.as_secs())
+        };
+        assert_eq!(left("open", "page", 15), Some(45));
+        assert_eq!(left("open", "notice", 90), Some(0));
+        assert_eq!(left("open", "none", 15), None);
+        assert_eq!(left("resolved", "page", 15), None);
+    }
 
     #[test]
     fn patterns_match_the_text_that_a_person_reads() {

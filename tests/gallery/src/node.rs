@@ -48,6 +48,9 @@ impl<'a> Node<'a> {
         if let Some(url) = inbox.url() {
             config = config::with_webhook(run, &config, url)?;
         }
+        if let Some(url) = inbox.recorder_url() {
+            config = config::with_signed_webhook(&config, "transcript", url)?;
+        }
         write("/etc/hale/hale.toml", &config)?;
         if run.case.spec.expect == Expect::RolledBack {
             let (name, text) = rollback::playbook(run.case)?;
@@ -109,6 +112,11 @@ impl<'a> Node<'a> {
             .as_array()
             .cloned()
             .unwrap_or_default())
+    }
+
+    /// Returns the open and the resolved incidents.
+    pub(crate) fn incidents(&self) -> Result<Vec<Value>, String> {
+        self.list("/v1/incidents?state=all&limit=100", "incidents")
     }
 
     /// Returns the records of the audit log, in order.

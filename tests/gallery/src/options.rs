@@ -24,6 +24,7 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
   --peer restart      Run no node, but a watchdog that restarts each failing service
   --jobs N            Run N hosts at a time (default: 3)
   --json FILE         Write the results as JSON, updated after each case
+  --messages FILE     Write the notifications with their time and urgency, as each case ends
   --keep              Leave each host running after its case, and print how to enter it
   --stories           Print the notifications, decisions, records and log of every case
   --cases DIR         Read the cases from DIR and their fixtures from DIR/../fixtures
@@ -47,6 +48,7 @@ pub(crate) struct Options {
     pub(crate) names: Vec<String>,
     pub(crate) jobs: usize,
     pub(crate) json: Option<PathBuf>,
+    pub(crate) messages: Option<PathBuf>,
     pub(crate) keep: bool,
     pub(crate) stories: bool,
     pub(crate) smoke: bool,
@@ -70,6 +72,7 @@ impl Options {
             names: vec![],
             jobs: 3,
             json: None,
+            messages: None,
             keep: false,
             stories: false,
             smoke: false,
@@ -92,6 +95,7 @@ impl Options {
             match arg.as_str() {
                 "--jobs" => this.jobs = parse::<NonZeroUsize>(arg, value()?)?.get(),
                 "--json" => this.json = Some(value()?.into()),
+                "--messages" => this.messages = Some(value()?.into()),
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
                 "--smoke" => this.smoke = true,

@@ -5,6 +5,7 @@ use super::mode::Mode;
 use super::options::Options;
 use super::plan::Run;
 use super::score::Score;
+use super::transcript;
 use super::verdict::{Health, Outcome};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -49,6 +50,8 @@ pub(crate) struct Report {
     pub(crate) took: Duration,
     /// Diagnostics for a failed case.
     pub(crate) diagnostics: String,
+    /// The incidents and notifications, for `--messages`.
+    pub(crate) transcript: String,
 }
 
 impl Report {
@@ -74,6 +77,7 @@ impl Report {
             rerun: None,
             took: Duration::ZERO,
             diagnostics: String::new(),
+            transcript: String::new(),
         }
     }
 
@@ -84,7 +88,7 @@ impl Report {
     }
 
     /// Returns the name of the peer or of the node's mode.
-    fn contender(&self) -> &'static str {
+    pub(crate) fn contender(&self) -> &'static str {
         match self.is_peer {
             true => super::peer::NAME,
             false => self.mode.map_or("-", Mode::as_str),
@@ -215,6 +219,7 @@ impl<'a> Results<'a> {
 
     pub(crate) fn add(&self, report: Report) {
         let mut reports = self.reports.lock().unwrap();
+        self.append_messages(&report);
         reports.push(report);
         reports.sort_by(|a, b| (&a.name, a.mode).cmp(&(&b.name, b.mode)));
         self.write_json(&reports, false);
@@ -254,6 +259,17 @@ impl<'a> Results<'a> {
         self.write_json(&reports, is_complete);
         let (passed, failed) = totals(&reports);
         result(passed, failed, self.started.elapsed()) && is_complete
+    }
+
+    fn append_messages(&self, report: &Report) {
+        let Some(path) = &self.options.messages else {
+            return;
+        };
+        let file = std::fs::File::options().append(true).open(path);
+        let section = transcript::section(report);
+        if let Err(e) = file.and_then(|mut file| file.write_all(section.as_bytes())) {
+            say(&format!("cannot write {}: {e}", path.display()));
+        }
     }
 
     fn write_json(&self, reports: &[Report], is_complete: bool) {

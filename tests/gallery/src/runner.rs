@@ -15,6 +15,7 @@ use super::plan::Run;
 use super::report::{self, Report};
 use super::rollback;
 use super::stop;
+use super::transcript;
 use super::verdict::{self, Health, Outcome, Seen, judge, seconds_between};
 use hale_harness::Scratch;
 use hale_model::Timestamp;
@@ -96,8 +97,13 @@ fn run_phases(
     if options.peer {
         return Ok(peer::run(case, host, report)?);
     }
-    if options.stories || !case.spec.says.is_empty() || !case.spec.never_says.is_empty() {
+    let has_patterns = !case.spec.says.is_empty() || !case.spec.never_says.is_empty();
+    if has_patterns || options.stories || options.messages.is_some() {
         inbox.listen();
+    }
+    // Hale 0.5, which has no modes, has no signed webhook either.
+    if options.messages.is_some() && run.mode.is_some() {
+        inbox.record();
     }
     let node = Node::start(host, inbox, run, options.library.is_some())?;
     warm_up(case, host, &node)?;
@@ -114,6 +120,10 @@ fn run_phases(
         let problems = messages::check(case, &node, &seen).unwrap_or_else(|why| vec![why]);
         let reasons = report.why.take().into_iter().chain(problems);
         report.why = reasons.reduce(|all, next| format!("{all}\n{next}"));
+    }
+    if let Some(requests) = node.inbox.recorded() {
+        let incidents = node.incidents().unwrap_or_default();
+        report.transcript = transcript::of(&incidents, &requests, fault);
     }
     Ok(())
 }
@@ -204,7 +214,7 @@ fn warm_up(case: &Case, host: &Host, node: &Node<'_>) -> Result<(), Broken> {
     Err(Broken::Disturbed(why))
 }
 
-fn now() -> Timestamp {
+pub(crate) fn now() -> Timestamp {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     Timestamp::from_millis(since.map_or(0, |s| s.as_millis() as i64))
 }
@@ -264,7 +274,10 @@ fn watch(case: &Case, host: &Host, node: &Node<'_>, seen: &mut Seen) -> Result<(
                     && messages::missing(case, &node.inbox.texts()).is_empty()
             }
         };
+        // A request that is approved before it is announced never shows its text.
+        let is_unannounced = !case.spec.says.is_empty() && node.inbox.texts().is_empty();
         let is_over = match asked_for {
+            Some(time) if is_unannounced => time >= messages::PAGING_DEADLINE,
             Some(time) => time >= approval::RESPONSE_DELAY,
             None => started.elapsed() >= case.spec.within,
         };
@@ -393,7 +406,7 @@ fn rerun(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> Result<Strin
 
 /// Returns the seconds from the fault to the first incident.
 fn detected(node: &Node<'_>, fault: Timestamp) -> Result<Option<f64>, String> {
-    let incidents = node.list("/v1/incidents?state=all&limit=100", "incidents")?;
+    let incidents = node.incidents()?;
     let since = incidents
         .iter()
         .filter_map(|i| seconds_between(fault, &i["opened_at"]));
