@@ -1,4 +1,5 @@
 //! What the person on call receives.
 
 mod delivery;
+mod outages;
 mod paging;
