@@ -1,0 +1,160 @@
+"""A cluster of one database host and some web hosts, on a network of its own."""
+
+import contextlib
+import ctypes
+import json
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from host import ROOT, Host, wait_for
+from receivers import Receivers, say
+from traffic import Traffic, status
+
+CLONE_NEWNET = 0x40000000
+SUBNET = "10.77.0"
+MAX_WEB_HOSTS = 200
+# The default of `[notify] deadline`, and the time allowed for detection before it starts.
+DEADLINE = 60
+DETECTION = 10
+WARM_UP = 45
+JOINING = '[cluster]\nseeds = ["db-1:7118"]\ntoken_file = "/etc/hale/join.token"\n'
+SHOP = '[services.shop]\nunit = "shop.service"\nhealth_url = "http://127.0.0.1:8080/health"\n'
+
+
+def ip(arguments):
+    subprocess.check_call(["ip", *arguments.split()])
+
+
+def each(hosts, action):
+    """Applies an action to all hosts at once, and returns the results."""
+    with ThreadPoolExecutor(len(hosts)) as pool:
+        return list(pool.map(action, hosts))
+
+
+class Lab(contextlib.ExitStack):
+    """The hosts, receivers and customers of a scenario. Leaving the context removes them all."""
+
+    def __init__(self, parts):
+        super().__init__()
+        self.parts, self.hosts, self.problems = parts, [], []
+
+    def start(self, web_hosts=2, config=""):
+        """Starts `db` and `web`, and warms up their nodes. Each node also gets `config`."""
+        assert 1 <= web_hosts <= MAX_WEB_HOSTS
+        self._create_network()
+        self.receivers = Receivers(f"{SUBNET}.1")
+        self.callback(self.receivers.close)
+        self._boot(["db-1", *(f"web-{n + 1}" for n in range(web_hosts))])
+        self.db, *self.web = self.hosts
+        each(self.hosts, lambda h: h.run("/case/set-up-db" if h is self.db else "/case/set-up-web"))
+        each(self.web, self.wait_until_serving)
+        self.traffic = Traffic(self.web)
+        self.callback(self.traffic.close)
+        self._form_cluster(self.receivers.config() + config)
+        self.step(f"{len(self.hosts)} nodes warm up for {WARM_UP} s")
+        time.sleep(WARM_UP)
+
+    def _create_network(self):
+        """Moves this thread to a new network namespace, which has no route to the machine's."""
+        if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), "cannot create a network namespace")
+        ip("link set lo up")
+        # Without its own address, a bridge takes that of a port and changes it when a host dies.
+        ip("link add lab address 02:00:00:00:00:01 up type bridge")
+        ip(f"address add {SUBNET}.1/24 dev lab")
+
+    def _boot(self, names):
+        scratch = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hale-hosts-")))
+        shutil.copytree(Path(__file__).parent / "files", scratch / "case")
+        shutil.copytree(self.parts.driver, scratch / "case/lib")
+        for n, name in enumerate(names):
+            self.hosts.append(Host(name, f"{SUBNET}.{10 + n}", self.parts, scratch))
+            self.callback(self.hosts[-1].power_off)
+        table = "".join(f"{host.address} {host.name}\n" for host in self.hosts)
+        for host in self.hosts:
+            host.wait_until_booted()
+            ip(f"link add {host.name} up master lab type veth peer name eth0 netns {host.leader}")
+            host.run(f"ip address add {host.address}/24 dev eth0; ip link set eth0 up")
+            host.write("/etc/hosts", f"127.0.0.1 localhost\n::1 localhost\n{table}")
+
+    def _form_cluster(self, config):
+        unit = (ROOT / "deploy/systemd/hale.service").read_text()
+        for host in self.hosts:
+            host.write("/etc/systemd/system/hale.service", unit)
+            host.write("/etc/hale/hale.toml", ("" if host is self.db else JOINING + SHOP) + config)
+            host.run("ln -s /usr/local/bin/hale /usr/bin/hale; systemctl daemon-reload")
+        options = f"--bind {self.db.address}:7118 --config /etc/hale/hale.toml"
+        admin = self.db.hale(f"init --admin ops {options}")["admin"]["token"]
+        for host in self.hosts:
+            host.env["HALE_TOKEN"] = admin
+        self._start_node(self.db)
+        token = self.db.hale(f"token create --uses {len(self.web)}")["token"]
+        for host in self.web:
+            host.run("install --mode=600 /dev/stdin /etc/hale/join.token", token)
+        each(self.web, self._start_node)
+        if len(self.hosts) >= 3:
+            wait_for("the cluster has 3 voters", lambda: len(self.voters()) >= 3)
+
+    def _start_node(self, host):
+        host.run("systemctl enable --now hale")
+        host.wait_until("curl --silent --fail 127.0.0.1:7117/readyz")
+
+    def voters(self):
+        members = json.loads(self.db.attempt("hale members --json").stdout or "[]")
+        return [member["host"] for member in members if member["seat"] in ("leader", "voter")]
+
+    def runs(self, host):
+        """Returns the cluster's audit records of runs that started a step, as a host has them."""
+        entries = map(json.loads, host.run("hale audit export -").splitlines())
+        records = [json.loads(entry["body"]) for entry in entries if entry.get("kind") == "record"]
+        return [r for r in records if any(s["status"] != "skipped" for s in r["execution_log"])]
+
+    def wait_until_serving(self, host):
+        wait_for(f"the shop responds on {host.name}", lambda: status(host) == 200)
+
+    def step(self, text):
+        """Announces a step of the scenario, and returns the time."""
+        say("--", text)
+        return time.time()
+
+    def expect(self, holds, problem):
+        """Notes a problem unless the condition holds. The scenario continues."""
+        if not holds:
+            say("PROBLEM", problem)
+            self.problems.append(problem)
+
+    def expect_page(self, since, *words):
+        """Returns the first page whose summary has all the words. It must meet the deadline."""
+
+        def matching():
+            pages = self.receivers.pages(since)
+            return [p for p in pages if all(w in p.body["payload"]["summary"] for w in words)]
+
+        page = wait_for(f"a page names {' and '.join(words)}", matching)[0]
+        delay = page.at - since
+        self.expect(delay <= DETECTION + DEADLINE, f"the page came {delay:.0f} s after the fault")
+        return page
+
+    def wait_until_resolved(self, page):
+        wait_for("the page is resolved", lambda: self.receivers.is_resolved(page))
+
+    def print_diagnostics(self):
+        hosts = [host for host in self.hosts if host.leader and host.is_running()]
+        for host in hosts:
+            say(host.name, host.attempt("journalctl --unit hale --lines 20 --output cat").stdout)
+        for host in hosts[:1]:
+            say("incidents", host.attempt("hale incidents --state all --verbose 2>&1").stdout)
+
+    def stay(self):
+        """Keeps the hosts until the run is interrupted."""
+        for host in filter(Host.is_running, self.hosts):
+            token = host.env.get("HALE_TOKEN", "")
+            print(f"{host.name}: HALE_TOKEN={token} nsenter --target {host.leader} --all")
+        print("Press Ctrl-C to remove the hosts.")
+        with contextlib.suppress(KeyboardInterrupt):
+            signal.pause()

@@ -1,0 +1,84 @@
+"""An ordinary day, compressed into minutes."""
+
+import time
+
+from lab import DEADLINE, DETECTION, each
+from server_logs import errors_of_hale
+from traffic import status
+
+# The time between two pieces of work.
+PAUSE = 10
+
+
+def ordinary_day(lab):
+    """Deploys, restarts, backups and bursts send no page. A bad release between them sends one."""
+    lab.start()
+    morning(lab)
+    page = outage(lab)
+    afternoon(lab)
+    others = [p.body["payload"]["summary"] for p in lab.receivers.pages() if p is not page]
+    lab.expect(not others, f"further pages were sent: {others}")
+    ran = [record["decision"]["playbook_selected"] for record in lab.runs(lab.db)]
+    lab.expect(not ran, f"Hale interfered with {ran}")
+    pending = [request["playbook"] for request in lab.db.hale("approve")]
+    lab.expect(not pending, f"requests are still pending for {pending}")
+    errors = errors_of_hale(lab)
+    lab.expect(not errors, "\n".join([f"Hale left {len(errors)} errors in logs:", *errors[:20]]))
+
+
+def morning(lab):
+    first, second = lab.web
+    stopped_at = lab.step(f"stop the shop on {second.name} for 40 s")
+    second.run("systemctl stop shop; sleep 40; systemctl start shop")
+    time.sleep(DETECTION + DEADLINE - 40)
+    # The load of the outer machine may cause a notice, but none about this host's services.
+    hooks = [hook.body for hook in lab.receivers.hooks(stopped_at)]
+    sent = [hook["summary"] for hook in hooks if hook["service"] and hook["host"] == second.name]
+    lab.expect(not sent, f"a short, deliberate stop sent {sent}")
+    work(lab, [first], "deploy 2")
+    work(lab, [second], "deploy 2")
+    burst(lab)
+    work(lab, [lab.db], "systemctl restart postgresql")
+    work(lab, lab.web, "systemctl restart nginx")
+    work(lab, lab.hosts, "logrotate --force /etc/logrotate.d/{nginx,postgresql-common,rsyslog}")
+    work(lab, lab.hosts, "systemctl start backup")
+
+
+def outage(lab):
+    """Deploys a release that fails every request, and replaces it. Returns the page."""
+    host = lab.web[0]
+    broken_at = lab.step(f"OUTAGE: deploy a bad release on {host.name}")
+    host.run("deploy 3 'apply_discount(path)'")
+    page = lab.expect_page(broken_at, "shop", host.name)
+    lab.expect("apply_discount" in str(page.body), "the page does not quote the error")
+    # The outage outlasts the deadline, so that a second page about it would arrive too.
+    time.sleep(max(0, broken_at + DETECTION + DEADLINE + PAUSE - time.time()))
+    lab.expect(status(host) == 500, "the bad release does not fail")
+    lab.expect(not lab.receivers.is_resolved(page), "the page was resolved during the outage")
+    work(lab, [host], "deploy 4")
+    lab.wait_until_resolved(page)
+    return page
+
+
+def afternoon(lab):
+    first, second = lab.web
+    migration = f"systemctl stop shop && sleep {DETECTION + DEADLINE + 5} && deploy 4"
+    work(lab, [second], f"hale maintenance run --service shop -- sh -c '{migration}'")
+    work(lab, [first], "systemctl restart shop; systemctl reload nginx")
+    work(lab, [lab.db], "systemctl start --no-block backup")
+    burst(lab)
+    lab.step("wait for late pages")
+    time.sleep(DEADLINE)
+
+
+def work(lab, hosts, script):
+    lab.step(f"{', '.join(host.name for host in hosts)}: {script}")
+    each(hosts, lambda host: host.run(script))
+    each(lab.web, lab.wait_until_serving)
+    time.sleep(PAUSE)
+
+
+def burst(lab):
+    lab.step("a burst of traffic")
+    statuses = lab.traffic.burst()
+    lab.expect(statuses == {200}, f"the burst was not harmless: the statuses were {statuses}")

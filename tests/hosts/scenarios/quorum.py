@@ -1,0 +1,23 @@
+"""A node that cannot act must still page."""
+
+from lab import each
+from traffic import status
+
+
+def outage_without_quorum(lab):
+    """A crash pages within the deadline while 2 of 3 nodes are stopped, and is fixed afterwards."""
+    lab.start()
+    survivor, others = lab.web[0], [lab.db, lab.web[1]]
+    lab.step("stop 2 of the 3 nodes")
+    each(others, lambda host: host.run("systemctl stop hale"))
+    crashed_at = lab.step(f"OUTAGE: the shop crashes on {survivor.name}")
+    survivor.run("kill -KILL $(systemctl show --property MainPID --value shop)")
+    page = lab.expect_page(crashed_at, "shop", survivor.name)
+    lab.expect("quorum" in str(page.body), "the page does not say why Hale cannot act")
+    lab.expect(status(survivor) == 502, "the shop was restarted without a quorum")
+
+    lab.step("start the nodes")
+    each(others, lambda host: host.run("systemctl start hale"))
+    lab.wait_until_serving(survivor)
+    for page in lab.receivers.pages():
+        lab.wait_until_resolved(page)
