@@ -185,6 +185,7 @@ pub fn route(input: &GateInput<'_>) -> Decision {
         route,
         gates,
         guard_gates: vec![],
+        remarks: vec![],
         took_us: 0,
     }
 }

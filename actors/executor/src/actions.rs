@@ -123,6 +123,9 @@ pub struct Context {
 }
 
 impl ActionResult {
+    /// The words that precede a false `expect` in a message.
+    pub(crate) const UNMET: &str = "expectation not met";
+
     /// Returns a result that does not force an escalation.
     pub fn new(status: StepStatus, result: Value, message: impl Into<String>) -> Self {
         Self {
@@ -144,7 +147,7 @@ impl ActionResult {
     /// Returns the message for a false `expect`. It starts with what the service is blocked on,
     /// if the result has that.
     pub(crate) fn unmet(&self, expect: &hale_playbooks::Expr) -> String {
-        let unmet = format!("expectation not met: `{}`", expect.as_str());
+        let unmet = format!("{}: `{}`", Self::UNMET, expect.as_str());
         match self.result["waits_for"][0].as_str() {
             Some(blocker) => format!("the service is waiting for {blocker}; {unmet}"),
             None => unmet,

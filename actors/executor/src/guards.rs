@@ -50,7 +50,7 @@ const WITHDRAWN: &str = "was stopped or paused on purpose";
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
 /// The name of the gate that a withdrawal closes.
-pub const WITHDRAWAL: &str = "withdrawal";
+pub const WITHDRAWAL: &str = hale_model::decision::WITHDRAWAL_GATE;
 
 /// What is configured for each service.
 pub type Services = BTreeMap<ServiceName, BTreeMap<String, Value>>;

@@ -135,6 +135,7 @@ pub fn shown(
         .or_else(|_| bytes(&plan.playbook, essential.clone(), MAX_PLAN_BYTES))
         .or_else(|_| {
             let mut review = review.clone();
+            review.briefing = None;
             review.analysis.changes_omitted += std::mem::take(&mut review.analysis.changes).len();
             essential["review"] = json!(review);
             bytes(&plan.playbook, essential, MAX_PLAN_BYTES)

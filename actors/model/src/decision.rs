@@ -195,6 +195,9 @@ pub const NOMINATED_GATE: &str = "nominated";
 /// The name of the gate that marks a restart as offered only because nothing else applies.
 pub const LAST_RESORT_GATE: &str = "last_resort";
 
+/// The name of the gate that fails if a plan would reverse a deliberate act.
+pub const WITHDRAWAL_GATE: &str = "withdrawal";
+
 /// A plan for which no approval was requested, because it could not have run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Withheld {
@@ -256,6 +259,10 @@ pub struct Decision {
     /// The names of the gates that guards added after the decision was made.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guard_gates: Vec<String>,
+    /// What a person should know besides the gates: a run that did not help, or a plan that cannot
+    /// be offered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
     /// The time from the incident to this decision, in microseconds.
     pub took_us: u64,
 }

@@ -64,6 +64,12 @@ pub fn utc(at: Timestamp) -> String {
     format!("{} UTC", text.split('.').next().unwrap_or_default())
 }
 
+/// Formats a time of day as `11:26:00 UTC`.
+pub fn clock(at: Timestamp) -> String {
+    let text = utc(at);
+    text.split_once(' ').map_or("", |(_, time)| time).to_owned()
+}
+
 /// Shortens text to at most `limit` bytes, and marks the cut.
 pub fn truncate(text: &str, limit: usize) -> String {
     if text.len() <= limit {

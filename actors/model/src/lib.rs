@@ -8,6 +8,7 @@
 
 pub mod access;
 pub mod analysis;
+pub mod briefing;
 pub mod bytes;
 pub mod canonical;
 pub mod chain;

@@ -1,5 +1,6 @@
 //! What an approver is shown: the incident, and what the plan will do, as plain text.
 
+use crate::briefing::{Briefing, Reasons};
 use crate::ledger::Approval;
 use crate::{Analysis, ConfigDuration, ServiceName, Severity};
 use schemars::JsonSchema;
@@ -43,6 +44,10 @@ pub struct Review {
     pub no_rollback_reason: Option<String>,
     /// The person who requested the run. Null if Hale proposed it.
     pub requested_by: Option<String>,
+    /// Why the plan needs approval.
+    pub reasons: Reasons,
+    /// The incident and the request in plain words, at the time of the request.
+    pub briefing: Option<Briefing>,
 }
 
 /// One step of a plan.
@@ -59,6 +64,15 @@ pub struct ReviewStep {
 impl Review {
     /// Returns the review of a request. For one from an older node, the steps are not resolved.
     pub fn of(approval: &Approval) -> Self {
+        let mut review = Self::parse(approval);
+        // Only the rationale of an older node has the guards' warnings.
+        if review.briefing.is_none() {
+            review.reasons.add(&approval.rationale);
+        }
+        review
+    }
+
+    fn parse(approval: &Approval) -> Self {
         let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
         if let Some(Ok(review)) = shown.get("review").map(Self::deserialize) {
             return review;
@@ -79,8 +93,10 @@ impl Review {
         }
     }
 
-    /// Returns the headings that have content, with their lines.
-    pub fn sections(&self) -> Vec<(&'static str, Vec<String>)> {
+    /// Returns the headings of the plan with their lines, without what `briefing` says.
+    pub fn sections(&self, briefing: &Briefing) -> Vec<(&'static str, Vec<String>)> {
+        let mut warnings = self.reasons.clauses.clone();
+        warnings.retain(|clause| !briefing.action.contains(clause));
         let lines = |steps: &[ReviewStep]| Vec::from_iter(steps.iter().map(ReviewStep::line));
         let rollback = match (self.rollback.is_empty(), &self.no_rollback_reason) {
             (false, _) => lines(&self.rollback),
@@ -92,8 +108,7 @@ impl Review {
             .iter()
             .map(|(name, value)| format!("{name} = {value}"));
         let mut sections = vec![
-            ("Summary", Vec::from_iter(self.summary.clone())),
-            ("Evidence", self.evidence.clone()),
+            ("Warning", warnings),
             ("Parameters", params.collect()),
             ("Steps", lines(&self.steps)),
             ("Targets", self.targets.clone()),

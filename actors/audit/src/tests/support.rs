@@ -124,6 +124,7 @@ pub(crate) fn report() -> ExecutionReport {
         gates: vec![],
         read_by: "a glance at its words".into(),
         guard_gates: vec![],
+        remarks: vec![],
         took_us: 800,
     };
     let plan = Plan {

@@ -4,6 +4,7 @@
 use super::{GateInput, ProbeStatus};
 use crate::ranking::evidence::is_measured_by;
 use crate::ranking::{Candidate, KINDS_NEEDED};
+use hale_model::briefing::reasons::LEVEL_BY_PLAYBOOK;
 use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE};
 use hale_model::{
     Anomaly, Confidence, Event, EventKind, EventSource, Finding, Gate, Incident, IncidentState,
@@ -541,7 +542,7 @@ fn level(g: &GateInput<'_>) -> (Route, Gate) {
     let flip =
         "verified successes, a `level` in `[[decision.rules]]`, or the playbook's `max_route`";
     let why = if of_playbook < g.policy.max_route {
-        "set by the playbook's `max_route`"
+        LEVEL_BY_PLAYBOOK
     } else {
         g.policy.level.as_str()
     };

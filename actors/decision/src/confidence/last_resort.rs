@@ -50,6 +50,7 @@ pub(crate) fn offer(
         rationale: "The service is failing and no playbook applies, so Hale offers a restart."
             .into(),
         gates,
+        remarks: vec![],
         ..unmatched.clone()
     })
 }

@@ -154,6 +154,10 @@ impl<'a> Selection<'a> {
                 last_resort::PLAYBOOK => "A restart",
                 name => name,
             };
+            if !decision.remarks.iter().any(|known| known.contains(reason)) {
+                let remark = format!("{} is not offered: {reason}", subject.to_lowercase());
+                decision.remarks.push(remark);
+            }
             if !decision.rationale.contains(reason) {
                 confidence::add_objection(decision, &format!("{subject} is not offered: {reason}"));
             }

@@ -6,6 +6,7 @@ use super::{Message, State};
 use crate::guards::replace_start_hazards;
 use crate::journal::{Asked, JournalRecord, JournalWrite, approval_key, without_run};
 use crate::plan;
+use hale_model::briefing::{Activity, Briefing, Reasons};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
 use hale_model::{Analysis, ApprovalId, Decision, IncidentId, OutcomeStatus, Stage};
@@ -202,6 +203,19 @@ pub(super) fn build_request(
     }
     // Guards add their gates after the plan is resolved.
     review.analysis = Analysis::of(&setup.intent.incident, decision.as_ref());
+    review.reasons = decision.as_ref().map(Reasons::of).unwrap_or_default();
+    if decision.is_none() {
+        review
+            .reasons
+            .add("an approval policy applies to manual runs here");
+    }
+    for reason in hazards.iter().map(|gate| &gate.value).chain(&renewal) {
+        review
+            .reasons
+            .add(&plan::cut(reason, plan::MAX_RATIONALE_BYTES));
+    }
+    let activity = Activity::of_review(&id, &plan.playbook, &review);
+    review.briefing = Some(Briefing::of(&setup.intent.incident, &activity));
     let (rationale, confidence_ppm) = match &decision {
         Some(decision) => (plan::rationale(decision), plan::confidence_ppm(decision)),
         None => (

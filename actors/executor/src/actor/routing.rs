@@ -9,6 +9,7 @@ use crate::guards::{Permit, WITHDRAWAL};
 use crate::journal::{Intent, without_run};
 use crate::plan;
 use crate::run::{Event, Setup};
+use hale_model::briefing::Reasons;
 use hale_model::decision::Withheld;
 use hale_model::execution::Mode;
 use hale_model::ledger::ApprovalState;
@@ -62,7 +63,7 @@ impl State {
         let playbook = chosen.as_ref().and_then(|name| self.playbook(name));
         let playbook = match (decision.route, chosen, playbook) {
             (Route::Escalate, ..) | (_, None, _) => {
-                let why = decision.rationale.clone();
+                let why = Reasons::of(&decision).text();
                 return self.escalate(*incident, *decision, why);
             }
             (_, Some(name), None) => {
@@ -136,7 +137,7 @@ impl State {
         let Intent { incident, plan, .. } = setup.intent;
         let how = match route {
             Route::Execute => "unattended".to_owned(),
-            _ => format!("after approval ({})", plan::rationale(&decision)),
+            _ => format!("after approval ({})", Reasons::of(&decision).text()),
         };
         let why = format!("observe mode: would have run `{}` {how}", plan.playbook);
         let (status, mode) = (OutcomeStatus::WouldHaveRun, Mode::Autonomous);

@@ -262,7 +262,7 @@ impl Guards<'_> {
         let (state, verbs, at): (String, &[&str], _) = match requested(unit, job, is_server) {
             Some(Requested::Masked) => ("is masked".into(), &["mask"], None),
             Some(Requested::Stopped(at)) if past.stops_since.is_none_or(|since| at < since) => (
-                format!("was stopped on request at {at}"),
+                format!("was stopped on request at {}", hale_model::human::utc(at)),
                 &["stop", "disable", "mask"],
                 Some(at),
             ),

@@ -389,7 +389,8 @@ impl Run {
 
     /// Applies the step's `fail_action` after its last attempt.
     pub(super) fn fail(&mut self, cursor: Cursor, mut line: LogLine) {
-        let Some(action) = self.step_at(&cursor).map(|s| s.fail_action) else {
+        let failed = |step: &Step| (step.fail_action, describe_failure(step, &line));
+        let Some((action, why)) = self.step_at(&cursor).map(failed) else {
             return;
         };
         if action == FailAction::Warn {
@@ -397,7 +398,6 @@ impl Run {
             self.log(cursor, line);
             return self.go(self.following(&cursor));
         }
-        let why = format!("`{}` failed: {}", line.step, line.message);
         self.log(cursor, line);
         // During a freeze, the failure still determines the outcome, but no further step starts.
         match (cursor.phase, action) {
@@ -472,4 +472,22 @@ fn line_of(
         message: String::new(),
         attempts: cursor.attempts,
     }
+}
+
+/// Says why a step failed. A false expression stays in the log, and the step's `reason` replaces it.
+fn describe_failure(step: &Step, line: &LogLine) -> String {
+    let (name, message) = (&line.step, &line.message);
+    let observed = match message.split_once(ActionResult::UNMET) {
+        Some((observed, _)) => observed.trim_end_matches([';', ' ']),
+        None if line.result["holds"] == false => "",
+        None => return format!("`{name}` failed: {message}"),
+    };
+    let mut text = format!("the check `{name}` failed");
+    if !observed.is_empty() {
+        text += &format!(": {observed}");
+    }
+    if let Some(reason) = &step.reason {
+        text += &format!(" ({})", reason.trim().trim_end_matches('.'));
+    }
+    text
 }

@@ -428,6 +428,7 @@ pub(crate) fn decision(incident: &Incident, route: Route, playbook: &str) -> Dec
         gates: vec![],
         read_by: "a glance at its words".into(),
         guard_gates: vec![],
+        remarks: vec![],
         took_us: 5,
     }
 }

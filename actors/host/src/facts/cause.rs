@@ -104,7 +104,7 @@ impl Kind {
             Self::Crashed => "the service crashed",
             Self::Hung => "the service does not respond",
             Self::Erroring => "the service responds with errors and blames nothing else",
-            Self::Stopped => "the service was stopped or exited without an error",
+            Self::Stopped => hale_model::analysis::STOPPED,
             Self::Finished => "the job has finished",
             Self::Starting => "the service is starting or restarting",
             Self::Busy => "the service is too busy to respond",

@@ -154,6 +154,7 @@ pub(crate) fn decision() -> Decision {
         }],
         read_by: "first-stage ranker".into(),
         guard_gates: vec![],
+        remarks: vec![],
         took_us: 900,
     }
 }

@@ -279,6 +279,7 @@ mod tests {
                 flip: String::new(),
             }],
             guard_gates: vec![],
+            remarks: vec![],
             took_us: 0,
         }
     }

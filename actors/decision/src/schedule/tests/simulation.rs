@@ -396,6 +396,7 @@ impl Simulation {
             rationale: String::new(),
             gates: vec![],
             guard_gates: vec![],
+            remarks: vec![],
             took_us: 0,
         };
         let decided = Box::new(Decided { incident, decision });

@@ -9,6 +9,7 @@ use hale_consensus::ledger::RULES_WITH_LEVELS;
 use hale_decision::autonomy::{self, Autonomy, Level, Origin, Place, Rule};
 use hale_decision::confidence::Policy;
 use hale_executor::guards::Permit;
+use hale_model::briefing::reasons::{LEVEL_BY_ASK_MODE, LEVEL_BY_RULE, LEVEL_BY_SAFE_MODE};
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
@@ -55,11 +56,11 @@ impl Levels<'_> {
         let decision = &self.config.decision;
         let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
         let (level, why) = match ruled.level {
-            Some(level) => (level, "set in `[[decision.rules]]`".to_owned()),
+            Some(level) => (level, LEVEL_BY_RULE.to_owned()),
             None => self.within_safe_mode(playbook, service),
         };
         let (level, why) = match decision.mode() {
-            NodeMode::Ask if level > Level::Ask => (Level::Ask, "the node is in `ask` mode".into()),
+            NodeMode::Ask if level > Level::Ask => (Level::Ask, LEVEL_BY_ASK_MODE.into()),
             _ => (level, why),
         };
         let execute = ruled.execute_at.unwrap_or(decision.execute_at);
@@ -141,7 +142,7 @@ impl Levels<'_> {
             ..self.config.decision.autonomy
         };
         let (level, why) = autonomy::level(&from_ask, Origin::Own, self.history(playbook, service));
-        (level, format!("a change in `safe` mode, {why}"))
+        (level, format!("{LEVEL_BY_SAFE_MODE}, {why}"))
     }
 
     /// Returns the promotions and demotions that a playbook's history justifies but that are not

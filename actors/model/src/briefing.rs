@@ -1,0 +1,213 @@
+//! The one wording of an incident for people: what is broken, why, what changed, what Hale did and
+//! what to do. Notifications, the command line and the console all render a [`Briefing`].
+
+mod activity;
+mod fault;
+pub mod reasons;
+#[cfg(test)]
+mod tests;
+
+pub use activity::{Activity, Ending, Request};
+pub use fault::headline;
+pub use reasons::Reasons;
+
+use crate::human::{span, truncate};
+use crate::ledger::Approval;
+use crate::review::Review;
+use crate::{Analysis, Incident, IncidentId, redact};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The width of a row's label in plain text.
+pub const LABEL_WIDTH: usize = 9;
+/// The limit of all text but the next steps. With them, a message fits Slack's 3,000 characters.
+const MAX_TEXT_BYTES: usize = 2200;
+const MAX_HEADLINE_BYTES: usize = 600;
+const MAX_ACTION_BYTES: usize = 900;
+const MAX_LINES_PER_ROW: usize = 8;
+const MAX_NEXT_STEPS: usize = 3;
+const MAX_COMMAND_BYTES: usize = 300;
+const MAX_EFFECT_BYTES: usize = 200;
+
+/// An incident in plain words. Each text is one redacted line, whose wording may change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Briefing {
+    /// What is broken, with the service and the host.
+    pub headline: String,
+    /// What else is wrong, most urgent first.
+    pub affects: Vec<String>,
+    /// Why, as far as Hale knows.
+    pub cause: Vec<String>,
+    /// What changed before, most relevant first.
+    pub changes: Vec<String>,
+    /// What Hale did or does, as a sentence without its subject "Hale".
+    pub action: String,
+    /// What to do, best first.
+    pub next: Vec<NextStep>,
+    /// Whether the fault was measured to have ended.
+    pub is_over: bool,
+}
+
+/// A command that a person can run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NextStep {
+    /// The command line.
+    pub command: String,
+    /// What it does, such as `starts nginx.service`.
+    pub effect: String,
+}
+
+impl NextStep {
+    /// Creates a step.
+    pub fn new(command: impl Into<String>, effect: impl Into<String>) -> Self {
+        Self {
+            command: command.into(),
+            effect: effect.into(),
+        }
+    }
+
+    /// Returns the command that explains an incident.
+    pub fn why(incident: &IncidentId) -> Self {
+        Self::new(
+            format!("hale why {incident}"),
+            "shows the evidence and the timeline",
+        )
+    }
+
+    /// Returns the step with its command in backticks.
+    pub fn quoted(&self) -> String {
+        format!("`{}` ({})", self.command, self.effect)
+    }
+}
+
+impl Briefing {
+    /// Describes an incident. For one that has recovered, pass Hale's last activity: the briefing
+    /// then says whether that ended the fault.
+    pub fn of(incident: &Incident, activity: &Activity) -> Self {
+        let analysis = Analysis::of(incident, None);
+        let mut briefing = Self::draft(fault::headline_of(incident), &analysis, activity);
+        briefing.cause.extend(fault::clues(incident));
+        let ended_at = fault::ended_at(incident, activity);
+        if let Some(at) = ended_at {
+            let lasted = span(at.since(incident.opened_at));
+            briefing.headline += &format!(" (ended after {lasted})");
+            briefing.action = activity.action_after_recovery();
+            briefing.next.clear();
+            briefing.is_over = true;
+        }
+        let is_current = ended_at.is_none() && !activity.is_success();
+        briefing.affects = fault::affects(incident, &briefing, is_current);
+        if briefing.next.is_empty() {
+            briefing.next.push(NextStep::why(&incident.id));
+            briefing
+                .next
+                .extend(fault::unit_log(incident).filter(|_| is_current));
+        }
+        briefing.bounded()
+    }
+
+    /// Describes a pending request without its incident.
+    pub fn of_approval(approval: &Approval) -> Self {
+        let review = Review::of(approval);
+        if let Some(briefing) = review.briefing {
+            return briefing.bounded();
+        }
+        let title = match review.title.is_empty() {
+            true => approval.playbook.as_str(),
+            false => &review.title,
+        };
+        let headline = headline(title, review.service.as_ref(), &approval.host);
+        Self::draft(headline, &review.analysis, &Activity::of_approval(approval)).bounded()
+    }
+
+    /// Describes a fault of which only a headline and an analysis are known. The result is not yet
+    /// [`bounded`](Self::bounded).
+    pub fn draft(headline: String, analysis: &Analysis, activity: &Activity) -> Self {
+        let action = activity.action();
+        Self {
+            headline,
+            cause: fault::cause(analysis, activity.withdrawal(), &action),
+            changes: fault::changes(analysis),
+            action,
+            next: activity.next(),
+            ..Self::default()
+        }
+    }
+
+    /// Redacts the text, drops repeated lines, and shortens the longest lines until all fit.
+    #[must_use]
+    pub fn bounded(mut self) -> Self {
+        self.headline = line(&self.headline, MAX_HEADLINE_BYTES);
+        self.action = line(&self.action, MAX_ACTION_BYTES);
+        self.next.truncate(MAX_NEXT_STEPS);
+        // A shortened command would not work.
+        self.next
+            .retain(|step| step.command.len() <= MAX_COMMAND_BYTES);
+        for step in &mut self.next {
+            step.command.retain(|c| !c.is_control());
+            step.effect = line(&step.effect, MAX_EFFECT_BYTES);
+        }
+        let mut shown = format!("{}\n{}", self.headline, self.action);
+        let mut room = MAX_TEXT_BYTES - shown.len();
+        let mut lines = Vec::new();
+        for row in [&mut self.cause, &mut self.changes, &mut self.affects] {
+            row.truncate(MAX_LINES_PER_ROW);
+            row.retain_mut(|text| {
+                *text = line(text, MAX_TEXT_BYTES);
+                let is_new = !repeats(&shown, text);
+                shown = format!("{shown}\n{text}");
+                is_new
+            });
+            lines.extend(row.iter_mut());
+        }
+        lines.sort_by_key(|text| text.len());
+        let count = lines.len();
+        for (n, text) in lines.into_iter().enumerate() {
+            *text = truncate(text, room / (count - n));
+            room = room.saturating_sub(text.len());
+        }
+        self
+    }
+
+    /// Returns the rows between the headline and the next steps, each with its label.
+    pub fn rows(&self) -> impl Iterator<Item = (&'static str, &[String])> {
+        let rows = [
+            ("Affects", self.affects.as_slice()),
+            ("Cause", self.cause.as_slice()),
+            ("Changed", self.changes.as_slice()),
+            ("Hale", std::slice::from_ref(&self.action)),
+        ];
+        rows.into_iter()
+            .filter(|(_, lines)| lines.iter().any(|text| !text.is_empty()))
+    }
+
+    /// Returns the [`rows`](Self::rows) as plain text.
+    pub fn text(&self) -> String {
+        Vec::from_iter(self.rows().map(|(label, lines)| row(label, lines))).join("\n")
+    }
+}
+
+/// Lays out lines after a label.
+pub fn row(label: &str, lines: &[String]) -> String {
+    let indent = format!("\n{:LABEL_WIDTH$}", "");
+    format!("{label:LABEL_WIDTH$}{}", lines.join(&indent))
+}
+
+/// Returns whether `shown` contains a text in whole words, so that `disk 1` is not `disk 10`.
+fn repeats(shown: &str, text: &str) -> bool {
+    let text = text.trim_end_matches('.');
+    let continues = |c: char| c.is_alphanumeric() || "/-_".contains(c);
+    text.is_empty()
+        || shown.match_indices(text).any(|(at, _)| {
+            !shown[..at].ends_with(continues) && !shown[at + text.len()..].starts_with(continues)
+        })
+}
+
+/// Returns one redacted line, so that a user's text cannot pass for a row or control a terminal.
+fn line(text: &str, max_bytes: usize) -> String {
+    let joined = redact::text(text).replace(['\n', '\r', '\t', '\u{2028}', '\u{2029}'], " ");
+    truncate(
+        joined.replace(char::is_control, "\u{fffd}").trim(),
+        max_bytes,
+    )
+}

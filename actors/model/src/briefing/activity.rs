@@ -1,0 +1,273 @@
+//! What Hale did or does about an incident, and what a person can do next.
+
+use super::reasons::NO_FIX;
+use super::{NextStep, Reasons};
+use crate::execution::Mode;
+use crate::human::span;
+use crate::ledger::Approval;
+use crate::record::Record;
+use crate::review::Review;
+use crate::{ApprovalId, Decision, ExecutionReport, Outcome, OutcomeStatus, PlaybookName, Route};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// What Hale did or does about an incident.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Activity {
+    /// It has not decided yet.
+    #[default]
+    Diagnosing,
+    /// It runs a playbook, or is about to.
+    Running(PlaybookName),
+    /// It cannot act, because the cluster has no quorum.
+    NoQuorum,
+    /// It leaves the incident to a person, for this reason.
+    Declined(String),
+    /// It requests approval.
+    Requesting(Request),
+    /// It withdrew its request to run this playbook.
+    Withdrawn(PlaybookName),
+    /// A run or a request has ended.
+    Ended(Ending),
+    /// The fault has ended, and no run fixed it.
+    Recovered,
+    /// It closed the incident although the recovery is in doubt, for this reason.
+    Closed(String),
+}
+
+/// An approval request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Request {
+    /// Its ID, once it exists.
+    pub id: Option<ApprovalId>,
+    /// The playbook.
+    pub playbook: PlaybookName,
+    /// What an approval does.
+    pub effect: String,
+    /// Why approval is needed.
+    pub reasons: Reasons,
+}
+
+/// The end of a run or a request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ending {
+    /// The result.
+    pub status: OutcomeStatus,
+    /// The playbook, if one was planned.
+    pub playbook: Option<String>,
+    /// The person who approved or started the run.
+    pub by: Option<String>,
+    /// The reason for the result.
+    pub reason: String,
+    /// Whether the playbook has verifications, and they passed.
+    pub is_verified: bool,
+    /// The time since the incident opened.
+    pub after: Duration,
+}
+
+impl Activity {
+    /// Returns what follows from a decision.
+    pub fn of_decision(decision: &Decision) -> Self {
+        let reasons = Reasons::of(decision);
+        match (decision.route, decision.proposed().cloned()) {
+            (Route::Execute, Some(playbook)) => Self::Running(playbook),
+            (Route::Ask, Some(playbook)) => Self::Requesting(Request {
+                id: None,
+                effect: format!("runs {playbook}"),
+                playbook,
+                reasons,
+            }),
+            _ => Self::Declined(reasons.text()),
+        }
+    }
+
+    /// Returns the activity of a pending request.
+    pub fn of_approval(approval: &Approval) -> Self {
+        Self::of_review(&approval.id, &approval.playbook, &Review::of(approval))
+    }
+
+    /// Returns the activity of a pending request, given its review.
+    pub fn of_review(id: &ApprovalId, playbook: &PlaybookName, review: &Review) -> Self {
+        Self::Requesting(Request {
+            id: Some(id.clone()),
+            playbook: playbook.clone(),
+            effect: effect(review).unwrap_or_else(|| format!("runs {playbook}")),
+            reasons: review.reasons.clone(),
+        })
+    }
+
+    /// Returns the activity that a report ends with.
+    pub fn of_report(report: &ExecutionReport) -> Self {
+        if let Some(decision) = report
+            .decision
+            .as_ref()
+            .filter(|_| report.continues_as_approval())
+        {
+            return Self::of_decision(decision);
+        }
+        let by = match &report.mode {
+            Mode::Approved { by } | Mode::Manual { by } => Some(by.as_str()),
+            Mode::Autonomous => None,
+        };
+        let playbook = report.plan.as_ref().map(|plan| plan.playbook.as_str());
+        Self::of_outcome(&report.outcome, playbook, by)
+    }
+
+    /// Returns the activity that a record ends with.
+    pub fn of_record(record: &Record) -> Self {
+        let decision = &record.decision;
+        let playbook = decision.playbook_selected.as_deref();
+        Self::of_outcome(&record.outcome, playbook, decision.approved_by.as_deref())
+    }
+
+    /// Returns the activity that ended with an outcome.
+    pub fn of_outcome(outcome: &Outcome, playbook: Option<&str>, by: Option<&str>) -> Self {
+        Self::Ended(Ending {
+            status: outcome.status,
+            playbook: playbook.map(str::to_owned),
+            by: by.map(str::to_owned),
+            reason: outcome.reason.clone(),
+            is_verified: outcome.verification_passed,
+            after: Duration::try_from_secs_f64(outcome.resolution_time_seconds).unwrap_or_default(),
+        })
+    }
+
+    /// Returns whether a run has succeeded.
+    pub fn is_success(&self) -> bool {
+        matches!(self, Self::Ended(ending) if ending.status == OutcomeStatus::Success)
+    }
+
+    /// Describes the activity in a sentence without its subject, "Hale".
+    pub fn action(&self) -> String {
+        match self {
+            Self::Diagnosing => "is still looking for a fix".into(),
+            Self::Running(playbook) => format!("is running {playbook}"),
+            Self::NoQuorum => "cannot run a fix, because its cluster has no quorum".into(),
+            Self::Declined(reason) if reason == NO_FIX => "knows no fix that applies".into(),
+            Self::Declined(reason) => format!("has not fixed it: {reason}"),
+            Self::Requesting(request) => request.action(),
+            Self::Withdrawn(playbook) => format!("has withdrawn its request to run {playbook}"),
+            Self::Ended(ending) => ending.action(),
+            Self::Recovered => "saw it end without a fix of its own".into(),
+            Self::Closed(doubt) => {
+                format!("closed the incident, but cannot confirm a recovery: {doubt}")
+            }
+        }
+    }
+
+    pub(super) fn action_after_recovery(&self) -> String {
+        use OutcomeStatus::{Abandoned, Failed, RolledBack, Success, WouldHaveRun};
+        match self {
+            Self::Ended(ending) => match ending.status {
+                Success => format!("fixed it with {}", ending.run()),
+                Abandoned | Failed | RolledBack | WouldHaveRun => {
+                    format!("{}; the fault has ended since", ending.action())
+                }
+                _ => Self::Recovered.action(),
+            },
+            Self::Running(playbook) => format!("was running {playbook} when it ended"),
+            _ => Self::Recovered.action(),
+        }
+    }
+
+    pub(super) fn withdrawal(&self) -> Option<&str> {
+        match self {
+            Self::Requesting(request) => request.reasons.withdrawal.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Returns the commands that this activity calls for, if any.
+    pub(super) fn next(&self) -> Vec<NextStep> {
+        match self {
+            Self::NoQuorum => vec![NextStep::new("hale members", "shows which voters are down")],
+            Self::Requesting(Request {
+                id: Some(id),
+                effect,
+                ..
+            }) => vec![
+                NextStep::new(format!("hale approve {id}"), effect),
+                NextStep::new(format!("hale deny {id}"), "changes nothing"),
+            ],
+            _ => vec![],
+        }
+    }
+}
+
+impl Request {
+    fn action(&self) -> String {
+        // The briefing gives the act itself as the cause.
+        let undoes = self
+            .reasons
+            .withdrawal
+            .iter()
+            .map(|_| "that would undo a deliberate act");
+        let clauses = undoes.chain(self.reasons.clauses.iter().map(String::as_str));
+        let asks = format!("needs approval to run {}", self.playbook);
+        match Vec::from_iter(clauses).join("; ") {
+            reasons if reasons.is_empty() => asks,
+            reasons => format!("{asks}, because {reasons}"),
+        }
+    }
+}
+
+impl Ending {
+    /// Names the playbook, and the person on whose word it ran.
+    fn run(&self) -> String {
+        let name = self.playbook.as_deref().unwrap_or("a playbook");
+        match &self.by {
+            Some(by) => format!("{name} (approved by {by})"),
+            None => name.to_owned(),
+        }
+    }
+
+    fn action(&self) -> String {
+        use OutcomeStatus as Status;
+        let (run, reason) = (self.run(), self.reason.trim_end_matches('.'));
+        match self.status {
+            Status::Success if self.is_verified => {
+                format!(
+                    "ran {run}, and verified the result after {}",
+                    span(self.after)
+                )
+            }
+            Status::Success => format!("ran {run}, which does not verify its result"),
+            Status::RolledBack | Status::Failed => format!("ran {run} without success: {reason}"),
+            Status::Abandoned => format!("was interrupted while it ran {run}: {reason}"),
+            Status::Aborted => format!("stopped {run} before any change: {reason}"),
+            Status::Denied | Status::Expired => format!("did not run {run}: {reason}"),
+            Status::WouldHaveRun => format!("would have run {run}, but is in `observe` mode"),
+            Status::SelfResolved => "changed nothing, because the checks passed again".into(),
+            Status::Escalated if self.playbook.is_some() => {
+                format!("did not complete {run}: {reason}")
+            }
+            Status::Escalated => Activity::Declined(reason.to_owned()).action(),
+        }
+    }
+}
+
+/// Says what a plan does: its only step if that controls a unit, or else the playbook's summary.
+fn effect(review: &Review) -> Option<String> {
+    if let [step] = review.steps.as_slice()
+        && let Some((verb @ ("start" | "stop" | "restart" | "reload"), unit)) =
+            step.does.split_once(" unit ")
+    {
+        return Some(format!("{verb}s {unit}"));
+    }
+    let (verb, rest) = review
+        .summary
+        .as_deref()?
+        .trim_end_matches('.')
+        .split_once(' ')?;
+    let is_imperative = !verb.ends_with('s') || verb.ends_with("ss");
+    let auxiliary = if is_imperative { "will " } else { "" };
+    let targets = match review.targets.as_slice() {
+        [only] => format!(": {only}"),
+        _ => String::new(),
+    };
+    Some(format!(
+        "{auxiliary}{} {rest}{targets}",
+        verb.to_lowercase()
+    ))
+}

@@ -1,0 +1,143 @@
+//! The parts of a briefing that describe the fault: its headline, symptoms, cause and changes.
+
+use super::{Activity, Briefing, NextStep, repeats};
+use crate::analysis::{MAY_HANG, OVERLOADED, STOPPED};
+use crate::human::clock;
+use crate::{Analysis, HostName, Incident, ServiceName, Symptom, SymptomKind, Timestamp, Urgency};
+use std::cmp::Reverse;
+
+const MAX_SYMPTOMS: usize = 6;
+const MAX_LOG_LINES: usize = 2;
+const MAX_HOLDERS: usize = 3;
+const MAX_CHANGES: usize = 3;
+
+/// Puts the service and the host before a title, unless it starts with them.
+pub fn headline(title: &str, service: Option<&ServiceName>, host: &HostName) -> String {
+    let place = service.map_or_else(|| host.to_string(), |name| format!("{name} on {host}"));
+    let names = [place.as_str(), host.as_str()].into_iter();
+    let mut names = names.chain(service.map(ServiceName::as_str));
+    let rest = names.find_map(|name| title.strip_prefix(name)?.strip_prefix(": "));
+    format!("{place}: {}", rest.unwrap_or(title))
+}
+
+pub(super) fn headline_of(incident: &Incident) -> String {
+    let (title, host) = (&incident.title, &incident.host);
+    // Only Hale's own statements are rearranged. A sender's text stays as it was written.
+    let is_quoted = |s: &Symptom| matches!(s.kind, SymptomKind::Alert | SymptomKind::Logged);
+    let is_own = incident
+        .symptoms
+        .iter()
+        .any(|s| s.text == *title && !is_quoted(s));
+    match (&incident.service, title.split_once(' ')) {
+        (Some(service), Some((subject, rest))) if is_own && subject == service.as_str() => {
+            format!("{service} on {host} {rest}")
+        }
+        (service, _) => headline(title, service.as_ref(), host),
+    }
+}
+
+/// Returns when the fault ended, if that was measured.
+pub(super) fn ended_at(incident: &Incident, activity: &Activity) -> Option<Timestamp> {
+    let ends: Option<Vec<_>> = incident.symptoms.iter().map(|s| s.ended_at).collect();
+    let last_end = ends.and_then(|ends| ends.into_iter().max());
+    match activity {
+        Activity::Closed(_) => None,
+        _ if incident.resolved_at.is_some() => last_end.or(incident.resolved_at),
+        Activity::Recovered => last_end.or(Some(incident.updated_at)),
+        _ => last_end.filter(|_| activity.is_success()),
+    }
+}
+
+/// Lists the symptoms that the rest of a briefing does not state. The newest of the most urgent
+/// come first, because they are why a person is notified again.
+pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) -> Vec<String> {
+    let shown = rest.text();
+    let is_minor = |s: &Symptom| {
+        let is_explained = s.kind == SymptomKind::Logged && incident.cause.is_some();
+        s.urgency < Urgency::Page
+            && incident.urgency == Urgency::Page
+            && (is_explained || s.kind == SymptomKind::Deviation)
+    };
+    let mut symptoms = Vec::from_iter(incident.symptoms.iter().filter(|s| !is_minor(s)));
+    symptoms.retain(|s| s.text != incident.title && !repeats(&shown, &s.text));
+    symptoms.retain(|s| !is_current || s.ended_at.is_none() || s.kind == SymptomKind::Logged);
+    symptoms.sort_by_key(|s| Reverse((s.urgency, s.since)));
+    let mut log_lines = 0;
+    symptoms.retain(|s| {
+        log_lines += usize::from(s.kind == SymptomKind::Logged);
+        s.kind != SymptomKind::Logged || log_lines <= MAX_LOG_LINES
+    });
+    let describe = |s: &&Symptom| match (s.ended_at, s.kind) {
+        (_, SymptomKind::Logged) => s.text.clone(),
+        (Some(end), _) => format!("{} (until {})", s.text, clock(end)),
+        _ if is_current => format!("{} (since {})", s.text, clock(s.since)),
+        _ if rest.is_over => s.text.clone(),
+        (_, SymptomKind::Alert) => format!("{} (still firing)", s.text),
+        _ => format!("{} (when last measured)", s.text),
+    };
+    let mut lines = Vec::from_iter(symptoms.iter().take(MAX_SYMPTOMS).map(describe));
+    let more = symptoms.len() - lines.len();
+    lines.extend((more > 0).then(|| format!("and {more} more")));
+    lines
+}
+
+pub(super) fn cause(analysis: &Analysis, withdrawal: Option<&str>, action: &str) -> Vec<String> {
+    // A guard observes the service for longer, and knows who stopped it and when.
+    let is_superseded = |cause: &str| {
+        action.contains(OVERLOADED) && cause.contains(MAY_HANG)
+            || withdrawal.is_some() && cause.starts_with(STOPPED)
+    };
+    let cause = analysis.cause.as_deref().filter(|c| !is_superseded(c));
+    let error = analysis
+        .changes
+        .first()
+        .and_then(|c| analysis.evidence_of(c));
+    let holders = analysis
+        .holders
+        .iter()
+        .take(MAX_HOLDERS)
+        .map(String::as_str);
+    let lines = [withdrawal, cause, error]
+        .into_iter()
+        .flatten()
+        .chain(holders);
+    lines.map(str::to_owned).collect()
+}
+
+/// Returns what traces and the largest consumer add to the cause.
+pub(super) fn clues(incident: &Incident) -> Vec<String> {
+    let is_unexplained = incident.cause.is_none() && incident.holders.is_empty();
+    let is_at_limit = incident
+        .symptoms
+        .iter()
+        .any(|s| s.kind == SymptomKind::Limit);
+    let consumer = incident
+        .top_consumers
+        .first()
+        .filter(|_| is_unexplained && is_at_limit);
+    let traces = incident.traces.iter().map(ToString::to_string);
+    traces
+        .chain(consumer.map(|c| format!("largest consumer: {}", c.text)))
+        .collect()
+}
+
+pub(super) fn changes(analysis: &Analysis) -> Vec<String> {
+    let listed = analysis.changes.iter().take(MAX_CHANGES);
+    let mut lines = Vec::from_iter(listed.map(crate::Change::headline));
+    let more = (analysis.changes.len() - lines.len()).saturating_add(analysis.changes_omitted);
+    lines.extend((more > 0).then(|| format!("{more} more in `hale changes`")));
+    lines
+}
+
+/// Returns the command that shows the log of a failing unit, if its name needs no quotes.
+pub(super) fn unit_log(incident: &Incident) -> Option<NextStep> {
+    let unit = incident
+        .events
+        .iter()
+        .find_map(|e| e.fields.get("unit")?.as_str())?;
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
+    let effect = format!("on {}, shows its log", incident.host);
+    unit.chars()
+        .all(is_plain)
+        .then(|| NextStep::new(format!("journalctl -n 50 -u {unit}"), effect))
+}
