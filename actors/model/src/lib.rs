@@ -35,6 +35,7 @@ pub mod pattern;
 pub mod planted;
 pub mod port;
 pub mod products;
+pub mod quantity;
 pub mod reading;
 pub mod record;
 pub mod redact;
