@@ -76,6 +76,12 @@ impl Clients {
         }
     }
 
+    /// Returns a target for each of the node's services.
+    pub(crate) fn targets(&self) -> impl Iterator<Item = Target> {
+        let services = self.settings.services.iter();
+        services.map(|(name, settings)| Target::of_service(name, settings))
+    }
+
     /// Returns the server of the target, or else that of the only service that has one: an
     /// application's incident concerns the database on its host.
     fn locate<T>(&self, target: &Target, of: impl Fn(&Target) -> Option<T>) -> Option<Located<T>> {
@@ -83,16 +89,7 @@ impl Clients {
             let is_target = true;
             return Some(Located { server, is_target });
         }
-        let mut servers = self
-            .settings
-            .services
-            .iter()
-            .filter_map(|(name, settings)| {
-                let mut other = Target::default();
-                other.settings.extend(settings.clone());
-                other.settings.insert("name".into(), name.as_str().into());
-                of(&other)
-            });
+        let mut servers = self.targets().filter_map(|other| of(&other));
         let (server, is_target) = (servers.next()?, false);
         let is_only = servers.next().is_none();
         is_only.then_some(Located { server, is_target })

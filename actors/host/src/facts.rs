@@ -159,6 +159,14 @@ pub struct Target {
 }
 
 impl Target {
+    /// Returns the target for a service, without an incident.
+    pub fn of_service(name: &hale_model::ServiceName, settings: &BTreeMap<String, Value>) -> Self {
+        let mut target = Self::default();
+        target.settings.extend(settings.clone());
+        target.settings.insert("name".into(), name.as_str().into());
+        target
+    }
+
     /// Returns a setting that is a non-empty string, such as `unit`.
     pub fn text(&self, key: &str) -> Option<&str> {
         self.settings.get(key)?.as_str().filter(|s| !s.is_empty())

@@ -1,11 +1,14 @@
 //! One attempt of a health check. The sensor and `facts.health` share it, so they always agree.
 
 mod handshake;
+mod http;
 mod passive;
+mod port;
+
+pub use http::status;
 
 use crate::belonging::{PidFile, PidFileError};
-use crate::http::{self, Trust};
-use crate::{Optional, proc};
+use crate::{Optional, linger, proc};
 use hale_model::ConfigDuration;
 use hale_model::products::Protocol;
 use serde::Serialize;
@@ -13,16 +16,7 @@ use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use url::{Position, Url};
-
-/// The limit for the status line.
-const MAX_STATUS_BYTES: usize = 1024;
-/// The limit for the rest of an error response.
-const MAX_RESPONSE_BYTES: usize = 8192;
-/// How long the body of an error response may take after its status.
-const BODY_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// What a check connects to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -217,21 +211,15 @@ impl Probe {
                 address,
                 host,
                 path,
-            } => check_http(address, host, path, attempt).await,
-            Self::Https(url) => check_https(url, attempt).await,
-            Self::Tcp(address, protocol) => {
-                let mut stream = TcpStream::connect(address).await?;
-                let Some(protocol) = protocol else {
-                    return Ok(());
-                };
-                match handshake::rejection(&mut stream, *protocol).await {
-                    None => Ok(()),
-                    Some(rejection) => Err(Failure {
-                        response: Some(rejection.clone()),
-                        ..Failure::new(FailureKind::Rejected, format!("it says `{rejection}`"))
-                    }),
-                }
+            } => {
+                let request = http::request(host, path);
+                linger::complete(Box::pin(http::plain(address.clone(), request, attempt))).await
             }
+            Self::Https(url) => {
+                linger::complete(Box::pin(http::secure(url.clone(), attempt))).await
+            }
+            Self::Tcp(address, None) => port::check(address).await,
+            Self::Tcp(address, Some(protocol)) => handshake::check(address, *protocol).await,
             Self::Passive(address) => passive::check(*address).await,
             Self::Unix(path) => Ok(crate::path::connect(path).await.map(drop)?),
             Self::PidFile(path, unit) => {
@@ -255,98 +243,6 @@ impl Probe {
         };
         proc::net::is_unresolved_neighbor(*address.ip()) == Ok(true)
     }
-}
-
-/// Returns the failure for an unexpected status.
-fn unexpected(status: u16, attempt: Attempt) -> Option<Failure> {
-    let is_success = (200..400).contains(&status);
-    let passes = attempt.expect_status.map_or(is_success, |s| s == status);
-    let message = || format!("it answers with HTTP status {status}");
-    (!passes).then(|| Failure {
-        status: Some(status),
-        ..Failure::new(FailureKind::HttpStatus, message())
-    })
-}
-
-async fn check_http(
-    address: &str,
-    host: &str,
-    path: &str,
-    attempt: Attempt,
-) -> Result<(), Failure> {
-    let mut stream = TcpStream::connect(address).await?;
-    let headers = "User-Agent: hale\r\nAccept: */*\r\nConnection: close";
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut response = Vec::with_capacity(MAX_STATUS_BYTES);
-    while response.len() < MAX_STATUS_BYTES && !response.contains(&b'\n') {
-        if stream.read_buf(&mut response).await? == 0 {
-            break;
-        }
-    }
-    let not_http = || Failure::new(FailureKind::NotHttp, "it does not answer in HTTP");
-    let Some(mut failure) = unexpected(status(&response).ok_or_else(not_http)?, attempt) else {
-        return Ok(());
-    };
-    if attempt.reads_body {
-        let mut rest = stream.take(MAX_RESPONSE_BYTES as u64);
-        let _ = tokio::time::timeout(BODY_TIMEOUT, rest.read_to_end(&mut response)).await;
-        failure.response = body(&String::from_utf8_lossy(&response));
-    }
-    Err(failure)
-}
-
-async fn check_https(url: &str, attempt: Attempt) -> Result<(), Failure> {
-    let url = Url::parse(url).map_err(|e| Failure::new(FailureKind::Other, e.to_string()))?;
-    // The caller's timeout expires first.
-    let timeout = attempt.timeout * 2;
-    let response = http::send(reqwest::Method::GET, url, Trust::Unexpired, timeout).await;
-    let response = response.map_err(https_failure)?;
-    let Some(mut failure) = unexpected(response.status().as_u16(), attempt) else {
-        return Ok(());
-    };
-    if attempt.reads_body {
-        let body = tokio::time::timeout(BODY_TIMEOUT, http::body(response, MAX_RESPONSE_BYTES));
-        failure.response = body.await.ok().and_then(Result::ok);
-    }
-    Err(failure)
-}
-
-fn https_failure(error: http::Error) -> Failure {
-    let why = error.to_string();
-    let lower = why.to_lowercase();
-    if matches!(error, http::Error::Expired(_)) {
-        Failure::new(
-            FailureKind::CertificateExpired,
-            "its certificate has expired",
-        )
-    } else if lower.contains("connection refused") {
-        io::Error::from(io::ErrorKind::ConnectionRefused).into()
-    } else if lower.contains("connection reset") {
-        io::Error::from(io::ErrorKind::ConnectionReset).into()
-    } else if lower.contains("no route to host") || lower.contains("network is unreachable") {
-        Failure::new(FailureKind::NoRoute, why)
-    } else {
-        Failure::new(FailureKind::Other, why)
-    }
-}
-
-/// Returns the status of a response that begins like `HTTP/1.1 200 OK`.
-pub fn status(response: &[u8]) -> Option<u16> {
-    let head = String::from_utf8_lossy(response);
-    let mut words = head.lines().next()?.split(' ');
-    words.next().filter(|v| v.starts_with("HTTP/1."))?;
-    let status = words.next()?.parse().ok();
-    status.filter(|status| (100..600).contains(status))
-}
-
-/// Returns the body of a response, without the sizes of its chunks.
-fn body(response: &str) -> Option<String> {
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    Some(match head.to_lowercase().contains("encoding: chunked") {
-        true => body.split("\r\n").skip(1).step_by(2).collect(),
-        false => body.to_owned(),
-    })
 }
 
 impl From<PidFileError> for Failure {
@@ -382,16 +278,6 @@ fn check_process(pid_file: &Path, unit: Option<&str>) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_body_is_read_with_or_without_chunks() {
-        let plain = "HTTP/1.0 503 Service Unavailable\r\nContent-Length: 4\r\n\r\ndown";
-        assert_eq!(body(plain).as_deref(), Some("down"));
-        let chunked =
-            "HTTP/1.1 503\r\nTransfer-Encoding: chunked\r\n\r\n3\r\ndb \r\n4\r\ndown\r\n0\r\n\r\n";
-        assert_eq!(body(chunked).as_deref(), Some("db down"));
-        assert_eq!(body("HTTP/1.1 503\r\n"), None);
-    }
 
     #[test]
     fn a_url_names_its_endpoint() {

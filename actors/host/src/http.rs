@@ -1,6 +1,6 @@
-//! The HTTP client of health checks, facts and `http_check` steps. It follows no redirects and uses
-//! no proxy.
+//! The HTTP client of facts and `http_check` steps. It follows no redirects and uses no proxy.
 
+use crate::linger;
 use hale_http::{Proxy, Roots};
 use reqwest::{Client, Method, Url};
 use std::net::IpAddr;
@@ -84,10 +84,14 @@ pub struct Response {
 pub async fn get(url: &str, timeout: Duration) -> Result<Response, Error> {
     let url = Url::parse(url).map_err(|e| Error::Setup(format!("invalid URL: {e}")))?;
     let trust = Trust::unless_loopback(&url, Trust::Unexpired);
-    let response = send(Method::GET, url, trust, timeout).await?;
-    let status = response.status().as_u16();
-    let body = body(response, MAX_BODY_BYTES).await?;
-    Ok(Response { status, body })
+    let exchange = linger::complete(Box::pin(async move {
+        let response = send(Method::GET, url, trust, timeout + linger::TIMEOUT).await?;
+        let status = response.status().as_u16();
+        let body = body(response, MAX_BODY_BYTES).await?;
+        Ok::<_, Error>(Response { status, body })
+    }));
+    let result = tokio::time::timeout(timeout, exchange).await;
+    result.map_err(|_| Error::Transport("operation timed out".into()))?
 }
 
 /// Sends a request without a body. The timeout also covers reading the response's body.
@@ -100,27 +104,34 @@ pub async fn send(
     trust: Trust,
     timeout: Duration,
 ) -> Result<reqwest::Response, Error> {
-    let attempt = async |client: &Client| {
-        let request = client.request(method.clone(), url.clone()).timeout(timeout);
-        request.send().await.map_err(Error::from)
-    };
-    match trust {
-        Trust::Verified => return attempt(client(false)?).await,
-        // A host without any authority has no strict client.
-        Trust::Unexpired => {
-            if let Ok(strict) = client(false) {
-                match attempt(strict).await {
-                    Err(Error::Untrusted(_)) => {}
-                    result => return result,
-                }
-            }
-        }
-        Trust::Any => {}
+    let request = client(trust != Trust::Verified)?.request(method, url);
+    let response = request.timeout(timeout).send().await?;
+    let tls = response.extensions().get::<reqwest::tls::TlsInfo>();
+    let certificate = tls.and_then(|tls| tls.peer_certificate());
+    if trust == Trust::Unexpired
+        && certificate.is_some_and(|der| crate::tls::has_expired(&[der.into()]))
+    {
+        discard(response);
+        return Err(Error::Expired(
+            "invalid peer certificate: certificate expired".into(),
+        ));
     }
-    attempt(client(true)?).await
+    Ok(response)
 }
 
-/// Reads up to `max_bytes` of a body.
+/// Reads the rest of a response in the background.
+fn discard(mut response: reqwest::Response) {
+    linger::detach(Box::pin(async move {
+        let mut bytes = 0;
+        while bytes < linger::MAX_DISCARDED_BYTES
+            && let Ok(Some(chunk)) = response.chunk().await
+        {
+            bytes += chunk.len() as u64;
+        }
+    }));
+}
+
+/// Reads up to `max_bytes` of a body, and discards the rest.
 ///
 /// # Errors
 /// If the connection fails or the request's timeout expires.
@@ -132,6 +143,7 @@ pub async fn body(mut response: reqwest::Response, max_bytes: usize) -> Result<S
             None => break,
         }
     }
+    discard(response);
     body.truncate(max_bytes);
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
@@ -145,6 +157,7 @@ fn client(is_lenient: bool) -> Result<&'static Client, Error> {
         hale_http::builder(Proxy::None, roots)
             .pool_max_idle_per_host(0)
             .user_agent("hale")
+            .tls_info(true)
             .build()
             .map_err(Error::from)
             .map_err(|e| Error::Setup(format!("failed to create the HTTP client: {e}")))

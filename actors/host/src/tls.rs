@@ -1,5 +1,6 @@
 //! TLS for database clients, which accepts the certificates that `psql` and `redis-cli` accept.
 
+pub(crate) mod unverified;
 pub(crate) mod x509;
 
 use crate::ReadError;
@@ -78,6 +79,30 @@ impl Settings {
         let own = rustls::sign::SingleCertAndKey::from(own);
         Ok(builder.with_client_cert_resolver(Arc::new(own)))
     }
+}
+
+/// Returns whether a server's certificate has expired, or an intermediate one that clients need.
+pub(crate) fn has_expired(presented: &[CertificateDer<'_>]) -> bool {
+    let now = UnixTime::now();
+    let at = hale_model::Timestamp::from_secs(now.as_secs().cast_signed());
+    let is_over = |der: &CertificateDer<'_>| X509::parse(der).is_some_and(|c| at > c.not_after);
+    let Some((leaf, chain)) = presented.split_first() else {
+        return false;
+    };
+    let needs_expired = |leaf: X509| {
+        let verifier = Verifier {
+            verify: Verify::Issuer,
+            roots: SYSTEM_ROOTS.clone(),
+            algorithms: default_provider().signature_verification_algorithms,
+        };
+        use CertificateError::{Expired, ExpiredContext};
+        let result = verifier.check_issuer(&leaf, chain, now);
+        matches!(
+            result,
+            Err(Error::InvalidCertificate(Expired | ExpiredContext { .. }))
+        )
+    };
+    is_over(leaf) || chain.iter().any(is_over) && X509::parse(leaf).is_some_and(needs_expired)
 }
 
 fn open_pem(file: &Path) -> Result<std::fs::File, pem::Error> {

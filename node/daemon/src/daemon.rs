@@ -99,6 +99,9 @@ pub enum NodeError {
     Signals(#[source] std::io::Error),
 }
 
+/// How long a stopping node waits for its sessions with monitored servers to end.
+const SESSION_CLOSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
 /// Runs the node until it receives SIGTERM or SIGINT or leaves its cluster. A node without a cluster joins
 /// one if it has seeds, and otherwise creates its own.
 ///
@@ -136,6 +139,7 @@ pub async fn run(mut source: ConfigSource, token: Option<JoinToken>) -> Result<(
         }
     }
     node.stop().await;
+    hale_host::linger::settle(SESSION_CLOSE_TIMEOUT).await;
     tracing::info!("stopped");
     Ok(())
 }

@@ -6,11 +6,17 @@ mod xml;
 use super::{Clients, Error, Located, Refusal, shortened};
 use crate::command::{self, Output, Runner};
 use crate::facts::Target;
+use crate::{linger, proc, tcp};
 use hale_model::products::MYSQL_PORT;
 use rustix::io::Errno;
 use serde_json::Value;
 use std::time::Duration;
 
+const DEFAULT_SOCKETS: [&str; 3] = [
+    "/run/mysqld/mysqld.sock",
+    "/var/lib/mysql/mysql.sock",
+    "/tmp/mysql.sock",
+];
 const MAX_OUTPUT_BYTES: usize = 8 << 20;
 /// A full server keeps one connection for administrators, which a sensor may be using.
 const FULL_RETRIES: u32 = 3;
@@ -73,11 +79,57 @@ fn default_options(target: &Target) -> Vec<String> {
 }
 
 impl Server {
-    /// Runs the client once. [`parse`] reads its output.
+    /// Returns the value of an option, such as `--port=3307` or `-P 3307`.
+    pub fn option(&self, names: &[&str]) -> Option<&str> {
+        let mut all = self.connect.iter().rev();
+        let joined = all.find_map(|o| names.iter().find_map(|name| o.strip_prefix(*name)));
+        super::option(&self.connect, names).or(joined.map(|value| value.trim_start_matches('=')))
+    }
+
+    /// Returns whether a server listens where the options lead, without a connection that it would log.
+    /// Option files are not read.
+    pub async fn listens(&self, timeout: Duration) -> bool {
+        let (host, port) = (
+            self.option(&["--host", "-h"]),
+            self.option(&["--port", "-P"]),
+        );
+        let socket = self.option(&["--socket", "-S"]);
+        if socket.is_none() && (port.is_some() || host.is_some_and(|host| host != "localhost")) {
+            let port = port
+                .and_then(|port| port.parse().ok())
+                .unwrap_or(MYSQL_PORT);
+            let probe = tcp::probe((host.unwrap_or("localhost"), port));
+            return matches!(tokio::time::timeout(timeout, probe).await, Ok(Ok(_)));
+        }
+        let socket = socket.map(str::to_owned);
+        let read = crate::facts::blocking(move || {
+            let listens = |path: &str| proc::net::has_unix_listener(path.as_ref()) == Ok(true);
+            socket
+                .as_deref()
+                .map_or_else(|| DEFAULT_SOCKETS.into_iter().any(listens), listens)
+        });
+        read.await == Ok(true)
+    }
+
+    /// Runs the client once, for statements that only read. [`parse`] reads its output. After a
+    /// timeout the client may still finish, because the server logs a killed one as aborted.
     ///
     /// # Errors
     /// If it cannot be started or times out.
     pub async fn run(&self, input: &str, timeout: Duration) -> Result<Output, command::Error> {
+        let (server, input) = (self.clone(), input.to_owned());
+        let client = linger::complete(Box::pin(async move {
+            server.execute(&input, timeout + linger::TIMEOUT).await
+        }));
+        let (result, program) = (
+            tokio::time::timeout(timeout, client).await,
+            self.client.clone(),
+        );
+        result.map_err(|_| command::Error::Timeout { program, timeout })?
+    }
+
+    /// Runs the client, and kills it after the timeout or when the future is dropped.
+    async fn execute(&self, input: &str, timeout: Duration) -> Result<Output, command::Error> {
         let mut env = command::inherited_env();
         let mut argv = vec![self.client.as_str()];
         for option in &self.connect {
@@ -111,7 +163,7 @@ impl Server {
              /*M!100101 , max_statement_time = {seconds} */ \
              /*!50708 , max_execution_time = {seconds}000 */;\n{statements}"
         );
-        self.write(&script, timeout).await
+        self.batch(&script, false, timeout).await
     }
 
     /// Runs statements, each of which ends with a semicolon.
@@ -119,9 +171,21 @@ impl Server {
     /// # Errors
     /// If there is no connection, or it is lost.
     pub async fn write(&self, statements: &str, timeout: Duration) -> Result<Batch, Error> {
+        self.batch(statements, true, timeout).await
+    }
+
+    async fn batch(
+        &self,
+        statements: &str,
+        writes: bool,
+        timeout: Duration,
+    ) -> Result<Batch, Error> {
         let mut retries = 0;
         loop {
-            let output = self.run(statements, timeout).await;
+            let output = match writes {
+                true => self.execute(statements, timeout).await,
+                false => self.run(statements, timeout).await,
+            };
             match output.map_err(not_run).and_then(|output| parse(&output)) {
                 Err(Error::Connect(Refusal::Full, _)) if retries < FULL_RETRIES => retries += 1,
                 result => return result,

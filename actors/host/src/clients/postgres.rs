@@ -31,6 +31,8 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use tokio_postgres::Client;
 
+/// The message with which a client requests TLS.
+pub(crate) const SSL_REQUEST: &[u8] = b"\0\0\0\x08\x04\xd2\x16\x2f";
 const APPLICATION_NAME: &str = "hale-executor";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a denied login, except for steps. The server logs each one as a fatal error, so
@@ -97,7 +99,8 @@ impl Databases {
             if kept.as_ref().is_some_and(|client| !client.is_closed()) {
                 // A playbook may need it meanwhile.
                 drop(kept);
-                if let Err(Error::Connect(Refusal::Starting, _)) = self.connect(name).await
+                if let Err(Error::Connect(Refusal::Starting, _)) =
+                    self.connect_unless_denied(name).await
                     && let Ok(mut kept) = slot.try_lock()
                 {
                     // A smart shutdown waits for all clients.

@@ -82,6 +82,14 @@ pub struct Connection {
     budget: usize,
 }
 
+impl Drop for Connection {
+    /// Closes TLS and the socket in order. Redis has deprecated `QUIT` in favor of this.
+    fn drop(&mut self) {
+        let closed: Box<dyn Stream> = Box::new(tokio::io::empty());
+        crate::linger::close(std::mem::replace(self.stream.get_mut(), closed));
+    }
+}
+
 impl Connection {
     fn over(stream: Box<dyn Stream>) -> Self {
         let stream = BufReader::new(stream);

@@ -11,7 +11,6 @@ use hale_model::products::Protocol;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
-use tokio::net::TcpStream;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Leaves time for the facts that build on this one.
@@ -155,7 +154,7 @@ async fn connects(probe: &Probe) -> bool {
     let Some(endpoint) = probe.endpoint() else {
         return true;
     };
-    let connection = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(endpoint)).await;
+    let connection = tokio::time::timeout(CONNECT_TIMEOUT, crate::tcp::probe(endpoint)).await;
     matches!(connection, Ok(Ok(_)))
 }
 

@@ -8,7 +8,6 @@ use crate::{ReadError, path, work};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 /// The kernel refuses a local connection at once. One that takes longer waits in a backlog.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -27,7 +26,7 @@ pub async fn closed(target: &Target, pids: &[i32]) -> Result<Option<String>, Rea
         if let Some((host, port)) = probe.endpoint()
             && !is_held(port, pids.to_vec()).await?
             && port::is_this_host(&host).await
-            && is_refused(TcpStream::connect((host, port))).await
+            && is_refused(crate::tcp::probe((host, port))).await
         {
             return Ok(Some(format!("port {port}")));
         }

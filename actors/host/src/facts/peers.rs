@@ -63,6 +63,7 @@ impl Peers {
         let failed =
             results.filter(|(_, stream)| stream.as_ref().and_then(is_served) != Some(true));
         let unavailable = failed.map(|(address, _)| address.clone()).collect();
+        streams.into_iter().flatten().for_each(crate::linger::close);
         Ok(Self {
             addresses,
             unavailable,

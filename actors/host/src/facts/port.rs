@@ -63,7 +63,7 @@ pub(crate) async fn is_this_host(host: &str) -> bool {
 
 /// Connecting a UDP socket sends nothing. It selects a source address, which for an address of this
 /// host is that address.
-pub(super) fn is_own_address(ip: IpAddr) -> bool {
+pub(crate) fn is_own_address(ip: IpAddr) -> bool {
     let any = if ip.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
     let source = || {
         let socket = UdpSocket::bind(any)?;

@@ -132,6 +132,7 @@ async fn probe(listener: &Connection) -> State {
         let _ = stream.write_all(REQUEST).await;
         let _ = stream.shutdown().await;
         let _ = stream.read_u8().await;
+        crate::linger::close(stream);
         Some(())
     };
     match tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await {

@@ -9,7 +9,6 @@ use hale_model::products::{self, roles};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a response must be outstanding, in milliseconds.
@@ -92,7 +91,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Worker> {
     })
     .await??;
     if let Some(request) = &mut worker.request {
-        let connect = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(&request.peer));
+        let connect = tokio::time::timeout(CONNECT_TIMEOUT, crate::tcp::probe(&request.peer));
         request.peer_is_available &= matches!(connect.await, Ok(Ok(_)));
     }
     Ok(Some(worker))

@@ -1,7 +1,11 @@
 //! Checks whether a server accepts another client. A TCP connection alone does not show this: the
 //! kernel also accepts connections for a server that hangs or that rejects all clients.
 
+use super::{Failure, FailureKind, port};
 use hale_model::products::Protocol;
+use hale_model::sync::lock;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -11,6 +15,41 @@ use tokio::time::timeout;
 const MAX_RESPONSE_BYTES: usize = 4096;
 /// Time to wait for more data after the first line. NATS sends its banner before a rejection.
 const REJECTION_TIMEOUT: Duration = Duration::from_millis(5);
+
+/// After this many handshakes in a row without a line of text, the port is taken to expect TLS.
+const MAX_UNANSWERED: u32 = 2;
+/// It logs an error for each further handshake, so only 1 in this many checks performs one.
+const RETRY_CHECKS: u32 = 1800;
+
+/// The number of checks since each address last responded in its protocol or was down.
+static UNANSWERED: Mutex<BTreeMap<String, u32>> = Mutex::new(BTreeMap::new());
+
+/// Checks a server. One that closes the connection without a response counts as healthy.
+pub(super) async fn check(address: &str, protocol: Protocol) -> Result<(), Failure> {
+    let unanswered = lock(&UNANSWERED).get(address).copied().unwrap_or(0);
+    let exchange = async {
+        if unanswered >= MAX_UNANSWERED && !unanswered.is_multiple_of(RETRY_CHECKS) {
+            return port::check(address).await.map(|()| vec![]);
+        }
+        let mut stream = TcpStream::connect(address).await?;
+        Ok(response(&mut stream, protocol).await)
+    };
+    let result: Result<Vec<u8>, Failure> = exchange.await;
+    match result
+        .as_ref()
+        .is_ok_and(|bytes| !bytes.first().is_some_and(u8::is_ascii_graphic))
+    {
+        true => lock(&UNANSWERED).insert(address.to_owned(), unanswered.wrapping_add(1)),
+        false => lock(&UNANSWERED).remove(address),
+    };
+    match find_rejection(&result?, protocol) {
+        None => Ok(()),
+        Some(rejection) => Err(Failure {
+            response: Some(rejection.clone()),
+            ..Failure::new(FailureKind::Rejected, format!("it says `{rejection}`"))
+        }),
+    }
+}
 
 /// Returns the request to send. It is empty if the server sends first.
 fn request(protocol: Protocol) -> &'static [u8] {
@@ -30,9 +69,8 @@ fn rejections(protocol: Protocol) -> &'static [&'static str] {
     }
 }
 
-/// Performs the handshake on an open connection. A server that closes the connection without a
-/// response may expect TLS, and counts as healthy. Returns the line with the rejection.
-pub(super) async fn rejection(stream: &mut TcpStream, protocol: Protocol) -> Option<String> {
+/// Performs the handshake on an open connection.
+async fn response(stream: &mut TcpStream, protocol: Protocol) -> Vec<u8> {
     // The server may have closed the connection after a rejection, which is still readable.
     let _ = stream.write_all(request(protocol)).await;
     let mut response = Vec::with_capacity(MAX_RESPONSE_BYTES);
@@ -54,7 +92,7 @@ pub(super) async fn rejection(stream: &mut TcpStream, protocol: Protocol) -> Opt
             Ok(n) => response.extend_from_slice(&chunk[..n]),
         }
     }
-    find_rejection(&response, protocol)
+    response
 }
 
 fn find_rejection(response: &[u8], protocol: Protocol) -> Option<String> {
@@ -99,7 +137,8 @@ mod tests {
         });
         let mut stream = TcpStream::connect(address).await.unwrap();
         server.await.unwrap();
-        let error = rejection(&mut stream, Protocol::Memcached).await.unwrap();
+        let response = response(&mut stream, Protocol::Memcached).await;
+        let error = find_rejection(&response, Protocol::Memcached).unwrap();
         assert!(error.contains("Too many open connections"));
     }
 }

@@ -4,6 +4,7 @@
 use super::failure::has_any;
 use super::{Failure, Session};
 use crate::ReadError::{self, Malformed};
+use crate::linger;
 use crate::tls::{self, Verify};
 use hale_model::error::with_causes;
 use regex::Regex;
@@ -11,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::LazyLock;
 use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::{Client, Config, NoTls};
@@ -222,12 +225,13 @@ impl Address {
         limit: Duration,
     ) -> Result<Session, Failure> {
         let login = Box::pin(self.log_in());
-        let login = async {
+        let peer_socket = peer_socket.map(Path::to_owned);
+        let login = linger::complete(Box::pin(async move {
             match peer_socket {
-                Some(socket) => crate::account::as_owner(socket, login).await,
+                Some(socket) => crate::account::as_owner(&socket, login).await,
                 None => Ok(login.await),
             }
-        };
+        }));
         let result = timeout(limit, login)
             .await
             .map_err(|_| Failure::Timeout(limit))?;
@@ -241,7 +245,7 @@ impl Address {
             let error = match Box::pin(self.config.ssl_mode(*mode).connect(connector)).await {
                 Ok((client, connection)) => {
                     // The task ends when the client is dropped.
-                    tokio::spawn(connection);
+                    linger::spawn(Box::pin(async move { drop(connection.await) }));
                     return Ok(Session(client));
                 }
                 Err(error) => error,
@@ -260,14 +264,39 @@ impl Address {
     ///
     /// # Errors
     /// If the server does not respond within `limit`.
-    pub async fn ping(mut self, limit: Duration) -> Result<(), Failure> {
-        let connect = Box::pin(self.config.ssl_mode(SslMode::Require).connect(NoTls));
-        match timeout(limit, connect).await {
-            Err(_) => Err(Failure::Timeout(limit)),
-            Ok(Err(error)) if !error.to_string().contains("TLS") => Err(error.into()),
-            Ok(_) => Ok(()),
+    pub async fn ping(self, limit: Duration) -> Result<(), Failure> {
+        let result = timeout(limit, linger::complete(Box::pin(self.request_tls()))).await;
+        result.map_err(|_| Failure::Timeout(limit))?
+    }
+
+    async fn request_tls(mut self) -> Result<(), Failure> {
+        let is_single =
+            self.config.get_hosts().len() == 1 && self.config.get_hostaddrs().is_empty();
+        if let Some((host, port)) = self
+            .endpoint()
+            .filter(|(host, _)| is_single && !host.starts_with('/'))
+        {
+            let result = handshake(&host, port).await;
+            return result
+                .map_err(|e| Failure::Transport(format!("error connecting to server: {e}")));
+        }
+        match Box::pin(self.config.ssl_mode(SslMode::Require).connect(NoTls)).await {
+            Err(error) if !error.to_string().contains("TLS") => Err(error.into()),
+            _ => Ok(()),
         }
     }
+}
+
+/// Requests TLS over TCP. A server that agrees logs an error unless the handshake follows.
+async fn handshake(host: &str, port: u16) -> std::io::Result<()> {
+    let mut stream = TcpStream::connect((host, port)).await?;
+    stream.write_all(super::SSL_REQUEST).await?;
+    if stream.read_u8().await? == b'S'
+        && let Ok(stream) = tls::unverified::connect(stream, host).await
+    {
+        linger::close(stream);
+    }
+    Ok(())
 }
 
 /// Returns whether the other way to connect can succeed where this one failed.

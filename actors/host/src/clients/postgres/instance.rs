@@ -6,7 +6,7 @@
 use super::{CONNECT_TIMEOUT, Failure, Query};
 use crate::clients::{Error, Refusal, Rows};
 use crate::path::{self, Access, Last};
-use crate::{ReadError, Stop, account, proc};
+use crate::{ReadError, Stop, account, linger, proc};
 use serde_json::Value;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -110,7 +110,9 @@ impl Instance {
     /// # Errors
     /// If there is no connection, the statement fails or a stop request cancels it.
     pub async fn run(&self, query: &Query<'_>, stop: Stop) -> Result<Rows, Error> {
-        let client = timeout(CONNECT_TIMEOUT, Box::pin(self.connect())).await;
+        let server = self.clone();
+        let login = linger::complete(Box::pin(async move { server.connect().await }));
+        let client = timeout(CONNECT_TIMEOUT, login).await;
         let client = client.map_err(|_| Failure::Timeout(CONNECT_TIMEOUT))??;
         // A standby has no read-write transactions, but functions can still change its state.
         let mut query = query.clone();
@@ -150,7 +152,7 @@ impl Instance {
         let connected = config.connect_raw(stream, NoTls).await;
         let (client, connection) = connected.map_err(Failure::from)?;
         // The task ends when the client is dropped.
-        tokio::spawn(connection);
+        linger::spawn(Box::pin(async move { drop(connection.await) }));
         Ok(client)
     }
 

@@ -225,7 +225,8 @@ impl Server {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.map_err(|e| invalid(e.to_string()))?;
         let stream = TcpStream::connect(&self.address).await?;
-        Ok(Box::new(connector.connect(name, stream).await?))
+        let handshake = crate::linger::complete(Box::pin(connector.connect(name, stream)));
+        Ok(Box::new(handshake.await?))
     }
 }
 

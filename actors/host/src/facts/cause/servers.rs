@@ -9,15 +9,14 @@ use super::findings::{self, Finding};
 use super::patterns::Test;
 use super::{Kind, blocking, databases};
 use crate::address;
+use crate::facts::Facts;
 use crate::facts::database::State;
-use crate::facts::{Facts, Target};
 use crate::proc::net;
 use futures_util::future::join_all;
 use hale_model::Timestamp;
 use hale_model::log_meaning::{Meaning, is_any};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const MAX_PEERS: usize = 8;
@@ -128,7 +127,7 @@ async fn accepts(peer: &str) -> bool {
         Some(true) => true,
         // A container's port may be forwarded without a listener.
         _ => matches!(
-            timeout(CONNECT_TIMEOUT, TcpStream::connect(peer)).await,
+            timeout(CONNECT_TIMEOUT, crate::tcp::probe(peer)).await,
             Ok(Ok(_))
         ),
     }
@@ -145,17 +144,7 @@ async fn resolved(address: &str, peers: &BTreeMap<String, bool>) -> Option<bool>
 
 fn other_services(facts: &Facts) -> Vec<Facts> {
     let own = facts.target();
-    let targets = facts
-        .clients
-        .settings
-        .services
-        .iter()
-        .map(|(name, settings)| {
-            let mut target = Target::default();
-            target.settings.extend(settings.clone());
-            target.settings.insert("name".into(), name.as_str().into());
-            target
-        });
+    let targets = facts.clients.targets();
     let key = if own.text("unit").is_some() {
         "unit"
     } else {

@@ -61,17 +61,7 @@ pub(super) async fn holders(survey: &Survey<'_>, product: &str) -> Found {
 
 /// Returns the node's services that are servers of a product.
 fn servers(facts: &Facts, product: &str) -> Vec<Target> {
-    let all = facts
-        .clients
-        .settings
-        .services
-        .iter()
-        .map(|(name, settings)| {
-            let mut target = Target::default();
-            target.settings.extend(settings.clone());
-            target.settings.insert("name".into(), name.as_str().into());
-            target
-        });
+    let all = facts.clients.targets();
     let with_incident = |target: Target| Target {
         incident: facts.target().incident.clone(),
         ..target

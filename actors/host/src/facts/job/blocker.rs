@@ -9,7 +9,6 @@ use crate::path::{self, Access, Last};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
-use tokio::net::TcpStream;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_SCANNED_ENTRIES: usize = 1000;
@@ -86,7 +85,7 @@ async fn may_probe(failure: Failure, line: &str, target: &Target) -> Result<bool
 async fn accepts_connections(line: &str) -> Option<bool> {
     Some(match UNIX_SOCKET.groups(line).first() {
         Some(path) => path::connect(path).await.is_ok(),
-        None => TcpStream::connect(server(line)?).await.is_ok(),
+        None => crate::tcp::probe(server(line)?).await.is_ok(),
     })
 }
 

@@ -7,11 +7,13 @@ use crate::sensors::{Found, Sensor, attributed, event};
 use hale_host::clients::mysql;
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// Each poll starts a program, so its interval has limits of its own.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The server logs each denied login.
+const LOGIN_RETRY_DELAY: Duration = Duration::from_secs(300);
 /// A lock wait of fewer seconds is normal.
 const LOCK_WAIT_GRAIN_S: f64 = 1.0;
 /// The client's errors for a connection that could not be made or was closed.
@@ -69,7 +71,13 @@ pub struct Mysql {
     due: Instant,
     status: Status,
     has_worked: bool,
+    /// When a login was denied for lack of credentials.
+    denied: Option<(Instant, Circumstances)>,
 }
+
+/// Whether the server listens, and when the option file was modified. A change of either ends the
+/// pause after a denied login.
+type Circumstances = (bool, Option<SystemTime>);
 
 #[async_trait::async_trait]
 impl Sensor for Mysql {
@@ -79,7 +87,7 @@ impl Sensor for Mysql {
         let now = Instant::now();
         if now >= self.due {
             self.due = now + self.poll_interval;
-            found = self.poll(at).await;
+            found = self.poll_unless_denied(at).await;
         }
         found.status.push(self.status.get());
         found
@@ -95,6 +103,7 @@ impl Mysql {
         Self {
             status: Status::new("mysql", &origin),
             has_worked: false,
+            denied: None,
             origin,
             // The margin keeps jitter from delaying a poll by a whole collection cycle.
             poll_interval: interval
@@ -103,6 +112,28 @@ impl Mysql {
             due: Instant::now(),
             config,
         }
+    }
+
+    async fn poll_unless_denied(&mut self, at: Timestamp) -> Found {
+        if let Some((since, then)) = self.denied
+            && since.elapsed() < LOGIN_RETRY_DELAY
+            && self.circumstances().await == then
+        {
+            return Found::default();
+        }
+        self.denied = None;
+        let found = self.poll(at).await;
+        if let Some((since, _)) = self.denied {
+            self.denied = Some((since, self.circumstances().await));
+        }
+        found
+    }
+
+    async fn circumstances(&self) -> Circumstances {
+        let server = self.config.server();
+        let file = server.option(&["--defaults-file", "--defaults-extra-file"]);
+        let modified = file.and_then(|file| hale_host::path::metadata(file).ok()?.modified().ok());
+        (server.listens(self.config.timeout.0).await, modified)
     }
 
     async fn poll(&mut self, at: Timestamp) -> Found {
@@ -218,6 +249,7 @@ impl Mysql {
         let remedy = if why.starts_with("there is no program") {
             Some("install the client, or set client in [[telemetry.mysql]]")
         } else if is_denied && (config.is_found || !self.has_worked) {
+            self.denied = Some((Instant::now(), Circumstances::default()));
             Some("set connect = [\"--defaults-file=FILE\"] in [[telemetry.mysql]]")
         } else if why.contains(" can't be started")
             || !self.has_worked && SETTINGS_ERRORS.iter().any(|text| why.contains(text))

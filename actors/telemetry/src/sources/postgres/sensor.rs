@@ -59,12 +59,18 @@ struct Open {
     client: Session,
     /// When it was opened, or when its replacement was last refused.
     since: Instant,
+    /// When the login for its replacement was last denied.
+    denied_at: Option<Instant>,
 }
 
 impl Open {
     fn now(client: Session) -> Self {
         let since = Instant::now();
-        Self { client, since }
+        Self {
+            client,
+            since,
+            denied_at: None,
+        }
     }
 }
 
@@ -176,6 +182,15 @@ impl Postgres {
         let time_limit = self.config.timeout.0;
         let open = match self.client.take() {
             Some(open) if open.since.elapsed() < RECONNECT_INTERVAL => open,
+            Some(mut open)
+                if open
+                    .denied_at
+                    .is_some_and(|at| at.elapsed() < LOGIN_RETRY_DELAY) =>
+            {
+                self.ping().await?;
+                open.since = Instant::now();
+                open
+            }
             before => match (self.connect(time_limit).await, before) {
                 (Ok(client), _) => Open::now(client),
                 // The old connection shows who holds the slots of a full server, and outlasts a
@@ -183,7 +198,10 @@ impl Postgres {
                 (Err(failure), Some(before))
                     if !matches!(failure.refusal(), Refusal::Starting | Refusal::Timeout) =>
                 {
-                    Open::now(before.client)
+                    Open {
+                        denied_at: failure.is_denied().then(Instant::now),
+                        ..Open::now(before.client)
+                    }
                 }
                 (Err(failure), _) => return Err(failure),
             },

@@ -8,11 +8,14 @@ use hale_host::clients::{Error, Refusal};
 use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, Timestamp};
 use serde_json::Value;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 /// A master makes a new replica wait 5 s for others (`repl-diskless-sync-delay`).
 const MASTER_LINK_TIMEOUT: Duration = Duration::from_secs(7);
+/// The server logs each failed TLS handshake, so the sensor pauses after this many in a row.
+const MAX_FAILED_HANDSHAKES: u32 = 2;
+const HANDSHAKE_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// One server.
 #[derive(Debug)]
@@ -23,12 +26,21 @@ pub struct Redis {
     unlinked_since: Option<Timestamp>,
     status: Status,
     has_worked: bool,
+    /// The number of consecutive failed handshakes, and the time of the last.
+    failed_handshakes: Option<(u32, Instant)>,
 }
 
 #[async_trait::async_trait]
 impl Sensor for Redis {
     /// Polls the server on a new connection.
     async fn read(&mut self, at: Timestamp) -> Found {
+        if self.is_paused().await {
+            return Found {
+                status: vec![self.status.get()],
+                ..Found::default()
+            };
+        }
+        let failed = self.failed_handshakes.take().map_or(0, |(count, _)| count);
         let result = timeout(self.config.timeout.0, Box::pin(info(&self.config))).await;
         let (mut found, failure) = match result {
             Ok(Ok(info)) => {
@@ -43,7 +55,12 @@ impl Sensor for Redis {
                 Some(remedy) if e.to_string().starts_with('-') => {
                     (self.samples(&Value::Null), Some(format!("{e}; {remedy}")))
                 }
-                Some(remedy) => (Found::default(), Some(format!("{e}; {remedy}"))),
+                Some(remedy) => {
+                    if e.kind() != io::ErrorKind::InvalidInput {
+                        self.failed_handshakes = Some((failed + 1, Instant::now()));
+                    }
+                    (Found::default(), Some(format!("{e}; {remedy}")))
+                }
                 None => self.outage(at, format!("redis can't be read: {e}"), Some(&e)),
             },
             // A port without TLS waits for the end of what it takes for a command.
@@ -71,10 +88,23 @@ impl Redis {
         Self {
             status: Status::new("redis", &address),
             has_worked: false,
+            failed_handshakes: None,
             config,
             origin,
             unlinked_since: None,
         }
+    }
+
+    /// Returns whether the TLS settings do not fit the server, which still listens.
+    async fn is_paused(&self) -> bool {
+        if let Some((MAX_FAILED_HANDSHAKES.., at)) = self.failed_handshakes
+            && at.elapsed() < HANDSHAKE_RETRY_DELAY
+            && let Ok(server) = self.config.server()
+        {
+            let probe = hale_host::tcp::probe(server.address());
+            return matches!(timeout(self.config.timeout.0, probe).await, Ok(Ok(_)));
+        }
+        false
     }
 
     /// Returns what to do if the sensor's settings are at fault. A login that used to work and no
