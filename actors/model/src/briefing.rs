@@ -14,7 +14,7 @@ pub use reasons::Reasons;
 use crate::human::{span, truncate};
 use crate::ledger::Approval;
 use crate::review::Review;
-use crate::{Analysis, Incident, IncidentId, redact};
+use crate::{Analysis, ApprovalId, HostName, Incident, IncidentId, PlaybookName, redact};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -108,16 +108,21 @@ impl Briefing {
 
     /// Describes a pending request without its incident.
     pub fn of_approval(approval: &Approval) -> Self {
-        let review = Review::of(approval);
-        if let Some(briefing) = review.briefing {
-            return briefing.bounded();
+        Self::of_review(&approval.id, &approval.playbook, &approval.host, &Review::of(approval))
+    }
+
+    /// Describes a pending request, given its review.
+    pub fn of_review(id: &ApprovalId, playbook: &PlaybookName, host: &HostName, review: &Review) -> Self {
+        if let Some(briefing) = &review.briefing {
+            return briefing.clone().bounded();
         }
         let title = match review.title.is_empty() {
-            true => approval.playbook.as_str(),
+            true => playbook.as_str(),
             false => &review.title,
         };
-        let headline = headline(title, review.service.as_ref(), &approval.host);
-        Self::draft(headline, &review.analysis, &Activity::of_approval(approval)).bounded()
+        let headline = headline(title, review.service.as_ref(), host);
+        let activity = Activity::of_review(id, playbook, review);
+        Self::draft(headline, &review.analysis, &activity).bounded()
     }
 
     /// Describes a fault of which only a headline and an analysis are known. The result is not yet
@@ -179,6 +184,11 @@ impl Briefing {
         ];
         rows.into_iter()
             .filter(|(_, lines)| lines.iter().any(|text| !text.is_empty()))
+    }
+
+    /// Returns whether it already contains a text.
+    pub fn mentions(&self, text: &str) -> bool {
+        repeats(&self.headline, text) || repeats(&self.text(), text)
     }
 
     /// Returns the [`rows`](Self::rows) as plain text.

@@ -3,12 +3,10 @@
 
 mod detection;
 mod entry;
-mod gates;
 mod incident;
 mod text;
 
 pub use detection::{Seen, changes, flips, seen_at, was_open};
 pub use entry::{entry_summary, entry_time};
-pub use gates::gate_meaning;
-pub use incident::{action, evidence, is_run, playbook, reason, timeline_row};
+pub use incident::{activity, briefing, evidence, is_run, observations, playbook, request_briefing, timeline_row};
 pub use text::{fact_lines, hide_expressions};

@@ -293,6 +293,9 @@ impl IncidentRow {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(transform = Optional(vec!["recorded"]))]
 pub struct IncidentView {
+    /// The incident in plain words. Null if its host runs a release before 0.11.
+    #[serde(default)]
+    pub briefing: Option<hale_model::briefing::Briefing>,
     /// The incident.
     pub incident: Incident,
     /// The decision.
@@ -314,6 +317,9 @@ pub struct IncidentView {
 /// An explanation of how an incident was handled.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Why {
+    /// The incident in plain words. Null if its host runs a release before 0.11.
+    #[serde(default)]
+    pub briefing: Option<hale_model::briefing::Briefing>,
     /// The incident.
     pub incident: IncidentRow,
     /// The cause, and what changed.

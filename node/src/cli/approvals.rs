@@ -8,6 +8,9 @@ use super::{CliError, Client, Exit, operator};
 use clap::Args;
 use hale_api::{AnswerRequest, ApprovalView};
 use hale_model::Digest;
+use hale_api::explain::request_briefing;
+use hale_model::briefing::Briefing;
+use hale_model::decision::format_confidence;
 use hale_model::ledger::ApprovalState;
 use std::process::ExitCode;
 
@@ -80,38 +83,36 @@ async fn list(client: &Client, out: &Out) -> Exit {
         out.line("No pending approvals.")?;
     }
     for a in &waiting {
-        show(a, out)?;
-        out.line(out.paint(
-            Style::Dim,
-            &format!("  hale approve {}   or   hale deny {}\n", a.id, a.id),
-        ))?;
+        show(a, &request_briefing(a), out)?;
+        out.line("")?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn show(a: &ApprovalView, out: &Out) -> Result<(), CliError> {
+fn show(a: &ApprovalView, briefing: &Briefing, out: &Out) -> Result<(), CliError> {
     let review = &a.review;
     let fact = |label: &str, text: &str| out.fact(label, &out.paint(Style::Plain, text));
-    let title = format!("{} {} on {}", a.playbook, a.version, a.host);
-    out.wrapped("", &out.paint(Style::Bold, &title))?;
-    fact("approval", a.id.as_str())?;
-    fact(
-        "incident",
-        format!("{} {}", a.incident, review.title).trim_end(),
-    )?;
     let mut page = Page::new(out);
-    page.analysis(&review.analysis);
+    page.briefing(briefing);
+    page.diffs(&review.analysis, briefing);
+    page.heading(&format!("Plan of {} on {}", a.playbook, a.host));
     page.print()?;
-    fact("reason", &out.readable(&a.rationale))?;
-    match &review.requested_by {
-        Some(requester) => fact("requester", requester)?,
-        None => fact("confidence", &format!("{:.2}", a.confidence))?,
+    fact("approval", a.id.as_str())?;
+    fact("incident", a.incident.as_str())?;
+    if let Some(requester) = &review.requested_by {
+        fact("requester", requester)?;
+    }
+    if out.verbose {
+        fact("version", &a.version)?;
+        fact("confidence", &format_confidence(a.confidence))?;
+        fact("rationale", &a.rationale)?;
+        review.evidence.iter().try_for_each(|line| fact("evidence", line))?;
     }
     if !review.impact.is_empty() {
         fact("impact", &review.impact)?;
     }
     // Nothing is shortened: an approver must be able to read all that will run.
-    for (heading, lines) in review.sections() {
+    for (heading, lines) in review.sections(briefing) {
         let labels =
             std::iter::once(heading.to_lowercase()).chain(std::iter::repeat(String::new()));
         labels
@@ -149,7 +150,9 @@ async fn answer(id: &str, word: &str, response: ResponseArgs, client: &Client, o
         .into_iter()
         .find(|a| a.id.as_str() == id);
     if let Some(approval) = &shown {
-        show(approval, out)?;
+        let mut briefing = request_briefing(approval);
+        briefing.next.clear();
+        show(approval, &briefing, out)?;
     }
     let plan_digest = response.plan.or(shown.map(|a| a.plan_digest));
     let request = AnswerRequest {

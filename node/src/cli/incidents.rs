@@ -5,7 +5,7 @@ use super::out::{Out, Style, Table, age, ago, maybe, plain};
 use super::{CliError, Client, Exit, cluster_summary, ok_unless, period, why};
 use clap::{Args, ValueEnum};
 use hale_api::{Code, IncidentRow, IncidentView, Incidents};
-use hale_model::ledger::ApprovalState;
+use hale_model::briefing::headline;
 use hale_model::{HostName, IncidentState, OutcomeStatus, Route, Severity, Timestamp};
 use hale_node::config::DecisionConfig;
 use std::time::Duration;
@@ -16,6 +16,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum width of the host column, unless `--verbose` is set.
 const MAX_HOST_WIDTH: usize = 20;
+/// Maximum width of a title with its playbook, unless `--verbose` is set.
+const MAX_TITLE_WIDTH: usize = 98;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -26,7 +28,7 @@ Examples:
   hale incidents inc_20260212_112600_a8f3b2c1   one incident with its evidence
   hale incidents --json | jq -r '.[].id'
 
-PLAYBOOK is - if no playbook ran or reached the confidence needed to request approval. With --json,
+The playbook that ran or was proposed follows the title, in brackets. With --json,
 `playbook` is always the top-ranked candidate.
 
 The incidents of a host that does not respond are read from the audit log. Their STATE is `unknown`
@@ -150,14 +152,13 @@ fn playbook_by_default_threshold(row: &IncidentRow) -> Option<String> {
 }
 
 fn table(rows: &[IncidentRow], playbooks: &[Option<String>], out: &Out) -> Table {
-    let head = [
-        "INCIDENT", "HOST", "SEVERITY", "STATE", ">AGE", "OUTCOME", "PLAYBOOK",
-    ];
+    let head = ["INCIDENT", "HOST", "URGENCY", "SEVERITY", "STATE", ">AGE", "OUTCOME"];
     let mut table = Table::new(head).with_flexible_end();
     for (row, playbook) in rows.iter().zip(playbooks) {
         table.row([
             plain(&row.id),
             plain(out.shortened(row.host.as_str(), MAX_HOST_WIDTH)),
+            plain(row.urgency.as_str()),
             (row.severity.as_str().into(), severity_style(row.severity)),
             state_cell(row.state, row.from_audit_log),
             plain(age(row.opened_at)),
@@ -165,9 +166,11 @@ fn table(rows: &[IncidentRow], playbooks: &[Option<String>], out: &Out) -> Table
                 || maybe(None::<&str>),
                 |o| (o.as_str().into(), outcome_style(o)),
             ),
-            maybe(playbook.as_ref()),
         ]);
-        table.detail(&row.title);
+        let title = headline(&row.title, row.service.as_ref(), &row.host);
+        let fix = playbook.as_ref().map(|name| format!(" [{name}]")).unwrap_or_default();
+        let title = out.shortened(&title, MAX_TITLE_WIDTH.saturating_sub(fix.len()));
+        table.detail(&format!("{title}{fix}"));
     }
     table
 }
@@ -187,17 +190,22 @@ async fn show(id: &str, client: &Client, out: &Out) -> Exit {
     let view = fetch(id, client).await?;
     out.value(&view)?;
     if !out.json {
-        print(&view, client, out).await?;
+        print(&view, out)?;
     }
     Ok(ok_unless(view.incident.state == IncidentState::Open))
 }
 
-pub(super) async fn print(view: &IncidentView, client: &Client, out: &Out) -> Result<(), CliError> {
-    let i = &view.incident;
-    out.wrapped("", &out.paint(Style::Bold, &i.title))?;
+pub(super) fn print(view: &IncidentView, out: &Out) -> Result<(), CliError> {
+    let (i, briefing) = (&view.incident, hale_api::explain::briefing(view, &[]));
+    let mut page = why::Page::new(out);
+    page.briefing(&briefing);
+    page.diffs(&hale_model::Analysis::of(i, None), &briefing);
+    page.blank();
+    page.print()?;
     out.fact("incident", i.id.as_str())?;
     let (state, style) = state_cell(i.state, view.recorded.is_some());
     out.fact("state", &out.paint(style, &state))?;
+    out.fact("urgency", i.urgency.as_str())?;
     out.fact(
         "severity",
         &out.paint(severity_style(i.severity), i.severity.as_str()),
@@ -218,30 +226,18 @@ pub(super) async fn print(view: &IncidentView, client: &Client, out: &Out) -> Re
         let similar = format!("{} similar in the previous 30 days", i.recurrence_30d);
         out.fact("recurrence", &similar)?;
     }
-    let mut page = why::Page::new(out);
-    page.analysis(&hale_model::Analysis::of(i, None));
-    page.print()?;
-    for item in hale_api::explain::evidence(i) {
+    for item in why::evidence_lines(i, &briefing, out) {
         out.fact("evidence", &out.paint(Style::Plain, &item))?;
     }
-    if view.decision.is_some() {
-        let why = why::fetch(i.id.as_str(), client).await?;
-        out.fact(
-            "playbook",
-            hale_api::explain::playbook(&why).unwrap_or("no playbook matches"),
-        )?;
-    }
+    show_progress(view, out)?;
     let Some(recorded) = &view.recorded else {
-        show_progress(view, out)?;
-        return out.hint(&format!("Explain it with `hale why {}`.", i.id));
+        return Ok(());
     };
     let evidence = recorded.evidence.iter().map(|item| ("evidence", item));
-    let playbook = recorded.playbook.iter().map(|name| ("playbook", name));
     let rationale = recorded.rationale.iter().map(|text| ("decision", text));
-    for (label, text) in evidence.chain(playbook).chain(rationale) {
-        out.fact(label, &out.paint(Style::Plain, &out.readable(text)))?;
+    for (label, text) in evidence.chain(rationale).filter(|_| out.verbose) {
+        out.fact(label, &out.paint(Style::Plain, text))?;
     }
-    show_progress(view, out)?;
     out.hint(&format!(
         "Read from the audit log, because {} did not provide this incident.",
         i.host
@@ -253,16 +249,8 @@ fn show_progress(view: &IncidentView, out: &Out) -> Result<(), CliError> {
         let text = format!("{}: {} {}", e.id, e.phase, e.step.as_deref().unwrap_or("-"));
         out.fact("running", &out.paint(Style::Plain, &text))?;
     }
-    if let Some(a) = view
-        .approval
-        .as_ref()
-        .filter(|a| a.state == ApprovalState::Waiting)
-    {
-        out.fact("approval", &format!("pending: hale approve {}", a.id))?;
-    }
     if let Some(o) = &view.outcome {
-        let text = format!("{}: {}", o.status.as_str(), out.readable(&o.reason));
-        out.fact("outcome", &out.paint(outcome_style(o.status), &text))?;
+        out.fact("outcome", &out.paint(outcome_style(o.status), o.status.as_str()))?;
     }
     if let Some(e) = &view.entry {
         out.fact("audit log", &format!("entry {}, {}", e.index, e.hash))?;
@@ -320,8 +308,8 @@ mod tests {
         let playbooks = rows.each_ref().map(playbook_by_default_threshold);
         let lines = table(&rows, &playbooks, &Out::plain()).lines(&Out::plain());
         assert!(lines.iter().all(|line| line.width() <= 100), "{lines:#?}");
-        assert!(lines[1].ends_with("  -"), "{lines:#?}");
-        assert!(lines[2].starts_with("  接続"), "{lines:#?}");
-        assert!(lines[3].contains("postgres_") && lines[5].contains("postgres_"));
+        assert!(lines[2].starts_with("  db-01: 接続"), "{lines:#?}");
+        let is_named = [2, 4, 6].map(|n| lines[n].contains("[postgres_"));
+        assert_eq!(is_named, [false, true, true], "{lines:#?}");
     }
 }

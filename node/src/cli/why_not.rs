@@ -188,7 +188,7 @@ fn print_series(explanation: &Explanation, out: &Out) -> Result<(), CliError> {
         .iter()
         .filter(|gate| out.verbose || !gate.passed)
     {
-        page.gate(gate, None);
+        page.gate(gate);
     }
     page.print()
 }

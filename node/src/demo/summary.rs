@@ -1,7 +1,6 @@
 //! Condenses an incident's events into a fixed number of rows.
 
 use crate::demo::screen::Style;
-use hale_model::decision::format_confidence;
 use hale_model::decision::is_match;
 use hale_model::{Gate, Route, Stage, StepStatus, TimelineEvent};
 use serde::Deserialize;
@@ -55,8 +54,8 @@ impl Summary {
             (_, Some(StepStatus::Skipped | StepStatus::Warned)) => {}
             (Stage::Detected, _) => add("detected", Style::Plain, first_line),
             (Stage::Confident, _) => {
-                let (key, text) = decision(event);
-                if std::mem::replace(&mut self.last_decision, key) != self.last_decision {
+                let text = decision(event);
+                if std::mem::replace(&mut self.last_decision, text.clone()) != text {
                     add("decided", Style::Plain, text);
                 }
             }
@@ -104,21 +103,18 @@ fn drain(names: &mut Vec<String>, noun: &str, verb: &str) -> String {
     )
 }
 
-/// Returns a decision's text without and with its confidence.
-fn decision(event: &TimelineEvent) -> (String, String) {
+/// Returns a decision in a few words.
+fn decision(event: &TimelineEvent) -> String {
     let detail = &event.detail;
     let route = Route::deserialize(&detail["route"]).unwrap_or(Route::Escalate);
     let gates = Vec::<Gate>::deserialize(&detail["gates"]).unwrap_or_default();
     let playbook = detail["playbook"].as_str();
-    let action = match (playbook.filter(|_| is_match(route, &gates)), route) {
-        (None, _) => "no playbook matches".to_owned(),
+    match (playbook.filter(|_| is_match(route, &gates)), route) {
+        (None, _) => "no known fix applies".to_owned(),
         (Some(name), Route::Execute) => format!("run {name}"),
         (Some(name), Route::Ask) => format!("request approval for {name}"),
         (Some(name), Route::Escalate) => format!("escalate instead of running {name}"),
-    };
-    let confidence = detail["confidence"]["total"].as_f64().unwrap_or_default();
-    let text = format!("{action} (confidence {})", format_confidence(confidence));
-    (action, text)
+    }
 }
 
 #[cfg(test)]
@@ -177,8 +173,8 @@ mod tests {
             rows(&run()),
             [
                 "detected: shop is down",
-                "decided: no playbook matches (confidence 0.07)",
-                "decided: run service_restart (confidence 0.98)",
+                "decided: no known fix applies",
+                "decided: run service_restart",
                 "acted: 1 step ran: restart_by_command",
                 "verified: 1 check passed: it_answers",
                 "recorded: service_restart succeeded; audit entry 9",

@@ -208,10 +208,14 @@ fn the_json_flag_makes_every_command_print_json() {
         assert!(result.json().is_object(), "hale {args:?}: {result}");
     }
     let short = scene.node.cli(&["why", id]).succeeded().stdout;
-    let lead: Vec<&str> = short.lines().take(3).collect();
-    assert!(lead[0].starts_with("Incident: zulu"), "{short}");
-    assert_eq!(lead[1], "Decision: Ran zulu_revive, which succeeded");
-    assert!(lead[2].starts_with("Reason: "), "{short}");
+    assert!(short.starts_with("zulu on "), "{short}");
+    let action = short.lines().find(|line| line.starts_with("Hale     "));
+    assert!(action.unwrap().contains("zulu_revive"), "{short}");
+    for internal in ["confidence", "σ", "health.up"] {
+        assert!(!short.contains(internal), "{internal}: {short}");
+    }
+    let json = scene.node.cli(&["why", id, "--json"]).json();
+    assert!(json["briefing"]["action"].as_str().unwrap().contains("zulu_revive"));
     let long = scene.node.cli(&["why", id, "--verbose"]).succeeded().stdout;
     assert!(long.contains("similarity") && !short.contains("similarity"));
     assert_fits(&short);

@@ -55,7 +55,7 @@ fn held(scene: &Scene, window: &Value) -> String {
     assert!(
         node.cli(&["why", &id])
             .stdout
-            .contains("Held for maintenance")
+            .contains("has not fixed it: maintenance window")
     );
     assert!(scene.service.is_broken());
     assert_eq!(node.get("/v1/approvals")["approvals"], json!([]));

@@ -1,135 +1,96 @@
-//! Explains an incident: its evidence, what Hale decided and why, and its timeline.
+//! Explains an incident: its briefing, its evidence and its timeline.
 
-use super::gate_meaning;
-use crate::{ApprovalView, Why};
-use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE, format_confidence};
+use super::hide_expressions;
+use crate::{ApprovalView, IncidentView, Why};
+use hale_model::briefing::{Activity, Briefing, Reasons};
 use hale_model::human::{number, span};
 use hale_model::ledger::ApprovalState;
 use hale_model::{
-    Decision, Incident, Outcome, OutcomeStatus, PlaybookName, Route, Stage, StepStatus,
-    TimelineEvent,
+    Decision, Incident, Outcome, OutcomeStatus, PlaybookName, Stage, StepStatus, TimelineEvent,
 };
 use serde::Deserialize;
 use std::time::Duration;
 
-/// Returns the outcome, unless Hale has decided again since then.
-fn current_outcome(why: &Why) -> Option<&Outcome> {
-    let last = |stage| why.story.iter().rposition(|event| event.stage == stage);
-    let is_superseded = matches!(
-        (last(Stage::Recorded), last(Stage::Confident)),
-        (Some(recorded), Some(decided)) if decided > recorded
-    );
-    why.outcome.as_ref().filter(|_| !is_superseded)
+/// Returns the briefing that the incident's host sent, or else derives one.
+pub fn briefing(view: &IncidentView, story: &[TimelineEvent]) -> Briefing {
+    let pending = view.approval.as_ref().filter(|a| a.is_pending());
+    match (pending.filter(|_| view.recorded.is_some()), &view.briefing) {
+        // The request describes the incident better than the audit log does.
+        (Some(request), _) => request_briefing(request),
+        (None, Some(briefing)) => briefing.clone(),
+        (None, None) => Briefing::of(&view.incident, &activity(view, story)),
+    }
 }
 
-/// Returns what Hale did or will do, given the incident's latest approval request.
-pub fn action(why: &Why, approval: Option<&ApprovalView>) -> String {
-    use OutcomeStatus as S;
-    if let Some(approval) = approval.filter(|a| a.is_pending()) {
-        return format!("Waiting for approval to run {}", approval.playbook);
+/// Returns the briefing of a pending request.
+pub fn request_briefing(request: &ApprovalView) -> Briefing {
+    Briefing::of_review(&request.id, &request.playbook, &request.host, &request.review)
+}
+
+/// Returns what Hale does about an incident, or what it did last.
+pub fn activity(view: &IncidentView, story: &[TimelineEvent]) -> Activity {
+    let last = |stage| story.iter().rposition(|event| event.stage == stage);
+    let is_open = view.incident.resolved_at.is_none();
+    let end = last(Stage::Resolved).and_then(|at| story.get(at));
+    if let Some(end) = end.filter(|end| !is_open && end.detail["recovered"] == false) {
+        return Activity::Closed(end.detail["doubt"].as_str().unwrap_or(&end.text).to_owned());
     }
-    let status = current_outcome(why).map(|outcome| outcome.status);
-    let best = why.decision.as_ref().and_then(matched);
-    let ran = last_run(why).filter(|_| status.is_some_and(is_run));
-    let name = ran.or(best).unwrap_or("a playbook");
-    let is_approved = matches!(approval, Some(a) if a.state == ApprovalState::Used);
-    match (status, &why.decision) {
-        (Some(S::Success), _) if is_approved => format!("Ran {name} after approval; it succeeded"),
-        (Some(S::Success), _) => format!("Ran {name}, which succeeded"),
-        (Some(S::RolledBack), _) => format!("Ran {name}, which failed and was rolled back"),
-        (Some(S::Failed), _) => format!("Ran {name}, which failed"),
-        (Some(S::Abandoned), _) => format!("Ran {name}, which was interrupted"),
-        (Some(S::Aborted), _) => format!("Started {name}, which stopped before any change"),
-        (Some(S::Denied), _) => format!("Requested approval for {name}, which was denied"),
-        (Some(S::Expired), _) => format!("Requested approval for {name}; the request expired"),
-        (Some(S::WouldHaveRun), _) => format!("Would have run {name} (observe mode)"),
-        (Some(S::SelfResolved), _) => "No action; the incident resolved by itself".into(),
-        (_, Some(decision)) if decision.is_held() => "Held for maintenance; nothing runs".into(),
-        (Some(S::Escalated), _) if best.is_some() => {
-            format!("Escalated to an operator; the best match is {name}")
+    if let Some(run) = &view.execution {
+        return Activity::Running(run.playbook.clone());
+    }
+    match view.approval.as_ref().filter(|_| is_open) {
+        Some(a) if a.is_pending() => return Activity::of_review(&a.id, &a.playbook, &a.review),
+        Some(a) if a.state == ApprovalState::Approved => {
+            return Activity::Running(a.playbook.clone());
         }
-        (Some(S::Escalated), _) => "Escalated to an operator".into(),
-        (None, None) => "None yet".into(),
-        (None, Some(decision)) => match decision.route {
-            Route::Execute => format!("Run {name}"),
-            Route::Ask => format!("Request approval for {name}"),
-            Route::Escalate if best.is_some() => {
-                format!("Escalate to an operator; the best match is {name}")
-            }
-            Route::Escalate => "Escalate to an operator".into(),
-        },
+        _ => {}
     }
-}
-
-/// Returns the reason for [`action`].
-pub fn reason(why: &Why, approval: Option<&ApprovalView>) -> String {
-    let outcome = current_outcome(why);
-    let Some(decision) = &why.decision else {
-        let waiting = || "Hale is still collecting the incident's signals".to_owned();
-        return outcome.map_or_else(waiting, |outcome| outcome.reason.clone());
-    };
-    if let Some(reason) = reason_besides_confidence(decision) {
-        return reason;
-    }
-    let confidence = format_confidence(decision.confidence.total);
-    if decision.is_held() {
-        return "A maintenance window pauses remediation and notifications".into();
-    }
-    if matched(decision).is_none() {
-        return format!(
-            "No playbook matches: the best confidence, {confidence}, is below the approval threshold"
-        );
-    }
-    if let Some(clause) = failed_gates(decision) {
-        return format!("Confidence is {confidence}, but {clause}");
-    }
-    let pending = approval.filter(|request| request.is_pending());
-    if let Some(reason) = pending.and_then(|a| a.review.analysis.guard_reasons.last()) {
-        return format!("A guard requires approval: {reason}");
-    }
-    // The executor can still require approval or refuse after every gate has passed.
-    let is_stopped =
-        |o: &&Outcome| matches!(o.status, OutcomeStatus::Escalated | OutcomeStatus::Aborted);
-    match (outcome.filter(is_stopped), approval) {
-        (Some(outcome), _) if !approval.is_some_and(ApprovalView::is_pending) => {
-            outcome.reason.clone()
+    let recorded = last(Stage::Recorded);
+    let is_superseded = is_open && recorded.is_some() && last(Stage::Confident) > recorded;
+    let is_held = is_open && view.decision.as_ref().is_some_and(Decision::is_held);
+    match (&view.outcome, &view.decision) {
+        (Some(outcome), _) if !is_superseded && !is_held => {
+            ending(view, outcome, recorded.and_then(|at| story.get(at)))
         }
-        (_, Some(_)) => format!(
-            "Confidence is {confidence}, but the node's mode or a safety guard requires approval"
-        ),
-        _ => match decision.gate(NOMINATED_GATE) {
-            Some(gate) => format!("Chosen because {}; all gates passed", gate.value),
-            None => {
-                format!("The playbook matches with confidence {confidence}, and all gates passed")
-            }
-        },
+        (_, Some(decision)) => Activity::of_decision(decision),
+        _ if view.recorded.is_some() => Activity::Declined("no outcome is recorded".into()),
+        _ => Activity::Diagnosing,
     }
 }
 
-/// Explains a decision that does not rest on how well the text matches.
-fn reason_besides_confidence(decision: &Decision) -> Option<String> {
-    if decision.is_held() {
-        return None;
-    }
-    if decision.is_last_resort() || decision.gate(SUPPORT_GATE).is_some() {
-        return Some(decision.rationale.trim_end_matches('.').to_owned());
-    }
-    let (gate, clause) = decision.gate(NOMINATED_GATE).zip(failed_gates(decision))?;
-    Some(format!("Chosen because {}, but {clause}", gate.value))
-}
-
-fn failed_gates(decision: &Decision) -> Option<String> {
-    let mut failed = decision.blocking_gates();
-    let gate = failed.next()?;
-    // In the value of `level`, the cause (the node's mode, a rule) follows the level's name.
-    let first = match gate.value.split_once(", ") {
-        Some((_, cause)) if gate.name == "level" => format!("autonomy is limited: {cause}"),
-        _ => gate_meaning(gate).to_owned(),
+fn ending(view: &IncidentView, outcome: &Outcome, recorded: Option<&TimelineEvent>) -> Activity {
+    let playbook = match (recorded, &view.recorded) {
+        (Some(event), _) => event.detail["playbook"].as_str(),
+        (None, Some(details)) => details.playbook.as_deref(),
+        (None, None) => {
+            let planned = view.decision.as_ref().and_then(matched);
+            planned.filter(|_| outcome.status != OutcomeStatus::Escalated)
+        }
     };
-    Some(match failed.count() {
-        0 => first,
-        n => format!("{first} (+{n} more)"),
-    })
+    let is_its = |a: &&ApprovalView| {
+        a.state == ApprovalState::Used && playbook == Some(a.playbook.as_str())
+    };
+    let by = view.approval.as_ref().filter(is_its).and_then(|a| a.answered_by.as_deref());
+    // Earlier releases recorded a rationale or an expression as the reason.
+    let reason = match &view.decision {
+        Some(decision) if decision.rationale == outcome.reason => Reasons::of(decision).text(),
+        _ => hide_expressions(&outcome.reason),
+    };
+    Activity::of_outcome(&Outcome { reason, ..outcome.clone() }, playbook, by)
+}
+
+/// Describes an incident's symptoms, events and top consumers, without statistics.
+pub fn observations(incident: &Incident) -> Vec<String> {
+    let mut lines = Vec::from_iter(incident.symptoms.iter().map(|s| s.text.clone()));
+    // Each other kind of event has a symptom that states it.
+    let is_line = |e: &&hale_model::Event| !e.kind.is_structured() || incident.symptoms.is_empty();
+    for event in incident.events.iter().filter(is_line) {
+        if !lines.iter().any(|line| line.contains(&event.message)) {
+            lines.push(event.message.clone());
+        }
+    }
+    lines.extend(incident.top_consumers.iter().map(|c| format!("top consumer: {}", c.text)));
+    lines
 }
 
 /// Describes an incident's traces, anomalies, events and top consumers.
@@ -185,6 +146,8 @@ pub fn playbook(why: &Why) -> Option<&str> {
 /// Returns an event's label and text, or `None` if the event is a detail.
 pub fn timeline_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
     let label = match event.stage {
+        Stage::Detected => "detected",
+        Stage::Confident => "decided",
         Stage::Checked => "pre-check",
         Stage::Acted => "step",
         Stage::Verified => "verify",
@@ -208,7 +171,14 @@ pub fn timeline_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
         (Stage::Recorded, _) => {
             format!("audit entry {}: {}", event.detail["index"], field("status"))
         }
-        (Stage::Resolved, _) => "the incident's signals are back to normal".into(),
+        (Stage::Asked, _) if event.detail["playbook"].is_string() => {
+            format!("requested for {}", field("playbook"))
+        }
+        // The briefing gives the reasons.
+        (Stage::Confident, _) if event.detail["route"] == "execute" => {
+            format!("to run {}", field("playbook"))
+        }
+        (Stage::Confident, _) => return None,
         _ => event.text.lines().next().unwrap_or_default().to_owned(),
     };
     Some((label, line))

@@ -284,6 +284,7 @@ impl IncidentBackend for Fake {
             ));
         }
         Ok(IncidentView {
+briefing: Some(hale_model::briefing::Briefing::of(&incident(), &Default::default())),
             recorded: None,
             incident: incident(),
             decision: Some(decision()),
@@ -296,6 +297,7 @@ impl IncidentBackend for Fake {
 
     async fn why(&self, _: IncidentId, _: Consistency) -> Reply<Why> {
         Ok(Why {
+briefing: Some(hale_model::briefing::Briefing::of(&incident(), &Default::default())),
             incident: IncidentRow::of(&incident(), Some(&decision()), Some(OutcomeStatus::Success)),
             decision: Some(decision()),
             story: vec![timeline_event("a story")],

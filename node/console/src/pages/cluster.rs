@@ -2,7 +2,7 @@
 
 use super::{Visit, list};
 use crate::view::layout::Page;
-use crate::view::text::{relative, title};
+use crate::view::text::{relative};
 use crate::view::{self, Tone, badge, cell, figure, forms, host_link, maybe, or_problem, section};
 use hale_api::identity::UserView;
 use hale_api::{
@@ -206,7 +206,7 @@ fn note_list(v: &Visit, notes: &[Note]) -> Markup {
         ul.rows {
             @for note in notes.iter().take(forms::PAGE_SIZE) {
                 li id=(note.incident) {
-                    p.title { (view::incident_link(&note.incident, title(&note.title))) }
+                    p.title { (view::incident_link(&note.incident, note.title.clone())) }
                     p.meta {
                         (badge(Tone::Warn.unless(note.closed.is_some()), if note.closed.is_some() { "Closed" } else { "Open" }))
                         (host_link(&note.host)) span { (note.times) " times in 30 days" } (relative(note.at, v.now))

@@ -7,12 +7,13 @@ pub(super) mod runs;
 use super::{Visit, list};
 use crate::params::{Params, segment};
 use crate::view::layout::Page;
-use crate::view::text::{clock, prose, relative, seconds, sentence, title, utc, words};
+use crate::view::text::{clock, prose, relative, utc, words};
 use crate::view::{self, Tone, approval, badge, banner, incidents, section};
 use hale_api::explain::{self, hide_expressions};
 use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
 use hale_model::ledger::EntryKind;
-use hale_model::{IncidentState, Outcome, OutcomeStatus, Stage};
+use hale_model::IncidentState;
+use hale_model::briefing::{Briefing, NextStep};
 use maud::{Markup, html};
 
 /// The number of an incident's audit log entries that the page reads.
@@ -31,13 +32,8 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     // This node's ledger knows the request even if the incident's host does not respond.
     let pending = v.approvals.iter().find(|a| a.incident == view.incident.id);
     view.approval = pending.cloned().or(view.approval);
-    if let (Some(request), Some(_)) = (pending, &view.recorded) {
-        view.incident.title = match &request.review.requested_by {
-            Some(name) => format!("{name} asks to run {}", request.playbook),
-            None if request.review.title.is_empty() => view.incident.title,
-            None => request.review.title.clone(),
-        };
-    }
+    let mut briefing = explain::briefing(&view, &why.story);
+    briefing.next.retain(|step| *step != NextStep::why(&view.incident.id));
     let (incident, known) = (&view.incident, entries.as_deref().unwrap_or_default());
     let alerts = alerts.unwrap_or_default();
     let alert = alerts.iter().find(|a| a.incidents.contains(&incident.id));
@@ -45,7 +41,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let charts = evidence::charts(v, &view, &runs).await;
     let body = html! {
         p.crumb { a href="/ui/incidents" { "Incidents" } " / " (incident.id) }
-        h1.long { (title(&incident.title)) }
+        h1.long { (briefing.headline) }
         p.meta {
             @if is_manual(&view) { (badge(Tone::Neutral, "Manual run")) } @else { (incidents::state_badge(&why.incident)) }
             @if let (Some(status), None) = (why.incident.outcome, pending) { (incidents::outcome_badge(status)) }
@@ -54,7 +50,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
             span { "opened " (relative(incident.opened_at, v.now)) }
         }
         @if view.recorded.is_some() && !is_manual(&view) { (banner(Tone::Warn, &from_audit_log(&view))) }
-        (summary(v, &view, &why, alert))
+        (summary(v, &view, &why, &briefing, alert))
         @if let Some(request) = pending { (approval::card(v, request, false)) }
         (charts)
         (evidence::sections(v, &view))
@@ -63,7 +59,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         @if let Some(decision) = &why.decision { (decision::sections(decision)) }
         (section("Audit entries", &view::or_problem(&entries, |entries| audit(v, &view, entries))))
     };
-    Ok(Page::live(title(&incident.title), body))
+    Ok(Page::live(briefing.headline, body))
 }
 
 async fn entries(v: &Visit) -> Result<Vec<EntryView>, Problem> {
@@ -94,57 +90,24 @@ fn from_audit_log(view: &IncidentView) -> Markup {
     }
 }
 
-/// Summarizes the fault, Hale's response and the remaining work in plain words.
-fn summary(v: &Visit, view: &IncidentView, why: &Why, alert: Option<&AlertView>) -> Markup {
-    let (incident, approval) = (&view.incident, view.approval.as_ref());
-    let plain = |text: &str| prose(&sentence(&hide_expressions(text)));
-    let outcome = why.outcome.as_ref();
-    let is_verified = outcome.is_some_and(|o| o.status == OutcomeStatus::Success);
-    let is_waiting = approval.is_some_and(|a| a.is_pending());
-    let reason = explain::reason(why, approval);
-    let is_unmatched = why.decision.as_ref().is_some_and(|d| d.is_poor_match());
-    let repeats_reason = |o: &Outcome| {
-        o.reason == reason || (is_unmatched && o.reason.starts_with("No playbook matches"))
-    };
-    let recorded_playbook = view.recorded.as_ref().map(|r| r.playbook.as_ref());
-    let action = match (&view.execution, recorded_playbook, outcome) {
-        (Some(run), ..) => format!("Running {}", run.playbook),
-        (_, Some(_), None) if !is_waiting => "No outcome is recorded".to_owned(),
-        (_, Some(Some(name)), Some(_)) => {
-            explain::action(why, approval).replace("a playbook", name)
-        }
-        _ => explain::action(why, approval),
-    };
-    let is_unmeasured = |stage, detail: &serde_json::Value| {
-        stage == Stage::Resolved && detail["recovered"] == false
-    };
+/// Shows the briefing, and the state of the incident and its alert.
+fn summary(v: &Visit, view: &IncidentView, why: &Why, briefing: &Briefing, alert: Option<&AlertView>) -> Markup {
+    let incident = &view.incident;
+    let is_verified = why.outcome.iter().any(|o| o.verification_passed);
     // The request has the analysis even if the incident's host does not respond.
-    let request = approval.filter(|_| is_waiting && view.recorded.is_some());
+    let request = view.approval.as_ref().filter(|a| a.is_pending() && view.recorded.is_some());
     let analysis = request.map_or(&why.analysis, |request| &request.review.analysis);
-    let doubt = why.story.iter().find(|e| is_unmeasured(e.stage, &e.detail));
     html! {
         dl #summary .card {
-            (view::changes::analysis(analysis, v.now))
-            dt { "Action" } dd { strong { (plain(&action)) } }
-            @if outcome.is_some() || view.recorded.is_none() {
-                dt { @if view.recorded.is_some() { "Result" } @else { "Reason" } } dd { (plain(&reason)) }
-            }
-            @if let Some(outcome) = outcome.filter(|o| !repeats_reason(o) && !is_waiting) {
-                dt { "Result" }
-                dd { @if is_verified { (badge(Tone::Good, "Verified")) " " } (plain(&outcome.reason)) }
-            }
-            @if let Some(by) = approval.and_then(|a| a.answered_by.as_ref()) { dt { "Answered by" } dd { (by) } }
+            (view::changes::briefing(briefing, analysis, v.now))
             @if !is_manual(view) {
                 dt { "Now" }
                 dd {
-                    @match (incident.resolved_at, doubt) {
-                        (Some(_), Some(event)) => (plain(&event.text)),
-                        (Some(end), None) => {
-                            "Resolved " (relative(end, v.now)) ", after "
-                            (seconds(end.since(incident.opened_at).as_secs_f64())) "."
-                        }
-                        (None, _) if view.recorded.is_some() => "No recovery is recorded.",
-                        (None, _) => "Still open.",
+                    @if is_verified && briefing.is_over { (badge(Tone::Good, "Verified")) " " }
+                    @match incident.resolved_at {
+                        Some(end) => { @if briefing.is_over { "Resolved " } @else { "Closed " } (relative(end, v.now)) "." }
+                        None if view.recorded.is_some() => "No recovery is recorded.",
+                        None => "Still open.",
                     }
                     @if incident.recurrence_30d > 0 {
                         " Earlier occurrences in the last 30 days: " (incident.recurrence_30d) "."
@@ -169,15 +132,7 @@ fn acknowledgment(v: &Visit, alert: &AlertView) -> Markup {
 }
 
 fn timeline(why: &Why) -> Markup {
-    let row = |event: &hale_model::TimelineEvent| match event.stage {
-        Stage::Detected => Some(("detected", event.text.clone())),
-        Stage::Confident => Some(("decided", event.text.clone())),
-        Stage::Resolved => Some(("resolved", event.text.clone())),
-        // The rest of the text is the command that approves.
-        Stage::Asked => Some(("asked", event.text.split(": `hale").next()?.to_owned())),
-        _ => explain::timeline_row(event),
-    };
-    let rows = Vec::from_iter(why.story.iter().filter_map(|e| Some((e.at, row(e)?))));
+    let rows = Vec::from_iter(why.story.iter().filter_map(|e| Some((e.at, explain::timeline_row(e)?))));
     let content = html! {
         ol.timeline {
             @for (at, (label, text)) in &rows {

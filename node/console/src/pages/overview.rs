@@ -5,7 +5,7 @@ use crate::background::State;
 use crate::params::url;
 use crate::view::approval::{impact_badge, time_left};
 use crate::view::layout::Page;
-use crate::view::text::{prose, relative, seconds, sentence, title};
+use crate::view::text::{prose, relative, seconds, sentence};
 use crate::view::{self, Tone, badge, figure, health, incidents, maintenance, section};
 use hale_api::{Fleet, FleetHost, HostHealth, IncidentRow, Problem};
 use hale_model::human::{count, many};
@@ -156,7 +156,7 @@ fn attention(v: &Visit, triage: &Triage<'_>) -> Markup {
                     div {
                         p.title {
                             @if a.review.requested_by.is_none() && !a.review.title.is_empty() {
-                                (view::incident_link(&a.incident, title(&a.review.title)))
+                                (view::incident_link(&a.incident, hale_api::explain::request_briefing(a).headline))
                             } @else { "Run " (a.playbook) " on " (a.host) }
                         }
                         p.meta {
@@ -182,7 +182,7 @@ fn attention(v: &Visit, triage: &Triage<'_>) -> Markup {
             (more(triage.problems.len(), "/ui/hosts?health=warning"))
             @for note in triage.notes.iter().take(MAX_LISTED) {
                 li {
-                    p.title { a href="/ui/cluster#problem-notes" { (title(&note.title)) } }
+                    p.title { a href="/ui/cluster#problem-notes" { (note.title.clone()) } }
                     p.meta { (badge(Tone::Warn, "Keeps recurring")) span { (note.times) " times in 30 days" } }
                 }
             }

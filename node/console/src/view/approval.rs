@@ -1,10 +1,10 @@
 //! A pending approval request: all that will run, and the form that answers it.
 
-use super::text::{prose, relative, sentence, title};
+use super::text::relative;
 use super::{Tone, badge, host_link, incident_link, playbook_link, steps};
 use crate::pages::Visit;
 use hale_api::ApprovalView;
-use hale_api::explain::hide_expressions;
+use hale_api::explain::request_briefing;
 use hale_model::human::span;
 use maud::{Markup, html};
 use std::time::Duration;
@@ -35,9 +35,12 @@ pub(crate) fn time_left(v: &Visit, approval: &ApprovalView) -> Markup {
     }
 }
 
-/// Returns the card of a request. Outside its incident's page it also shows the evidence.
+/// Returns the card of a request. Outside its incident's page it also shows the briefing.
 pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
     let review = &a.review;
+    let mut briefing = request_briefing(a);
+    // The form takes the place of the commands.
+    briefing.next.clear();
     html! {
         article.card.approval id=(a.id) {
             h2 {
@@ -53,13 +56,12 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
             }
             @if let Some(summary) = &review.summary { p.lead { (summary) } }
             dl {
-                @if has_incident && review.requested_by.is_none() {
-                    dt { "Incident" }
-                    dd {
-                        (incident_link(&a.incident, if review.title.is_empty() { a.incident.to_string() } else { title(&review.title) }))
-                        @for line in &review.evidence { p.log { (line) } }
-                    }
-                    (super::changes::analysis(&review.analysis, v.now))
+                @if has_incident {
+                    dt { "Incident" } dd { (incident_link(&a.incident, &briefing.headline)) }
+                    (super::changes::briefing(&briefing, &review.analysis, v.now))
+                }
+                @for warning in review.reasons.clauses.iter().filter(|text| !briefing.mentions(text)) {
+                    dt { "Warning" } dd { (warning) }
                 }
                 dt { "Will run" } dd { (steps(&review.steps)) }
                 @if !review.targets.is_empty() {
@@ -73,7 +75,6 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                         "None. " (review.no_rollback_reason.as_deref().unwrap_or_default())
                     } @else { (steps(&review.rollback)) }
                 }
-                dt { "Reason" } dd { (reason(&a.rationale)) }
                 @if a.approvals_needed > 1 {
                     dt { "Approvals" }
                     dd {
@@ -83,7 +84,9 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                 }
             }
             details {
-                summary { "Parameters, verification and plan digest" }
+                summary { "Evidence, parameters, verification and plan digest" }
+                p.muted { (a.rationale) }
+                @for line in &review.evidence { p.log { (line) } }
                 @for (name, value) in &review.params { p.log { (name) " = " (value) } }
                 (steps(&review.verification))
                 p.log { (a.plan_digest) }
@@ -91,14 +94,6 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
             (form(v, a))
         }
     }
-}
-
-/// Shows why a plan needs approval, without the arithmetic of its confidence.
-fn reason(rationale: &str) -> Markup {
-    let parts = rationale.split_once(" (similarity ");
-    let short = parts.and_then(|(head, rest)| Some(format!("{head}{}", rest.split_once(')')?.1)));
-    let text = hide_expressions(short.as_deref().unwrap_or(rationale));
-    prose(&sentence(&text))
 }
 
 fn form(v: &Visit, approval: &ApprovalView) -> Markup {

@@ -1,30 +1,36 @@
-//! An incident's cause, and changes with their diffs.
+//! An incident's briefing, and changes with their diffs.
 
-use super::text::{relative, sentence, words};
+use super::text::{prose, relative, words};
 use super::{Tone, badge};
 use hale_model::analysis::Relevance;
+use hale_model::briefing::Briefing;
 use hale_model::{Analysis, Change, Timestamp};
 use maud::{Markup, html};
 
 /// A longer diff starts collapsed.
 const MAX_OPEN_LINES: usize = 25;
 
-/// Returns the cause, the holders and the changes as the rows of a description list.
-pub(crate) fn analysis(analysis: &Analysis, now: Timestamp) -> Markup {
+/// Returns a briefing as the rows of a description list. Its changes come with their diffs.
+pub(crate) fn briefing(briefing: &Briefing, analysis: &Analysis, now: Timestamp) -> Markup {
     html! {
-        @if let Some(cause) = &analysis.cause { dt { "Cause" } dd { (sentence(cause)) } }
-        @for holder in &analysis.holders { dt { "Holder" } dd { (holder) } }
+        @for (label, lines) in [("Affects", &briefing.affects), ("Cause", &briefing.cause)] {
+            @if !lines.is_empty() { dt { (label) } dd { @for line in lines { p { (line) } } } }
+        }
         @for change in &analysis.changes {
-            dt { "Change" }
+            dt { "Changed" }
             dd {
                 p { (change.summary) }
                 p.meta { (relevance(change.relevance())) (relative(change.at, now)) }
-                @if let Some(evidence) = analysis.evidence_of(change) { p.log { (evidence) } }
+                @if let Some(evidence) = change.evidence.as_ref().filter(|text| !briefing.mentions(text)) { p.log { (evidence) } }
                 (diff(change))
             }
         }
         @if analysis.changes_omitted > 0 {
-            dt { "Change" } dd { a href="/ui/changes" { (analysis.changes_omitted) " more" } }
+            dt { "Changed" } dd { a href="/ui/changes" { (analysis.changes_omitted) " more" } }
+        }
+        dt { "Hale" } dd { strong { (prose(&briefing.action)) } }
+        @if !briefing.next.is_empty() {
+            dt { "Next" } dd { @for step in &briefing.next { p { code { (step.command) } " (" (step.effect) ")" } } }
         }
     }
 }

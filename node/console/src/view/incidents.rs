@@ -1,10 +1,11 @@
 //! Lists of incidents, and the words for their states.
 
-use super::text::{relative, seconds, title};
+use super::text::{relative, seconds};
 use super::{Tone, badge, host_link, incident_link, playbook_link};
 use crate::pages::Visit;
 use hale_api::{IncidentMatches, IncidentRow};
-use hale_model::{IncidentState, OutcomeStatus, Route, Severity};
+use hale_model::briefing::headline;
+use hale_model::{IncidentState, OutcomeStatus, Route, Severity, Urgency};
 use maud::{Markup, html};
 
 /// Each outcome with its label and tone.
@@ -36,15 +37,21 @@ pub(crate) fn is_open(row: &IncidentRow) -> bool {
     row.state == IncidentState::Open && !row.from_audit_log
 }
 
-/// Shows the severity of an open incident. A resolved one must not look urgent.
+/// Shows the urgency and severity of an open incident. A resolved one must not look urgent.
 pub(crate) fn state_badge(row: &IncidentRow) -> Markup {
-    match (row.state, row.severity) {
+    let state = match (row.state, row.severity) {
         (IncidentState::Resolved, _) => badge(Tone::Neutral, "Resolved"),
         _ if row.from_audit_log => badge(Tone::Neutral, "State unknown"),
         (_, Severity::Critical) => badge(Tone::Bad, "Critical"),
         (_, Severity::Warning) => badge(Tone::Warn, "Warning"),
         (_, Severity::Info) => badge(Tone::Info, "Info"),
-    }
+    };
+    let urgency = match row.urgency {
+        Urgency::Page => badge(Tone::Bad, "Page"),
+        Urgency::Notice => badge(Tone::Info, "Notice"),
+        Urgency::None => badge(Tone::Neutral, "Not urgent"),
+    };
+    html! { @if is_open(row) { (urgency) } (state) }
 }
 
 /// Returns whether Hale has given up on an open incident, or may not act on it.
@@ -76,7 +83,7 @@ pub(crate) fn items<'a>(v: &Visit, rows: impl IntoIterator<Item = &'a IncidentRo
     html! {
         @for row in rows {
             li id=(row.id) {
-                p.title { (incident_link(&row.id, title(&row.title))) }
+                p.title { (incident_link(&row.id, headline(&row.title, row.service.as_ref(), &row.host))) }
                 p.meta {
                     (state_badge(row))
                     (progress(v, row))

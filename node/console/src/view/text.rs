@@ -48,29 +48,6 @@ pub(crate) fn prose(text: &str) -> Markup {
     }
 }
 
-/// Puts an incident's title into plain words. The evidence keeps the series and its deviation.
-pub(crate) fn title(title: &str) -> String {
-    let Some((statement, deviation)) = title.rsplit_once(" (") else {
-        return title.to_owned();
-    };
-    let side = match deviation.split_once("σ ") {
-        Some((_, "above)")) => "high",
-        Some((_, "below)")) => "low",
-        _ => return title.to_owned(),
-    };
-    let outage = statement.strip_suffix(" is 0").and_then(|subject| {
-        let (place, series) = subject.split_once(": ")?;
-        let (metric, labels) = series.split_once('{').unwrap_or((series, ""));
-        let name = labels.split('"').nth(1).unwrap_or_default();
-        match metric {
-            "health.up" => Some(format!("{place}: health check {name} fails")),
-            "systemd.unit_active" => Some(format!("{place}: unit {name} is not running")),
-            _ => None,
-        }
-    });
-    outage.unwrap_or_else(|| format!("{statement}, unusually {side}"))
-}
-
 /// Turns an identifier into words: `rolled_back` becomes `Rolled back`.
 pub(crate) fn words(identifier: &str) -> String {
     capitalized(
@@ -136,20 +113,6 @@ mod tests {
         let shown = |text| prose(text).into_string();
         assert_eq!(shown("run `<a>`"), "run <code>&lt;a&gt;</code>");
         assert_eq!(shown("a ` <b>"), "a ` &lt;b&gt;");
-    }
-
-    #[test]
-    fn a_title_has_no_statistics() {
-        for (given, shown) in [
-            (
-                r#"a on h: health.up{check="c"} is 0 (9.1σ below)"#,
-                "a on h: health check c fails",
-            ),
-            ("h: disk is 97 (12σ above)", "h: disk is 97, unusually high"),
-            ("h: exited (code 1)", "h: exited (code 1)"),
-        ] {
-            assert_eq!(title(given), shown);
-        }
     }
 
     #[test]

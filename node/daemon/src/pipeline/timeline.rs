@@ -2,11 +2,12 @@
 //! has the exact values.
 
 use hale_decision::incident::Doubt;
-use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE, format_confidence};
+use hale_model::briefing::Activity;
+use hale_model::decision::NOMINATED_GATE;
 use hale_model::ledger::EntryRef;
 use hale_model::record::Record;
 use hale_model::{
-    Decision, HostName, Incident, IncidentId, Route, ServiceName, Severity, Stage, TimelineEvent,
+    Decision, HostName, Incident, IncidentId, ServiceName, Stage, TimelineEvent,
     Timestamp,
 };
 use serde_json::{Value, json};
@@ -54,19 +55,7 @@ impl Subject {
 }
 
 pub(super) fn detected(incident: &Incident) -> TimelineEvent {
-    let mut text = incident.title.clone();
-    let lead = incident.lead();
-    // Above `info`, the title ends with the lead anomaly's value.
-    if let Some(lead) = lead.filter(|lead| lead.severity > Severity::Info) {
-        let _ = write!(
-            text,
-            ", expected {}",
-            human_number(lead.reading.baseline.expected)
-        );
-        if let Some(seconds) = lead.reading.seconds_to_limit {
-            let _ = write!(text, ", full in {}", human_duration(seconds));
-        }
-    }
+    let (text, lead) = (incident.title.clone(), incident.lead());
     let detail = json!({
         "severity": incident.severity,
         "sigma": lead.map(|a| a.reading.sigma),
@@ -92,7 +81,7 @@ pub(super) fn resolved(incident: &Incident) -> TimelineEvent {
 pub(super) fn closed(incident: &Incident, doubt: &Doubt) -> TimelineEvent {
     let seconds = incident.updated_at.since(incident.opened_at).as_secs_f64();
     let text = format!("closed without a measured recovery: {doubt}");
-    let detail = json!({"seconds_open": seconds, "recovered": false});
+    let detail = json!({"seconds_open": seconds, "recovered": false, "doubt": doubt.to_string()});
     Subject::of(incident).event(incident.updated_at, Stage::Resolved, text, detail)
 }
 
@@ -100,7 +89,6 @@ pub(super) fn closed(incident: &Incident, doubt: &Doubt) -> TimelineEvent {
 /// instead of a route.
 pub(super) fn held(incident: &Incident, decision: &Decision) -> [TimelineEvent; 3] {
     let [described, matched, mut scored] = decided(incident, decision);
-    scored.text.clone_from(&decision.rationale);
     if let Some(detail) = scored.detail.as_object_mut() {
         detail.insert("held".into(), json!(true));
     }
@@ -168,49 +156,15 @@ pub(super) fn recorded(record: &Record, entry: &EntryRef, host: &HostName) -> Ti
 }
 
 fn match_text(decision: &Decision) -> String {
-    let Some(best) = decision.chosen() else {
-        return "no playbook matches".into();
-    };
-    if decision.is_last_resort() {
-        return "no playbook applies; a restart is the last resort".into();
-    }
-    let is_refuted = best
-        .findings
-        .iter()
-        .any(|f| f.is_strong && f.found == Some(false));
-    if is_refuted || decision.gate(SUPPORT_GATE).is_some() {
-        return "no playbook matches".into();
-    }
-    if let Some(gate) = decision.gate(NOMINATED_GATE) {
-        return format!("{}, because {}", best.playbook, gate.value);
-    }
-    let best = format!("{} (similarity {:.2})", best.playbook, best.similarity);
-    match decision.is_poor_match() {
-        true => format!("no playbook matches; the closest candidate is {best}"),
-        false => best,
+    match (decision.proposed(), decision.gate(NOMINATED_GATE)) {
+        (None, _) => "no known fix applies".into(),
+        (Some(playbook), Some(gate)) => format!("{playbook}, because {}", gate.value),
+        (Some(playbook), None) => playbook.to_string(),
     }
 }
 
 fn route_text(decision: &Decision) -> String {
-    let confidence = format_confidence(decision.confidence.total);
-    if let Some(gate) = decision.gate(SUPPORT_GATE) {
-        return format!("escalating: {}", gate.value);
-    }
-    if decision.is_poor_match() {
-        return format!("escalating: confidence {confidence} is too low to propose a playbook");
-    }
-    let route = match decision.route {
-        Route::Execute => "approval not required",
-        Route::Ask => "approval required",
-        Route::Escalate => "escalating",
-    };
-    let mut text = format!("{route}: confidence {confidence}");
-    let failed = decision.gates.iter().filter(|gate| !gate.passed);
-    let failed: Vec<&str> = failed.map(|gate| gate.name.as_str()).collect();
-    if !failed.is_empty() {
-        let _ = write!(text, ", blocked by {}", failed.join(", "));
-    }
-    text
+    format!("Hale {}", Activity::of_decision(decision).action())
 }
 
 /// Returns the start of `text` on one line.
@@ -219,18 +173,6 @@ fn excerpt(text: &str) -> String {
     match line.char_indices().nth(MAX_EXCERPT_CHARS) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
-    }
-}
-
-/// Formats a number compactly, with a k, M or G suffix from 10,000 up.
-fn human_number(value: f64) -> String {
-    match value.abs() {
-        _ if !value.is_finite() => value.to_string(),
-        size if size >= 1e9 => format!("{:.1}G", value / 1e9),
-        size if size >= 1e6 => format!("{:.1}M", value / 1e6),
-        size if size >= 1e4 => format!("{:.1}k", value / 1e3),
-        size if size >= 100.0 || value.fract() == 0.0 => format!("{value:.0}"),
-        _ => format!("{value:.2}"),
     }
 }
 
@@ -247,65 +189,6 @@ pub(super) fn human_duration(seconds: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hale_model::{Confidence, Gate, Match, PlaybookName};
-
-    fn decision(confidence: f64, route: Route, failed_gate: &str) -> Decision {
-        let at = Timestamp::from_secs(0);
-        Decision {
-            incident: IncidentId::at(at, 1),
-            at,
-            text: String::new(),
-            read_by: String::new(),
-            matches: vec![Match {
-                playbook: PlaybookName::new("restart").unwrap(),
-                version: "1.0.0".into(),
-                similarity: confidence,
-                features: Default::default(),
-                findings: Default::default(),
-            }],
-            confidence: Confidence {
-                similarity: confidence,
-                history: 0.0,
-                recurrence: 0.0,
-                total: confidence,
-            },
-            route,
-            rationale: String::new(),
-            gates: vec![Gate {
-                name: failed_gate.into(),
-                passed: false,
-                value: String::new(),
-                needed: String::new(),
-                flip: String::new(),
-            }],
-            guard_gates: vec![],
-            remarks: vec![],
-            took_us: 0,
-        }
-    }
-
-    #[test]
-    fn a_poor_match_is_named_only_as_the_closest_candidate() {
-        let poor = decision(0.07, Route::Escalate, "confidence_to_ask");
-        assert_eq!(
-            match_text(&poor),
-            "no playbook matches; the closest candidate is restart (similarity 0.07)"
-        );
-        assert_eq!(
-            route_text(&poor),
-            "escalating: confidence 0.07 is too low to propose a playbook"
-        );
-    }
-
-    #[test]
-    fn a_good_match_that_may_not_run_names_the_gate() {
-        let blocked = decision(0.95, Route::Escalate, "level");
-        assert_eq!(match_text(&blocked), "restart (similarity 0.95)");
-        assert_eq!(
-            route_text(&blocked),
-            "escalating: confidence 0.95, blocked by level"
-        );
-    }
 
     #[test]
     fn an_excerpt_is_one_short_line() {
@@ -317,11 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_durations_use_human_units() {
-        assert_eq!(
-            [0.0, 0.98, 42.3, 94.8, 176.0, 12_345.0, 8.3e9].map(human_number),
-            ["0", "0.98", "42.30", "94.80", "176", "12.3k", "8.3G"]
-        );
+    fn durations_use_human_units() {
         assert_eq!(
             [0.42, 90.0, 5400.0, 36_000.0].map(human_duration),
             ["0.4 s", "90 s", "90 min", "10.0 h"]

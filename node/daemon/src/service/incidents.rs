@@ -4,14 +4,14 @@ use super::backend::NodeBackend;
 use super::{NodeState, timed_out, views};
 use crate::cluster::acting;
 use crate::pipeline::CALL_TIMEOUT;
-use crate::pipeline::cache::CachedOutcome;
 use async_trait::async_trait;
 use hale_api::backend::IncidentBackend;
 use hale_api::{
     AnswerRequest, ApprovalView, Code, Consistency, ExecutionView, Gathered, IncidentMatches,
-    IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Reply, Why,
+    IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Reply, Why, explain,
 };
 use hale_consensus::Ledger;
+use hale_model::briefing::{Activity, Briefing};
 use hale_model::ledger::ApprovalState;
 use hale_model::{Analysis, ApprovalId, Decision, Incident, IncidentId, Outcome, OutcomeStatus};
 
@@ -110,7 +110,17 @@ impl NodeState {
         id: IncidentId,
         consistency: Consistency,
     ) -> Reply<IncidentView> {
-        let (incident, decisions) = self.incident_with_decisions(&id).await?;
+        let found = self.incident_with_decisions(&id).await?;
+        self.incident_view(found, self.executions().await?, consistency).await
+    }
+
+    async fn incident_view(
+        &self,
+        (incident, mut decisions): (Incident, Vec<Decision>),
+        executions: Vec<ExecutionView>,
+        consistency: Consistency,
+    ) -> Reply<IncidentView> {
+        let id = incident.id.clone();
         let approval = self
             .ledger(consistency, |l| {
                 l.approvals()
@@ -119,33 +129,39 @@ impl NodeState {
                     .map(|a| acting::approval_view(l, a))
             })
             .await?;
-        let execution = self
-            .executions()
-            .await?
-            .into_iter()
-            .find(|e| e.incident == id);
-        let cached = self.cache.outcome(&id);
-        Ok(IncidentView {
+        let mut view = IncidentView {
+            briefing: self.fleet_watch.briefing(&id),
             incident,
-            decision: decisions.last().cloned(),
-            execution,
+            decision: decisions.pop(),
+            execution: executions.into_iter().find(|e| e.incident == id),
             approval,
             outcome: self.outcome(&id),
-            entry: cached.map(|e| e.entry),
+            entry: self.cache.outcome(&id).map(|cached| cached.entry),
             recorded: None,
-        })
+        };
+        let has_lease = view.execution.iter().any(|run| run.fence.is_some());
+        let is_blocked = !has_lease && self.consensus.metrics().leader.is_none();
+        let activity = match explain::activity(&view, &self.feed.of_incident(&id)) {
+            Activity::Running(_) | Activity::Requesting(_) if is_blocked => Activity::NoQuorum,
+            activity => activity,
+        };
+        view.briefing.get_or_insert_with(|| Briefing::of(&view.incident, &activity));
+        Ok(view)
     }
 
     pub(crate) async fn why(&self, id: IncidentId) -> Reply<Why> {
-        let (incident, decisions) = self.incident_with_decisions(&id).await?;
-        let cached: Option<CachedOutcome> = self.cache.outcome(&id);
+        let found = self.incident_with_decisions(&id).await?;
+        // The explanation needs neither a quorum nor the executor.
+        let executions = self.executions().await.unwrap_or_default();
+        let view = self.incident_view(found, executions, Consistency::Stale).await?;
         Ok(Why {
-            incident: self.row(&incident, decisions.last()),
-            decision: decisions.last().cloned(),
-            analysis: Analysis::of(&incident, decisions.last()),
+            briefing: view.briefing,
+            incident: self.row(&view.incident, view.decision.as_ref()),
+            analysis: Analysis::of(&view.incident, view.decision.as_ref()),
+            decision: view.decision,
             story: self.feed.of_incident(&id),
-            outcome: self.outcome(&id),
-            entry: cached.map(|e| e.entry),
+            outcome: view.outcome,
+            entry: view.entry,
         })
     }
 

@@ -1,18 +1,15 @@
-//! Lays out `hale why`: the lead, then cause, evidence, facts, candidates, gates, timeline, result.
+//! Lays out `hale why`: the briefing, diffs, evidence and timeline, and on request the decision.
 
-use super::Context;
 use crate::cli::CliError;
 use crate::cli::out::{Out, Style, ago, number, span};
-use hale_api::{Why, explain};
+use hale_api::{IncidentView, Why, explain};
+use hale_model::briefing::{Briefing, NextStep};
 use hale_model::decision::format_confidence;
-use hale_model::{Decision, Gate, IncidentState, Match, TimelineEvent};
+use hale_model::{Decision, Gate, Incident, IncidentState, Match, TimelineEvent};
 use hale_node::support::text::{self, MAX_WIDTH};
-use std::time::Duration;
 
 /// The limits below apply only without `--verbose`.
 const MAX_EVIDENCE: usize = 6;
-const MAX_FACTS: usize = 10;
-const MAX_CANDIDATES: usize = 3;
 const MAX_LINES_PER_ITEM: usize = 3;
 
 /// Lines that fit the terminal.
@@ -80,20 +77,14 @@ impl<'a> Page<'a> {
     }
 
     /// Adds a gate with its value and requirement. With `--verbose`, adds what would change it.
-    pub(in crate::cli) fn gate(&mut self, gate: &Gate, meaning: Option<&str>) {
+    pub(in crate::cli) fn gate(&mut self, gate: &Gate) {
         let mark = match gate.passed {
             true => self.out.paint(Style::Good, "  ✓ "),
             false => self.out.paint(Style::Bad, "  ✗ "),
         };
-        let title = format!("{}: {}", gate.name, meaning.unwrap_or(&gate.value));
+        let title = format!("{}: {}", gate.name, gate.value);
         self.item(&mark, Style::Plain, &title);
-        let comparison = match meaning {
-            Some(meaning) if meaning != gate.value => {
-                format!("found: {}; required: {}", gate.value, gate.needed)
-            }
-            _ => format!("required: {}", gate.needed),
-        };
-        self.item("    ", Style::Dim, &comparison);
+        self.item("    ", Style::Dim, &format!("required: {}", gate.needed));
         if self.out.verbose {
             self.item(
                 "    ",
@@ -104,107 +95,122 @@ impl<'a> Page<'a> {
     }
 }
 
-pub(super) fn render<'a>(why: &Why, context: &Context, out: &'a Out) -> Page<'a> {
+pub(super) fn render<'a>(why: &Why, view: &IncidentView, out: &'a Out) -> Page<'a> {
     let mut page = Page::new(out);
-    let approval = context.approval.as_ref();
-    for (label, line) in [
-        ("Incident:", why.incident.title.clone()),
-        ("Decision:", explain::action(why, approval)),
-        ("Reason:", explain::reason(why, approval)),
-    ] {
-        let label = format!("{label:<10}");
-        let line = text::shorten(&explain::hide_expressions(&line), MAX_WIDTH - label.len());
-        page.lines.push(out.paint(Style::Bold, &label) + &line);
-    }
-    let mut analysis = Page::new(out);
-    analysis.analysis(&why.analysis);
-    if !analysis.lines.is_empty() {
-        page.heading("Cause and changes");
-        page.lines.append(&mut analysis.lines);
-    }
-    evidence(&mut page, why, context);
-    if let Some(decision) = &why.decision {
-        facts(&mut page, decision, why.analysis.cause.is_some());
-        candidates(&mut page, decision);
-        gate_list(&mut page, decision);
+    let mut briefing = explain::briefing(view, &why.story);
+    briefing.next.retain(|step| *step != NextStep::why(&view.incident.id));
+    page.briefing(&briefing);
+    page.blank();
+    page.verbatim("", Style::Dim, &state(view));
+    page.diffs(&why.analysis, &briefing);
+    evidence(&mut page, &view.incident, &briefing);
+    match &why.decision {
+        Some(decision) if out.verbose => {
+            facts(&mut page, decision);
+            candidates(&mut page, decision);
+            gate_list(&mut page, decision);
+        }
+        Some(decision) => unavailable(&mut page, decision),
+        None => {}
     }
     timeline(&mut page, why);
-    result(&mut page, why, context);
     if !out.verbose {
-        page.lines.push(String::new());
-        let hint = "Add --verbose for scores, probe output, all gates and all steps.";
-        page.item("", Style::Dim, hint);
+        page.blank();
+        page.item("", Style::Dim, "Add --verbose to see how Hale decided.");
+    } else if let Some(outcome) = &why.outcome {
+        page.heading("Result");
+        let mut lines = vec![format!("{}: {}", outcome.status.as_str(), outcome.reason)];
+        lines.extend(why.entry.iter().map(|e| format!("audit entry {}, {}", e.index, e.hash)));
+        page.list(&lines, usize::MAX);
     }
     page
 }
 
-fn evidence(page: &mut Page<'_>, why: &Why, context: &Context) {
-    let row = &why.incident;
-    page.heading("Evidence");
-    let service = row.service.as_ref().map(|s| format!(", service {s}"));
-    let (severity, service) = (row.severity.as_str(), service.unwrap_or_default());
-    let opened = ago(row.opened_at);
-    let place = format!("{severity} on {}{service}, opened {opened}", row.host);
-    page.item("  ", Style::Plain, &place);
-    if page.out.verbose {
-        page.item("  - ", Style::Plain, &row.title);
-    }
-    page.list(&context.evidence, MAX_EVIDENCE);
+fn state(view: &IncidentView) -> String {
+    let incident = &view.incident;
+    let state = match incident.state {
+        IncidentState::Open => "still open",
+        IncidentState::Resolved => "now closed",
+    };
+    let (urgency, severity) = (incident.urgency.as_str(), incident.severity.as_str());
+    let entry = view.entry.as_ref().map(|entry| format!(" Audit entry {}.", entry.index));
+    let (opened, entry) = (ago(incident.opened_at), entry.unwrap_or_default());
+    format!("Urgency {urgency}, severity {severity}. Opened {opened}, {state}.{entry}")
 }
 
-/// Lists the cause, then the facts that the probes read; without `--verbose`, only the best
-/// candidate's, and none that the page already shows.
-fn facts(page: &mut Page<'_>, decision: &Decision, has_cause: bool) {
-    let verbose = page.out.verbose;
-    let best = decision.chosen().into_iter().flat_map(|m| &m.findings);
-    let of_best = |path: &str| best.clone().any(|f| f.facts.contains_key(path));
+/// Returns the evidence that a briefing lacks, or with `--verbose` all signals.
+pub(in crate::cli) fn evidence_lines(incident: &Incident, briefing: &Briefing, out: &Out) -> Vec<String> {
+    if out.verbose {
+        return explain::evidence(incident);
+    }
+    let mut lines = explain::observations(incident);
+    lines.retain(|line| *line != incident.title && !briefing.mentions(line));
+    lines
+}
+
+fn evidence(page: &mut Page<'_>, incident: &Incident, briefing: &Briefing) {
+    let lines = evidence_lines(incident, briefing, page.out);
+    if !lines.is_empty() {
+        page.heading("Evidence");
+    }
+    let limit = page.out.limit(MAX_EVIDENCE);
+    for line in lines.iter().take(limit) {
+        page.verbatim("  - ", Style::Plain, line);
+    }
+    if lines.len() > limit {
+        page.item("  ", Style::Dim, &format!("and {} more", lines.len() - limit));
+    }
+}
+
+/// Lists the candidates that lack a program, which the reader could install.
+fn unavailable(page: &mut Page<'_>, decision: &Decision) {
+    let line = |candidate: &Match| {
+        let unmet = candidate.findings.iter().find(|f| f.is_unmet_requirement())?;
+        Some(format!("{} not offered on this host: {}", candidate.playbook, unmet.saw))
+    };
+    let lines = Vec::from_iter(decision.matches.iter().filter_map(line));
+    if !lines.is_empty() {
+        page.heading("Missing programs");
+    }
+    page.list(&lines, MAX_EVIDENCE);
+}
+
+/// Lists the cause, then the other facts that the probes read.
+fn facts(page: &mut Page<'_>, decision: &Decision) {
     let mut facts = Vec::from_iter(decision.facts());
-    facts.retain(|(path, _)| verbose || *path == "cause" || of_best(path));
-    let is_shown = |path: &str| path.starts_with("changes") || (has_cause && path == "cause");
-    facts.retain(|(path, _)| verbose || !is_shown(path));
     facts.sort_by_key(|(path, _)| *path != "cause");
-    let lines = facts.iter().flat_map(|(p, v)| explain::fact_lines(p, v));
-    let lines: Vec<String> = lines.collect();
+    let lines = Vec::from_iter(facts.iter().flat_map(|(p, v)| explain::fact_lines(p, v)));
     if !lines.is_empty() {
         page.heading("Facts");
     }
-    page.list(&lines, MAX_FACTS);
+    page.list(&lines, usize::MAX);
 }
 
 fn candidates(page: &mut Page<'_>, decision: &Decision) {
-    let verbose = page.out.verbose;
     page.heading(match decision.proposed() {
         Some(_) => "Candidate playbooks",
         None => "Candidate playbooks (none matches well enough)",
     });
-    let limit = if verbose { usize::MAX } else { MAX_CANDIDATES };
-    let lacks_programs = |m: &&Match| m.findings.iter().any(|f| f.is_unmet_requirement());
-    let unavailable = decision.matches.iter().skip(limit).filter(lacks_programs);
-    for candidate in decision.matches.iter().take(limit).chain(unavailable) {
+    for candidate in &decision.matches {
         let score = format!("  {}  ", format_confidence(candidate.similarity));
         page.item(&score, Style::Plain, candidate.playbook.as_str());
         candidate_details(page, candidate);
     }
-    if verbose {
-        let c = &decision.confidence;
-        page.heading("Ranking");
-        let confidence = format!(
-            "confidence {:.4} = similarity {:.4} {:+.4} history {:+.4} recurrence",
-            c.total, c.similarity, c.history, c.recurrence
-        );
-        let took = decision.took_us as f64 / 1000.0;
-        for item in [
-            format!("query: {}", decision.text),
-            format!("model: {}", decision.read_by),
-            confidence,
-            format!(
-                "route: {}, decided in {took:.1} ms",
-                decision.route.as_str()
-            ),
-            format!("rationale: {}", decision.rationale),
-        ] {
-            page.item("  - ", Style::Plain, &item);
-        }
+    let c = &decision.confidence;
+    page.heading("Ranking");
+    let confidence = format!(
+        "confidence {:.4} = similarity {:.4} {:+.4} history {:+.4} recurrence",
+        c.total, c.similarity, c.history, c.recurrence
+    );
+    let (route, took) = (decision.route.as_str(), decision.took_us as f64 / 1000.0);
+    for item in [
+        format!("query: {}", decision.text),
+        format!("model: {}", decision.read_by),
+        confidence,
+        format!("route: {route}, decided in {took:.1} ms"),
+        format!("rationale: {}", decision.rationale),
+    ] {
+        page.item("  - ", Style::Plain, &item);
     }
 }
 
@@ -221,41 +227,26 @@ fn candidate_details(page: &mut Page<'_>, candidate: &Match) {
             Some(false) => ("contradicts it", Style::Dim),
             None => ("is inconclusive", Style::Dim),
         };
-        let line = format!("probe {} {verdict}", finding.probe);
-        if page.out.verbose {
-            let weak = if finding.is_strong { "" } else { " (weak)" };
-            page.item(INDENT, style, &format!("{line}{weak}: {}", finding.saw));
-        } else if finding.is_strong && finding.found.is_some() {
-            page.item(INDENT, style, &line);
-        }
+        let weak = if finding.is_strong { "" } else { " (weak)" };
+        let line = format!("probe {} {verdict}{weak}: {}", finding.probe, finding.saw);
+        page.item(INDENT, style, &line);
     }
-    if page.out.verbose && !candidate.features.is_empty() {
+    if !candidate.features.is_empty() {
         let features = candidate.features.iter();
-        let features: Vec<_> = features
-            .map(|(k, v)| format!("{k}={}", number(*v)))
-            .collect();
-        page.item(
-            INDENT,
-            Style::Dim,
-            &format!("features: {}", features.join(" ")),
-        );
+        let features = Vec::from_iter(features.map(|(k, v)| format!("{k}={}", number(*v))));
+        let line = format!("features: {}", features.join(" "));
+        page.item(INDENT, Style::Dim, &line);
     }
 }
 
 fn gate_list(page: &mut Page<'_>, decision: &Decision) {
-    let failed: Vec<&Gate> = decision.blocking_gates().collect();
-    if !failed.is_empty() {
+    if decision.blocking_gates().next().is_some() {
         page.heading("Failed gates");
-        for gate in failed {
-            page.gate(gate, Some(explain::gate_meaning(gate)));
-        }
     }
-    if page.out.verbose {
-        page.heading("Passed gates");
-        for gate in decision.gates.iter().filter(|gate| gate.passed) {
-            page.gate(gate, None);
-        }
-    }
+    decision.blocking_gates().for_each(|gate| page.gate(gate));
+    page.heading("Passed gates");
+    let passed = decision.gates.iter().filter(|gate| gate.passed);
+    passed.for_each(|gate| page.gate(gate));
 }
 
 fn timeline(page: &mut Page<'_>, why: &Why) {
@@ -272,33 +263,5 @@ fn timeline(page: &mut Page<'_>, why: &Why) {
         let since = span(at.since(why.incident.opened_at));
         let prefix = format!("  {:>8}  {label:<10} ", format!("+{since}"));
         page.item(&page.out.paint(Style::Dim, &prefix), Style::Plain, &line);
-    }
-}
-
-fn result(page: &mut Page<'_>, why: &Why, context: &Context) {
-    page.heading("Result");
-    if let Some(outcome) = &why.outcome {
-        let took = Duration::try_from_secs_f64(outcome.resolution_time_seconds);
-        let (status, took) = (outcome.status.as_str(), span(took.unwrap_or_default()));
-        let line = format!("{status} after {took}: {}", outcome.reason);
-        page.item("  ", Style::Plain, &line);
-    }
-    let entry = why.entry.as_ref().map(|entry| match page.out.verbose {
-        true => format!(
-            " It is recorded in audit entry {}, {}.",
-            entry.index, entry.hash
-        ),
-        false => format!(" It is recorded in audit entry {}.", entry.index),
-    });
-    let state = match why.incident.state {
-        IncidentState::Open => "still open",
-        IncidentState::Resolved => "resolved",
-    };
-    let line = format!("The incident is {state}.{}", entry.unwrap_or_default());
-    page.item("  ", Style::Plain, &line);
-    if let Some(approval) = context.pending_approval() {
-        page.item("  ", Style::Plain, &approval.rationale);
-        let next = format!("Next: hale approve {0}  or  hale deny {0}", approval.id);
-        page.item("  ", Style::Warn, &next);
     }
 }

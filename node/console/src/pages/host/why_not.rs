@@ -6,7 +6,7 @@ use crate::view::chart::{self, Mark};
 use crate::view::layout::Page;
 use crate::view::text::{prose, sentence, utc};
 use crate::view::{self, cell, forms, health, incidents, section};
-use hale_api::explain::{self, Seen, hide_expressions};
+use hale_api::explain::{self, Seen};
 use hale_api::{Code, IncidentRow, IncidentView, Problem, SeriesView, Why};
 use hale_model::human::number;
 use hale_model::{ConfigDuration, HostName, Timestamp};
@@ -85,7 +85,6 @@ async fn incident(v: &Visit, row: &IncidentRow) -> Result<Markup, Problem> {
         v.api.get::<IncidentView>(&view_path),
         v.api.get::<Why>(&why_path)
     )?;
-    let plain = |text: String| prose(&sentence(&hide_expressions(&text)));
     let changes = why
         .decision
         .as_ref()
@@ -96,8 +95,7 @@ async fn incident(v: &Visit, row: &IncidentRow) -> Result<Markup, Problem> {
             (incidents::items(v, [row]))
             li {
                 dl {
-                    dt { "Action" } dd { strong { (plain(explain::action(&why, view.approval.as_ref()))) } }
-                    dt { "Reason" } dd { (plain(explain::reason(&why, view.approval.as_ref()))) }
+                    dt { "Hale" } dd { strong { (prose(&explain::briefing(&view, &why.story).action)) } }
                     @if !changes.is_empty() {
                         dt { "To run unattended" } dd { @for change in &changes { p { (prose(change)) } } }
                     }

@@ -10,9 +10,12 @@ use maud::{Markup, html};
 
 pub(super) fn sections(decision: &Decision) -> Markup {
     html! {
-        div #decision .columns {
-            (section("Candidates", &candidates(decision)))
-            (section("Gates", &gates(decision)))
+        details #decision {
+            summary { "How Hale decided" }
+            div.columns {
+                (section("Candidates", &candidates(decision)))
+                (section("Gates", &gates(decision)))
+            }
         }
     }
 }

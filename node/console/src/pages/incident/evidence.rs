@@ -64,9 +64,14 @@ pub(super) fn sections(v: &Visit, view: &IncidentView) -> Markup {
     let (lines, events): (Vec<&Event>, Vec<&Event>) = incident.events.iter().partition(is_line);
     let recorded = view.recorded.iter().flat_map(|details| &details.evidence);
     let evidence = html! {
-        @for anomaly in &incident.anomalies {
-            @let r = &anomaly.reading;
-            li { p { code { (r.series) } " is " strong { (number(r.value)) } ", normally " (number(r.baseline.expected)) } }
+        @if !incident.anomalies.is_empty() {
+            li { details #series {
+                summary { "Series that deviate" }
+                @for anomaly in &incident.anomalies {
+                    @let r = &anomaly.reading;
+                    p { code { (r.series) } " is " strong { (number(r.value)) } ", normally " (number(r.baseline.expected)) }
+                }
+            } }
         }
         @for event in events { (event_item(v, event)) }
         @for consumer in &incident.top_consumers { li { p { "Top consumer: " (consumer.text) } } }
@@ -95,7 +100,8 @@ fn event_item(v: &Visit, event: &Event) -> Markup {
             p.log { (event.message) }
             p.meta {
                 span { (event.origin) }
-                @if event.count > 1 { span { (event.count) " times" } }
+                // A sensor or an alert repeats its report in every cycle.
+                @if event.count > 1 && !event.kind.is_structured() { span { (event.count) " times" } }
                 (relative(event.at, v.now))
             }
         }

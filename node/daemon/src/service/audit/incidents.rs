@@ -9,6 +9,7 @@ use hale_audit::archive::History;
 use hale_audit::log::{Filter, Segments};
 use hale_model::chain::Entry;
 use hale_model::execution::Plan;
+use hale_model::human::number;
 use hale_model::ledger::{EntryKind, EntryRef};
 use hale_model::record::Record;
 use hale_model::{
@@ -56,7 +57,9 @@ impl NodeState {
         };
         let found =
             self.read_log(move |_, log, history| newest(log, history, &filter, 1, |_| true));
-        found.await?.pop().ok_or(unknown)
+        let mut view = found.await?.pop().ok_or(unknown)?;
+        view.briefing = Some(hale_api::explain::briefing(&view, &[]));
+        Ok(view)
     }
 }
 
@@ -139,7 +142,7 @@ fn from_record(entry: &Entry) -> Option<IncidentView> {
     );
     let worst = context.anomalies.iter().map(|a| a.severity).max();
     let anomalies = context.anomalies.iter();
-    let anomalies = anomalies.map(|a| format!("{} was {} ({:+.1}σ)", a.metric, a.value, a.sigma));
+    let anomalies = anomalies.map(|a| format!("{} was {}, normally {}", a.metric, number(a.value), number(a.baseline_mean)));
     let evidence = anomalies
         .chain(context.events)
         .chain(context.top_consumers)
@@ -217,6 +220,7 @@ fn bare(
     details: RecordedDetails,
 ) -> IncidentView {
     IncidentView {
+briefing: None,
         incident: Incident {
             id,
             host,

@@ -1,8 +1,8 @@
-//! Lays out an incident's cause and changes, for every command that shows them.
+//! Lays out a briefing and the diffs of its changes, for every command that shows them.
 
 use super::Page;
 use crate::cli::out::Style;
-use hale_model::analysis::Relevance;
+use hale_model::briefing::{Briefing, LABEL_WIDTH};
 use hale_model::{Analysis, Change};
 use hale_node::support::text::{self, MAX_WIDTH};
 
@@ -10,27 +10,32 @@ use hale_node::support::text::{self, MAX_WIDTH};
 const MAX_DIFF_LINES: usize = 40;
 
 impl Page<'_> {
-    /// Adds the cause, the holders and the changes as labelled rows.
-    pub(in crate::cli) fn analysis(&mut self, analysis: &Analysis) {
-        let out = self.out;
-        let label = |label: &str| out.paint(Style::Dim, &format!("  {label:<10}  "));
-        if let Some(cause) = &analysis.cause {
-            self.verbatim(&label("cause"), Style::Plain, cause);
-        }
-        for holder in &analysis.holders {
-            self.verbatim(&label("holder"), Style::Plain, holder);
-        }
-        for change in &analysis.changes {
-            let style = Style::Bold.when(change.relevance() == Relevance::Cause);
-            self.verbatim(&label("change"), style, &change.headline());
-            if let Some(evidence) = analysis.evidence_of(change) {
-                self.verbatim(&label(""), Style::Plain, evidence);
+    /// Adds a briefing.
+    pub(in crate::cli) fn briefing(&mut self, briefing: &Briefing) {
+        self.verbatim("", Style::Bold, &briefing.headline);
+        let steps = briefing.next.iter();
+        let next = Vec::from_iter(steps.map(|step| format!("{}   ({})", step.command, step.effect)));
+        for (mut label, lines) in briefing.rows().chain([("Next", next.as_slice())]) {
+            for line in lines {
+                let padded = format!("{:LABEL_WIDTH$}", std::mem::take(&mut label));
+                self.verbatim(&self.out.paint(Style::Dim, &padded), Style::Plain, line);
             }
-            self.diff(&label(""), change);
         }
-        if analysis.changes_omitted > 0 {
-            let more = format!("{} more in `hale changes`", analysis.changes_omitted);
-            self.verbatim(&label("change"), Style::Dim, &more);
+    }
+
+    /// Adds the diffs of an incident's changes, and what its briefing had no room for.
+    pub(in crate::cli) fn diffs(&mut self, analysis: &Analysis, briefing: &Briefing) {
+        for change in &analysis.changes {
+            let mut lines = vec![change.headline()];
+            lines.extend(change.evidence.clone());
+            lines.retain(|line| !briefing.mentions(line));
+            if change.diff.is_some() || !lines.is_empty() {
+                self.heading(&format!("Change of {}", change.subject));
+            }
+            for line in &lines {
+                self.verbatim("  ", Style::Plain, line);
+            }
+            self.diff("  ", change);
         }
     }
 
