@@ -108,11 +108,21 @@ impl Briefing {
 
     /// Describes a pending request without its incident.
     pub fn of_approval(approval: &Approval) -> Self {
-        Self::of_review(&approval.id, &approval.playbook, &approval.host, &Review::of(approval))
+        Self::of_review(
+            &approval.id,
+            &approval.playbook,
+            &approval.host,
+            &Review::of(approval),
+        )
     }
 
     /// Describes a pending request, given its review.
-    pub fn of_review(id: &ApprovalId, playbook: &PlaybookName, host: &HostName, review: &Review) -> Self {
+    pub fn of_review(
+        id: &ApprovalId,
+        playbook: &PlaybookName,
+        host: &HostName,
+        review: &Review,
+    ) -> Self {
         if let Some(briefing) = &review.briefing {
             return briefing.clone().bounded();
         }

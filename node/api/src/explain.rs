@@ -8,5 +8,7 @@ mod text;
 
 pub use detection::{Seen, changes, flips, seen_at, was_open};
 pub use entry::{entry_summary, entry_time};
-pub use incident::{activity, briefing, evidence, is_run, observations, playbook, request_briefing, timeline_row};
+pub use incident::{
+    activity, briefing, evidence, is_run, observations, playbook, request_briefing, timeline_row,
+};
 pub use text::{fact_lines, hide_expressions};

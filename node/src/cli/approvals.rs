@@ -6,9 +6,9 @@ use super::out::{Out, Style, ago, until};
 use super::why::Page;
 use super::{CliError, Client, Exit, operator};
 use clap::Args;
+use hale_api::explain::request_briefing;
 use hale_api::{AnswerRequest, ApprovalView};
 use hale_model::Digest;
-use hale_api::explain::request_briefing;
 use hale_model::briefing::Briefing;
 use hale_model::decision::format_confidence;
 use hale_model::ledger::ApprovalState;
@@ -106,7 +106,10 @@ fn show(a: &ApprovalView, briefing: &Briefing, out: &Out) -> Result<(), CliError
         fact("version", &a.version)?;
         fact("confidence", &format_confidence(a.confidence))?;
         fact("rationale", &a.rationale)?;
-        review.evidence.iter().try_for_each(|line| fact("evidence", line))?;
+        review
+            .evidence
+            .iter()
+            .try_for_each(|line| fact("evidence", line))?;
     }
     if !review.impact.is_empty() {
         fact("impact", &review.impact)?;

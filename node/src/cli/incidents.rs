@@ -152,7 +152,9 @@ fn playbook_by_default_threshold(row: &IncidentRow) -> Option<String> {
 }
 
 fn table(rows: &[IncidentRow], playbooks: &[Option<String>], out: &Out) -> Table {
-    let head = ["INCIDENT", "HOST", "URGENCY", "SEVERITY", "STATE", ">AGE", "OUTCOME"];
+    let head = [
+        "INCIDENT", "HOST", "URGENCY", "SEVERITY", "STATE", ">AGE", "OUTCOME",
+    ];
     let mut table = Table::new(head).with_flexible_end();
     for (row, playbook) in rows.iter().zip(playbooks) {
         table.row([
@@ -168,7 +170,10 @@ fn table(rows: &[IncidentRow], playbooks: &[Option<String>], out: &Out) -> Table
             ),
         ]);
         let title = headline(&row.title, row.service.as_ref(), &row.host);
-        let fix = playbook.as_ref().map(|name| format!(" [{name}]")).unwrap_or_default();
+        let fix = playbook
+            .as_ref()
+            .map(|name| format!(" [{name}]"))
+            .unwrap_or_default();
         let title = out.shortened(&title, MAX_TITLE_WIDTH.saturating_sub(fix.len()));
         table.detail(&format!("{title}{fix}"));
     }
@@ -250,7 +255,10 @@ fn show_progress(view: &IncidentView, out: &Out) -> Result<(), CliError> {
         out.fact("running", &out.paint(Style::Plain, &text))?;
     }
     if let Some(o) = &view.outcome {
-        out.fact("outcome", &out.paint(outcome_style(o.status), o.status.as_str()))?;
+        out.fact(
+            "outcome",
+            &out.paint(outcome_style(o.status), o.status.as_str()),
+        )?;
     }
     if let Some(e) = &view.entry {
         out.fact("audit log", &format!("entry {}, {}", e.index, e.hash))?;

@@ -215,7 +215,12 @@ fn the_json_flag_makes_every_command_print_json() {
         assert!(!short.contains(internal), "{internal}: {short}");
     }
     let json = scene.node.cli(&["why", id, "--json"]).json();
-    assert!(json["briefing"]["action"].as_str().unwrap().contains("zulu_revive"));
+    assert!(
+        json["briefing"]["action"]
+            .as_str()
+            .unwrap()
+            .contains("zulu_revive")
+    );
     let long = scene.node.cli(&["why", id, "--verbose"]).succeeded().stdout;
     assert!(long.contains("similarity") && !short.contains("similarity"));
     assert_fits(&short);

@@ -11,8 +11,27 @@ const MAX_LOG_LINES: usize = 2;
 const MAX_HOLDERS: usize = 3;
 const MAX_CHANGES: usize = 3;
 
-/// Puts the service and the host before a title, unless it starts with them.
+/// The words that follow the service in Hale's own statements.
+const VERBS: [&str; 6] = ["is ", "has ", "fails ", "keeps ", "refuses ", "logs: "];
+
+/// Adds the service and the host to a title: `shop is stopped` becomes `shop on web-1 is stopped`.
 pub fn headline(title: &str, service: Option<&ServiceName>, host: &HostName) -> String {
+    let within = || {
+        let rest = title.strip_prefix(service?.as_str())?.strip_prefix(' ')?;
+        // The service's unit may follow it in parentheses.
+        let unit = rest
+            .strip_prefix('(')
+            .and_then(|unit| unit.split_once(") "));
+        let predicate = unit.map_or(rest, |(_, predicate)| predicate);
+        let is_sentence = VERBS.iter().any(|verb| predicate.starts_with(verb));
+        service
+            .filter(|_| is_sentence)
+            .map(|service| format!("{service} on {host} {rest}"))
+    };
+    within().unwrap_or_else(|| prefixed(title, service, host))
+}
+
+fn prefixed(title: &str, service: Option<&ServiceName>, host: &HostName) -> String {
     let place = service.map_or_else(|| host.to_string(), |name| format!("{name} on {host}"));
     let names = [place.as_str(), host.as_str()].into_iter();
     let mut names = names.chain(service.map(ServiceName::as_str));
@@ -20,25 +39,32 @@ pub fn headline(title: &str, service: Option<&ServiceName>, host: &HostName) -> 
     format!("{place}: {}", rest.unwrap_or(title))
 }
 
+/// Returns the title without the failing downstream, which a briefing gives as the cause.
+fn statement(incident: &Incident) -> &str {
+    let downstream = incident.traces.as_ref().and_then(|t| t.downstream.as_ref());
+    let short = downstream.and_then(|d| incident.title.strip_suffix(&format!("; {d}")));
+    short.unwrap_or(&incident.title)
+}
+
 pub(super) fn headline_of(incident: &Incident) -> String {
-    let (title, host) = (&incident.title, &incident.host);
-    // Only Hale's own statements are rearranged. A sender's text stays as it was written.
-    let is_quoted = |s: &Symptom| matches!(s.kind, SymptomKind::Alert | SymptomKind::Logged);
-    let is_own = incident
-        .symptoms
-        .iter()
-        .any(|s| s.text == *title && !is_quoted(s));
-    match (&incident.service, title.split_once(' ')) {
-        (Some(service), Some((subject, rest))) if is_own && subject == service.as_str() => {
-            format!("{service} on {host} {rest}")
-        }
-        (service, _) => headline(title, service.as_ref(), host),
+    let (title, service) = (statement(incident), incident.service.as_ref());
+    // A sender's text stays as it was written.
+    let is_quoted = |s: &Symptom| s.kind == SymptomKind::Alert && s.text == title;
+    match incident.symptoms.iter().any(is_quoted) {
+        true => prefixed(title, service, &incident.host),
+        false => headline(title, service, &incident.host),
     }
 }
 
 /// Returns when the fault ended, if that was measured.
 pub(super) fn ended_at(incident: &Incident, activity: &Activity) -> Option<Timestamp> {
-    let ends: Option<Vec<_>> = incident.symptoms.iter().map(|s| s.ended_at).collect();
+    // Log lines and deviations trail a fault.
+    let trails = |s: &Symptom| {
+        s.urgency < incident.urgency
+            && matches!(s.kind, SymptomKind::Logged | SymptomKind::Deviation)
+    };
+    let main = incident.symptoms.iter().filter(|s| !trails(s));
+    let ends: Option<Vec<_>> = main.map(|s| s.ended_at).collect();
     let last_end = ends.and_then(|ends| ends.into_iter().max());
     match activity {
         Activity::Closed(_) => None,
@@ -59,7 +85,7 @@ pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) ->
             && (is_explained || s.kind == SymptomKind::Deviation)
     };
     let mut symptoms = Vec::from_iter(incident.symptoms.iter().filter(|s| !is_minor(s)));
-    symptoms.retain(|s| s.text != incident.title && !repeats(&shown, &s.text));
+    symptoms.retain(|s| s.text != statement(incident) && !repeats(&shown, &s.text));
     symptoms.retain(|s| !is_current || s.ended_at.is_none() || s.kind == SymptomKind::Logged);
     symptoms.sort_by_key(|s| Reverse((s.urgency, s.since)));
     let mut log_lines = 0;

@@ -24,7 +24,12 @@ pub fn briefing(view: &IncidentView, story: &[TimelineEvent]) -> Briefing {
 
 /// Returns the briefing of a pending request.
 pub fn request_briefing(request: &ApprovalView) -> Briefing {
-    Briefing::of_review(&request.id, &request.playbook, &request.host, &request.review)
+    Briefing::of_review(
+        &request.id,
+        &request.playbook,
+        &request.host,
+        &request.review,
+    )
 }
 
 /// Returns what Hale does about an incident, or what it did last.
@@ -67,16 +72,26 @@ fn ending(view: &IncidentView, outcome: &Outcome, recorded: Option<&TimelineEven
             planned.filter(|_| outcome.status != OutcomeStatus::Escalated)
         }
     };
-    let is_its = |a: &&ApprovalView| {
-        a.state == ApprovalState::Used && playbook == Some(a.playbook.as_str())
-    };
-    let by = view.approval.as_ref().filter(is_its).and_then(|a| a.answered_by.as_deref());
+    let is_its =
+        |a: &&ApprovalView| a.state == ApprovalState::Used && playbook == Some(a.playbook.as_str());
+    let by = view
+        .approval
+        .as_ref()
+        .filter(is_its)
+        .and_then(|a| a.answered_by.as_deref());
     // Earlier releases recorded a rationale or an expression as the reason.
     let reason = match &view.decision {
         Some(decision) if decision.rationale == outcome.reason => Reasons::of(decision).text(),
         _ => hide_expressions(&outcome.reason),
     };
-    Activity::of_outcome(&Outcome { reason, ..outcome.clone() }, playbook, by)
+    Activity::of_outcome(
+        &Outcome {
+            reason,
+            ..outcome.clone()
+        },
+        playbook,
+        by,
+    )
 }
 
 /// Describes an incident's symptoms, events and top consumers, without statistics.
@@ -89,7 +104,12 @@ pub fn observations(incident: &Incident) -> Vec<String> {
             lines.push(event.message.clone());
         }
     }
-    lines.extend(incident.top_consumers.iter().map(|c| format!("top consumer: {}", c.text)));
+    lines.extend(
+        incident
+            .top_consumers
+            .iter()
+            .map(|c| format!("top consumer: {}", c.text)),
+    );
     lines
 }
 

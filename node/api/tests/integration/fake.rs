@@ -284,7 +284,10 @@ impl IncidentBackend for Fake {
             ));
         }
         Ok(IncidentView {
-briefing: Some(hale_model::briefing::Briefing::of(&incident(), &Default::default())),
+            briefing: Some(hale_model::briefing::Briefing::of(
+                &incident(),
+                &Default::default(),
+            )),
             recorded: None,
             incident: incident(),
             decision: Some(decision()),
@@ -297,7 +300,10 @@ briefing: Some(hale_model::briefing::Briefing::of(&incident(), &Default::default
 
     async fn why(&self, _: IncidentId, _: Consistency) -> Reply<Why> {
         Ok(Why {
-briefing: Some(hale_model::briefing::Briefing::of(&incident(), &Default::default())),
+            briefing: Some(hale_model::briefing::Briefing::of(
+                &incident(),
+                &Default::default(),
+            )),
             incident: IncidentRow::of(&incident(), Some(&decision()), Some(OutcomeStatus::Success)),
             decision: Some(decision()),
             story: vec![timeline_event("a story")],

@@ -2,7 +2,7 @@
 
 use super::{Visit, list};
 use crate::view::layout::Page;
-use crate::view::text::{relative};
+use crate::view::text::relative;
 use crate::view::{self, Tone, badge, cell, figure, forms, host_link, maybe, or_problem, section};
 use hale_api::identity::UserView;
 use hale_api::{

@@ -11,9 +11,9 @@ use crate::view::text::{clock, prose, relative, utc, words};
 use crate::view::{self, Tone, approval, badge, banner, incidents, section};
 use hale_api::explain::{self, hide_expressions};
 use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
-use hale_model::ledger::EntryKind;
 use hale_model::IncidentState;
 use hale_model::briefing::{Briefing, NextStep};
+use hale_model::ledger::EntryKind;
 use maud::{Markup, html};
 
 /// The number of an incident's audit log entries that the page reads.
@@ -33,7 +33,9 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let pending = v.approvals.iter().find(|a| a.incident == view.incident.id);
     view.approval = pending.cloned().or(view.approval);
     let mut briefing = explain::briefing(&view, &why.story);
-    briefing.next.retain(|step| *step != NextStep::why(&view.incident.id));
+    briefing
+        .next
+        .retain(|step| *step != NextStep::why(&view.incident.id));
     let (incident, known) = (&view.incident, entries.as_deref().unwrap_or_default());
     let alerts = alerts.unwrap_or_default();
     let alert = alerts.iter().find(|a| a.incidents.contains(&incident.id));
@@ -91,11 +93,20 @@ fn from_audit_log(view: &IncidentView) -> Markup {
 }
 
 /// Shows the briefing, and the state of the incident and its alert.
-fn summary(v: &Visit, view: &IncidentView, why: &Why, briefing: &Briefing, alert: Option<&AlertView>) -> Markup {
+fn summary(
+    v: &Visit,
+    view: &IncidentView,
+    why: &Why,
+    briefing: &Briefing,
+    alert: Option<&AlertView>,
+) -> Markup {
     let incident = &view.incident;
     let is_verified = why.outcome.iter().any(|o| o.verification_passed);
     // The request has the analysis even if the incident's host does not respond.
-    let request = view.approval.as_ref().filter(|a| a.is_pending() && view.recorded.is_some());
+    let request = view
+        .approval
+        .as_ref()
+        .filter(|a| a.is_pending() && view.recorded.is_some());
     let analysis = request.map_or(&why.analysis, |request| &request.review.analysis);
     html! {
         dl #summary .card {
@@ -132,7 +143,11 @@ fn acknowledgment(v: &Visit, alert: &AlertView) -> Markup {
 }
 
 fn timeline(why: &Why) -> Markup {
-    let rows = Vec::from_iter(why.story.iter().filter_map(|e| Some((e.at, explain::timeline_row(e)?))));
+    let rows = Vec::from_iter(
+        why.story
+            .iter()
+            .filter_map(|e| Some((e.at, explain::timeline_row(e)?))),
+    );
     let content = html! {
         ol.timeline {
             @for (at, (label, text)) in &rows {

@@ -177,7 +177,7 @@ fn excerpt(text: &str) -> String {
 }
 
 /// Formats a duration in seconds, minutes or hours.
-pub(super) fn human_duration(seconds: f64) -> String {
+fn human_duration(seconds: f64) -> String {
     match seconds {
         s if s < 10.0 => format!("{s:.1} s"),
         s if s < 120.0 => format!("{s:.0} s"),

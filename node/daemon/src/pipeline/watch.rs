@@ -7,6 +7,7 @@ mod heartbeat;
 mod policy;
 mod undelivered;
 mod view;
+mod wording;
 
 use super::notify::{Alert, Notifier};
 use super::{Dependencies, Pipeline};
@@ -14,6 +15,7 @@ use crate::audit::AuditLog;
 use crate::cluster;
 use crate::storage::data_dir::write_private;
 use crate::support::now;
+use hale_model::briefing::{Activity, Briefing};
 use hale_model::ledger::{Answer, Command, FleetFault, FleetIncident, FleetIncidents};
 use hale_model::sync::lock;
 use hale_model::{
@@ -30,7 +32,7 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a write to the ledger. The next tick repeats it.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of an outside signal in a title.
-const MAX_SUMMARY_BYTES: usize = 200;
+const MAX_SUMMARY_BYTES: usize = 512;
 /// Precedes the ID in a status line about an incident.
 pub(crate) const INCIDENT_REFERENCE: &str = "; see `hale why ";
 /// The file with the incidents that this node tracks by itself.
@@ -110,6 +112,12 @@ impl FleetWatch {
         Some((self.expand(&stored), outcome))
     }
 
+    /// Returns the briefing of one incident.
+    pub(crate) fn briefing(&self, id: &IncidentId) -> Option<Briefing> {
+        let stored = self.stored().into_iter().rfind(|stored| stored.id == *id)?;
+        Some(wording::briefing(&stored, &self.expand(&stored)))
+    }
+
     /// Returns one line for each open incident.
     pub(crate) fn problems(&self) -> Vec<String> {
         self.stored().iter().filter_map(problem).collect()
@@ -184,7 +192,8 @@ impl FleetWatch {
 
     async fn notify(&self, stored: &FleetIncident) {
         let incident = self.expand(stored);
-        let mut alert = Alert::of(&incident, stored.detail.clone());
+        let mut alert = Alert::of(&incident, &Activity::Diagnosing);
+        alert.briefing = wording::briefing(stored, &incident);
         // An outside signal is grouped by its own name, as on a member.
         if !matches!(stored.fault, FleetFault::Undelivered(_)) {
             alert.key = key(&stored.fault).to_owned();
@@ -194,11 +203,6 @@ impl FleetWatch {
             self.notifier.raise(alert).await;
         } else {
             tracing::info!(incident = %incident.id, "incident resolved");
-            alert.text = match stored.fault {
-                FleetFault::Undelivered(_) => "The report has ended, or its host now handles it.",
-                _ => "The fault is no longer present.",
-            }
-            .to_owned();
             self.notifier.resolve(alert).await;
         }
     }
@@ -295,7 +299,8 @@ fn title(incident: &FleetIncident) -> String {
         FleetFault::DiskFull => format!("{host}: the ledger's disk is full"),
         FleetFault::ClockSkew => format!("{host}: the clock is skewed"),
         FleetFault::Undelivered(_) => {
-            let summary = incident.detail.split(". ").next().unwrap_or_default();
+            let parts = incident.detail.rsplit_once(wording::CANNOT_ACT);
+            let summary = parts.map_or(incident.detail.as_str(), |(text, _)| text);
             format!(
                 "{host}: {}",
                 &summary[..summary.floor_char_boundary(MAX_SUMMARY_BYTES)]

@@ -14,7 +14,8 @@ impl Page<'_> {
     pub(in crate::cli) fn briefing(&mut self, briefing: &Briefing) {
         self.verbatim("", Style::Bold, &briefing.headline);
         let steps = briefing.next.iter();
-        let next = Vec::from_iter(steps.map(|step| format!("{}   ({})", step.command, step.effect)));
+        let next =
+            Vec::from_iter(steps.map(|step| format!("{}   ({})", step.command, step.effect)));
         for (mut label, lines) in briefing.rows().chain([("Next", next.as_slice())]) {
             for line in lines {
                 let padded = format!("{:LABEL_WIDTH$}", std::mem::take(&mut label));

@@ -98,7 +98,9 @@ impl<'a> Page<'a> {
 pub(super) fn render<'a>(why: &Why, view: &IncidentView, out: &'a Out) -> Page<'a> {
     let mut page = Page::new(out);
     let mut briefing = explain::briefing(view, &why.story);
-    briefing.next.retain(|step| *step != NextStep::why(&view.incident.id));
+    briefing
+        .next
+        .retain(|step| *step != NextStep::why(&view.incident.id));
     page.briefing(&briefing);
     page.blank();
     page.verbatim("", Style::Dim, &state(view));
@@ -120,7 +122,11 @@ pub(super) fn render<'a>(why: &Why, view: &IncidentView, out: &'a Out) -> Page<'
     } else if let Some(outcome) = &why.outcome {
         page.heading("Result");
         let mut lines = vec![format!("{}: {}", outcome.status.as_str(), outcome.reason)];
-        lines.extend(why.entry.iter().map(|e| format!("audit entry {}, {}", e.index, e.hash)));
+        lines.extend(
+            why.entry
+                .iter()
+                .map(|e| format!("audit entry {}, {}", e.index, e.hash)),
+        );
         page.list(&lines, usize::MAX);
     }
     page
@@ -133,13 +139,20 @@ fn state(view: &IncidentView) -> String {
         IncidentState::Resolved => "now closed",
     };
     let (urgency, severity) = (incident.urgency.as_str(), incident.severity.as_str());
-    let entry = view.entry.as_ref().map(|entry| format!(" Audit entry {}.", entry.index));
+    let entry = view
+        .entry
+        .as_ref()
+        .map(|entry| format!(" Audit entry {}.", entry.index));
     let (opened, entry) = (ago(incident.opened_at), entry.unwrap_or_default());
     format!("Urgency {urgency}, severity {severity}. Opened {opened}, {state}.{entry}")
 }
 
 /// Returns the evidence that a briefing lacks, or with `--verbose` all signals.
-pub(in crate::cli) fn evidence_lines(incident: &Incident, briefing: &Briefing, out: &Out) -> Vec<String> {
+pub(in crate::cli) fn evidence_lines(
+    incident: &Incident,
+    briefing: &Briefing,
+    out: &Out,
+) -> Vec<String> {
     if out.verbose {
         return explain::evidence(incident);
     }
@@ -158,15 +171,25 @@ fn evidence(page: &mut Page<'_>, incident: &Incident, briefing: &Briefing) {
         page.verbatim("  - ", Style::Plain, line);
     }
     if lines.len() > limit {
-        page.item("  ", Style::Dim, &format!("and {} more", lines.len() - limit));
+        page.item(
+            "  ",
+            Style::Dim,
+            &format!("and {} more", lines.len() - limit),
+        );
     }
 }
 
 /// Lists the candidates that lack a program, which the reader could install.
 fn unavailable(page: &mut Page<'_>, decision: &Decision) {
     let line = |candidate: &Match| {
-        let unmet = candidate.findings.iter().find(|f| f.is_unmet_requirement())?;
-        Some(format!("{} not offered on this host: {}", candidate.playbook, unmet.saw))
+        let unmet = candidate
+            .findings
+            .iter()
+            .find(|f| f.is_unmet_requirement())?;
+        Some(format!(
+            "{} not offered on this host: {}",
+            candidate.playbook, unmet.saw
+        ))
     };
     let lines = Vec::from_iter(decision.matches.iter().filter_map(line));
     if !lines.is_empty() {

@@ -4,7 +4,7 @@ use super::metrics::readings;
 use crate::pages::Visit;
 use crate::view::chart::{self, Mark};
 use crate::view::layout::Page;
-use crate::view::text::{prose, sentence, utc};
+use crate::view::text::{prose, utc};
 use crate::view::{self, cell, forms, health, incidents, section};
 use hale_api::explain::{self, Seen};
 use hale_api::{Code, IncidentRow, IncidentView, Problem, SeriesView, Why};

@@ -1,18 +1,20 @@
 //! The subject of a notification, and the key by which the same fault on many hosts is grouped.
 
-use super::analysis;
-use super::wording::MAX_PLAN_BYTES;
-use crate::support::text::one_line;
+use super::details;
+use hale_model::briefing::{Activity, Briefing, NextStep};
 use hale_model::human::truncate;
-use hale_model::notify::{Notice, NoticeKind};
+use hale_model::ledger::Approval;
+use hale_model::notify::{Detail, Notice, NoticeKind};
+use hale_model::review::Review;
 use hale_model::{
-    Analysis, Digest, HostName, Incident, IncidentId, ServiceName, Severity, Timestamp, redact,
+    Analysis, Change, Digest, HostName, Incident, IncidentId, ServiceName, Severity, Timestamp, Urgency,
 };
 use std::collections::BTreeMap;
 
-const MAX_TITLE_BYTES: usize = 500;
-/// Slack shows 3,000 characters in one section.
-const MAX_TEXT_BYTES: usize = 2800;
+/// The limit of the diffs and the plan together.
+const MAX_DETAILS_BYTES: usize = 8000;
+/// The limit of the details and the tags together.
+const MAX_BULK_BYTES: usize = 12_000;
 const MAX_TAGS: usize = 32;
 /// The maximum length of an environment, or of a tag's name or value.
 const MAX_LABEL_BYTES: usize = 128;
@@ -23,31 +25,26 @@ pub(crate) struct Alert {
     /// Identifies the fault. Hosts that report the same key share one page.
     pub(crate) key: String,
     pub(crate) severity: Severity,
+    pub(crate) urgency: Urgency,
     /// The affected host.
     pub(crate) host: HostName,
     pub(crate) service: Option<ServiceName>,
     /// The affected host's tags, which routes and silences match.
     pub(crate) tags: BTreeMap<String, String>,
     pub(crate) incident: Option<IncidentId>,
-    /// One line of plain text.
-    pub(crate) title: String,
-    /// Plain text.
-    pub(crate) text: String,
-    /// The cause and the changes, which precede the text.
-    pub(crate) analysis: Analysis,
+    pub(crate) briefing: Briefing,
+    /// The changes whose diffs are shown, most relevant first.
+    pub(crate) changes: Vec<Change>,
     /// The plan of an approval request, which follows the diffs.
     pub(crate) plan: String,
 }
 
 impl Alert {
-    /// Describes an incident. Its key is the environment, the service and the leading signal.
-    pub(crate) fn of(incident: &Incident, text: impl Into<String>) -> Self {
-        // Sigmas differ between hosts, so the name decides among equally severe anomalies.
-        let anomalies = incident.anomalies.iter();
-        let metric = anomalies.min_by_key(|a| (std::cmp::Reverse(a.severity), &a.reading.series));
-        let metric = metric.map(|a| a.reading.series.metric.as_str());
-        let template = incident.events.first().map(|e| e.template.as_str());
-        let signal = metric.or(template).unwrap_or(&incident.title);
+    /// Describes an incident. Its key is the environment, the service and the worst symptom.
+    pub(crate) fn of(incident: &Incident, activity: &Activity) -> Self {
+        let symptom = incident.symptoms.first().map(|s| &s.key);
+        let template = incident.events.first().map(|e| &e.template);
+        let signal = symptom.or(template).unwrap_or(&incident.title);
         let service = incident.service.as_ref();
         Self {
             key: key(&incident.environment, service, signal),
@@ -56,10 +53,20 @@ impl Alert {
             service: incident.service.clone(),
             tags: incident.tags.clone(),
             incident: Some(incident.id.clone()),
-            title: incident.title.clone(),
-            text: text.into(),
-            analysis: Analysis::of(incident, None),
+            urgency: incident.urgency,
+            briefing: Briefing::of(incident, activity),
+            changes: Analysis::of(incident, None).changes,
             plan: String::new(),
+        }
+    }
+
+    /// Adds the plan of a request, and the diffs from the time at which it was made.
+    pub(crate) fn with_plan(self, approval: &Approval) -> Self {
+        let review = Review::of(approval);
+        Self {
+            plan: details::plan(&review, &self.briefing),
+            changes: review.analysis.changes,
+            ..self
         }
     }
 
@@ -73,20 +80,18 @@ impl Alert {
         let identity = format!("{kind:?} {self:?} {at}");
         // These follow a message that gave the cause.
         if matches!(kind, NoticeKind::Recovered | NoticeKind::Update) {
-            self.analysis = Analysis::default();
+            self.changes.clear();
         }
-        if matches!(kind, NoticeKind::Fixed { .. }) {
-            self.analysis.guard_reasons.clear();
+        if kind == NoticeKind::Recovered {
+            self.briefing.cause.clear();
+            self.briefing.changes.clear();
         }
-        let own = redact::text(&self.text).into_owned();
-        let mut lines = analysis::lines(&self.analysis, &format!("{} {own}", self.title));
-        lines.push(own);
-        let diffs = analysis::diffs(
-            &self.analysis,
-            MAX_PLAN_BYTES.saturating_sub(self.plan.len()),
-        );
-        let tags = self.tags.iter().take(MAX_TAGS);
+        let briefing = self.briefing.bounded();
         let short = |text: &str| truncate(text, MAX_LABEL_BYTES);
+        let tags = self.tags.iter().take(MAX_TAGS);
+        let tags = BTreeMap::from_iter(tags.map(|(k, v)| (short(k), short(v))));
+        let tag_bytes: usize = tags.iter().map(|(k, v)| k.len() + v.len()).sum();
+        let room = MAX_DETAILS_BYTES.min(MAX_BULK_BYTES.saturating_sub(tag_bytes));
         Notice {
             id: Digest::of(identity.as_bytes()),
             kind,
@@ -95,15 +100,20 @@ impl Alert {
             at,
             severity: self.severity,
             environment: short(environment),
-            tags: tags.map(|(k, v)| (short(k), short(v))).collect(),
-            title: truncate(&one_line(&redact::text(&self.title)), MAX_TITLE_BYTES),
-            text: truncate(&lines.join("\n"), MAX_TEXT_BYTES),
+            tags,
+            title: briefing.headline.clone(),
+            text: briefing.text(),
             host: self.host,
             service: self.service,
             incident: self.incident,
-            details: format!("{diffs}\n{}", self.plan).trim().to_owned(),
-            next: String::new(),
+            details: details::render(&self.changes, &self.plan, room),
+            next: Vec::from_iter(briefing.next.iter().map(NextStep::quoted)).join("\n"),
             receivers: vec![],
+            detail: Detail {
+                urgency: self.urgency,
+                briefing: Some(briefing),
+                ..Detail::default()
+            },
         }
     }
 }

@@ -1,17 +1,10 @@
-//! The text of notifications about records and approval requests.
+//! What records are notified as, and the briefings of notices that have no incident at hand.
 
-use crate::pipeline::timeline::human_duration;
-use hale_model::analysis::OVERLOADED;
-use hale_model::decision::format_confidence;
-use hale_model::human::truncate;
-use hale_model::ledger::{Approval, EntryRef};
+use hale_model::briefing::{Activity, Briefing, NextStep, headline};
+use hale_model::ledger::Note;
 use hale_model::notify::NoticeKind;
 use hale_model::record::Record;
-use hale_model::review::Review;
-use hale_model::{OutcomeStatus, redact};
-
-/// The maximum length of a plan in a notification.
-pub(super) const MAX_PLAN_BYTES: usize = 8000;
+use hale_model::{HostName, OutcomeStatus, PlaybookName, ServiceName};
 
 /// Returns what a record is notified as, or `None` if it needs no notification.
 pub(super) fn kind(record: &Record) -> Option<NoticeKind> {
@@ -38,77 +31,48 @@ pub(super) fn end_of_manual_run(record: &Record) -> Option<&'static str> {
     }
 }
 
-/// Formats a confidence. A manual run and the restart of last resort have none.
-fn confidence(value: f64) -> Option<String> {
-    (value > 0.0).then(|| format_confidence(value))
+/// Describes the outcome of a manual run, or of an incident that the node no longer has.
+pub(super) fn record(record: &Record, host: &HostName) -> Briefing {
+    let context = &record.incident_context;
+    let service = context.tags.get("service").and_then(|s| s.parse().ok());
+    let headline = headline(&context.title, service.as_ref(), host);
+    Briefing {
+        next: vec![NextStep::why(&record.incident_id)],
+        ..Briefing::draft(headline, &context.analysis, &Activity::of_record(record))
+    }
 }
 
-pub(super) fn outcome(record: &Record, entry: Option<&EntryRef>) -> String {
-    let (decision, outcome) = (&record.decision, &record.outcome);
-    let mut text = String::new();
-    // An overload disproves the match.
-    let is_disproved =
-        outcome.reason.contains(OVERLOADED) && outcome.reason.ends_with("nothing was changed");
-    if let Some(playbook) = &decision.playbook_selected
-        && !is_disproved
-    {
-        let by = decision.approved_by.as_deref();
-        text += &format!(
-            "{playbook} {} ({}{}{}): ",
-            decision.playbook_version.as_deref().unwrap_or_default(),
-            human_duration(outcome.resolution_time_seconds),
-            confidence(decision.confidence).map_or(String::new(), |c| format!(", confidence {c}")),
-            by.map_or(String::new(), |by| format!(", approved by {by}"))
-        );
+/// Describes a run that the host share circuit breaker delays.
+pub(super) fn delayed(playbook: &PlaybookName, service: Option<&ServiceName>, host: &HostName, limit: &str) -> Briefing {
+    let title = format!("{playbook} is waiting for runs on other hosts");
+    Briefing {
+        headline: headline(&title, service, host),
+        action: format!("keeps to the limit of {limit}"),
+        next: vec![NextStep::new("hale leases", "lists the runs in progress")],
+        ..Briefing::default()
     }
-    text += &outcome.reason;
-    if let Some(entry) = entry {
-        text += &format!("\nAudit entry {} ({}).", entry.index, entry.hash.short());
-    }
-    text
 }
 
-pub(super) fn approval(approval: &Approval, review: &Review) -> String {
-    let shown = confidence(f64::from(approval.confidence_ppm) / 1e6);
-    let mut facts = Vec::from_iter(shown.map(|c| format!("confidence {c}")));
-    facts.extend((!review.impact.is_empty()).then(|| format!("impact {}", review.impact)));
-    facts.extend((review.requested_by.iter()).map(|by| format!("requested by {by}")));
-    facts.push(format!("incident {}", approval.incident));
-    let (playbook, version) = (&approval.playbook, &approval.version);
-    // A guard's reason has a line of its own.
-    let reasons = &review.analysis.guard_reasons;
-    let mut sentences = Vec::from_iter(approval.rationale.split(" Gate "));
-    sentences.retain(|s| {
-        !reasons
-            .iter()
-            .any(|r| s.contains(&format!(": {r} (required")))
-    });
-    let (mut facts, rationale) = (facts.join(", "), sentences.join(" Gate "));
-    if let Some(initial) = facts.get_mut(..1) {
-        initial.make_ascii_uppercase();
+/// Describes a new problem record.
+pub(super) fn recurring(note: &Note, host: &HostName) -> Briefing {
+    let (id, playbook) = (&note.incident, &note.playbook);
+    let close = format!("hale note close {id} --cause TEXT");
+    Briefing {
+        headline: headline(&note.title, note.service.as_ref(), host),
+        action: format!(
+            "has seen this {} times in 30 days; {playbook} does not fix the cause and now requires approval",
+            note.times
+        ),
+        next: vec![NextStep::why(id), NextStep::new(close, "records the cause, and lets Hale act again")],
+        ..Briefing::default()
     }
-    format!("{playbook} {version}\n{facts}.\n{rationale}")
 }
 
-/// Renders what an approval will do. A plan that does not fit says so first.
-pub(super) fn plan(approval: &Approval, review: &Review) -> String {
-    let section = |(heading, lines): (&str, Vec<String>)| {
-        let lines = lines.iter().flat_map(|line| line.lines());
-        lines.fold(format!("{heading}:"), |text, line| text + "\n  " + line)
-    };
-    let mut review = review.clone();
-    review.evidence.retain(|line| {
-        let message = line
-            .split_once(" × ")
-            .map_or(line.as_str(), |(_, message)| message);
-        !review.analysis.mentions(message)
-    });
-    let sections: Vec<_> = review.sections().into_iter().map(section).collect();
-    let plan = redact::text(&sections.join("\n")).into_owned();
-    if plan.len() <= MAX_PLAN_BYTES {
-        return plan;
+/// Describes a test notification.
+pub(super) fn test(by: &str, host: &HostName) -> Briefing {
+    Briefing {
+        headline: headline("test notification", None, host),
+        action: format!("sent this because {by} ran `hale notify test`. Nothing is wrong."),
+        ..Briefing::default()
     }
-    let id = &approval.id;
-    let warning = format!("The plan is too long to show in full. `hale approve` lists {id}.");
-    truncate(&format!("{warning}\n{plan}"), MAX_PLAN_BYTES)
 }

@@ -1,5 +1,6 @@
 //! Outside signals on which no node can act: their host is no member, or its node is not running.
 
+use super::wording::CANNOT_ACT;
 use super::policy::{Member, Undelivered};
 use crate::pipeline::relay;
 use hale_consensus::Ledger;
@@ -42,7 +43,7 @@ pub(super) fn find(ledger: &Ledger, members: &[Member], now: Timestamp) -> Vec<U
                     .clone()
                     .or_else(|| HostName::new(signal.hosts.first()?).ok()),
                 is_for_member: host.is_some(),
-                detail: format!("{message}. Hale cannot act on this report from {source}. {why}"),
+                detail: format!("{message}{CANNOT_ACT}this report from {source}. {why}"),
             });
         }
     }
