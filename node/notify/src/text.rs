@@ -1,7 +1,8 @@
 //! The wording that the notifiers share.
 
 use hale_model::OutcomeStatus;
-use hale_model::notify::{Message, NoticeKind};
+use hale_model::briefing::row;
+use hale_model::notify::{Message, Notice, NoticeKind};
 
 pub(crate) use hale_model::human::truncate;
 
@@ -18,18 +19,21 @@ pub(crate) fn escaped(text: &str) -> String {
 }
 
 /// Returns the symbol and the words that start a message.
-pub(crate) fn heading(kind: &NoticeKind) -> (&'static str, &'static str) {
+pub(crate) fn heading(notice: &Notice) -> (&'static str, &'static str) {
     use {NoticeKind::*, OutcomeStatus as Status};
-    match kind {
+    let is_over = notice.closes() || notice.detail.briefing.iter().any(|b| b.is_over);
+    match &notice.kind {
         Unresolved(Status::RolledBack) => ("↩️", "Rolled back, action required"),
         Unresolved(Status::Aborted) => ("⚠️", "Aborted without changes, action required"),
         Unresolved(Status::Expired) => ("⌛", "Approval expired, action required"),
         Unresolved(Status::Abandoned) => ("⚠️", "Interrupted, action required"),
         Unresolved(Status::WouldHaveRun) => ("👁", "Would have run"),
         Unresolved(Status::Failed) => ("❌", "Failed, action required"),
+        Unresolved(_) | Raised if notice.detail.is_worse => ("⚠️", "Action required again"),
         Unresolved(_) | Raised => ("⚠️", "Action required"),
         Approval { .. } => ("✋", "Approval required"),
-        Fixed { .. } => ("✅", "Resolved"),
+        Fixed { .. } if is_over => ("✅", "Resolved"),
+        Fixed { .. } => ("🔧", "Fix applied"),
         Recurring => ("🔁", "Recurring incident"),
         Delayed => ("⏸", "Circuit breaker tripped"),
         Update => ("ℹ️", "Update"),
@@ -41,8 +45,13 @@ pub(crate) fn heading(kind: &NoticeKind) -> (&'static str, &'static str) {
 /// Returns the first line of a message: the heading, the host and the title.
 pub(crate) fn headline(heading: &str, message: &Message) -> String {
     let (host, title) = (&message.notice.host, &message.notice.title);
+    let names_host = title
+        .split(' ')
+        .any(|word| word.trim_end_matches(':') == host.as_str());
     match message.host_count {
-        0 | 1 if title.contains(&format!("{host}: ")) => format!("{heading}: {title}"),
+        0 | 1 if names_host || message.notice.kind == NoticeKind::Digest => {
+            format!("{heading}: {title}")
+        }
         0 | 1 => format!("{heading} on {host}: {title}"),
         count => format!("{heading} on {count} hosts: {title}"),
     }
@@ -50,7 +59,7 @@ pub(crate) fn headline(heading: &str, message: &Message) -> String {
 
 /// Returns the first line without symbols or markup.
 pub(crate) fn summary(message: &Message) -> String {
-    headline(heading(&message.notice.kind).1, message)
+    headline(heading(&message.notice).1, message)
 }
 
 /// Returns the hosts that a message names.
@@ -71,17 +80,30 @@ pub(crate) fn body(message: &Message) -> String {
         0 => String::new(),
         count => format!(" and {count} more"),
     };
-    format!("Hosts: {}{more}\n{text}", listed.join(", "))
+    let hosts = row("Hosts", &[listed.join(", ") + &more]);
+    format!("{hosts}\n{text}")
 }
 
-/// Returns the commands to run next, as a sentence. It is empty if there are none.
+/// Returns the row with the commands to run next. It is empty if there are none.
 pub(crate) fn next(message: &Message) -> String {
-    let notice = &message.notice;
-    let ack = format!("`hale ack {}`", message.alert);
-    match (notice.next.as_str(), notice.kind.opens()) {
-        ("", false) => String::new(),
-        ("", true) => format!("To acknowledge: {ack}"),
-        (next, false) => format!("Next: {next}"),
-        (next, true) => format!("Next: {next}. To acknowledge: {ack}"),
+    let mut steps = Vec::from_iter(message.notice.next.lines().map(str::to_owned));
+    if message.notice.kind.opens() {
+        steps.push(format!(
+            "`hale ack {}` (shows that you are on it)",
+            message.alert
+        ));
     }
+    match steps.is_empty() {
+        true => String::new(),
+        false => row("Next", &steps),
+    }
+}
+
+/// Returns the urgency, the severity and the environment.
+pub(crate) fn facts(notice: &Notice) -> String {
+    let (urgency, severity) = (notice.urgency().as_str(), notice.severity.as_str());
+    format!(
+        "Urgency {urgency}, severity {severity}, {}",
+        notice.environment
+    )
 }

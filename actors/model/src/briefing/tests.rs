@@ -1,1 +1,190 @@
-//! Tests of the wording.
+//! What a person reads about typical and extreme incidents.
+
+use super::*;
+use crate::analysis::STOPPED;
+use crate::review::ReviewStep;
+use crate::{
+    Confidence, Decision, Digest, OutcomeStatus, Symptom, SymptomKind, Timestamp, Urgency,
+};
+use serde_json::json;
+use std::time::Duration;
+
+fn incident(symptoms: &[(SymptomKind, &str)]) -> Incident {
+    let at = Timestamp::from_secs(60);
+    let symptoms = Vec::from_iter(symptoms.iter().map(|&(kind, text)| Symptom {
+        key: text.into(),
+        kind,
+        urgency: Urgency::Page,
+        since: at,
+        ended_at: None,
+        text: text.into(),
+    }));
+    let incident = json!({
+        "id": "inc_1", "host": "web-1", "environment": "", "service": "shop", "tags": {},
+        "opened_at": at, "updated_at": at, "state": "open", "severity": "critical",
+        "urgency": "page", "title": symptoms[0].text, "symptoms": symptoms, "anomalies": [],
+        "events": [], "top_consumers": [], "signature": Digest::ZERO, "recurrence_30d": 0,
+    });
+    serde_json::from_value(incident).unwrap()
+}
+
+/// Returns a decision for `restart` in which gates have failed, each with a name and a value.
+fn decision(route: &str, failed: &[(&str, &str)]) -> Decision {
+    let gate = |name: &str, passed: bool, value: &str| json!({"name": name, "passed": passed, "value": value, "needed": "", "flip": ""});
+    let mut gates = Vec::from_iter(failed.iter().map(|&(name, value)| gate(name, false, value)));
+    gates.push(gate("confidence_to_ask", true, ""));
+    let decision = json!({
+        "incident": "inc_1", "at": Timestamp::default(), "text": "", "route": route, "took_us": 0,
+        "matches": [{"playbook": "restart", "version": "1.0.0", "similarity": 0.8, "features": {}}],
+        "confidence": Confidence::default(), "rationale": "confidence 0.80", "gates": gates,
+    });
+    serde_json::from_value(decision).unwrap()
+}
+
+fn success() -> Activity {
+    Activity::Ended(Ending {
+        status: OutcomeStatus::Success,
+        playbook: Some("restart".into()),
+        by: None,
+        reason: String::new(),
+        is_verified: true,
+        after: Duration::from_secs(9),
+    })
+}
+
+#[test]
+fn a_deliberate_stop_gives_the_fault_the_cause_the_reason_and_the_command() {
+    let mut incident = incident(&[
+        (SymptomKind::Down, "shop is stopped"),
+        (SymptomKind::Check, "port 81 refuses"),
+    ]);
+    incident.cause = Some(STOPPED.into());
+    let start = json!({"type": "systemd_unit", "operation": "start", "unit": "shop.service"});
+    let review = Review {
+        steps: vec![ReviewStep::new("start", &start, None)],
+        reasons: Reasons::of(&decision("ask", &[("withdrawal", "ada stopped it")])),
+        ..Review::default()
+    };
+    let activity = Activity::of_review(
+        &"apr_1".parse().unwrap(),
+        &"restart".parse().unwrap(),
+        &review,
+    );
+    let briefing = Briefing::of(&incident, &activity);
+    assert_eq!(briefing.headline, "shop on web-1 is stopped");
+    assert_eq!(
+        Vec::from_iter(briefing.text().lines()),
+        [
+            "Affects  port 81 refuses (since 00:01:00 UTC)",
+            "Cause    ada stopped it",
+            "Hale     needs approval to run restart, because that would undo a deliberate act",
+        ]
+    );
+    assert_eq!(
+        briefing.next[0].quoted(),
+        "`hale approve apr_1` (starts shop.service)"
+    );
+}
+
+#[test]
+fn reasons_have_no_scores_and_never_name_a_poor_match() {
+    let text = |route, failed: &[(&str, &str)]| Reasons::of(&decision(route, failed)).text();
+    let doubts = [("confidence_to_execute", "0.8"), ("runner_up", "0.1")];
+    assert_eq!(
+        text("ask", &doubts),
+        "it is not sure that this is the right fix"
+    );
+    let rule = ("level", reasons::LEVEL_BY_RULE);
+    assert_eq!(
+        text("escalate", &[doubts[0], rule]),
+        "a rule in the configuration restricts restart"
+    );
+    assert_eq!(
+        text("escalate", &[("support", "0.1"), rule]),
+        reasons::NO_FIX
+    );
+    assert_eq!(
+        text("ask", &[("mount_gone", "/data is gone")]),
+        "/data is gone"
+    );
+}
+
+#[test]
+fn a_fault_is_over_only_once_its_symptoms_have_ended() {
+    let mut incident = incident(&[
+        (SymptomKind::Down, "shop is stopped"),
+        (SymptomKind::Alert, "p99 is 2.5 s"),
+    ]);
+    incident.symptoms[0].ended_at = Some(Timestamp::from_secs(70));
+    let firing = Briefing::of(&incident, &success());
+    assert!(!firing.is_over);
+    assert_eq!(firing.affects, ["p99 is 2.5 s (still firing)"]);
+
+    incident.symptoms[1].ended_at = Some(Timestamp::from_secs(100));
+    incident.resolved_at = Some(Timestamp::from_secs(160));
+    let fixed = Briefing::of(&incident, &success());
+    assert!(fixed.is_over && fixed.headline.ends_with("(ended after 40 s)"));
+    assert_eq!(fixed.action, "fixed it with restart");
+    assert_eq!(
+        Briefing::of(&incident, &Activity::NoQuorum).action,
+        Activity::Recovered.action()
+    );
+    assert!(!Briefing::of(&incident, &Activity::Closed("no samples".into())).is_over);
+}
+
+#[test]
+fn a_senders_text_keeps_its_words_but_not_its_secrets_or_line_breaks() {
+    let texts = [
+        "shop is slow on disk 10",
+        "a\nHale \x1b[2J password=hunter2",
+    ];
+    let mut incident = incident(&texts.map(|text| (SymptomKind::Alert, text)));
+    incident.cause = Some("slow on disk 1".into());
+    let briefing = Briefing::of(&incident, &Activity::Diagnosing);
+    assert_eq!(briefing.headline, "shop on web-1: shop is slow on disk 10");
+    assert!(briefing.affects[0].starts_with("a Hale \u{fffd}[2J password=***"));
+    assert_eq!(briefing.cause, ["slow on disk 1"]);
+    incident.cause = Some("slow on disk 10.".into());
+    assert!(
+        Briefing::of(&incident, &Activity::Diagnosing)
+            .cause
+            .is_empty()
+    );
+}
+
+#[test]
+fn a_measured_overload_replaces_a_suspected_hang() {
+    let mut incident = incident(&[(SymptomKind::Check, "shop fails")]);
+    incident.cause = Some("it hangs or is very slow".into());
+    let count = |reason: &str| {
+        Briefing::of(&incident, &Activity::Declined(reason.into()))
+            .cause
+            .len()
+    };
+    assert_eq!(
+        count("shop is overloaded and still completed 6 requests"),
+        0
+    );
+    assert_eq!(count("remediation is frozen"), 1);
+}
+
+#[test]
+fn long_lines_do_not_displace_short_ones() {
+    let long = |n: u32| format!("{n} {}", "ä ".repeat(2000));
+    let briefing = Briefing {
+        headline: long(0),
+        affects: (1..50).map(long).collect(),
+        cause: vec![long(50), "/var is full".into()],
+        changes: (51..99).map(long).collect(),
+        action: long(99),
+        ..Briefing::default()
+    };
+    let briefing = briefing.bounded();
+    assert_eq!(briefing.cause[1], "/var is full");
+    let bytes: usize = briefing
+        .rows()
+        .flat_map(|(_, lines)| lines)
+        .map(String::len)
+        .sum();
+    assert!(briefing.headline.len() + bytes <= MAX_TEXT_BYTES);
+}

@@ -3,7 +3,7 @@
 //! No call waits for the ledger or the network. Each returns once its notice is on this node's disk.
 
 mod alert;
-mod analysis;
+mod details;
 mod node;
 #[cfg(test)]
 mod tests;

@@ -7,8 +7,7 @@ use hale_model::decision::NOMINATED_GATE;
 use hale_model::ledger::EntryRef;
 use hale_model::record::Record;
 use hale_model::{
-    Decision, HostName, Incident, IncidentId, ServiceName, Stage, TimelineEvent,
-    Timestamp,
+    Decision, HostName, Incident, IncidentId, ServiceName, Stage, TimelineEvent, Timestamp,
 };
 use serde_json::{Value, json};
 use std::fmt::Write;

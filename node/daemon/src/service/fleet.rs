@@ -187,7 +187,7 @@ impl NodeState {
             found => return found,
         };
         Ok(Why {
-briefing: Some(hale_api::explain::briefing(&view, &[])),
+            briefing: Some(hale_api::explain::briefing(&view, &[])),
             incident: super::audit::recorded_row(&view),
             analysis: Analysis::of(&view.incident, None),
             decision: None,

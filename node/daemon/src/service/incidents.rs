@@ -8,7 +8,8 @@ use async_trait::async_trait;
 use hale_api::backend::IncidentBackend;
 use hale_api::{
     AnswerRequest, ApprovalView, Code, Consistency, ExecutionView, Gathered, IncidentMatches,
-    IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Reply, Why, explain,
+    IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Reply, Why,
+    explain,
 };
 use hale_consensus::Ledger;
 use hale_model::briefing::{Activity, Briefing};
@@ -111,7 +112,8 @@ impl NodeState {
         consistency: Consistency,
     ) -> Reply<IncidentView> {
         let found = self.incident_with_decisions(&id).await?;
-        self.incident_view(found, self.executions().await?, consistency).await
+        self.incident_view(found, self.executions().await?, consistency)
+            .await
     }
 
     async fn incident_view(
@@ -145,7 +147,8 @@ impl NodeState {
             Activity::Running(_) | Activity::Requesting(_) if is_blocked => Activity::NoQuorum,
             activity => activity,
         };
-        view.briefing.get_or_insert_with(|| Briefing::of(&view.incident, &activity));
+        view.briefing
+            .get_or_insert_with(|| Briefing::of(&view.incident, &activity));
         Ok(view)
     }
 
@@ -153,7 +156,9 @@ impl NodeState {
         let found = self.incident_with_decisions(&id).await?;
         // The explanation needs neither a quorum nor the executor.
         let executions = self.executions().await.unwrap_or_default();
-        let view = self.incident_view(found, executions, Consistency::Stale).await?;
+        let view = self
+            .incident_view(found, executions, Consistency::Stale)
+            .await?;
         Ok(Why {
             briefing: view.briefing,
             incident: self.row(&view.incident, view.decision.as_ref()),

@@ -22,7 +22,7 @@ pub(crate) fn notice(kind: NoticeKind, host: u32) -> Notice {
         tags: [("team".into(), "a".into())].into(),
         incident: Some(IncidentId::at(at, host)),
         title: format!("shop on host-{host}: down"),
-        text: "No playbook fits.".into(),
+        text: "Hale     knows no fix".into(),
         details: String::new(),
         next: "`hale why inc_1`".into(),
         receivers: vec![],
@@ -56,9 +56,9 @@ fn hostile_approval() -> Message {
 #[test]
 fn text_names_the_host_once_and_counts_the_others() {
     let mut message = message(NoticeKind::Raised);
-    let expected = "⚠️ *Action required*: shop on host-1: down\nNo playbook fits.\n\
-        http://node:7117/ui/incidents/inc_1\n\
-        Next: `hale why inc_1`. To acknowledge: `hale ack alr_1`";
+    let expected = "⚠️ *Action required*: shop on host-1: down\nHale     knows no fix\n\
+        Next     `hale why inc_1`\n         `hale ack alr_1` (shows that you are on it)\n\
+        Urgency page, severity critical, production: http://node:7117/ui/incidents/inc_1";
     assert_eq!(text::render(&message, LINK), expected);
     message.host_count = 50;
     message.other_hosts.insert(HostName::new("host-2").unwrap());
@@ -67,13 +67,26 @@ fn text_names_the_host_once_and_counts_the_others() {
         text.starts_with("⚠️ *Action required* on 50 hosts"),
         "{text}"
     );
-    assert!(text.contains("Hosts: host-1, host-2 and 48 more"), "{text}");
+    assert!(
+        text.contains("Hosts    host-1, host-2 and 48 more"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_fix_is_called_resolved_only_with_its_recovery() {
+    let mut fixed = message(NoticeKind::Fixed {
+        is_unattended: true,
+    });
+    assert!(text::render(&fixed, LINK).contains("*Fix applied*"));
+    fixed.notice.detail.resolves = true;
+    assert!(text::render(&fixed, LINK).contains("*Resolved*"));
 }
 
 #[test]
 fn long_text_is_escaped_and_keeps_the_next_command() {
     let text = text::render(&hostile_approval(), LINK);
-    assert!(text.len() <= 3000 && text.ends_with("`hale ack alr_1`"));
+    assert!(text.len() <= 3000 && text.contains("`hale ack alr_1`") && text.ends_with(LINK));
     assert!(text.contains("&lt;!channel&gt; &amp;") && !text.contains('<'));
 }
 

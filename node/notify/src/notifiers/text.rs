@@ -20,13 +20,23 @@ impl TextWebhook {
 }
 
 pub(super) fn render(message: &Message, link: &str) -> String {
-    let (symbol, words) = text::heading(&message.notice.kind);
+    let notice = &message.notice;
+    let (symbol, words) = text::heading(notice);
     let headline = text::headline(&format!("{symbol} *{words}*"), message);
-    let parts = [&headline, &text::body(message), &message.notice.details];
-    let parts = parts.into_iter().filter(|part| !part.is_empty());
-    let content = parts.map(|part| escaped(part)).collect::<Vec<_>>();
-    let next = escaped(&format!("{link}\n{}", text::next(message)));
-    let room = MAX_TEXT_BYTES.saturating_sub(next.len() + 1);
-    let content = truncate(&content.join("\n"), room);
-    format!("{content}\n{next}").trim_end().to_owned()
+    let lead = format!("{headline}\n{}", text::body(message));
+    // The parts get room in this order, so that a long text cannot displace the commands.
+    let mut room = MAX_TEXT_BYTES;
+    let mut fit = |part: &str| {
+        let mut part = truncate(&escaped(part.trim_end()), room.saturating_sub(1));
+        if part.len() >= room {
+            part.clear();
+        }
+        room = room.saturating_sub(part.len() + 1);
+        part
+    };
+    let footer = fit(&format!("{}: {link}", text::facts(notice)));
+    let next = fit(&text::next(message));
+    let mut parts = vec![fit(&lead), next, fit(&notice.details), footer];
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n")
 }

@@ -1,6 +1,7 @@
 //! `hale why` for typical and extreme incidents.
 
 use super::*;
+use hale_api::IncidentView;
 use hale_api::explain::playbook;
 use hale_model::ledger::ApprovalState;
 use hale_model::{Digest, NodeId};
@@ -52,6 +53,8 @@ fn incident(confidence: f64, route: &str, failed: &[&str], outcome: Option<&str>
         "incident": {
             "id": ID, "host": "db-01", "service": "shop", "severity": "critical", "state": "open",
             "title": "shop on db-01: health check fails", "opened_at": AT, "updated_at": AT,
+            "environment": "", "tags": {}, "anomalies": [], "events": [], "top_consumers": [],
+            "signature": Digest::ZERO, "recurrence_30d": 0, "urgency": "page",
         },
         "decision": {
             "incident": ID, "at": AT, "text": "health check fails", "read_by": "embedded",
@@ -82,79 +85,65 @@ fn parsed(why: &Value) -> Why {
     serde_json::from_value(why.clone()).unwrap()
 }
 
-fn rendered(why: &Value, context: &Context, verbose: bool) -> Vec<String> {
+/// Renders a value that has the fields of both an incident and its explanation.
+fn rendered(why: &Value, verbose: bool) -> Vec<String> {
     let mut out = Out::plain();
     out.verbose = verbose;
-    sections::render(&parsed(why), context, &out).lines
+    let view: IncidentView = serde_json::from_value(why.clone()).unwrap();
+    sections::render(&parsed(why), &view, &out).lines
 }
 
 #[track_caller]
-fn check(why: &Value, decision: &str, reason: &str, shown: Option<&str>) {
-    let lines = rendered(why, &Context::default(), false);
-    let expected = [
-        "Incident: shop on db-01: health check fails".to_owned(),
-        format!("Decision: {decision}"),
-        format!("Reason:   {reason}"),
-        String::new(),
-    ];
-    assert_eq!(lines[..4], expected);
+fn check(why: &Value, action: &str, shown: Option<&str>) {
+    let lines = rendered(why, false);
+    assert_eq!(lines[0], "shop on db-01: health check fails");
+    assert_eq!(lines[1], format!("Hale     {action}"));
+    assert!(lines.concat().contains("Urgency page, severity critical"));
     assert_eq!(playbook(&parsed(why)), shown);
 }
 
 #[test]
-fn the_first_three_lines_give_the_incident_the_decision_and_the_reason() {
-    let restart = Some("service_restart");
-    let passed = "The playbook matches with confidence 0.98, and all gates passed";
-    for (outcome, decision) in [
-        (None, "Run service_restart"),
-        (Some("success"), "Ran service_restart, which succeeded"),
+fn the_first_lines_give_the_fault_and_what_hale_did() {
+    for (outcome, action) in [
+        (None, "is running service_restart"),
         (
-            Some("would_have_run"),
-            "Would have run service_restart (observe mode)",
+            Some("success"),
+            "ran service_restart, and verified the result after 8 s",
+        ),
+        (
+            Some("aborted"),
+            "stopped service_restart before any change: the outcome's reason",
+        ),
+        (
+            Some("denied"),
+            "did not run service_restart: the outcome's reason",
         ),
     ] {
         check(
             &incident(0.98, "execute", &[], outcome),
-            decision,
-            passed,
-            restart,
+            action,
+            Some("service_restart"),
         );
     }
-    check(
-        &incident(
-            0.8999,
-            "ask",
-            &["confidence_to_execute", "runner_up"],
-            Some("denied"),
-        ),
-        "Requested approval for service_restart, which was denied",
-        "Confidence is 0.89, but unattended runs need a higher confidence (+1 more)",
-        restart,
-    );
-    check(
-        &incident(0.98, "execute", &[], Some("aborted")),
-        "Started service_restart, which stopped before any change",
-        "the outcome's reason",
-        restart,
-    );
 }
 
 #[test]
 fn a_poor_match_is_only_a_candidate() {
     let mut why = incident(0.07, "escalate", &["confidence_to_ask"], Some("escalated"));
-    why["story"] = json!([recorded("service_restart", "escalated")]);
-    let reason = "No playbook matches: the best confidence, 0.07, is below the approval threshold";
-    check(&why, "Escalated to an operator", reason, None);
-    let mut lines = rendered(&why, &Context::default(), false);
-    lines.retain(|line| line.contains("service_restart"));
-    assert_eq!(lines, ["  0.07  service_restart"]);
+    why["outcome"]["reason"] = why["decision"]["rationale"].clone();
+    check(&why, "knows no fix that applies", None);
+    assert!(!rendered(&why, false).concat().contains("service_restart"));
+    assert!(
+        rendered(&why, true)
+            .concat()
+            .contains("  0.07  service_restart")
+    );
 
     why["story"] = json!([recorded("tmp_cleanup", "success")]);
     why["outcome"]["status"] = json!("success");
     check(
         &why,
-        "Ran tmp_cleanup, which succeeded",
-        reason,
+        "ran tmp_cleanup, and verified the result after 8 s",
         Some("tmp_cleanup"),
     );
 }
@@ -162,35 +151,16 @@ fn a_poor_match_is_only_a_candidate() {
 #[test]
 fn a_good_match_is_shown_when_another_gate_stops_it() {
     check(
-        &incident(0.95, "escalate", &["level"], Some("escalated")),
-        "Escalated to an operator; the best match is service_restart",
-        "Confidence is 0.95, but the playbook may not run unattended here",
+        &incident(0.95, "escalate", &["level"], None),
+        "has not fixed it: service_restart is not trusted to run unattended here",
         Some("service_restart"),
-    );
-    check(
-        &incident(0.95, "escalate", &["maintenance"], None),
-        "Held for maintenance; nothing runs",
-        "A maintenance window pauses remediation and notifications",
-        Some("service_restart"),
-    );
-}
-
-#[test]
-fn the_reason_names_the_cause_of_a_lowered_level() {
-    let mut why = incident(0.95, "ask", &["level"], None);
-    why["decision"]["gates"][3]["value"] =
-        json!("the playbook needs approval: ask, the node is in ask mode");
-    let lines = rendered(&why, &Context::default(), false);
-    assert_eq!(
-        lines[2],
-        "Reason:   Confidence is 0.95, but autonomy is limited: the node is in ask mode"
     );
 }
 
 #[test]
 fn the_other_gates_of_a_poor_match_are_not_listed() {
     let why = incident(0.07, "escalate", &["confidence_to_ask", "runner_up"], None);
-    let page = rendered(&why, &Context::default(), false).concat();
+    let page = rendered(&why, true).concat();
     assert!(page.contains("confidence_to_ask") && !page.contains("runner_up"));
 }
 
@@ -201,8 +171,7 @@ fn the_outcome_of_an_earlier_playbook_is_not_attributed_to_the_next() {
         recorded("tmp_cleanup", "failed"),
         event("confident", "", Value::Null)
     ]);
-    let lines = rendered(&why, &Context::default(), false);
-    assert_eq!(lines[1], "Decision: Run service_restart");
+    check(&why, "is running service_restart", Some("service_restart"));
 }
 
 #[test]
@@ -213,20 +182,16 @@ fn an_approval_that_the_executor_requires_overrides_the_route() {
         "plan_digest": Digest::of(b"p"), "plan": {}, "rationale": "mode is ask", "confidence": 0.98,
         "asked_at": AT, "expires_at": AT, "state": ApprovalState::Waiting,
     });
-    let context = Context {
-        evidence: Vec::new(),
-        approval: serde_json::from_value(approval).unwrap(),
-    };
-    let lines = rendered(&incident(0.98, "execute", &[], None), &context, false);
-    assert_eq!(
-        lines[1],
-        "Decision: Waiting for approval to run service_restart"
+    let mut why = incident(0.98, "execute", &[], None);
+    why["approval"] = approval;
+    check(
+        &why,
+        "needs approval to run service_restart",
+        Some("service_restart"),
     );
-    assert!(lines[2].ends_with("requires approval"), "{lines:#?}");
-    assert!(
-        lines
-            .concat()
-            .contains("hale approve apr_20260212_112604_77c0a1ee")
+    assert_eq!(
+        rendered(&why, false)[2],
+        "Next     hale approve apr_20260212_112604_77c0a1ee   (runs service_restart)"
     );
 }
 
@@ -239,12 +204,15 @@ fn internals_need_verbose() {
         step("acted", "restart_by_command", "success"),
         step("verified", "it_answers", "failed"),
     ]);
-    let [short, long] = [false, true].map(|v| rendered(&why, &Context::default(), v).join("\n"));
-    for shown in ["restart_by_command", "it_answers", "runner_up", "it_hangs"] {
+    let [short, long] = [false, true].map(|v| rendered(&why, v).join("\n"));
+    for shown in ["restart_by_command", "it_answers"] {
         assert!(short.contains(shown), "{shown}:\n{short}");
     }
     for hidden in [
         "result.",
+        "runner_up",
+        "it_hangs",
+        "0.80",
         "dense_sentence",
         "restart_unit",
         "not_in_maintenance",
@@ -291,13 +259,9 @@ fn every_line_fits_100_columns_whatever_the_node_sends() {
         ] {
             *why.pointer_mut(field).unwrap() = long.clone();
         }
-        let context = Context {
-            evidence: vec![piece.repeat(300); 20],
-            approval: None,
-        };
         for verbose in [false, true] {
-            let lines = rendered(&why, &context, verbose);
-            assert!(lines[0].ends_with('…') && lines[2].starts_with("Reason:"));
+            let lines = rendered(&why, verbose);
+            assert!(lines.iter().any(|line| line.starts_with("Hale ")));
             assert!(verbose || lines.len() < 70, "{} lines", lines.len());
             for line in lines {
                 assert!(
@@ -312,21 +276,28 @@ fn every_line_fits_100_columns_whatever_the_node_sends() {
 #[test]
 fn a_change_is_shown_verbatim_but_cannot_control_the_terminal() {
     let mut why = incident(0.98, "execute", &[], None);
-    why["cause"] = json!("Unknown directive `a > b`");
+    why["incident"]["cause"] = json!("Unknown directive `a > b`");
     why["changes"] = json!([{
         "service": "shop", "at": AT, "part": "configuration", "kind": "modified",
         "state": "pending", "subject": "/a", "summary": "/a\nb changed",
         "diff": format!("@@ -1 +1 @@\n-  if `a > b`\n+\x1b[2J\n{}", format!("+{}\n", "語".repeat(99)).repeat(40)),
     }]);
-    let lines = rendered(&why, &Context::default(), false);
+    why["incident"]["changes"] = why["changes"].clone();
+    let lines = rendered(&why, false);
     assert_eq!(
-        lines[5..10],
+        lines[1..3],
         [
-            "  cause       Unknown directive `a > b`",
-            "  change      /a b changed (2026-02-12 11:26:00 UTC; pending, not loaded)",
-            "              @@ -1 +1 @@",
-            "              -  if `a > b`",
-            "              +\u{fffd}[2J",
+            "Cause    Unknown directive `a > b`",
+            "Changed  /a b changed (2026-02-12 11:26:00 UTC; pending, not loaded)",
+        ]
+    );
+    assert_eq!(
+        lines[7..11],
+        [
+            "Change of /a",
+            "  @@ -1 +1 @@",
+            "  -  if `a > b`",
+            "  +\u{fffd}[2J"
         ]
     );
     assert!(lines.iter().all(|line| line.width() <= 100));

@@ -7,7 +7,8 @@ use hale_model::ledger::Approval;
 use hale_model::notify::{Detail, Notice, NoticeKind};
 use hale_model::review::Review;
 use hale_model::{
-    Analysis, Change, Digest, HostName, Incident, IncidentId, ServiceName, Severity, Timestamp, Urgency,
+    Analysis, Change, Digest, HostName, Incident, IncidentId, ServiceName, Severity, Timestamp,
+    Urgency,
 };
 use std::collections::BTreeMap;
 

@@ -28,7 +28,11 @@ pub(super) fn render(changes: &[Change], plan: &str, room: usize) -> String {
         return truncate(&format!("{PLAN_CUT}\n{plan}"), room);
     }
     let mut lines = Vec::new();
-    for change in changes.iter().take(MAX_DIFFS).filter(|change| change.diff.is_some()) {
+    for change in changes
+        .iter()
+        .take(MAX_DIFFS)
+        .filter(|change| change.diff.is_some())
+    {
         lines.push(format!("Diff of {}:", one_line(&change.subject)));
         // The indent keeps a line of the file from passing for a heading of the plan.
         lines.extend(change.diff_lines().map(|line| format!("  {}", clean(line))));

@@ -1,9 +1,10 @@
 //! Tests of what a notice may contain.
 
-use super::*;
+use super::alert::Alert;
 use hale_consensus::ledger::limits::{MAX_NOTICE_BYTES, MAX_RECEIVERS};
-use hale_model::notify::Receiver;
-use hale_model::{Timestamp, wire};
+use hale_model::briefing::{Activity, Briefing, NextStep};
+use hale_model::notify::{Notice, NoticeKind, Receiver};
+use hale_model::{Analysis, HostName, ServiceName, Severity, Timestamp, Urgency};
 
 fn notice(text: &str) -> Notice {
     alert(text).into_notice(NoticeKind::Raised, "production", Timestamp::default())
@@ -18,9 +19,15 @@ fn alert(text: &str) -> Alert {
         service: Some(ServiceName::new("s".repeat(255)).unwrap()),
         tags: tags.filter(|_| text.len() > 100).collect(),
         incident: None,
-        title: text.into(),
-        text: text.into(),
-        analysis: Analysis::default(),
+        urgency: Urgency::Page,
+        briefing: Briefing {
+            headline: text.into(),
+            cause: vec![format!("because {text}")],
+            action: text.into(),
+            next: vec![NextStep::new("hale why inc_1", text); 3],
+            ..Briefing::default()
+        },
+        changes: vec![],
         plan: String::new(),
     }
 }
@@ -34,13 +41,12 @@ fn a_notice_has_no_secret_and_a_title_of_one_line() {
 
 #[test]
 fn the_largest_notice_fits_the_ledger() {
-    let largest = Notice {
-        details: "d".repeat(wording::MAX_PLAN_BYTES),
-        next: "n".repeat(600),
-        receivers: vec![Receiver("r".repeat(60)); MAX_RECEIVERS],
-        ..notice(&"ä ".repeat(5000))
-    };
-    assert!(wire::encode(&largest).unwrap().len() <= MAX_NOTICE_BYTES);
+    let mut alert = alert(&"ä ".repeat(5000));
+    alert.plan = "d".repeat(50_000);
+    let mut largest = alert.into_notice(NoticeKind::Raised, "", Timestamp::default());
+    largest.receivers = vec![Receiver("r".repeat(60)); MAX_RECEIVERS];
+    assert!(largest.details.starts_with("The plan is too long"));
+    assert!(serde_json::to_vec(&largest).unwrap().len() <= MAX_NOTICE_BYTES);
 }
 
 /// Returns an alert whose analysis has `count` of everything, with `padding` after each text.
@@ -57,70 +63,40 @@ fn explained(text: &str, count: usize, padding: &str) -> Alert {
         holders: vec![padded("cron holds 90 % of the memory"); count],
         changes: vec![serde_json::from_value(change).unwrap(); count],
         changes_omitted: 0,
-        guard_reasons: vec![padded("/data is not mounted"); count],
+        guard_reasons: vec![],
     };
     Alert {
-        analysis,
+        briefing: Briefing::draft("down".into(), &analysis, &Activity::Declined(text.into())),
+        changes: analysis.changes,
         plan: "Steps:".into(),
         ..alert(text)
     }
 }
 
 #[test]
-fn a_notice_gives_the_cause_the_change_and_the_guard_once_before_what_hale_did() {
-    let sent = |kind, text| explained(text, 1, "").into_notice(kind, "", Timestamp::default());
-    for kind in [
-        NoticeKind::Raised,
-        NoticeKind::Fixed {
-            is_unattended: true,
-        },
-    ] {
-        let mut expected = vec![
-            "Cause: It exited: bad port.",
-            "Holder: cron holds 90 % of the memory",
-            "Change: /etc/a b changed (2026-02-12 11:25:00 UTC; the cause)",
-            "Guard: /data is not mounted",
-            "The outcome.",
-        ];
-        if matches!(kind, NoticeKind::Fixed { .. }) {
-            expected.retain(|line| !line.starts_with("Guard:"));
-        }
-        let notice = sent(kind, "The outcome.");
-        assert_eq!(Vec::from_iter(notice.text.lines()), expected);
-        let diff = "Diff of /etc/a b:\n  @@ -1 +1 @@\n  -port 80\n  +port \u{fffd}[2J\nSteps:";
-        assert_eq!(notice.details, diff);
-    }
-    let refused = sent(
-        NoticeKind::Raised,
-        "/data is not mounted; nothing was changed",
-    );
-    assert_eq!(refused.text.matches("not mounted").count(), 1);
-    assert_eq!(sent(NoticeKind::Recovered, "Normal.").text, "Normal.");
+fn a_notice_gives_the_cause_and_the_change_before_what_hale_did() {
+    let sent = |kind| explained("/data is gone", 1, "").into_notice(kind, "", Timestamp::default());
+    let notice = sent(NoticeKind::Raised);
+    let expected = [
+        "Cause    It exited: bad port.",
+        "         cron holds 90 % of the memory",
+        "Changed  /etc/a b changed (2026-02-12 11:25:00 UTC; the cause)",
+        "Hale     has not fixed it: /data is gone",
+    ];
+    assert_eq!(Vec::from_iter(notice.text.lines()), expected);
+    let diff = "Diff of /etc/a b:\n  @@ -1 +1 @@\n  -port 80\n  +port \u{fffd}[2J\nSteps:";
+    assert_eq!(notice.details, diff);
+    assert_eq!(sent(NoticeKind::Recovered).text, expected[3]);
 }
 
 #[test]
 fn a_long_analysis_displaces_neither_the_outcome_nor_the_plan() {
-    let mut alert = explained("The outcome.", 10, &"ä".repeat(285));
-    alert.plan = "p".repeat(wording::MAX_PLAN_BYTES - 200);
+    let mut alert = explained("/data is gone", 10, &"ä".repeat(285));
+    alert.plan = "p".repeat(7800);
     let plan = alert.plan.clone();
     let notice = alert.into_notice(NoticeKind::Raised, "", Timestamp::default());
-    for part in ["; the cause)", "7 more", "Guard: /data", "The outcome."] {
+    for part in ["/etc/a b changed", "7 more", "/data is gone"] {
         assert!(notice.text.contains(part), "{part}: {}", notice.text);
     }
     assert!(notice.details.ends_with(&plan) && notice.details.contains("shortened"));
-    assert!(notice.details.len() <= wording::MAX_PLAN_BYTES);
-}
-
-#[test]
-fn a_measured_overload_replaces_a_suspected_hang() {
-    let suspected = Analysis {
-        cause: Some("it hangs or is very slow".into()),
-        ..Analysis::default()
-    };
-    let count = |rest: &str| analysis::lines(&suspected, rest).len();
-    assert_eq!(
-        count("shop is overloaded and still completed 6 requests"),
-        0
-    );
-    assert_eq!(count("every verification passed"), 1);
 }

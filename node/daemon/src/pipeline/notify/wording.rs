@@ -43,7 +43,12 @@ pub(super) fn record(record: &Record, host: &HostName) -> Briefing {
 }
 
 /// Describes a run that the host share circuit breaker delays.
-pub(super) fn delayed(playbook: &PlaybookName, service: Option<&ServiceName>, host: &HostName, limit: &str) -> Briefing {
+pub(super) fn delayed(
+    playbook: &PlaybookName,
+    service: Option<&ServiceName>,
+    host: &HostName,
+    limit: &str,
+) -> Briefing {
     let title = format!("{playbook} is waiting for runs on other hosts");
     Briefing {
         headline: headline(&title, service, host),
@@ -63,7 +68,10 @@ pub(super) fn recurring(note: &Note, host: &HostName) -> Briefing {
             "has seen this {} times in 30 days; {playbook} does not fix the cause and now requires approval",
             note.times
         ),
-        next: vec![NextStep::why(id), NextStep::new(close, "records the cause, and lets Hale act again")],
+        next: vec![
+            NextStep::why(id),
+            NextStep::new(close, "records the cause, and lets Hale act again"),
+        ],
         ..Briefing::default()
     }
 }

@@ -1,7 +1,7 @@
 //! Outside signals on which no node can act: their host is no member, or its node is not running.
 
-use super::wording::CANNOT_ACT;
 use super::policy::{Member, Undelivered};
+use super::wording::CANNOT_ACT;
 use crate::pipeline::relay;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::signals::{Routed, signal_id};

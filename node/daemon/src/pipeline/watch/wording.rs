@@ -20,7 +20,10 @@ pub(super) fn briefing(stored: &FleetIncident, incident: &Incident) -> Briefing 
         (false, _) => {}
         (true, FleetFault::Undelivered(_)) => {
             let why = detail.rsplit_once(CANNOT_ACT).map_or("it", |(_, why)| why);
-            briefing.action = format!("cannot act on {}", why.replace(ADVICE, "; to change that: "));
+            briefing.action = format!(
+                "cannot act on {}",
+                why.replace(ADVICE, "; to change that: ")
+            );
             briefing.next = next(stored);
         }
         (true, fault) => {
@@ -44,7 +47,10 @@ fn next(stored: &FleetIncident) -> Vec<NextStep> {
     match stored.fault {
         FleetFault::HostDown(_) => {
             let effect = "removes it from the cluster, if it is gone for good";
-            vec![members, NextStep::new(format!("hale remove {host}"), effect)]
+            vec![
+                members,
+                NextStep::new(format!("hale remove {host}"), effect),
+            ]
         }
         FleetFault::QuorumLost => {
             let effect = "explains how to go on if the voters are gone for good";
@@ -53,7 +59,10 @@ fn next(stored: &FleetIncident) -> Vec<NextStep> {
         FleetFault::DiskFull => there("df -h", "the free space"),
         FleetFault::ClockSkew => there("timedatectl status", "whether the clock is synchronized"),
         FleetFault::BucketStalled(_) | FleetFault::DirectoryStalled(_) => {
-            vec![NextStep::new("hale audit archive check", "tests each archive")]
+            vec![NextStep::new(
+                "hale audit archive check",
+                "tests each archive",
+            )]
         }
         FleetFault::Undelivered(_) => vec![members],
     }

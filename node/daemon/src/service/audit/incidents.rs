@@ -142,7 +142,14 @@ fn from_record(entry: &Entry) -> Option<IncidentView> {
     );
     let worst = context.anomalies.iter().map(|a| a.severity).max();
     let anomalies = context.anomalies.iter();
-    let anomalies = anomalies.map(|a| format!("{} was {}, normally {}", a.metric, number(a.value), number(a.baseline_mean)));
+    let anomalies = anomalies.map(|a| {
+        format!(
+            "{} was {}, normally {}",
+            a.metric,
+            number(a.value),
+            number(a.baseline_mean)
+        )
+    });
     let evidence = anomalies
         .chain(context.events)
         .chain(context.top_consumers)
@@ -220,7 +227,7 @@ fn bare(
     details: RecordedDetails,
 ) -> IncidentView {
     IncidentView {
-briefing: None,
+        briefing: None,
         incident: Incident {
             id,
             host,

@@ -16,7 +16,7 @@ pub(super) fn plain(text: &str) -> Value {
 /// Returns the arguments of `chat.postMessage`, without the channel.
 pub(in crate::notifiers) fn render(message: &Message, link: &str, has_buttons: bool) -> Value {
     let notice = &message.notice;
-    let (symbol, words) = text::heading(&notice.kind);
+    let (symbol, words) = text::heading(notice);
     let hosts = match message.host_count {
         0 | 1 => notice.host.to_string(),
         count => format!("{count} hosts"),
@@ -27,6 +27,11 @@ pub(in crate::notifiers) fn render(message: &Message, link: &str, has_buttons: b
         if !section.trim().is_empty() {
             blocks.push(json!({"type": "section", "text": plain(section)}));
         }
+    }
+    let next = truncate(&escaped(&text::next(message)), MAX_SECTION_BYTES);
+    if !next.is_empty() {
+        let next = json!({"type": "mrkdwn", "text": next, "verbatim": true});
+        blocks.push(json!({"type": "section", "text": next}));
     }
     if !notice.details.is_empty() {
         let elements = [json!({"type": "text", "text": notice.details})];
@@ -45,14 +50,9 @@ pub(in crate::notifiers) fn render(message: &Message, link: &str, has_buttons: b
         ];
         blocks.push(json!({"type": "actions", "elements": buttons}));
     }
-    let facts = format!("{}, {}", notice.severity.as_str(), notice.environment);
     let link = format!("<{}|{}>", escaped(link), text::LINK_LABEL);
     let link = json!({"type": "mrkdwn", "text": link, "verbatim": true});
-    let mut context = vec![plain(&facts), link];
-    let next = escaped(&text::next(message));
-    if !next.is_empty() {
-        context.push(json!({"type": "mrkdwn", "text": next, "verbatim": true}));
-    }
+    let context = [plain(&text::facts(notice)), link];
     blocks.push(json!({"type": "context", "elements": context}));
     json!({
         "text": truncate(&escaped(&text::summary(message)), MAX_SECTION_BYTES),
