@@ -78,6 +78,7 @@ fn context(incident: &Incident, decision: Option<&Decision>) -> IncidentContext 
         tags,
         title: incident.title.clone(),
         severity: Some(incident.severity),
+        urgency: Some(incident.urgency),
         anomaly: anomalies.first().cloned(),
         anomalies,
         events: incident.events.iter().map(event).collect(),

@@ -5,6 +5,7 @@
 
 mod endpoint;
 mod evaluation;
+mod slots;
 
 pub use crate::schedule::{Changes, Decided, Kept, Why};
 pub use endpoint::{Answer, BATCH, Endpoint};
@@ -12,7 +13,7 @@ pub use endpoint::{Answer, BATCH, Endpoint};
 use crate::catalogue::Entry;
 use crate::confidence::Policy;
 use crate::embed::Embedder;
-use crate::incident::{Change, Settings};
+use crate::incident::{Backlog, Change, Priority, Settings};
 use crate::ranking::Ranker;
 use crate::schedule::{Attempts, Effect, Event, Scheduler};
 use evaluation::Evaluation;
@@ -25,14 +26,11 @@ use hale_model::{
     SeriesKey, ServiceName, Timestamp,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
+use slots::Slots;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-
-/// Limit on concurrent evaluations. More would compete for the CPU until their probes time out.
-const MAX_EVALUATIONS: usize = 8;
 
 /// The actor.
 #[derive(Debug, Default, Clone, Copy)]
@@ -125,6 +123,8 @@ pub enum Message {
     CausesFound(BTreeMap<Digest, Timestamp>),
     /// Lists the remembered incidents, newest first.
     ListIncidents(RpcReplyPort<Vec<Incident>>),
+    /// Returns the number of signals that wait for an incident.
+    Backlog(RpcReplyPort<Backlog>),
     /// Returns one incident.
     Incident(IncidentId, RpcReplyPort<Option<Incident>>),
     /// Returns an incident with its description and decisions.
@@ -170,7 +170,7 @@ pub struct State {
     scheduler: Scheduler,
     software: Arc<BTreeMap<ServiceName, String>>,
     ports: Ports,
-    evaluations: Arc<Semaphore>,
+    evaluations: Arc<Slots>,
     ranker: Option<Arc<Ranker>>,
     endpoint: Option<Arc<endpoint::Client>>,
     /// The task that has the endpoint embed the current library. It ends with the actor.
@@ -200,7 +200,7 @@ impl Actor for DecisionActor {
             scheduler: Scheduler::restore(now(), settings, (ports.load)(()).await),
             software: Arc::new(software),
             ports,
-            evaluations: Arc::new(Semaphore::new(MAX_EVALUATIONS)),
+            evaluations: Arc::new(Slots::new()),
             ranker: None,
             endpoint: endpoint.map(|e| Arc::new(endpoint::Client::new(e))),
             embedding: JoinSet::new(),
@@ -252,6 +252,7 @@ impl Actor for DecisionActor {
             }
             Message::Built(..) => return Ok(()),
             Message::ListIncidents(reply) => respond(reply, state.scheduler.incidents()),
+            Message::Backlog(reply) => respond(reply, state.scheduler.backlog()),
             Message::Incident(id, reply) => respond(reply, state.scheduler.incident(&id)),
             Message::Why(id, reply) => respond(reply, state.scheduler.why(&id)),
             Message::Indexed(reply) => {
@@ -315,7 +316,9 @@ impl State {
         };
         let (myself, evaluations) = (myself.clone(), Arc::clone(&self.evaluations));
         tokio::spawn(async move {
-            let _permit = evaluations.acquire().await;
+            let _permit = evaluations
+                .acquire(Priority::of(&evaluation.incident))
+                .await;
             // The inner task turns a panic into an error that can be reported.
             let event = match tokio::spawn(evaluation.run()).await {
                 Ok(Ok((decided, probes))) => Event::Evaluated(Box::new(decided), probes),
@@ -332,7 +335,7 @@ impl State {
         let (myself, ports) = (myself.clone(), self.ports.clone());
         let evaluations = Arc::clone(&self.evaluations);
         tokio::spawn(async move {
-            let _permit = evaluations.acquire().await;
+            let _permit = evaluations.acquire(Priority::of(&incident)).await;
             let id = incident.id.clone();
             let measurement = Box::new(evaluation::measure(incident, &ports).await);
             let _ = myself.cast(Message::Completed(Event::Measured(id, measurement)));

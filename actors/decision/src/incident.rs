@@ -1,6 +1,7 @@
 //! Correlates anomalies and events into one incident per service or host resource. It is pure: it
 //! takes a collection cycle and returns changes.
 
+mod admission;
 pub mod describe;
 mod ending;
 mod evidence;
@@ -8,8 +9,12 @@ mod memory;
 mod opening;
 mod recovery;
 mod subject;
+mod symptoms;
 mod traces;
 
+pub(crate) use admission::is_about_limit;
+pub use admission::{Backlog, Priority};
+use admission::{MAX_OPEN, Waiting};
 use hale_model::measurement::Measurement;
 use hale_model::{
     Anomaly, Digest, Event, Incident, IncidentId, Level, Observed, SeriesKey, Severity, Timestamp,
@@ -19,9 +24,12 @@ pub use memory::{Remembered, Saved};
 use recovery::Recovery;
 pub use recovery::{Doubt, Levels};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use subject::Subject;
+pub use symptoms::Development;
+use symptoms::Tracker;
 
 /// The thresholds for opening and resolving incidents.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -51,13 +59,11 @@ impl Default for Settings {
     }
 }
 
-/// Limit on open incidents per host. Such a storm needs an operator, so further signals wait.
-const MAX_OPEN: usize = 32;
 /// Limit on each of an incident's anomalies, events and consumers.
 const MAX_EVIDENCE: usize = 16;
 /// An incident that resolved twice within this many cooldowns is flapping.
 const FLAP_WINDOW_COOLDOWNS: u32 = 5;
-/// Limit on the events that are kept for correlation.
+/// Limit on the events that are kept for correlation, besides the alerts that are firing.
 const MAX_RECENT: usize = 256;
 /// Limit on the anomalous series whose cycles are counted.
 const MAX_PENDING: usize = 4096;
@@ -67,7 +73,7 @@ const MAX_PENDING: usize = 4096;
 pub enum Change {
     /// It is new.
     Opened(Incident),
-    /// It gained a series, a template or a consumer, or became more severe.
+    /// It gained a series, a template or a consumer, became more severe, or its symptoms changed.
     Updated(Incident),
     /// Its signals are normal again.
     Resolved(Incident),
@@ -114,6 +120,7 @@ pub struct Correlator {
     /// Events, warning or worse, within the window.
     recent: VecDeque<(Subject, Event)>,
     memory: Memory,
+    waiting: Waiting,
 }
 
 /// An open incident and the state that determines its end.
@@ -121,6 +128,14 @@ pub struct Correlator {
 struct Open {
     incident: Incident,
     subject: Subject,
+    #[serde(default)]
+    tracker: Tracker,
+    /// How its symptoms changed in the last cycle.
+    #[serde(skip)]
+    development: Development,
+    /// The last cycle added something that can change a decision.
+    #[serde(skip)]
+    has_new_evidence: bool,
     /// The series that are still anomalous.
     active: BTreeSet<SeriesKey>,
     /// Those that have reached the end of their range since it opened.
@@ -156,12 +171,26 @@ impl Correlator {
             pending: BTreeMap::new(),
             recent: VecDeque::new(),
             memory,
+            waiting: Waiting::default(),
         }
     }
 
     /// Returns the state to persist.
     pub fn save(&self) -> Saved {
         Saved::of(&self.open, &self.memory)
+    }
+
+    /// Returns whether the last cycle added something to an incident that can change a decision.
+    pub fn has_new_evidence(&self, id: &IncidentId) -> bool {
+        self.open
+            .iter()
+            .any(|o| o.incident.id == *id && o.has_new_evidence)
+    }
+
+    /// Returns how an incident's symptoms changed in the last cycle.
+    pub fn development(&self, id: &IncidentId) -> Development {
+        let open = self.open.iter().find(|o| o.incident.id == *id);
+        open.map(|o| o.development).unwrap_or_default()
     }
 
     /// Returns the open incidents, oldest first.
@@ -216,9 +245,16 @@ impl Correlator {
     ) -> Vec<Change> {
         self.count_anomalous_cycles(observed);
         self.remember_events(now, observed);
-        let mut changes = self.join(now, observed);
-        changes.extend(self.open_new(now, observed));
-        changes.extend(self.end_quiet(now, observed, may_end));
+        self.join(now, observed);
+        let known = self.open.len();
+        self.open_new(now, observed);
+        let mut observed = Cow::Borrowed(observed);
+        if let Some(event) = self.limit_event(now) {
+            self.report_limit(now, &observed, &event);
+            observed.to_mut().events.push(event);
+        }
+        let mut changes = self.assess(now, &observed, known);
+        changes.extend(self.end_quiet(now, &observed, may_end));
         changes
     }
 
@@ -273,19 +309,53 @@ impl Correlator {
 
     fn remember_events(&mut self, now: Timestamp, observed: &Observed) {
         let horizon = now.minus(self.settings.window);
-        self.recent.retain(|(_, e)| e.at >= horizon);
-        for event in observed.events.iter().filter(|e| e.level >= Level::Warning) {
-            if self.recent.len() == MAX_RECENT {
-                self.recent.pop_front();
+        // A firing alert is in every cycle, and the ledger limits their number.
+        self.recent
+            .retain(|(_, e)| e.at >= horizon && !e.source.is_resolved_upstream());
+        let (firing, others): (Vec<_>, Vec<_>) = (by_subject(observed).into_iter())
+            .map(|(subject, event)| (subject, event.clone()))
+            .partition(|(_, event)| event.source.is_resolved_upstream());
+        for entry in others {
+            self.recent.push_back(entry);
+            if self.recent.len() > MAX_RECENT {
+                // An open incident already has its events. They must not crowd out a new fault.
+                let open: BTreeSet<&Subject> = self.open.iter().map(|o| &o.subject).collect();
+                let all = self.recent.iter().enumerate();
+                let least = all.min_by_key(|(_, (of, e))| {
+                    (
+                        !open.contains(of),
+                        evidence::importance(e).0,
+                        e.level >= Level::Error,
+                    )
+                });
+                let at = least.map_or(0, |(at, _)| at);
+                self.recent.remove(at);
             }
-            self.recent
-                .push_back((Subject::of_event(event), event.clone()));
         }
+        self.recent.extend(firing);
+    }
+
+    /// Updates all symptoms and returns the changes. The first `known` incidents were open before.
+    fn assess(&mut self, now: Timestamp, observed: &Observed, known: usize) -> Vec<Change> {
+        let (events, mut changes) = (by_subject(observed), vec![]);
+        for (at, open) in self.open.iter_mut().enumerate() {
+            let waiting = match is_about_limit(&open.incident) {
+                true => self.waiting.pages().collect(),
+                false => vec![],
+            };
+            open.assess(now, observed, &events, waiting);
+            if at >= known {
+                changes.push(Change::Opened(open.incident.clone()));
+            } else if open.has_new_evidence || open.development != Development::Unchanged {
+                changes.push(Change::Updated(open.incident.clone()));
+            }
+        }
+        changes
     }
 
     /// Adds the cycle's signals to the open incidents that they belong to.
-    fn join(&mut self, now: Timestamp, observed: &Observed) -> Vec<Change> {
-        let mut changes = vec![];
+    fn join(&mut self, now: Timestamp, observed: &Observed) {
+        let events = by_subject(observed);
         for open in &mut self.open {
             let mut is_material = false;
             open.active.clear();
@@ -294,8 +364,8 @@ impl Correlator {
                     is_material |= open.add_anomaly(now, anomaly);
                 }
             }
-            for event in observed.events.iter().filter(|e| e.level >= Level::Warning) {
-                if open.subject == Subject::of_event(event) {
+            for (subject, event) in &events {
+                if open.subject == *subject {
                     is_material |= open.add_event(now, event);
                 }
             }
@@ -303,11 +373,8 @@ impl Correlator {
             open.passes = passes(&open.incident, &observed.snapshot);
             let mut checked = checked(&open.incident, &observed.snapshot);
             open.fails = checked.any(|passes| passes == Some(false));
-            if is_material {
-                changes.push(Change::Updated(open.incident.clone()));
-            }
+            open.has_new_evidence = is_material;
         }
-        changes
     }
 }
 
@@ -342,6 +409,12 @@ fn checked(
         let is_up = last(["health", "up"], &e.origin).map(|up| up == 1.0);
         is_up.or_else(|| Some(last(["check", "state"], &e.origin)? == 0.0))
     })
+}
+
+/// Returns a cycle's events of at least warning level, each with its subject.
+fn by_subject(observed: &Observed) -> Vec<(Subject, &Event)> {
+    let events = observed.events.iter().filter(|e| e.level >= Level::Warning);
+    events.map(|e| (Subject::of_event(e), e)).collect()
 }
 
 /// Returns a sort key for a magnitude. NaN has the lowest.

@@ -6,6 +6,7 @@
 //! | Event | Transition |
 //! | --- | --- |
 //! | incident opens or changes | Evaluate, unless it is held, being remediated or out of decisions. |
+//! | an outage joins a lesser incident | Evaluate, without the earlier decisions and attempts. |
 //! | checks pass again | Postpone re-evaluations and pending probes, for at most 60 s. |
 //! | incident resolves | Drop its deferred decision. If a run fixed it, evaluate the others. |
 //! | evaluation ends, incident changed | Discard the result and evaluate again, at most twice. |
@@ -42,6 +43,7 @@ mod remeasure;
 pub(crate) mod search;
 pub(crate) mod selection;
 mod transient;
+mod worsening;
 
 pub use attempts::Attempts;
 pub use changes::Changes;
@@ -50,7 +52,7 @@ pub use incident_store::Why;
 pub use maintenance::WindowQuery;
 pub use recheck::RecheckState;
 
-use crate::incident::{Change, Correlator, Remembered};
+use crate::incident::{Backlog, Change, Correlator, Remembered, is_about_limit};
 use attention::Attention;
 use changes::Unsettled;
 use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY, RUN_GRACE_PERIOD};
@@ -246,7 +248,7 @@ impl Scheduler {
                 awaits_index: !store.is_decided(id) || is_pending,
                 post_check: (is_verified || store.unsettled(id).is_left)
                     .then(|| PostCheck::new(now, false)),
-                recheck: Some(Recheck::new(now)),
+                recheck: (!is_about_limit(incident)).then(|| Recheck::new(now)),
                 ..IncidentState::default()
             };
             (id.clone(), state)
@@ -337,6 +339,11 @@ impl Scheduler {
         open.or_else(|| self.store.incident(id)).cloned()
     }
 
+    /// Returns the number of signals that wait for an incident.
+    pub fn backlog(&self) -> Backlog {
+        self.correlator.backlog()
+    }
+
     /// Returns all remembered incidents, newest first.
     pub fn incidents(&self) -> Vec<Incident> {
         self.store.list(self.correlator.open())
@@ -365,7 +372,7 @@ impl Scheduler {
             if is_resolved {
                 self.on_resolved(now, &id);
             } else {
-                self.reevaluate(now, &id);
+                self.on_changed(now, &id);
             }
         }
         self.start_watches(now);

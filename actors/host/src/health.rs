@@ -161,6 +161,18 @@ impl Probe {
         }
     }
 
+    /// Returns its URL, address or path. A query is left out, because it can hold a token.
+    pub fn target(&self) -> String {
+        let without_query = |url: &str| url.split('?').next().unwrap_or_default().to_owned();
+        match self {
+            Self::Http { host, path, .. } => format!("http://{host}{}", without_query(path)),
+            Self::Https(url) => without_query(url),
+            Self::Tcp(address, _) => address.clone(),
+            Self::Passive(address) => address.to_string(),
+            Self::Unix(path) | Self::PidFile(path, _) => path.display().to_string(),
+        }
+    }
+
     /// Returns its kind, with which a check's default name ends.
     pub fn kind(&self) -> &'static str {
         match self {

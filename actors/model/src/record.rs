@@ -64,6 +64,9 @@ pub struct IncidentContext {
     /// The incident's severity. Older records lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<crate::reading::Severity>,
+    /// The incident's urgency. Older records lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub urgency: Option<crate::Urgency>,
     /// The most severe anomaly, or none if only events opened the incident.
     pub anomaly: Option<AnomalySummary>,
     /// All anomalies.

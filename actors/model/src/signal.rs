@@ -13,6 +13,8 @@ use std::collections::BTreeSet;
 pub const MAX_SIGNALS_PER_UPDATE: usize = 256;
 /// The maximum number of samples in one [`Update`].
 pub const MAX_SAMPLES_PER_UPDATE: usize = 500;
+/// Separates an alert's text, which has only single spaces, from the labels that follow it.
+pub const LABELS_SEPARATOR: &str = "  ";
 /// The maximum length of a cursor, in bytes.
 pub const MAX_CURSOR_BYTES: usize = 1024;
 

@@ -30,7 +30,7 @@ impl Urgency {
     }
 }
 
-/// The kind of a symptom.
+/// The kind of a symptom. Of two with the same urgency, the earlier kind is the worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SymptomKind {
@@ -55,7 +55,8 @@ pub enum SymptomKind {
 /// One thing that is wrong in an incident.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Symptom {
-    /// Identifies the check, unit, series or alert. It is the same on every host.
+    /// Identifies the check, unit, series or alert. It is the same on every host, up to the `#` that
+    /// distinguishes alerts of one name.
     pub key: String,
     /// The kind of symptom.
     pub kind: SymptomKind,

@@ -235,7 +235,12 @@ impl Folder {
         }
         if self.pending.len() >= self.max_events {
             self.drops.add("events", 1);
-            return;
+            let least = self.pending.iter().min_by_key(|(_, event)| event.level);
+            let lesser = least.filter(|(_, event)| event.level < level);
+            let Some(lesser) = lesser.map(|(key, _)| key.clone()) else {
+                return;
+            };
+            self.pending.remove(&lesser);
         }
         let mut message = masked.into_owned();
         template::truncate(&mut message, MAX_MESSAGE_BYTES);

@@ -3,8 +3,8 @@
 use crate::call::now;
 use crate::problem::Problem;
 use crate::request::{Validate, object};
-use hale_model::signal::{Signal, SignalState};
-use hale_model::{Digest, Level, ServiceName, Timestamp};
+use hale_model::signal::{LABELS_SEPARATOR, Signal, SignalState};
+use hale_model::{Digest, Level, ServiceName, Timestamp, redact};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -150,7 +150,32 @@ impl AlertmanagerAlert {
             true => format!("{name} is firing"),
             false => format!("{name}: {}", parts.join(". ")),
         };
-        text.split_whitespace().collect::<Vec<_>>().join(" ")
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        match self.other_labels(&text).join(", ").as_str() {
+            "" => text,
+            labels => format!("{text}{LABELS_SEPARATOR}({labels})"),
+        }
+    }
+
+    /// Returns the labels that a reader would otherwise not see, such as a mount point.
+    fn other_labels(&self, text: &str) -> Vec<String> {
+        let host = HOST_LABELS.iter().find(|name| self.label(name).is_some());
+        let is_shown = |name: &str, value: &str| {
+            ["alertname", "severity", "job", "service", "hale_service"].contains(&name)
+                || host == Some(&name) && !value.contains('/')
+                || text
+                    .split(' ')
+                    .any(|word| word.trim_end_matches(['.', ',', ':']) == value)
+        };
+        let others = self
+            .labels
+            .iter()
+            .filter(|(name, value)| !value.is_empty() && !is_shown(name, value));
+        let redacted = others.filter_map(|(name, value)| {
+            let value = redact::field(name, value.as_str().into());
+            Some(format!("{name}={}", value.as_str()?).replace(char::is_control, " "))
+        });
+        redacted.collect()
     }
 }
 
@@ -209,6 +234,15 @@ mod tests {
             service(json!({"job": "shop", "service": "cart"})).unwrap(),
             "cart"
         );
+    }
+
+    #[test]
+    fn labels_that_the_text_lacks_follow_it_without_secrets() {
+        let labels = json!({"instance": "db-1:9100", "mountpoint": "/srv", "token": "hunter3"});
+        let message = signal(labels).message;
+        let (_, labels) = message.split_once(LABELS_SEPARATOR).unwrap();
+        assert!(labels.starts_with("(mountpoint=/srv, token="), "{labels}");
+        assert!(!labels.contains("hunter3"), "{labels}");
     }
 
     #[test]

@@ -229,6 +229,9 @@ pub struct IncidentRow {
     pub service: Option<ServiceName>,
     /// The incident's severity.
     pub severity: Severity,
+    /// The highest urgency that the incident has had.
+    #[serde(default)]
+    pub urgency: hale_model::Urgency,
     /// The incident's state.
     pub state: IncidentState,
     /// A one-line summary.
@@ -273,6 +276,7 @@ impl IncidentRow {
             host: incident.host.clone(),
             service: incident.service.clone(),
             severity: incident.severity,
+            urgency: incident.urgency,
             state: incident.state,
             title: incident.title.clone(),
             opened_at: incident.opened_at,

@@ -66,12 +66,7 @@ fn a_backtest_of_a_directory_reports_incidents_and_decisions() {
     assert_one_incident(&report);
     let incident = &report["incidents"][0];
     assert!(incident["playbook"].is_string(), "{incident}");
-    assert!(
-        incident["title"]
-            .as_str()
-            .unwrap()
-            .contains("disk_usage_percent")
-    );
+    assert!(incident["title"].as_str().unwrap().contains("disk "));
     let picture = scratch.path("disk.svg");
     let csv = dir.join("db-01/disk.csv");
     hale(&[

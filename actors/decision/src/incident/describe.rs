@@ -3,7 +3,7 @@
 //! measured to cost a tenth of the correct matches.
 
 use crate::text::words;
-use hale_model::{Anomaly, Direction, Event, Incident, ServiceName, Severity};
+use hale_model::{Anomaly, Direction, Event, Incident, ServiceName};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -108,29 +108,6 @@ fn event_in_words(event: &Event) -> String {
     };
     let cut = text.floor_char_boundary(MAX_EVENT_BYTES);
     words::without_variables(&text[..cut])
-}
-
-/// Returns an incident's title: its failing downstream, if known, and its most severe signal.
-pub fn title(incident: &Incident) -> String {
-    let of = match &incident.service {
-        Some(service) => format!("{service} on {}", incident.host),
-        None => incident.host.to_string(),
-    };
-    let has_words = |e: &&Event| !e.message.trim().is_empty() || !e.template.is_empty();
-    let event = incident.events.iter().find(has_words);
-    let what = match (incident.lead(), event) {
-        (Some(lead), _) if lead.severity > Severity::Info => {
-            let r = &lead.reading;
-            format!("{} is {} ({})", r.series, number(r.value), sigma(r.sigma))
-        }
-        (_, Some(event)) => event_in_words(event),
-        (Some(lead), None) => format!("{} is {}", lead.reading.series, number(lead.reading.value)),
-        (None, None) => "no signals".to_owned(),
-    };
-    match incident.traces.as_ref().and_then(|t| t.downstream.as_ref()) {
-        Some(downstream) => format!("{of}: {downstream}; {what}"),
-        None => format!("{of}: {what}"),
-    }
 }
 
 /// Returns the full description for `hale why`, notifications and records.

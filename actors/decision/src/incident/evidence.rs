@@ -3,6 +3,27 @@
 use super::{MAX_EVIDENCE, Open, Subject, ordered};
 use hale_model::{Anomaly, Event, EventSource, Level, Severity, Timestamp};
 
+/// Orders events for the limits: log lines, then reports of other systems, then measurements.
+pub(super) fn importance(event: &Event) -> (u8, Level) {
+    let rank = match event.source {
+        EventSource::Log => 0,
+        EventSource::Alert
+        | EventSource::Condition
+        | EventSource::Platform
+        | EventSource::Kernel => 1,
+        EventSource::Health | EventSource::Sensor | EventSource::Unit => 2,
+    };
+    (rank, event.level)
+}
+
+/// Distinguishes alerts of one name. Those that an earlier release stored have no ID.
+fn is_same_alert(known: &Event, event: &Event) -> bool {
+    known
+        .fields
+        .get("id")
+        .is_none_or(|id| Some(id) == event.fields.get("id"))
+}
+
 impl Open {
     pub(super) fn takes_anomaly(&self, anomaly: &Anomaly) -> bool {
         let of = Subject::of_series(&anomaly.reading);
@@ -36,21 +57,24 @@ impl Open {
     pub(super) fn add_event(&mut self, now: Timestamp, event: &Event) -> bool {
         self.last_event = Some(self.last_event.map_or(event.at, |at| at.max(event.at)));
         let list = &mut self.incident.events;
-        let known = list
-            .iter()
-            .position(|e| e.template == event.template && e.origin == event.origin);
+        let known = list.iter().position(|e| {
+            e.template == event.template && e.origin == event.origin && is_same_alert(e, event)
+        });
         match known {
             Some(at) => {
-                let count = list[at].count.saturating_add(event.count);
+                // Hale repeats a firing alert in every cycle; its sender did not.
+                let count = match event.source.is_resolved_upstream() {
+                    true => event.count,
+                    false => list[at].count.saturating_add(event.count),
+                };
                 list[at] = Event {
                     count,
                     ..event.clone()
                 };
             }
             None if list.len() < MAX_EVIDENCE => list.push(event.clone()),
-            // A noisy log must not crowd out more important events.
+            // A noisy log or a storm of alerts must not crowd out more important events.
             None => {
-                let importance = |e: &Event| (e.source != EventSource::Log, e.level);
                 let least = list.iter_mut().rev().min_by_key(|e| importance(e));
                 match least.filter(|least| importance(least) < importance(event)) {
                     Some(least) => *least = event.clone(),

@@ -1,38 +1,86 @@
 //! Decides which signals open an incident.
 
+use super::symptoms::{self, Sign, Tracker};
 use super::{
-    Change, Correlator, FLAP_WINDOW_COOLDOWNS, MAX_OPEN, Open, Recovery, Subject, describe,
-    ordered, traces,
+    Correlator, Development, FLAP_WINDOW_COOLDOWNS, Open, Priority, Recovery, Subject, ordered,
+    traces,
 };
 use hale_model::{
     Digest, Event, EventSource, Incident, IncidentId, IncidentState, Level, Observed, Severity,
-    Timestamp,
+    Timestamp, Urgency,
 };
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 impl Correlator {
-    pub(super) fn open_new(&mut self, now: Timestamp, observed: &Observed) -> Vec<Change> {
-        let mut changes = vec![];
-        for subject in self.triggered(observed) {
-            let signature = signature(&subject, observed, &self.recent);
-            let is_open = self.open.iter().any(|o| o.subject == subject);
-            let is_in_cooldown = self.is_in_cooldown(&subject, &signature, now);
-            if is_open
-                || is_in_cooldown
-                || self.open.len() >= MAX_OPEN
-                || self.is_covered(&subject, observed)
-            {
+    pub(super) fn open_new(&mut self, now: Timestamp, observed: &Observed) {
+        let mut waiting = BTreeMap::new();
+        for (priority, subject, sign) in self.candidates(observed) {
+            if self.is_covered(&subject, observed) {
                 continue;
             }
-            let open = self.begin(now, observed, subject, signature);
-            changes.push(Change::Opened(open.incident.clone()));
-            self.open.push(open);
+            if !self.has_room(priority) {
+                waiting.insert(subject, sign);
+                continue;
+            }
+            let signature = signature(&subject, observed, &self.recent);
+            if priority > Priority::Notice || !self.is_in_cooldown(&subject, &signature, now) {
+                let mut open = self.begin(now, observed, subject, signature);
+                // The limit on notices counts it before its symptoms are assessed.
+                open.incident.urgency =
+                    sign.map_or(Urgency::None, |s| s.urgency.min(Urgency::Notice));
+                self.open.push(open);
+            }
         }
-        changes
+        self.waiting.replace(waiting);
     }
 
-    /// Returns whether a signature is in its cooldown. An error from a check or the service manager
-    /// is a new failure, so it skips the cooldown unless the service is flapping.
+    /// Adds the event about waiting signals to its incident, which is exempt from the limit.
+    pub(super) fn report_limit(&mut self, now: Timestamp, observed: &Observed, event: &Event) {
+        let subject = Subject::of_event(event);
+        if self.open.iter().all(|open| open.subject != subject) {
+            let signature = signature(&subject, observed, &self.recent);
+            let open = self.begin(now, observed, subject.clone(), signature);
+            self.open.push(open);
+        }
+        for open in self.open.iter_mut().filter(|open| open.subject == subject) {
+            open.add_event(now, event);
+        }
+    }
+
+    /// Returns the subjects that warrant an incident and have none, each with its worst sign.
+    /// Services come first, because their incidents may absorb the host's signals.
+    fn candidates(&self, observed: &Observed) -> Vec<(Priority, Subject, Option<Sign>)> {
+        let triggered = self.triggered(observed).into_iter();
+        let mut signs: BTreeMap<Subject, Vec<Sign>> = triggered.map(|s| (s, vec![])).collect();
+        for open in &self.open {
+            signs.remove(&open.subject);
+        }
+        for anomaly in observed
+            .anomalies
+            .iter()
+            .filter(|a| a.severity >= Severity::Warning)
+        {
+            if let Some(own) = signs.get_mut(&Subject::of_series(&anomaly.reading)) {
+                own.extend(symptoms::of_anomaly(anomaly, observed));
+            }
+        }
+        for (subject, event) in &self.recent {
+            if let Some(own) = signs.get_mut(subject) {
+                own.push(symptoms::of_event(event, observed));
+            }
+        }
+        let mut all = Vec::from_iter(signs.into_iter().map(|(subject, signs)| {
+            let worst = signs.into_iter().max_by_key(Priority::of_sign);
+            let priority = worst.as_ref().map(Priority::of_sign).unwrap_or_default();
+            (priority, subject, worst)
+        }));
+        all.sort_by_key(|(priority, subject, _)| Reverse((subject.is_service(), *priority)));
+        all
+    }
+
+    /// Returns whether a signature is in its cooldown. An error that was not merely logged is a new
+    /// failure, so it skips the cooldown unless it is flapping.
     fn is_in_cooldown(&self, subject: &Subject, signature: &Digest, now: Timestamp) -> bool {
         let ended = |span| self.memory.ended_within(signature, now, span);
         let is_down = self.recent.iter().any(|(of, e)| {
@@ -43,9 +91,8 @@ impl Correlator {
             && (!is_down || ended(cooldown.saturating_mul(FLAP_WINDOW_COOLDOWNS)) > 1)
     }
 
-    /// Returns the subjects that warrant an incident. Services come first, because their incidents
-    /// may absorb the host's signals.
-    fn triggered(&self, observed: &Observed) -> Vec<Subject> {
+    /// Returns the subjects that warrant an incident.
+    fn triggered(&self, observed: &Observed) -> BTreeSet<Subject> {
         let persisted = observed.anomalies.iter().filter(|a| {
             let cycles = self.pending.get(&a.reading.series).copied().unwrap_or(0);
             // An anomaly outlasts its last abnormal reading. One that had to wait, as for a
@@ -70,9 +117,7 @@ impl Correlator {
             .into_iter()
             .filter(|(_, sum)| *sum >= self.settings.burst)
             .map(|(s, _)| s.clone());
-        let all: BTreeSet<Subject> = by_series.into_iter().chain(burst).collect();
-        let (services, host): (Vec<_>, Vec<_>) = all.into_iter().partition(Subject::is_service);
-        services.into_iter().chain(host).collect()
+        by_series.into_iter().chain(burst).collect()
     }
 
     /// Returns whether open incidents already cover all of a subject's anomalies.
@@ -128,7 +173,7 @@ impl Correlator {
             changes: vec![],
             holders: vec![],
             symptoms: vec![],
-            urgency: hale_model::Urgency::None,
+            urgency: Urgency::None,
             top_consumers: vec![],
             recurrence_30d: self.memory.count_before(&signature, now),
             signature,
@@ -136,6 +181,9 @@ impl Correlator {
         let mut open = Open {
             incident,
             subject,
+            tracker: Tracker::default(),
+            development: Development::Unchanged,
+            has_new_evidence: true,
             active: BTreeSet::new(),
             ended: BTreeSet::new(),
             quiet_rounds: 0,
@@ -148,6 +196,8 @@ impl Correlator {
         // Add events first, because they determine which host series belong to a service.
         for (of, event) in &self.recent {
             if *of == open.subject {
+                open.tracker
+                    .record(now, symptoms::of_event(event, observed));
                 open.add_event(now, event);
             }
         }
@@ -171,7 +221,6 @@ impl Correlator {
             .unwrap_or(now)
             .min(now)
             .max(now.minus(self.settings.window));
-        open.incident.title = describe::title(&open.incident);
         traces::attach(&mut open.incident, &observed.snapshot);
         open
     }

@@ -5,11 +5,11 @@ use expect_test::{Expect, expect};
 use hale_model::{BaselineStats, Consumer, EventSource, Harm, Reading, ServiceName};
 use proptest::prelude::*;
 
-fn at(second: i64) -> Timestamp {
+pub(super) fn at(second: i64) -> Timestamp {
     Timestamp::from_millis(1_770_895_560_000 + second * 1000)
 }
 
-fn anomaly(series: &str, of: Option<&str>, sigma: f64) -> Anomaly {
+pub(super) fn anomaly(series: &str, of: Option<&str>, sigma: f64) -> Anomaly {
     Anomaly {
         reading: Reading {
             series: SeriesKey::parse(series).unwrap(),
@@ -34,7 +34,7 @@ fn anomaly(series: &str, of: Option<&str>, sigma: f64) -> Anomaly {
     }
 }
 
-fn line(of: Option<&str>, level: Level, text: &str, count: u64) -> Event {
+pub(super) fn line(of: Option<&str>, level: Level, text: &str, count: u64) -> Event {
     Event {
         at: at(0),
         source: EventSource::Log,
@@ -49,7 +49,7 @@ fn line(of: Option<&str>, level: Level, text: &str, count: u64) -> Event {
     }
 }
 
-fn cycle(second: i64, anomalies: &[Anomaly], events: &[Event]) -> Observed {
+pub(super) fn cycle(second: i64, anomalies: &[Anomaly], events: &[Event]) -> Observed {
     Observed {
         is_extra: false,
         at: at(second),
@@ -124,11 +124,11 @@ fn outages(
 }
 
 #[test]
-fn a_new_outage_skips_the_cooldown_unless_it_flaps() {
+fn no_cooldown_hides_an_outage() {
     let mut correlator = Correlator::new(Settings::default());
     assert_eq!(
         outages(&mut correlator, 0..21, &[0, 10, 20]),
-        [(0, 0), (10, 1)]
+        [(0, 0), (10, 1), (20, 2)]
     );
 }
 
@@ -273,7 +273,7 @@ fn a_failed_health_check_opens_an_incident_at_once() {
     check(
         vec![cycle(0, &[], &failed)],
         expect![[r#"
-        0s opened api warning: 0 series, 1 templates
+        0s opened api critical: 0 series, 1 templates
     "#]],
     );
 }
@@ -286,6 +286,7 @@ fn silence_ends_an_incident_of_log_lines_only_after_the_window() {
         cycles.collect(),
         expect![[r#"
         0s opened api warning: 0 series, 1 templates
+        60s updated api warning: 0 series, 1 templates
         60s resolved api warning: 0 series, 1 templates
     "#]],
     );
@@ -445,7 +446,7 @@ fn an_incident_has_a_title_an_embedding_text_and_a_narrative() {
     );
     let incident = correlator.open().next().unwrap();
     expect![[r#"
-        db-01: system.disk_usage_percent{mount="/var"} is 94.8 (4.7σ above)
+        disk usage of /var is 94.8 %, usually 72.3 %
         system disk usage percent /var high
         Warning for db-01 (production) since 2026-02-12T11:26:00.000Z. system.disk_usage_percent{mount="/var"} is 94.8, 4.7σ above its usual 72.3 (warning), changing by 3.2 an hour, at its limit in 98 min. Not seen before in 30 days.
     "#]].assert_eq(&format!("{}\n{}\n{}\n", incident.title, describe::describe(incident), describe::narrative(incident)));
@@ -559,9 +560,9 @@ fn an_incident_names_its_downstream_until_the_service_fails_by_itself() {
             .first()
             .map(|change| change.incident().title.clone())
     };
-    let own = "postgresql on db-01: failed";
+    let own = "postgresql logs: failed";
     assert_eq!(title_after(0, false, None).unwrap(), own);
-    let blamed = "postgresql on db-01: downstream s3 is failing; failed";
+    let blamed = "postgresql logs: failed; downstream s3 is failing";
     assert_eq!(title_after(1, true, Some("s3")).unwrap(), blamed);
     assert_eq!(title_after(2, true, Some("s3")), None);
     assert_eq!(title_after(3, false, None), None);
@@ -585,5 +586,5 @@ fn extra_cycles_neither_confirm_nor_end_what_they_do_not_measure() {
     assert!(play(&mut correlator, [cycle(30, &load, &refused)]).contains("opened"));
     assert_eq!(play(&mut correlator, (31..59).map(|s| extra(s, &[]))), "");
     let quiet = [60, 90, 120].map(|second| cycle(second, &[], &[]));
-    assert!(play(&mut correlator, quiet).starts_with("120s resolved"));
+    assert!(play(&mut correlator, quiet).contains("120s resolved"));
 }

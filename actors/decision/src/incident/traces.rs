@@ -17,9 +17,6 @@ pub(super) fn attach(incident: &mut Incident, snapshot: &Value) -> bool {
     if is_changed || incident.traces.is_none() {
         incident.traces = Some(new);
     }
-    if is_changed {
-        incident.title = super::describe::title(incident);
-    }
     is_changed
 }
 

@@ -9,7 +9,7 @@ use super::delays::{
 use super::evaluation::MAX_FAILURES;
 use super::post_check::Finding;
 use super::{Effect, IncidentState, Scheduler, Timer};
-use crate::incident::{Change, Doubt, Quiet};
+use crate::incident::{Change, Doubt, Quiet, is_about_limit};
 use hale_model::{Incident, IncidentId, Observed, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -45,6 +45,14 @@ fn may_close(attention: Option<Attention>, state: Option<&IncidentState>, quiet:
     attention == Some(Attention::Notified) && quiet.lasted >= POST_SILENCE_DELAY
 }
 
+/// Ends the symptoms that have outlasted a measured recovery, such as log lines.
+fn without_symptoms(mut incident: Incident, at: Timestamp) -> Incident {
+    for symptom in &mut incident.symptoms {
+        symptom.ended_at.get_or_insert(at);
+    }
+    incident
+}
+
 impl Scheduler {
     /// Passes a cycle to the correlator, and keeps open the incidents that may not end yet.
     pub(super) fn correlate(&mut self, observed: &Observed) -> Vec<Change> {
@@ -71,7 +79,7 @@ impl Scheduler {
         let qualified = changes.into_iter().map(|change| match change {
             Change::Resolved(incident) => match doubts.remove(&incident.id) {
                 Some(doubt) => Change::Closed(incident, doubt),
-                None => Change::Resolved(incident),
+                None => Change::Resolved(without_symptoms(incident, observed.at)),
             },
             other => other,
         });
@@ -161,6 +169,9 @@ impl Scheduler {
         };
         let has_failed = self.state(id).failures >= MAX_FAILURES;
         let reason = match self.correlator.doubt(id) {
+            _ if is_about_limit(&incident) => {
+                "the least urgent signals wait until other incidents end".to_owned()
+            }
             _ if has_failed => "cannot evaluate the incident; see the node's log".to_owned(),
             Some(doubt) => format!("recovery is not confirmed: {doubt}"),
             None => "the incident is still open, and no playbook has fixed it".to_owned(),

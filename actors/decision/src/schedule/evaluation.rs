@@ -9,6 +9,7 @@ use super::delays::{
 use super::transient::{is_filling, is_only_logged, is_transient};
 use super::{Decided, Deferred, Effect, Evaluation, Recheck, RecheckState, Scheduler, Timer};
 use crate::confidence;
+use crate::incident::is_about_limit;
 use hale_model::decision::Withheld;
 use hale_model::{Incident, IncidentId, Route};
 use std::time::{Duration, Instant};
@@ -44,6 +45,10 @@ impl Scheduler {
         let Some(incident) = self.open_incident(id).cloned() else {
             return;
         };
+        // Its text quotes other faults, so a playbook must not be matched to it.
+        if is_about_limit(&incident) {
+            return self.request_escalation(id);
+        }
         let is_running = self.store.running(id, incident.updated_at).is_some();
         if is_running || self.store.is_out_of_decisions(id) {
             return;

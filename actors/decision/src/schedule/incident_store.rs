@@ -36,7 +36,7 @@ impl IncidentStore {
         Self(by_id.collect())
     }
 
-    fn record(&mut self, incident: &Incident) -> &mut Record {
+    pub(super) fn record(&mut self, incident: &Incident) -> &mut Record {
         let entry = self.0.entry(incident.id.clone());
         entry.or_insert_with(|| Record::new(incident))
     }

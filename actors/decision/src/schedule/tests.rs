@@ -149,6 +149,21 @@ fn a_fix_makes_another_incident_be_evaluated_unless_its_checks_pass() {
 }
 
 #[test]
+fn an_outage_gets_the_playbook_that_failed_for_a_lesser_fault_unless_it_has_just_run() {
+    for (second, runs) in [(30, 1), (100, 2)] {
+        let lesser = [
+            Start("db", Logged),
+            Until(1),
+            Send("db", Event::Ineffective),
+        ];
+        let outage = [Until(second), Start("db", Check), Wait(10)];
+        let log = run(&[lesser, outage].concat()).log;
+        let started = log.iter().filter(|line| line.starts_with("execute:a"));
+        assert_eq!(started.count(), runs, "{log:?}");
+    }
+}
+
+#[test]
 fn the_same_playbook_may_run_for_another_service() {
     check_after_run(&[Start("web", Down)], "eval@2 execute:a@2");
 }

@@ -91,6 +91,7 @@ kinds! {
             field("result", Text),
             optional("exit_status", Integer),
             field("restart_loop", Boolean),
+            optional("oneshot", Boolean),
         ],
         samples: [
             "systemd unit shop.service failed: result exit-code, exit status 203",
@@ -140,6 +141,7 @@ kinds! {
             field("cause", HEALTH_CAUSES),
             optional("status", Integer),
             optional("response", Text),
+            optional("target", Text),
         ],
         samples: [
             "health check shop-http of shop fails: it answers with HTTP status 503",
@@ -260,12 +262,12 @@ kinds! {
         phrases: ["traces show that"],
     }
     Alert "alert" "An alert from Alertmanager is firing." {
-        fields: [field("name", Text)],
+        fields: [field("name", Text), optional("id", Text), optional("labels", Text)],
         samples: [],
         phrases: [],
     }
     Kubernetes "kubernetes" "Kubernetes reported an event or a condition." {
-        fields: [field("name", Text)],
+        fields: [field("name", Text), optional("id", Text)],
         samples: [],
         phrases: [],
     }

@@ -57,6 +57,7 @@ pub(super) fn detected(incident: &Incident) -> TimelineEvent {
     let (text, lead) = (incident.title.clone(), incident.lead());
     let detail = json!({
         "severity": incident.severity,
+        "urgency": incident.urgency,
         "sigma": lead.map(|a| a.reading.sigma),
         "metric": lead.map(|a| a.reading.series.to_string()),
         "value": lead.map(|a| a.reading.value),

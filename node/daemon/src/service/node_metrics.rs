@@ -4,7 +4,7 @@ use super::NodeState;
 use hale_api::metrics::{Family, Kind, of_samples};
 use std::time::Duration;
 
-const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns all metric families except those of the API server.
 pub(crate) async fn families(n: &NodeState) -> Vec<Family> {
@@ -122,7 +122,8 @@ async fn telemetry(n: &NodeState, out: &mut Vec<Family>) {
     for (upstream, count) in n.consensus.read_stale(relayed) {
         dropped = dropped.point([("reason", upstream.as_str())], count as f64);
     }
-    out.push(dropped);
+    let waited = n.backlog().await.total as f64;
+    out.push(dropped.point([("reason", "open_incidents")], waited));
     let mut up = Family::new(
         Kind::Gauge,
         "hale_source_up",

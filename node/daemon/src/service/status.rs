@@ -69,6 +69,16 @@ impl NodeState {
         }
     }
 
+    /// Returns the signals that wait for an incident. Readiness reports an actor that is down.
+    pub(super) async fn backlog(&self) -> hale_decision::incident::Backlog {
+        let query = hale_decision::actor::Message::Backlog;
+        let backlog = self
+            .slots
+            .decision
+            .call(super::node_metrics::SCRAPE_TIMEOUT, query);
+        backlog.await.unwrap_or_default()
+    }
+
     pub(crate) async fn status(&self, consistency: Consistency) -> Reply<Status> {
         let (freeze, maintenance, approvals) = self
             .ledger(consistency, |l| {
@@ -94,10 +104,13 @@ impl NodeState {
             )
         });
         let library = self.library.snapshot();
+        let waiting = self.backlog().await.problem();
+        let waiting = waiting.map(|problem| format!("{problem}; see `hale incidents`"));
         let problems = [
             readiness.reasons,
             self.fleet_watch.problems(),
             self.audit_problems(),
+            Vec::from_iter(waiting),
             rejected.collect(),
             library.problems().to_vec(),
         ];

@@ -221,7 +221,7 @@ impl Run<'_> {
             .open_incidents
             .entry(incident.id.clone())
             .or_insert_with(|| (incident.clone(), vec![]));
-        if known.1.len() < MAX_DECISIONS {
+        if known.1.len() < MAX_DECISIONS && self.correlator.has_new_evidence(&incident.id) {
             let mut decision = self.replay.decision(&incident, &self.settings.policy);
             decision.at = incident.updated_at;
             known.1.push(decision);

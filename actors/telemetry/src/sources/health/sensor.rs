@@ -203,6 +203,7 @@ impl Check {
                     let event = event.with("check", label).with("service", service.as_str());
                     let event = event
                         .with("cause", why.kind.name())
+                        .with("target", self.probe.target())
                         .with("status", why.status);
                     found.events.push(event.with("response", why.response));
                 }

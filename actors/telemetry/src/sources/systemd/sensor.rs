@@ -186,6 +186,10 @@ impl Units {
             let Some(service) = self.service_of(&unit) else {
                 continue;
             };
+            // This series shows the end of a shortage, because the share is then left out.
+            let series = SeriesKey::new("systemd.unit_descriptors").with("unit", &unit);
+            let count = Sample::gauge(series, files.open as f64).harm(Harm::Neither);
+            found.samples.push(count.of(service));
             let series = SeriesKey::new("systemd.unit_open_files_percent").with("unit", &unit);
             let share = Sample::gauge(series, files.percent()).up_to(100.0);
             if files.percent() >= HIGH_OPEN_FILES_PERCENT {

@@ -1,8 +1,8 @@
 //! Adds the signals and series that are meant for this host to its collection cycles.
 
 use hale_consensus::Ledger;
-use hale_consensus::ledger::signals::Feed;
-use hale_model::signal::{Signal, SignalState, Upstream};
+use hale_consensus::ledger::signals::{Feed, signal_id};
+use hale_model::signal::{LABELS_SEPARATOR, Signal, SignalState, Upstream};
 use hale_model::sync::lock;
 use hale_model::{Batch, Event, EventKind, EventSource, NodeId, Sample, SeriesKey, Timestamp};
 use std::collections::BTreeMap;
@@ -90,6 +90,10 @@ impl Delivered {
 
 /// Converts a signal. Those of one name and no service share an origin, and thus an incident.
 pub(in crate::pipeline) fn event(upstream: Upstream, signal: &Signal, at: Timestamp) -> Event {
+    // Labels are shown, but do not rank playbooks.
+    let parts = signal.message.split_once(LABELS_SEPARATOR);
+    let (text, labels) = parts.filter(|_| upstream == Upstream::Alertmanager).unzip();
+    let is_firing = signal.state == SignalState::Firing;
     Event {
         at,
         source: match (upstream, signal.state) {
@@ -106,9 +110,14 @@ pub(in crate::pipeline) fn event(upstream: Upstream, signal: &Signal, at: Timest
         service: signal.service.clone(),
         level: signal.level,
         template: signal.name.clone(),
-        message: signal.message.clone(),
+        message: text.unwrap_or(&signal.message).to_owned(),
         count: 1,
         origin: format!("{} {}", upstream.as_str(), signal.name),
     }
     .with("name", signal.name.as_str())
+    .with(
+        "id",
+        is_firing.then(|| signal_id(upstream, &signal.key).short()),
+    )
+    .with("labels", labels)
 }

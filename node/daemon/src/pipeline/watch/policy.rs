@@ -77,6 +77,7 @@ pub(super) struct Undelivered {
     pub(super) host: Option<HostName>,
     /// The host is a member, whose node may only be restarting.
     pub(super) is_for_member: bool,
+    pub(super) is_critical: bool,
     pub(super) detail: String,
 }
 
@@ -186,8 +187,10 @@ impl Policy {
                 FleetFault::QuorumLost => lasted >= OUTAGE_DELAY,
                 _ => lasted >= FAULT_DELAY,
             };
-            // A storm of outside signals leaves room for the cluster's own faults.
-            let room = MAX_OPEN_FLEET_INCIDENTS / if signal.is_some() { 2 } else { 1 };
+            // A storm of outside signals leaves room for the cluster's own faults, and warnings
+            // leave room for critical alerts.
+            let quarters = signal.map_or(4, |s| if s.is_critical { 3 } else { 2 });
+            let room = MAX_OPEN_FLEET_INCIDENTS * quarters / 4;
             let has_room = !fault.is_shared() || active.len() + effects.len() < room;
             if is_due && has_room && owns(view, &fault) && !active.contains(&fault) {
                 let host = signal.and_then(|s| s.host.as_ref()).unwrap_or(&view.host);

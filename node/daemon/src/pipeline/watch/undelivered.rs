@@ -43,6 +43,7 @@ pub(super) fn find(ledger: &Ledger, members: &[Member], now: Timestamp) -> Vec<U
                     .clone()
                     .or_else(|| HostName::new(signal.hosts.first()?).ok()),
                 is_for_member: host.is_some(),
+                is_critical: signal.level >= Level::Critical,
                 detail: format!("{message}{CANNOT_ACT}this report from {source}. {why}"),
             });
         }

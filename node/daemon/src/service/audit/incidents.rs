@@ -177,6 +177,7 @@ fn from_record(entry: &Entry) -> Option<IncidentView> {
             false => IncidentState::Open,
         },
         severity: context.severity.or(worst).unwrap_or(Severity::Warning),
+        urgency: context.urgency.unwrap_or_default(),
         title: context.title,
         traces: context.traces,
         cause: context.analysis.cause,

@@ -35,6 +35,8 @@ pub(super) struct Unit {
     pub(super) triggers: Vec<String>,
     pub(super) main_pid: i32,
     pub(super) group: String,
+    /// Whether it runs to completion, unlike a daemon.
+    pub(super) is_oneshot: bool,
     /// Whether systemd has no unit file for it.
     pub(super) is_missing: bool,
     /// Whether it is a disabled service that is inactive without an error.
@@ -85,6 +87,7 @@ impl Unit {
                     "exit_status",
                     self.status.parse::<i64>().ok().filter(|s| *s != 0),
                 )
+                .with("oneshot", self.is_oneshot.then_some(true))
                 .with("restart_loop", self.down.is_some()),
         }
     }
@@ -123,7 +126,7 @@ pub(super) fn parse(blocks: &[Properties]) -> Vec<Unit> {
     let mut all = vec![];
     for block in blocks {
         let mut unit = Unit::default();
-        let (mut is_enabled, mut is_disabled, mut is_job) = (true, false, false);
+        let (mut is_enabled, mut is_disabled) = (true, false);
         let (mut process_exited, mut left_active) = (0u64, 0u64);
         for (name, value) in block.iter() {
             match name {
@@ -135,7 +138,7 @@ pub(super) fn parse(blocks: &[Properties]) -> Vec<Unit> {
                 "LoadState" => unit.is_missing = value == "not-found",
                 "MainPID" => unit.main_pid = value.parse().unwrap_or(0),
                 "NRestarts" => unit.restarts = value.parse().unwrap_or(0.0),
-                "Type" => is_job = value == "oneshot",
+                "Type" => unit.is_oneshot = value == "oneshot",
                 "UnitFileState" => {
                     (is_enabled, is_disabled) = (value == "enabled", value == "disabled");
                 }
@@ -151,8 +154,8 @@ pub(super) fn parse(blocks: &[Properties]) -> Vec<Unit> {
         let exited_first = (1..=left_active).contains(&process_exited);
         let is_inactive = unit.active == "inactive" && unit.result == "success";
         unit.is_disabled_and_inactive =
-            is_inactive && is_disabled && !is_job && unit.id.ends_with(".service");
-        if is_inactive && is_enabled && !is_job {
+            is_inactive && is_disabled && !unit.is_oneshot && unit.id.ends_with(".service");
+        if is_inactive && is_enabled && !unit.is_oneshot {
             unit.down = Some(if exited_first {
                 Down::Exited
             } else {

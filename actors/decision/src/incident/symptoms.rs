@@ -1,0 +1,244 @@
+//! Tracks what is wrong in an incident, and derives its urgency and title from that.
+//!
+//! `events`, `series` and `capacity` turn a cycle's signals into signs. The signs with one key are
+//! one symptom, which lasts until the measurement that its latest sign names.
+
+mod capacity;
+mod events;
+mod series;
+mod sign;
+mod statement;
+#[cfg(test)]
+mod tests;
+
+pub(super) use events::of_event;
+pub(super) use series::of_anomaly;
+pub(super) use sign::{End, Sign};
+
+use super::{Open, Subject};
+use capacity::{Growth, Usage};
+use hale_model::{
+    Anomaly, Event, Incident, Observed, Severity, Symptom, SymptomKind, Timestamp, Urgency, human,
+};
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Limit on an incident's symptoms. Those that have ended go first, then the least urgent.
+const MAX_SYMPTOMS: usize = 64;
+/// Limit on those of them that have no urgency.
+const MAX_MINOR_SYMPTOMS: usize = 8;
+const MAX_TEXT_BYTES: usize = 512;
+/// An outage this long after the end of another is a new one, and not its relapse.
+const NEW_OUTAGE_DELAY: Duration = Duration::from_secs(60);
+
+/// How an incident's symptoms changed in one cycle.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Development {
+    /// They are the same, apart from their numbers.
+    #[default]
+    Unchanged,
+    /// One appeared, ended, returned or changed its urgency.
+    Changed,
+    /// One needs a page for the first time.
+    Harm,
+    /// The service has begun to fail, while the incident was open for something less.
+    Outage,
+}
+
+/// The symptoms of one incident by key. Persisted.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Tracker {
+    tracked: BTreeMap<String, Tracked>,
+    #[serde(skip)]
+    growth: BTreeMap<String, Growth>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Tracked {
+    symptom: Symptom,
+    end: End,
+    seen_at: Timestamp,
+}
+
+impl Tracker {
+    pub(super) fn record(&mut self, now: Timestamp, sign: Sign) {
+        let mut since = now;
+        if let Some(known) = self.tracked.get_mut(&sign.key) {
+            let (lasts, urgency) = (known.symptom.ended_at.is_none(), known.symptom.urgency);
+            // One failed probe is no relapse, and a warning does not prolong an error.
+            if sign.is_weak && sign.urgency < urgency {
+                return;
+            }
+            known.seen_at = now;
+            if lasts && sign.is_weak && sign.urgency == urgency {
+                return;
+            }
+            if lasts {
+                since = known.symptom.since.min(now);
+            }
+        }
+        let words: Vec<&str> = sign.text.split_whitespace().collect();
+        let symptom = Symptom {
+            key: sign.key.clone(),
+            kind: sign.kind,
+            urgency: match now.since(since) < sign.delay {
+                true => sign.urgency.min(Urgency::Notice),
+                false => sign.urgency,
+            },
+            since,
+            ended_at: None,
+            text: human::truncate(&words.join(" "), MAX_TEXT_BYTES),
+        };
+        let tracked = Tracked {
+            symptom,
+            end: sign.end,
+            seen_at: now,
+        };
+        self.tracked.insert(sign.key, tracked);
+    }
+
+    fn forecasts(&mut self, anomalies: &[&Anomaly], observed: &Observed) -> Vec<Sign> {
+        let (mut before, mut signs) = (std::mem::take(&mut self.growth), vec![]);
+        for Anomaly { reading, .. } in anomalies {
+            if let Some(usage) = Usage::of(reading, observed) {
+                let known = before.remove(&usage.key).unwrap_or_default();
+                let growth = self.growth.entry(usage.key.clone()).or_insert(known);
+                if reading.at >= observed.at {
+                    signs.extend(usage.forecast(growth));
+                }
+            }
+        }
+        signs
+    }
+
+    /// Applies a cycle's signs, and returns the symptoms: lasting ones first, then the worst.
+    fn update(&mut self, now: Timestamp, signs: Vec<Sign>, observed: &Observed) -> Vec<Symptom> {
+        let seen: BTreeSet<String> = signs.iter().map(|sign| sign.key.clone()).collect();
+        signs.into_iter().for_each(|sign| self.record(now, sign));
+        for Tracked {
+            symptom,
+            end,
+            seen_at,
+        } in self.tracked.values_mut()
+        {
+            let is_unseen = *end == End::Silence || !seen.contains(&symptom.key);
+            if symptom.ended_at.is_none() && is_unseen && end.is_met(observed, now.since(*seen_at))
+            {
+                symptom.ended_at = Some(now);
+            }
+        }
+        let mut all: Vec<Symptom> = self.tracked.values().map(|t| t.symptom.clone()).collect();
+        all.sort_by_key(|s| (s.ended_at.is_some(), rank(s), s.since));
+        let (mut kept, mut minor) = (0, 0);
+        all.retain(|symptom| {
+            let is_minor = symptom.urgency == Urgency::None;
+            minor += usize::from(is_minor);
+            let fits = kept < MAX_SYMPTOMS && (!is_minor || minor <= MAX_MINOR_SYMPTOMS);
+            kept += usize::from(fits);
+            if !fits {
+                self.tracked.remove(&symptom.key);
+            }
+            fits
+        });
+        all
+    }
+}
+
+impl Open {
+    /// Updates the symptoms, urgency and title from a cycle, its `events` and any further `signs`.
+    pub(super) fn assess(
+        &mut self,
+        now: Timestamp,
+        observed: &Observed,
+        events: &[(Subject, &Event)],
+        mut signs: Vec<Sign>,
+    ) {
+        let is_own = |a: &&Anomaly| a.severity >= Severity::Warning && self.takes_anomaly(a);
+        let anomalies: Vec<&Anomaly> = observed.anomalies.iter().filter(is_own).collect();
+        // Of the signs with one key, the last describes the symptom.
+        signs.extend(self.tracker.forecasts(&anomalies, observed));
+        signs.extend(anomalies.iter().filter_map(|a| of_anomaly(a, observed)));
+        signs.extend(series::confirmed(&anomalies));
+        let own = events.iter().filter(|(of, _)| *of == self.subject);
+        signs.extend(own.map(|(_, event)| of_event(event, observed)));
+        let (symptoms, incident) = (
+            self.tracker.update(now, signs, observed),
+            &mut self.incident,
+        );
+        self.development = development(now, &incident.symptoms, &symptoms);
+        incident.urgency = symptoms
+            .iter()
+            .map(|s| s.urgency)
+            .fold(incident.urgency, Ord::max);
+        incident.symptoms = symptoms;
+        if incident.urgency == Urgency::Page {
+            incident.severity = Severity::Critical;
+        }
+        if self.development != Development::Unchanged {
+            incident.updated_at = now;
+        }
+        if let Some(title) = title(incident) {
+            incident.title = title;
+        }
+    }
+}
+
+/// Returns a sort key that puts the worst symptom first.
+fn rank(symptom: &Symptom) -> (Reverse<Urgency>, u8) {
+    let kind = match (symptom.urgency, symptom.kind) {
+        // Such lines are harmless, so the deviation says more.
+        (Urgency::None, SymptomKind::Logged) => u8::MAX,
+        (_, kind) => kind as u8,
+    };
+    (Reverse(symptom.urgency), kind)
+}
+
+fn development(now: Timestamp, before: &[Symptom], after: &[Symptom]) -> Development {
+    use SymptomKind::{Check, Down, Requests};
+    let is_page = |s: &&Symptom| s.urgency == Urgency::Page;
+    let is_outage = |s: &&Symptom| is_page(s) && matches!(s.kind, Down | Check | Requests);
+    let is_long_over = |s: &Symptom| {
+        s.ended_at
+            .is_some_and(|at| now.since(at) >= NEW_OUTAGE_DELAY)
+    };
+    // An incident that an earlier release stored has no symptoms, whatever its state.
+    let was_working = !before.is_empty() && before.iter().filter(is_outage).all(is_long_over);
+    let is_new = |s: &Symptom| {
+        before
+            .iter()
+            .filter(is_page)
+            .all(|known| known.key != s.key)
+    };
+    let outline = |s: &Symptom| (s.key.clone(), s.urgency, s.ended_at);
+    if was_working && after.iter().filter(is_outage).any(|s| s.ended_at.is_none()) {
+        Development::Outage
+    } else if after.iter().filter(is_page).any(is_new) {
+        Development::Harm
+    } else if before.iter().map(outline).eq(after.iter().map(outline)) {
+        Development::Unchanged
+    } else {
+        Development::Changed
+    }
+}
+
+/// States the worst symptom that lasts. Log lines and deviations trail a fault, so they do not
+/// replace a worse symptom that has ended.
+fn title(incident: &Incident) -> Option<String> {
+    use SymptomKind::{Deviation, Logged, Report};
+    let worst = incident.symptoms.iter().min_by_key(|s| {
+        let trails = s.urgency < Urgency::Page && matches!(s.kind, Logged | Deviation | Report);
+        (s.ended_at.is_some() || trails, rank(s), s.since)
+    });
+    let text = match worst {
+        Some(symptom) => symptom.text.clone(),
+        None => statement::of_reading(&incident.lead()?.reading),
+    };
+    Some(
+        match incident.traces.as_ref().and_then(|t| t.downstream.as_ref()) {
+            Some(downstream) => format!("{text}; {downstream}"),
+            None => text,
+        },
+    )
+}

@@ -1,0 +1,66 @@
+//! Ensures that what was spent on a minor fault is not missing for the harm that joins its incident.
+
+use super::Scheduler;
+use super::delays::RUN_GRACE_PERIOD;
+use super::record::{MAX_DECISIONS, Occasion, Record};
+use crate::incident::Development;
+use hale_model::{Incident, IncidentId, Route};
+use std::time::Instant;
+
+impl Record {
+    /// Forgets the decisions and attempts, unless the outage may be the result of a run or an
+    /// operator has taken the incident over.
+    fn start_over(&mut self, incident: &Incident) -> bool {
+        let mut runs = self.decisions.iter().filter(|d| d.route == Route::Execute);
+        let has_just_run = runs.any(|run| incident.updated_at.since(run.at) < RUN_GRACE_PERIOD);
+        let is_unsettled = self.unsettled.is_pending || self.unsettled.is_left;
+        if self.decisions.is_empty() || has_just_run || is_unsettled || self.attempts.is_denied {
+            return false;
+        }
+        *self = Self {
+            // A request for it may still be answered.
+            plan: self.plan.take(),
+            held: self.held.take(),
+            ..Self::new(incident)
+        };
+        true
+    }
+
+    /// Allows one more decision if all are used, and returns whether they were.
+    fn extend(&mut self) -> bool {
+        let is_spent = self.decisions.len() >= MAX_DECISIONS && self.run().is_none();
+        if is_spent {
+            self.occasion.get_or_insert(Occasion::Retry);
+        }
+        is_spent
+    }
+}
+
+impl Scheduler {
+    /// Evaluates an incident that has opened or changed, unless only its symptoms have.
+    pub(super) fn on_changed(&mut self, now: Instant, id: &IncidentId) {
+        if self.renew(now, id) || self.correlator.has_new_evidence(id) {
+            self.reevaluate(now, id);
+        }
+    }
+
+    /// Returns whether new harm has given the incident further decisions.
+    fn renew(&mut self, now: Instant, id: &IncidentId) -> bool {
+        let development = self.correlator.development(id);
+        let is_worse =
+            development >= Development::Harm && !self.state(id).is_running_with_approval(now);
+        let Some(incident) = self.open_incident(id).filter(|_| is_worse).cloned() else {
+            return false;
+        };
+        let record = self.store.record(&incident);
+        if development != Development::Outage || !record.start_over(&incident) {
+            return record.extend();
+        }
+        let state = self.state(id);
+        (state.post_check, state.started_at) = (None, None);
+        (state.failures, state.withheld_retries) = (0, 0);
+        let writes = self.store.put(&incident);
+        self.save(writes);
+        true
+    }
+}
