@@ -1,14 +1,17 @@
 //! Notifications as the ledger stores them. A host reports a [`Notice`]; notices of the same fault
 //! form an [`Alert`]; an alert queues a [`Message`] for each [`Receiver`].
 
+mod detail;
 mod silence;
 
+pub use detail::{AlertDetail, Delivery, Detail, HostDetail, Rise};
 pub use silence::{
     MAX_SILENCE, NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence,
 };
 
 use crate::{
     ApprovalId, Digest, HostName, IncidentId, OutcomeStatus, ServiceName, Severity, Timestamp,
+    Urgency,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -32,6 +35,16 @@ impl Receiver {
     /// Returns the name that routes, metrics and logs use.
     pub fn name(&self) -> &str {
         self.0.split_once('#').map_or(&self.0, |(name, _)| name)
+    }
+
+    /// Returns whether it tracks alerts itself, so that it needs one trigger for each.
+    pub fn is_pager(&self) -> bool {
+        self.0.starts_with("pagerduty.")
+    }
+
+    /// Returns whether `notify.webhook_url` configures it.
+    pub fn is_text_webhook(&self) -> bool {
+        self.name() == Self::TEXT_WEBHOOK
     }
 
     /// Returns whether it has threads, in which a reply does not notify anybody again.
@@ -69,6 +82,8 @@ pub enum NoticeKind {
     Acknowledged,
     /// An update that requires no action.
     Update,
+    /// The daily summary of what was not sent.
+    Digest,
 }
 
 impl NoticeKind {
@@ -92,6 +107,7 @@ impl NoticeKind {
             Self::Recovered => "recovered",
             Self::Acknowledged => "acknowledged",
             Self::Update => "update",
+            Self::Digest => "digest",
         }
     }
 }
@@ -129,9 +145,40 @@ pub struct Notice {
     pub next: String,
     /// The receivers that the reporting node's routes selected.
     pub receivers: Vec<Receiver>,
+    /// The urgency and the briefing.
+    #[serde(default, with = "crate::wire::json_only")]
+    pub detail: Detail,
 }
 
 impl Notice {
+    /// Returns false for a notice that passed through ledger rules before 12.
+    pub fn has_detail(&self) -> bool {
+        self.detail != Detail::default()
+    }
+
+    /// Returns the urgency. Without a detail, a critical alert counts as a page.
+    pub fn urgency(&self) -> Urgency {
+        match self.kind {
+            _ if self.has_detail() => self.detail.urgency,
+            NoticeKind::Digest => Urgency::None,
+            _ if self.kind.opens() && self.severity == Severity::Critical => Urgency::Page,
+            _ => Urgency::Notice,
+        }
+    }
+
+    /// Returns whether it opens an alert with the urgency `page`.
+    pub fn is_page(&self) -> bool {
+        self.kind.opens() && self.urgency() == Urgency::Page
+    }
+
+    /// Returns whether it reports a recovery, alone or with a fix.
+    pub fn closes(&self) -> bool {
+        match self.kind {
+            NoticeKind::Fixed { .. } => self.detail.resolves,
+            _ => self.kind == NoticeKind::Recovered,
+        }
+    }
+
     /// Returns whether both are about the same fault on the same host.
     pub fn has_subject_of(&self, other: &Self) -> bool {
         let is_same_incident = self.incident.is_some() && self.incident == other.incident;
@@ -146,7 +193,7 @@ pub struct Alert {
     pub id: String,
     /// The [`Notice::key`] of its first notice.
     pub key: String,
-    /// The title of its first notice.
+    /// The title of its first notice, or of the latest that reported more harm.
     pub title: String,
     /// The highest severity reported.
     pub severity: Severity,
@@ -166,9 +213,26 @@ pub struct Alert {
     pub threads: BTreeMap<Receiver, String>,
     /// Set once a person has acknowledged it.
     pub acknowledged: Option<Acknowledgment>,
+    /// The urgency and the briefing.
+    #[serde(default, with = "crate::wire::json_only")]
+    pub detail: AlertDetail,
 }
 
 impl Alert {
+    /// Returns false for an alert that has only notices without a detail.
+    pub fn has_detail(&self) -> bool {
+        self.detail != AlertDetail::default()
+    }
+
+    /// Returns the urgency. Without a detail, a critical alert counts as a page.
+    pub fn urgency(&self) -> Urgency {
+        match self.severity {
+            _ if self.has_detail() => self.detail.urgency,
+            Severity::Critical => Urgency::Page,
+            _ => Urgency::Notice,
+        }
+    }
+
     /// Returns the hosts that have not recovered.
     pub fn open_hosts(&self) -> impl Iterator<Item = &HostName> {
         let open = self.hosts.iter().filter(|(_, state)| state.is_open);
@@ -180,7 +244,7 @@ impl Alert {
         self.open_hosts().next().is_some()
     }
 
-    /// Returns the receivers that have been paged.
+    /// Returns the receivers at which it was opened, with any urgency.
     pub fn paged(&self) -> BTreeSet<Receiver> {
         let pages = self.sent.iter().filter(|sent| sent.is_page);
         pages.map(|sent| sent.receiver.clone()).collect()
@@ -198,6 +262,9 @@ pub struct AlertHost {
     pub last_notice: Digest,
     /// Its latest approval request, which is announced only once.
     pub last_approval: Option<ApprovalId>,
+    /// Its part in the rises.
+    #[serde(default, with = "crate::wire::json_only")]
+    pub detail: HostDetail,
 }
 
 /// A message that an alert has queued.
@@ -207,7 +274,7 @@ pub struct Sent {
     pub receiver: Receiver,
     /// The [`NoticeKind::outcome`].
     pub outcome: String,
-    /// Whether the notification was a page.
+    /// Whether its kind opens an alert.
     pub is_page: bool,
     /// The host that it was about.
     pub host: HostName,
@@ -262,7 +329,7 @@ pub enum Delivered {
 pub enum OutboxChange {
     /// Registers the receivers that the proposing node can send to.
     Receivers(BTreeSet<Receiver>),
-    /// Adds a notice.
+    /// Adds a notice without its detail.
     Submit(Box<Notice>),
     /// Takes over an alert that a node sent by itself while the ledger was unavailable.
     Adopt(Box<Alert>),
@@ -270,4 +337,8 @@ pub enum OutboxChange {
     Finish(u64, Delivered),
     /// Applies what is due at this time. Only the leader proposes this.
     Sweep(Timestamp),
+    /// Adds a notice with its detail.
+    SubmitDetailed(#[serde(with = "crate::wire::as_json")] Box<Notice>),
+    /// Takes over an alert with its detail.
+    AdoptDetailed(#[serde(with = "crate::wire::as_json")] Box<Alert>),
 }

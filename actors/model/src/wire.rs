@@ -4,6 +4,8 @@
 //! size, rejects trailing bytes, never allocates for a merely declared length, and stays within
 //! [`memory_limit`].
 
+pub mod as_json;
+pub(crate) mod json_only;
 mod metered;
 
 use metered::Meter;

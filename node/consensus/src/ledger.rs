@@ -117,7 +117,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_DRY_RUNS;
+pub const RULES: u32 = RULES_WITH_URGENCY;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -140,6 +140,8 @@ pub const RULES_WITH_USERS: u32 = 9;
 pub const RULES_WITH_SIGNALS: u32 = 10;
 /// From this version, the audit log records dry runs that set parameters.
 pub const RULES_WITH_DRY_RUNS: u32 = 11;
+/// Adds urgency and briefings to notifications.
+pub const RULES_WITH_URGENCY: u32 = 12;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {
@@ -150,7 +152,8 @@ pub fn rules_for(command: &Command) -> u32 {
         | Command::Handover { .. }
         | Command::Checkpoint { .. }
         | Command::Archived { .. } => RULES_WITH_CHECKPOINTS,
-        Command::Outbox { .. } | Command::Notification { .. } => RULES_WITH_USERS,
+        Command::Outbox { change, .. } => notifications::rules_for(change),
+        Command::Notification { .. } => RULES_WITH_USERS,
         Command::Maintenance { .. }
         | Command::Seen {
             what: Sighting::Resolved,
@@ -429,6 +432,7 @@ impl Ledger {
     fn upgrade_rules(&mut self, version: u32) -> Applied {
         let mut out = Applied::nothing();
         if version > self.rules() {
+            self.note_upgrade(version);
             self.rules = version;
             self.touched.insert(Row::Rules);
             out.news.push(LedgerEvent::Rules(version));

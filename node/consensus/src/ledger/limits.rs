@@ -71,6 +71,8 @@ pub const MAX_SILENCES: usize = 256;
 pub const MAX_RECEIVERS: usize = 32;
 /// The largest encoded notice or silence, in bytes.
 pub const MAX_NOTICE_BYTES: usize = 24 << 10;
+/// The largest notice with its detail, in bytes of JSON.
+pub const MAX_DETAILED_BYTES: usize = 32 << 10;
 /// The largest encoded alert that the ledger takes over from a node, in bytes.
 pub const MAX_ADOPTED_BYTES: usize = 256 << 10;
 /// The maximum number of archives with receipts.

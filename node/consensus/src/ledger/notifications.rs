@@ -1,17 +1,46 @@
 //! The cluster's outbox, its silences, and which nodes can send to which receivers. Only what
 //! operators do is written to the audit log; notices and deliveries are not.
 
-use super::outbox::Outbox;
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_USERS, Row, bad_entry, check, full, limits};
+use super::outbox::{Outbox, OutboxRow};
+use super::{
+    Applied, Ledger, LedgerEvent, RULES_WITH_URGENCY, RULES_WITH_USERS, Row, bad_entry, check,
+    full, limits,
+};
 use hale_model::ledger::{EntryKind, Refusal, Signed};
 use hale_model::notify::{
-    Acknowledgment, Delivered, MAX_SILENCE, NotificationAction, NotificationEntry, OutboxChange,
-    Receiver, Silence,
+    Acknowledgment, Delivered, MAX_SILENCE, Notice, NoticeKind, NotificationAction,
+    NotificationEntry, OutboxChange, Receiver, Silence,
 };
 use hale_model::{HostName, NodeId, ServiceName, Timestamp, wire};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
+
+/// Returns the rules version that a change requires.
+pub(super) fn rules_for(change: &OutboxChange) -> u32 {
+    match change {
+        OutboxChange::Submit(notice) if notice.kind == NoticeKind::Digest => RULES_WITH_URGENCY,
+        OutboxChange::SubmitDetailed(_) | OutboxChange::AdoptDetailed(_) => RULES_WITH_URGENCY,
+        _ => RULES_WITH_USERS,
+    }
+}
+
+/// Returns a change as other nodes decode it. The proposer's copy can have details that its
+/// variant does not carry.
+fn as_replicated(change: &OutboxChange) -> Result<OutboxChange, Refusal> {
+    let decoded = wire::encode(change).and_then(|bytes| wire::decode(&bytes));
+    decoded.or_else(|error| bad_entry(error.to_string()))
+}
+
+/// Checks that rows with the content of a change can be read again. JSON has fewer valid times.
+fn check_json(change: &OutboxChange) -> Result<(), Refusal> {
+    let json = serde_json::to_vec(change);
+    let read = json.and_then(|json| serde_json::from_slice::<OutboxChange>(&json));
+    match read.is_ok_and(|read| read == *change) {
+        true => Ok(()),
+        false => bad_entry("the notification has a value that is out of range"),
+    }
+}
 
 fn check_size(what: &str, value: &impl Serialize, limit: usize) -> Result<(), Refusal> {
     match wire::encode(value).is_ok_and(|bytes| bytes.len() <= limit) {
@@ -57,24 +86,26 @@ impl Ledger {
         node: NodeId,
         change: OutboxChange,
     ) -> Result<Applied, Refusal> {
-        self.check_sender(&node, RULES_WITH_USERS)?;
+        self.check_sender(&node, rules_for(&change))?;
+        let change = as_replicated(&change)?;
+        if self.rules() >= RULES_WITH_URGENCY {
+            check_json(&change)?;
+        }
         match change {
-            OutboxChange::Receivers(receivers) => {
-                check_receivers(receivers.iter())?;
-                self.touched.insert(Row::Receivers(node));
-                match receivers.is_empty() {
-                    true => self.receivers.remove(&node),
-                    false => self.receivers.insert(node, receivers),
-                };
+            OutboxChange::SubmitDetailed(_) => {
+                check_size("the notification", &change, limits::MAX_DETAILED_BYTES)?;
             }
-            OutboxChange::Submit(notice) => {
-                check_receivers(notice.receivers.iter())?;
-                check::text("the key", &notice.key, limits::MAX_TEXT_BYTES)?;
-                check_size("the notification", &notice, limits::MAX_NOTICE_BYTES)?;
-                let silences = self.silences(notice.at);
-                self.outbox.submit(*notice, &silences);
+            OutboxChange::AdoptDetailed(_) => {
+                check_size("the alert", &change, limits::MAX_ADOPTED_BYTES)?;
             }
-            OutboxChange::Adopt(alert) => {
+            _ => {}
+        }
+        match change {
+            OutboxChange::Receivers(receivers) => self.register_receivers(node, receivers)?,
+            OutboxChange::Submit(notice) | OutboxChange::SubmitDetailed(notice) => {
+                self.submit_notice(*notice)?;
+            }
+            OutboxChange::Adopt(alert) | OutboxChange::AdoptDetailed(alert) => {
                 check_size("the alert", &alert, limits::MAX_ADOPTED_BYTES)?;
                 self.outbox.adopt(*alert);
             }
@@ -85,6 +116,47 @@ impl Ledger {
             }
         }
         Ok(self.outbox_changed())
+    }
+
+    fn submit_notice(&mut self, notice: Notice) -> Result<(), Refusal> {
+        check_receivers(notice.receivers.iter())?;
+        check::text("the key", &notice.key, limits::MAX_TEXT_BYTES)?;
+        check_size("the notification", &notice, limits::MAX_NOTICE_BYTES)?;
+        let silences = self.silences(notice.at);
+        self.outbox.submit(notice, &silences);
+        Ok(())
+    }
+
+    fn register_receivers(&mut self, node: NodeId, all: BTreeSet<Receiver>) -> Result<(), Refusal> {
+        check_receivers(all.iter())?;
+        self.touched.insert(Row::Receivers(node));
+        let new = all.iter().find(|r| r.is_text_webhook()).cloned();
+        let before = match all.is_empty() {
+            true => self.receivers.remove(&node),
+            false => self.receivers.insert(node, all),
+        };
+        // A corrected `webhook_url` is another receiver, which takes over from the unused one.
+        let old = before.into_iter().flatten().find(Receiver::is_text_webhook);
+        let old = old.filter(|old| self.senders(old).next().is_none());
+        if let Some((old, new)) = old.zip(new)
+            && self.rules() >= RULES_WITH_URGENCY
+        {
+            self.outbox.redirect(&old, &new);
+        }
+        Ok(())
+    }
+
+    /// Returns whether a release without urgency created the cluster.
+    pub fn predates_urgency(&self) -> bool {
+        self.outbox.is_upgraded || (1..RULES_WITH_URGENCY).contains(&self.rules)
+    }
+
+    /// Keeps the result of [`Self::predates_urgency`] when the rules are about to change.
+    pub(super) fn note_upgrade(&mut self, version: u32) {
+        if version >= RULES_WITH_URGENCY && self.predates_urgency() {
+            self.outbox.is_upgraded = true;
+            self.touched.insert(Row::Outbox(OutboxRow::Upgraded));
+        }
     }
 
     fn finish_message(&mut self, node: NodeId, seq: u64, end: Delivered) -> Result<(), Refusal> {

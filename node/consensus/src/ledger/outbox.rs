@@ -1,11 +1,15 @@
 //! The outbox: groups notices into alerts and queues a message for each receiver. The ledger has
 //! one for the cluster, and each node has its own for the time without a ledger.
 
+mod closing;
 mod grouping;
+mod handover;
+mod rises;
 mod sweep;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use hale_model::Urgency;
 use hale_model::notify::{Alert, Delivered, Message, Notice, Receiver};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,9 +27,11 @@ const MAX_ALERT_HOSTS: usize = 2048;
 const MAX_NAMED_HOSTS: usize = 64;
 /// The maximum length of an alert's list of sent messages.
 const MAX_SENT: usize = 256;
+/// The maximum number of rises that an alert remembers, and of its further keys in PagerDuty.
+const MAX_RISES: usize = 32;
 /// For this long after a message, the same notice from another host is not sent again.
 pub const GROUP_WINDOW: Duration = Duration::from_secs(15 * 60);
-/// How long a message is retried.
+/// How long a message is retried, unless it is a page whose alert is open.
 pub const RETRY_PERIOD: Duration = Duration::from_secs(24 * 3600);
 
 /// Totals since the outbox was created.
@@ -54,6 +60,8 @@ pub enum OutboxRow {
     Message(u64),
     /// A withheld notice, by its host and key.
     Withheld(String),
+    /// Exists if the cluster had ledger rules without urgency.
+    Upgraded,
 }
 
 /// The content of an [`OutboxRow`]. Append-only.
@@ -63,6 +71,10 @@ pub(super) enum OutboxContent {
     Alert(Box<Alert>),
     Message(Box<Message>),
     Withheld(Box<Notice>),
+    Upgraded,
+    DetailedAlert(#[serde(with = "hale_model::wire::as_json")] Box<Alert>),
+    DetailedMessage(#[serde(with = "hale_model::wire::as_json")] Box<Message>),
+    DetailedWithheld(#[serde(with = "hale_model::wire::as_json")] Box<Notice>),
 }
 
 /// Alerts and their undelivered messages.
@@ -72,12 +84,30 @@ pub struct Outbox {
     alerts: BTreeMap<String, Alert>,
     messages: BTreeMap<u64, Message>,
     withheld: BTreeMap<String, Notice>,
+    /// Whether the cluster had ledger rules without urgency.
+    #[serde(skip)]
+    pub(super) is_upgraded: bool,
     #[serde(skip)]
     touched: BTreeSet<OutboxRow>,
 }
 
 fn withheld_key(notice: &Notice) -> String {
     format!("{} {}", notice.host, notice.key)
+}
+
+/// Returns the order in which limits keep notices. One without a detail may be a page.
+fn rank(notice: &Notice) -> Urgency {
+    match notice.has_detail() {
+        true => notice.detail.urgency,
+        false => Urgency::Page,
+    }
+}
+
+fn alert_rank(alert: &Alert) -> (bool, Urgency) {
+    match alert.has_detail() {
+        true => (alert.is_open(), alert.detail.urgency),
+        false => (alert.is_open(), Urgency::Page),
+    }
 }
 
 impl Outbox {
@@ -109,6 +139,11 @@ impl Outbox {
     /// Returns whether a message with this key is undelivered.
     pub fn has_messages_for(&self, key: &str) -> bool {
         self.messages().any(|message| message.notice.key == key)
+    }
+
+    /// Returns whether a message opens an alert that is still open.
+    pub fn is_outstanding(&self, message: &Message) -> bool {
+        message.notice.kind.opens() && self.alert(&message.alert).is_some_and(Alert::is_open)
     }
 
     /// Removes a message whose delivery has ended. Repeating this changes nothing.
@@ -163,10 +198,15 @@ impl Outbox {
         self.touched.insert(OutboxRow::Counters);
     }
 
-    /// Stores an alert. At the limit it replaces the oldest one, a resolved one if there is any.
+    /// Stores an alert. At the limit it replaces a resolved one, or else the least urgent.
     fn put_alert(&mut self, alert: Alert) {
         if self.alerts.len() >= MAX_ALERTS && !self.alerts.contains_key(&alert.id) {
-            let oldest = self.alerts().min_by_key(|a| (a.is_open(), a.updated_at));
+            let oldest = self.alerts().min_by_key(|a| (alert_rank(a), a.updated_at));
+            if alert.has_detail()
+                && oldest.is_some_and(|a| a.is_open() && alert_rank(a) > alert_rank(&alert))
+            {
+                return;
+            }
             if let Some(id) = oldest.map(|a| a.id.clone()) {
                 self.remove_alert(&id);
             }
@@ -178,10 +218,13 @@ impl Outbox {
     /// Queues a message under the next position.
     fn push_message(&mut self, mut message: Message) {
         if self.messages.len() >= MAX_MESSAGES
-            && let Some(seq) = self.least_important()
+            && let Some((urgency, seq)) = self.least_important()
         {
-            self.remove_message(seq);
             self.count(|c| &mut c.overflowed);
+            if rank(&message.notice) < urgency {
+                return;
+            }
+            self.remove_message(seq);
         }
         message.seq = self.counters.queued;
         self.count(|c| &mut c.queued);
@@ -189,17 +232,19 @@ impl Outbox {
         self.messages.insert(message.seq, message);
     }
 
-    /// Returns the message to drop at the limit. It comes from the longest queue, so that one
-    /// unreachable receiver does not cost the others anything.
-    fn least_important(&self) -> Option<u64> {
+    /// Returns the message to drop at the limit. Of the least urgent ones, it comes from the longest
+    /// queue, so that one unreachable receiver does not cost the others anything.
+    fn least_important(&self) -> Option<(Urgency, u64)> {
+        let lowest = self.messages().map(|m| rank(&m.notice)).min()?;
+        let candidates = || self.messages().filter(move |m| rank(&m.notice) == lowest);
         let mut lengths = BTreeMap::<&Receiver, usize>::new();
-        for message in self.messages() {
+        for message in candidates() {
             *lengths.entry(&message.receiver).or_default() += 1;
         }
         let (longest, _) = lengths.into_iter().max_by_key(|(_, length)| *length)?;
-        let queue = self.messages().filter(|m| m.receiver == *longest);
-        let least = queue.min_by_key(|m| (m.is_first_page, m.seq));
-        least.map(|message| message.seq)
+        let queue = candidates().filter(|m| m.receiver == *longest);
+        let least = queue.min_by_key(|m| (m.is_first_page || m.notice.detail.is_worse, m.seq));
+        least.map(|message| (lowest, message.seq))
     }
 
     fn remove_message(&mut self, seq: u64) -> Option<Message> {
@@ -213,6 +258,7 @@ impl Outbox {
             .chain(self.alerts.keys().cloned().map(OutboxRow::Alert))
             .chain(self.messages.keys().copied().map(OutboxRow::Message))
             .chain(self.withheld.keys().cloned().map(OutboxRow::Withheld))
+            .chain([OutboxRow::Upgraded])
     }
 
     pub(super) fn content(&self, row: &OutboxRow) -> Option<OutboxContent> {
@@ -220,20 +266,33 @@ impl Outbox {
             // Without this row, a binary with older rules can still read the state.
             OutboxRow::Counters if self.counters == Counters::default() => return None,
             OutboxRow::Counters => OutboxContent::Counters(self.counters),
-            OutboxRow::Alert(id) => OutboxContent::Alert(self.alerts.get(id)?.clone().into()),
-            OutboxRow::Message(seq) => OutboxContent::Message(self.message(*seq)?.clone().into()),
-            OutboxRow::Withheld(key) => {
-                OutboxContent::Withheld(self.withheld.get(key)?.clone().into())
-            }
+            OutboxRow::Alert(id) => match Box::new(self.alert(id)?.clone()) {
+                alert if alert.has_detail() => OutboxContent::DetailedAlert(alert),
+                alert => OutboxContent::Alert(alert),
+            },
+            OutboxRow::Message(seq) => match Box::new(self.message(*seq)?.clone()) {
+                message if message.notice.has_detail() => OutboxContent::DetailedMessage(message),
+                message => OutboxContent::Message(message),
+            },
+            OutboxRow::Withheld(key) => match Box::new(self.withheld.get(key)?.clone()) {
+                notice if notice.has_detail() => OutboxContent::DetailedWithheld(notice),
+                notice => OutboxContent::Withheld(notice),
+            },
+            OutboxRow::Upgraded => self.is_upgraded.then_some(OutboxContent::Upgraded)?,
         })
     }
 
     pub(super) fn load(&mut self, content: OutboxContent) {
         match content {
             OutboxContent::Counters(counters) => self.counters = counters,
-            OutboxContent::Alert(alert) => drop(self.alerts.insert(alert.id.clone(), *alert)),
-            OutboxContent::Message(message) => drop(self.messages.insert(message.seq, *message)),
-            OutboxContent::Withheld(notice) => {
+            OutboxContent::Upgraded => self.is_upgraded = true,
+            OutboxContent::Alert(alert) | OutboxContent::DetailedAlert(alert) => {
+                self.alerts.insert(alert.id.clone(), *alert);
+            }
+            OutboxContent::Message(message) | OutboxContent::DetailedMessage(message) => {
+                self.messages.insert(message.seq, *message);
+            }
+            OutboxContent::Withheld(notice) | OutboxContent::DetailedWithheld(notice) => {
                 self.withheld.insert(withheld_key(&notice), *notice);
             }
         }

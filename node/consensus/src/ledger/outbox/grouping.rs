@@ -2,16 +2,19 @@
 
 use super::{
     GROUP_WINDOW, MAX_ALERT_HOSTS, MAX_NAMED_HOSTS, MAX_SENT, MAX_WITHHELD, Outbox, OutboxRow,
-    withheld_key,
+    rank, rises, withheld_key,
 };
 use hale_model::notify::{
-    Acknowledgment, Alert, AlertHost, Message, Notice, NoticeKind, Receiver, Sent, Silence,
+    Alert, AlertDetail, AlertHost, Delivery, Detail, HostDetail, Message, Notice, NoticeKind,
+    Receiver, Rise, Sent, Silence,
 };
-use hale_model::{Digest, HostName, OutcomeStatus, Timestamp};
+use hale_model::{OutcomeStatus, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The effect of a notice on one receiver.
 enum Verdict {
+    /// A message that must get attention: the first page, or more harm.
+    Wake,
     /// A message.
     Send,
     /// No new page, because the receiver got the same notice for another host.
@@ -22,9 +25,20 @@ enum Verdict {
 
 impl Outbox {
     /// Adds a notice. Repeating a host's latest notice changes nothing.
-    pub fn submit(&mut self, notice: Notice, silences: &[Silence]) {
-        if notice.kind == NoticeKind::Recovered {
-            return self.recover(&notice);
+    pub fn submit(&mut self, mut notice: Notice, silences: &[Silence]) {
+        if notice.closes() {
+            let informed = self.recover(&notice);
+            if notice.kind == NoticeKind::Recovered {
+                return;
+            }
+            // The other receivers get the fix alone. For a pager it is a separate change event.
+            notice
+                .receivers
+                .retain(|r| r.is_pager() || !informed.contains(r));
+            notice.detail.resolves = false;
+        }
+        if notice.kind == NoticeKind::Digest && self.alerts().any(|a| a.key == notice.key) {
+            return;
         }
         if silences.iter().any(|s| s.covers(&notice, notice.at)) {
             return self.withhold(notice);
@@ -42,14 +56,23 @@ impl Outbox {
                 ..new(&notice)
             };
         }
+        if notice.has_detail() {
+            rises::upgrade(&mut alert);
+        }
+        let rise = rises::of(&alert, &notice);
         for receiver in &notice.receivers {
-            match verdict_for(&alert, &notice, receiver) {
-                Verdict::Send => self.send(&mut alert, &notice, receiver),
+            match verdict_for(&alert, &notice, rise.as_ref(), receiver) {
+                Verdict::Wake => self.wake(&mut alert, &notice, rise.as_ref(), receiver),
+                Verdict::Send => {
+                    let message = message(&alert, &notice, receiver);
+                    self.send(&mut alert, message);
+                }
                 Verdict::Group => self.group(&alert, &notice, receiver),
                 Verdict::Skip => {}
             }
         }
         add_host(&mut alert, &notice);
+        rises::record(&mut alert, &notice, rise);
         self.put_alert(alert);
     }
 
@@ -59,56 +82,7 @@ impl Outbox {
         self.has_messages_for(&notice.key) || self.find(notice).is_some_and(is_unfinished)
     }
 
-    /// Merges an open alert of another outbox into this one. It queues nothing.
-    pub fn adopt(&mut self, other: Alert) {
-        let same = self.alerts().find(|a| a.is_open() && a.key == other.key);
-        let Some(mut alert) = same.cloned() else {
-            return self.put_alert(other);
-        };
-        let capacity = MAX_ALERT_HOSTS.saturating_sub(alert.hosts.len());
-        let open = other.hosts.into_iter().filter(|(_, host)| host.is_open);
-        alert.hosts.extend(open.take(capacity));
-        for sent in other.sent {
-            remember(&mut alert, sent);
-        }
-        for (receiver, thread) in other.threads {
-            if alert.threads.len() < MAX_SENT {
-                alert.threads.entry(receiver).or_insert(thread);
-            }
-        }
-        alert.severity = alert.severity.max(other.severity);
-        self.put_alert(alert);
-    }
-
-    /// Acknowledges an alert, and notifies the receivers that were paged.
-    pub(crate) fn acknowledge(&mut self, mut alert: Alert, by: Acknowledgment, text: String) {
-        self.announce(&alert, NoticeKind::Acknowledged, text, by.at);
-        alert.acknowledged = Some(by);
-        self.put_alert(alert);
-    }
-
-    /// Resolves an alert on all of its hosts.
-    pub(crate) fn resolve(&mut self, mut alert: Alert, text: String, at: Timestamp) {
-        alert.hosts.values_mut().for_each(|h| h.is_open = false);
-        alert.updated_at = at;
-        self.announce(&alert, NoticeKind::Recovered, text, at);
-        self.put_alert(alert);
-    }
-
-    /// Stops waiting for the recovery of a host that has left the cluster.
-    pub(crate) fn forget_host(&mut self, host: &HostName) {
-        self.take_withheld_if(|notice| notice.host == *host);
-        let affected = self.alerts().filter(|a| a.open_hosts().any(|h| h == host));
-        for alert in affected.cloned().collect::<Vec<_>>() {
-            let (text, at) = (
-                format!("{host} was removed from the cluster."),
-                alert.updated_at,
-            );
-            self.close_host(alert, host, text, at);
-        }
-    }
-
-    fn find(&self, notice: &Notice) -> Option<&Alert> {
+    pub(super) fn find(&self, notice: &Notice) -> Option<&Alert> {
         let open = || self.alerts().filter(|alert| alert.is_open());
         // Informational notices, such as the same fix on many hosts, are grouped too.
         let is_same_notice = |alert: &&Alert| {
@@ -127,83 +101,48 @@ impl Outbox {
     }
 
     /// Keeps a page until its silence ends or its host recovers. Other notices are only counted.
-    fn withhold(&mut self, notice: Notice) {
+    fn withhold(&mut self, mut notice: Notice) {
         self.count(|c| &mut c.silenced);
         let key = withheld_key(&notice);
         if !notice.kind.opens() {
             return;
         }
-        if self.withheld.len() >= MAX_WITHHELD && !self.withheld.contains_key(&key) {
-            return self.count(|c| &mut c.overflowed);
+        if let Some(earlier) = self.withheld.get(&key) {
+            if earlier.has_detail() && rank(earlier) > rank(&notice) {
+                return;
+            }
+            notice.detail.is_worse |= earlier.detail.is_worse;
+        } else if self.withheld.len() >= MAX_WITHHELD {
+            self.count(|c| &mut c.overflowed);
+            let lesser = self.withheld.values().filter(|n| rank(n) < rank(&notice));
+            let Some(least) = lesser.min_by_key(|n| (rank(n), n.at)).map(withheld_key) else {
+                return;
+            };
+            self.withheld.remove(&least);
+            self.touched.insert(OutboxRow::Withheld(least));
         }
         self.touched.insert(OutboxRow::Withheld(key.clone()));
         self.withheld.insert(key, notice);
     }
 
-    fn recover(&mut self, notice: &Notice) {
-        // The host may already have a later incident with the same key.
-        let is_about = |key: &str, incident: &Option<_>| match (incident, &notice.incident) {
-            (Some(open), Some(recovered)) => open == recovered,
-            _ => key == notice.key,
-        };
-        self.take_withheld_if(|n| n.host == notice.host && is_about(&n.key, &n.incident));
-        let affected = self.alerts().filter(|alert| {
-            let host = alert.hosts.get(&notice.host);
-            host.is_some_and(|host| host.is_open && is_about(&alert.key, &host.incident))
-        });
-        for alert in affected.cloned().collect::<Vec<_>>() {
-            self.close_host(alert, &notice.host, notice.text.clone(), notice.at);
+    fn wake(&mut self, alert: &mut Alert, notice: &Notice, rise: Option<&Rise>, to: &Receiver) {
+        let mut message = message(alert, notice, to);
+        let detail = &mut message.notice.detail;
+        detail.is_worse = alert.paged().contains(to);
+        detail.delivery.reporter = notice.detail.delivery.reporter.filter(|_| notice.is_page());
+        // PagerDuty is silent about a key that is acknowledged, and Hale cannot see whether it is.
+        if let Some(rise) = rise.filter(|_| detail.is_worse && to.is_pager()) {
+            detail
+                .delivery
+                .pager_keys
+                .extend(rises::pager_key(alert, rise));
         }
+        self.send(alert, message);
     }
 
-    fn close_host(&mut self, mut alert: Alert, host: &HostName, text: String, at: Timestamp) {
-        if let Some(state) = alert.hosts.get_mut(host) {
-            state.is_open = false;
-        }
-        match alert.is_open() {
-            true => self.put_alert(alert),
-            false => self.resolve(alert, text, at),
-        }
-    }
-
-    /// Queues an update about a whole alert for the receivers that were paged.
-    fn announce(&mut self, alert: &Alert, kind: NoticeKind, text: String, at: Timestamp) {
-        let Some((host, state)) = alert.hosts.first_key_value() else {
-            return;
-        };
-        let position = self.counters.queued.to_be_bytes();
-        let notice = Notice {
-            id: Digest::of_parts(&[alert.id.as_bytes(), &position]),
-            kind,
-            key: alert.key.clone(),
-            at,
-            severity: alert.severity,
-            host: host.clone(),
-            environment: alert.environment.clone(),
-            service: alert.service.clone(),
-            tags: BTreeMap::new(),
-            incident: state.incident.clone(),
-            title: alert.title.clone(),
-            text,
-            details: String::new(),
-            next: String::new(),
-            receivers: vec![],
-        };
-        let others = alert.hosts.keys().skip(1).take(MAX_NAMED_HOSTS);
-        for receiver in alert.paged() {
-            self.push_message(Message {
-                other_hosts: others.clone().cloned().collect(),
-                host_count: alert.hosts.len() as u32,
-                ..message(alert, &notice, &receiver)
-            });
-        }
-    }
-
-    fn send(&mut self, alert: &mut Alert, notice: &Notice, receiver: &Receiver) {
-        self.push_message(Message {
-            is_first_page: notice.kind.opens() && !alert.paged().contains(receiver),
-            ..message(alert, notice, receiver)
-        });
+    fn send(&mut self, alert: &mut Alert, mut message: Message) {
+        let (notice, receiver) = (&message.notice, &message.receiver);
+        message.is_first_page = notice.kind.opens() && !alert.paged().contains(receiver);
         let sent = Sent {
             receiver: receiver.clone(),
             outcome: notice.kind.outcome().into(),
@@ -213,6 +152,7 @@ impl Outbox {
             at: notice.at,
         };
         remember(alert, sent);
+        self.push_message(message);
     }
 
     /// Adds a host to the undelivered message with the same outcome. If there is none, only a
@@ -222,10 +162,12 @@ impl Outbox {
             m.alert == alert.id
                 && m.receiver == *receiver
                 && m.notice.kind.outcome() == notice.kind.outcome()
+                && m.notice.closes() == notice.closes()
         });
         match same {
             Some(m) if m.notice.host == notice.host || m.other_hosts.contains(&notice.host) => {}
             Some(m) => {
+                m.notice.detail.is_due |= notice.detail.is_due && m.notice.has_detail();
                 m.host_count = m.host_count.saturating_add(1);
                 if m.other_hosts.len() < MAX_NAMED_HOSTS {
                     m.other_hosts.insert(notice.host.clone());
@@ -238,20 +180,34 @@ impl Outbox {
     }
 }
 
-fn verdict_for(alert: &Alert, notice: &Notice, receiver: &Receiver) -> Verdict {
+fn verdict_for(
+    alert: &Alert,
+    notice: &Notice,
+    rise: Option<&Rise>,
+    receiver: &Receiver,
+) -> Verdict {
     use OutcomeStatus::{Escalated, Expired, WouldHaveRun};
+    if rises::wakes(alert, notice, rise, receiver) {
+        return Verdict::Wake;
+    }
+    let is_triggered =
+        receiver.is_pager() && notice.kind.opens() && alert.paged().contains(receiver);
+    if is_triggered && notice.has_detail() && !notice.detail.delivery.every_anomaly {
+        return Verdict::Group;
+    }
     let is_known = alert.hosts.get(&notice.host).is_some_and(|h| h.is_open)
         && notice.severity <= alert.severity
         && alert.paged().contains(receiver);
     match notice.kind {
+        // Each request needs its own buttons.
+        NoticeKind::Approval { .. } if receiver.has_threads() => return Verdict::Send,
+        _ if rise.is_some() => return Verdict::Group,
         NoticeKind::Raised if is_known && has_same_incident(alert, notice) => return Verdict::Skip,
         NoticeKind::Unresolved(Escalated | Expired | WouldHaveRun)
             if is_known && alert.acknowledged.is_some() =>
         {
             return Verdict::Skip;
         }
-        // Each request needs its own buttons.
-        NoticeKind::Approval { .. } if receiver.has_threads() => return Verdict::Send,
         _ => {}
     }
     let is_covered = alert.sent.iter().any(|sent| {
@@ -267,7 +223,7 @@ fn verdict_for(alert: &Alert, notice: &Notice, receiver: &Receiver) -> Verdict {
     }
 }
 
-fn is_within_window(a: Timestamp, b: Timestamp) -> bool {
+pub(super) fn is_within_window(a: Timestamp, b: Timestamp) -> bool {
     a.since(b).max(b.since(a)) < GROUP_WINDOW
 }
 
@@ -282,7 +238,12 @@ fn has_incident(alert: &Alert, notice: &Notice) -> bool {
 
 fn is_repeated(alert: &Alert, notice: &Notice) -> bool {
     alert.hosts.get(&notice.host).is_some_and(|host| {
-        let last = host.last_approval.as_ref();
+        // A known request is reported again with more harm or a higher urgency.
+        let detail = &notice.detail;
+        let is_news = detail.is_worse
+            || detail.urgency > alert.urgency()
+            || (notice.has_detail() && !host.is_open);
+        let last = host.last_approval.as_ref().filter(|_| !is_news);
         host.last_notice == notice.id
             || matches!(&notice.kind, NoticeKind::Approval { id, .. } if last == Some(id))
     })
@@ -303,6 +264,7 @@ fn new(notice: &Notice) -> Alert {
         sent: vec![],
         threads: BTreeMap::new(),
         acknowledged: None,
+        detail: AlertDetail::default(),
     }
 }
 
@@ -320,6 +282,7 @@ fn add_host(alert: &mut Alert, notice: &Notice) {
         is_open: false,
         last_notice: notice.id,
         last_approval: None,
+        detail: HostDetail::default(),
     });
     if notice.kind.opens() || !host.is_open {
         host.incident.clone_from(&notice.incident);
@@ -331,7 +294,7 @@ fn add_host(alert: &mut Alert, notice: &Notice) {
     }
 }
 
-fn remember(alert: &mut Alert, sent: Sent) {
+pub(super) fn remember(alert: &mut Alert, sent: Sent) {
     let is_other = |old: &Sent| old.receiver != sent.receiver || old.outcome != sent.outcome;
     alert.sent.retain(is_other);
     if alert.sent.len() < MAX_SENT {
@@ -339,7 +302,7 @@ fn remember(alert: &mut Alert, sent: Sent) {
     }
 }
 
-fn message(alert: &Alert, notice: &Notice, receiver: &Receiver) -> Message {
+pub(super) fn message(alert: &Alert, notice: &Notice, receiver: &Receiver) -> Message {
     Message {
         seq: 0,
         receiver: receiver.clone(),
@@ -347,6 +310,11 @@ fn message(alert: &Alert, notice: &Notice, receiver: &Receiver) -> Message {
         notice: Notice {
             key: alert.key.clone(),
             receivers: vec![],
+            detail: Detail {
+                is_worse: false,
+                delivery: Delivery::default(),
+                ..notice.detail.clone()
+            },
             ..notice.clone()
         },
         other_hosts: BTreeSet::new(),

@@ -2,8 +2,8 @@
 //! result.
 
 use super::{Outbox, OutboxRow, RETRY_PERIOD};
-use hale_model::Timestamp;
 use hale_model::notify::{Alert, Message, Notice, Silence};
+use hale_model::{Timestamp, Urgency};
 use std::time::Duration;
 
 /// The age at which a message's retry period starts. Most are delivered before, without a sweep.
@@ -13,10 +13,12 @@ const RESOLVED_RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// How long an open alert is kept without an update.
 const OPEN_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
 
-fn is_due(message: &Message, now: Timestamp) -> bool {
+fn is_due(outbox: &Outbox, message: &Message, now: Timestamp) -> bool {
     let at = message.notice.at;
+    let is_kept = message.notice.detail.urgency == Urgency::Page && outbox.is_outstanding(message);
     match message.overdue_since {
         None => now.since(at).max(at.since(now)) >= OVERDUE_DELAY,
+        Some(since) if is_kept => now.since(since) >= OPEN_RETENTION,
         Some(since) => now.since(since) >= RETRY_PERIOD,
     }
 }
@@ -33,7 +35,7 @@ impl Outbox {
 
     /// Returns whether [`Outbox::sweep`] would change anything.
     pub fn needs_sweep(&self, now: Timestamp, silences: &[Silence]) -> bool {
-        self.messages().any(|message| is_due(message, now))
+        self.messages().any(|message| is_due(self, message, now))
             || self.alerts().any(|alert| self.is_obsolete(alert, now))
             || (self.withheld.values()).any(|notice| is_released(notice, silences, now))
     }
@@ -43,7 +45,7 @@ impl Outbox {
         for notice in self.take_withheld_if(|notice| is_released(notice, silences, now)) {
             self.submit(Notice { at: now, ..notice }, &[]);
         }
-        let due = self.messages().filter(|message| is_due(message, now));
+        let due = self.messages().filter(|message| is_due(self, message, now));
         for seq in due.map(|message| message.seq).collect::<Vec<_>>() {
             match self.messages.get_mut(&seq) {
                 Some(message) if message.overdue_since.is_none() => {

@@ -1,5 +1,7 @@
 //! Grouping, silences and limits of the outbox.
 
+mod urgency;
+
 use super::*;
 use hale_model::notify::{Acknowledgment, NoticeKind, Silence};
 use hale_model::{
@@ -36,6 +38,7 @@ pub(crate) fn notice(kind: NoticeKind, host: u32, second: i64) -> Notice {
         details: String::new(),
         next: String::new(),
         receivers: vec![Receiver(PAGER.into()), Receiver(CHAT.into())],
+        detail: Default::default(),
     }
 }
 

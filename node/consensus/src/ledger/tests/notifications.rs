@@ -91,3 +91,25 @@ fn removing_a_host_resolves_its_alert() {
     assert!(ledger.outbox().alerts().all(|alert| !alert.is_open()));
     assert_eq!(ledger.outbox().messages().count(), 4);
 }
+
+#[test]
+fn details_need_their_rules_and_an_upgrade_is_remembered() {
+    let mut page = notice(NoticeKind::Raised, 1, 1);
+    page.detail.urgency = hale_model::Urgency::Page;
+    let detailed = change(1, OutboxChange::SubmitDetailed(page.clone().into()));
+    let mut ledger = with_rules(RULES_WITH_URGENCY - 1);
+    assert!(is_refused(&mut ledger, detailed.clone()));
+    assert!(!is_refused(
+        &mut ledger,
+        change(1, OutboxChange::Submit(page.into()))
+    ));
+    assert!(ledger.outbox().alerts().all(|alert| !alert.has_detail()));
+    ledger.apply(50, Command::Rules { version: RULES });
+    assert!(!is_refused(&mut ledger, detailed));
+    assert!(
+        Ledger::decode(&ledger.encode().unwrap())
+            .unwrap()
+            .predates_urgency()
+    );
+    assert!(!with_rules(RULES).predates_urgency());
+}

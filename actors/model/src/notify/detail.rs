@@ -1,0 +1,80 @@
+//! The parts of notices and alerts that need ledger rules 12.
+//!
+//! The binary encoding of the enclosing types is fixed, so it omits these parts. Commands and rows
+//! that have them hold JSON instead; see [`crate::wire::as_json`].
+
+use super::Receiver;
+use crate::briefing::Briefing;
+use crate::{NodeId, Timestamp, Urgency};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// How urgent a notice is, and how it is delivered.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Detail {
+    /// The urgency.
+    pub urgency: Urgency,
+    /// Whether it reports more harm or a relapse, which notifies again despite an acknowledgment.
+    pub is_worse: bool,
+    /// Identifies what is worse, on any host. Hosts that worsen alike share one message.
+    pub harm: String,
+    /// Whether the paging deadline is near, so that it must not wait for other hosts.
+    pub is_due: bool,
+    /// Whether a [`super::NoticeKind::Fixed`] also reports the host's recovery.
+    pub resolves: bool,
+    /// The content for people.
+    pub briefing: Option<Briefing>,
+    /// What the engine and the outbox add.
+    pub delivery: Delivery,
+}
+
+/// The state of a notice on its way to a receiver.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Delivery {
+    /// The reporting node. A message keeps it only if it wakes a person, and that node then makes
+    /// the first attempt.
+    pub reporter: Option<NodeId>,
+    /// The reporting node's `notify.every_anomaly`.
+    pub every_anomaly: bool,
+    /// The [`AlertDetail::pager_keys`] that a message triggers, acknowledges or resolves.
+    pub pager_keys: BTreeSet<String>,
+}
+
+/// How urgent an alert is, and how it has worsened.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AlertDetail {
+    /// The highest urgency reported.
+    pub urgency: Urgency,
+    /// The latest briefing with that urgency.
+    pub briefing: Option<Briefing>,
+    /// The receivers that got a message with the urgency `page`.
+    pub woken: BTreeSet<Receiver>,
+    /// The latest rises, oldest first.
+    pub rises: Vec<Rise>,
+    /// The IDs of the rises that opened a further alert in PagerDuty.
+    pub pager_keys: BTreeSet<String>,
+}
+
+/// One worsening of an alert, on any number of hosts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rise {
+    /// The ID. Nodes without a quorum derive the same one for the same harm.
+    pub id: String,
+    /// A hash of what became worse.
+    pub harm: String,
+    /// When the first host reported it.
+    pub at: Timestamp,
+    /// The receivers that were notified.
+    pub receivers: BTreeSet<Receiver>,
+}
+
+/// A host's part in the rises of an alert.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HostDetail {
+    /// The IDs of the rises that it has reported.
+    pub rises: BTreeSet<String>,
+}

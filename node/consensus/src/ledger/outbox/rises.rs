@@ -1,0 +1,154 @@
+//! Decides whether a notice makes its alert worse. Each rise notifies once, however many hosts
+//! report it. Notices without a detail change nothing here.
+
+use super::grouping::is_within_window;
+use super::{MAX_RISES, MAX_SENT};
+use hale_model::notify::{Alert, Notice, Receiver, Rise};
+use hale_model::{Digest, Urgency};
+use std::collections::BTreeSet;
+
+/// The length of a rise's ID.
+const ID_BYTES: usize = 8;
+
+/// Returns the rise that a notice starts or joins, if it reports one.
+pub(super) fn of(alert: &Alert, notice: &Notice) -> Option<Rise> {
+    let urgency = notice.detail.urgency.as_str();
+    let harm = Digest::of_parts(&[urgency.as_bytes(), harm(alert, notice)?.as_bytes()]).short();
+    let latest = alert.detail.rises.iter().rfind(|rise| rise.harm == harm);
+    let host = alert.hosts.get(&notice.host);
+    let is_joined = |rise: &&Rise| {
+        alert.acknowledged.is_none()
+            && is_within_window(rise.at, notice.at)
+            && host.is_none_or(|host| !host.detail.rises.contains(&rise.id))
+    };
+    let previous = latest.map_or("", |rise| rise.id.as_str());
+    Some(latest.filter(is_joined).cloned().unwrap_or_else(|| Rise {
+        id: Digest::of_parts(&[harm.as_bytes(), previous.as_bytes()]).short(),
+        harm,
+        at: notice.at,
+        receivers: BTreeSet::new(),
+    }))
+}
+
+/// Names what a notice adds to the harm that is known.
+fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
+    if !notice.has_detail() || !notice.kind.opens() {
+        return None;
+    }
+    if notice.detail.is_worse {
+        return Some(&notice.detail.harm);
+    }
+    if !alert.is_open() || !notice.is_page() {
+        return None;
+    }
+    let is_recent = (alert.sent.iter()).any(|s| s.is_page && is_within_window(s.at, notice.at));
+    match alert.hosts.get(&notice.host) {
+        _ if alert.urgency() < Urgency::Page => Some("urgency"),
+        Some(host) if !host.is_open || host.incident < notice.incident => Some("relapse"),
+        None if notice.detail.delivery.every_anomaly => None,
+        None if !is_recent || alert.acknowledged.is_some() => Some("spread"),
+        _ => None,
+    }
+}
+
+/// Returns whether a receiver must get a notice, whatever it has been sent before.
+pub(super) fn wakes(alert: &Alert, notice: &Notice, rise: Option<&Rise>, to: &Receiver) -> bool {
+    match rise {
+        Some(rise) => !rise.receivers.contains(to),
+        None => notice.has_detail() && notice.is_page() && !alert.detail.woken.contains(to),
+    }
+}
+
+/// Gives an alert that was opened without a detail the one that its messages implied.
+pub(super) fn upgrade(alert: &mut Alert) {
+    if alert.is_open() && !alert.has_detail() {
+        alert.detail.urgency = alert.urgency();
+        if alert.detail.urgency == Urgency::Page {
+            alert.detail.woken = alert.paged();
+        }
+    }
+}
+
+/// Returns the key with which a rise is triggered. At the limit, it is an earlier one.
+pub(super) fn pager_key(alert: &mut Alert, rise: &Rise) -> Option<String> {
+    add_pager_keys(alert, [&rise.id]);
+    let keys = &alert.detail.pager_keys;
+    keys.get(&rise.id).or(keys.last()).cloned()
+}
+
+pub(super) fn add_pager_keys<'a>(alert: &mut Alert, keys: impl IntoIterator<Item = &'a String>) {
+    let valid = keys.into_iter().filter(|key| key.len() == ID_BYTES);
+    extend(&mut alert.detail.pager_keys, valid, MAX_RISES);
+}
+
+/// Records the urgency and the rise of a notice whose messages are queued.
+pub(super) fn record(alert: &mut Alert, notice: &Notice, rise: Option<Rise>) {
+    if !notice.has_detail() || (!notice.kind.opens() && alert.has_detail()) {
+        return;
+    }
+    if notice.is_page() {
+        extend(&mut alert.detail.woken, &notice.receivers, MAX_SENT);
+    }
+    if notice.detail.urgency >= alert.detail.urgency {
+        alert.detail.urgency = notice.detail.urgency;
+        alert.detail.briefing.clone_from(&notice.detail.briefing);
+        if rise.as_ref().is_some_and(|rise| !has(alert, &rise.id)) {
+            alert.title.clone_from(&notice.title);
+            alert.acknowledged = None;
+        }
+    }
+    let Some(mut rise) = rise else { return };
+    extend(&mut rise.receivers, &notice.receivers, MAX_SENT);
+    if let Some(host) = alert.hosts.get_mut(&notice.host) {
+        let known = &alert.detail.rises;
+        (host.detail.rises).retain(|id| known.iter().any(|rise| rise.id == *id));
+        host.detail.rises.insert(rise.id.clone());
+    }
+    put(alert, rise);
+}
+
+/// Adds what another outbox has recorded for the same fault.
+pub(super) fn merge(alert: &mut Alert, other: &Alert) {
+    if !other.has_detail() {
+        return;
+    }
+    upgrade(alert);
+    let rises = other.detail.rises.iter();
+    let new: Vec<_> = rises.filter(|rise| !has(alert, &rise.id)).collect();
+    if (other.detail.urgency, !new.is_empty()) > (alert.detail.urgency, false) {
+        alert.detail.urgency = other.detail.urgency;
+        alert.detail.briefing.clone_from(&other.detail.briefing);
+        alert.title.clone_from(&other.title);
+        alert.acknowledged = None;
+    }
+    for rise in new {
+        put(alert, rise.clone());
+    }
+    extend(&mut alert.detail.woken, &other.detail.woken, MAX_SENT);
+    add_pager_keys(alert, &other.detail.pager_keys);
+}
+
+fn has(alert: &Alert, id: &str) -> bool {
+    alert.detail.rises.iter().any(|rise| rise.id == id)
+}
+
+fn put(alert: &mut Alert, rise: Rise) {
+    let rises = &mut alert.detail.rises;
+    rises.retain(|known| known.id != rise.id);
+    if rises.len() >= MAX_RISES {
+        rises.remove(0);
+    }
+    rises.push(rise);
+}
+
+fn extend<'a, T: Ord + Clone + 'a>(
+    set: &mut BTreeSet<T>,
+    items: impl IntoIterator<Item = &'a T>,
+    limit: usize,
+) {
+    for item in items {
+        if set.len() < limit {
+            set.insert(item.clone());
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Notices with an urgency.
+
+use super::*;
+use hale_model::wire;
+
+fn page(host: u32, second: i64) -> Notice {
+    let mut page = notice(NoticeKind::Raised, host, second);
+    page.detail.urgency = Urgency::Page;
+    page
+}
+
+fn worse(host: u32, second: i64, harm: &str) -> Notice {
+    let mut worse = page(host, second);
+    (worse.detail.is_worse, worse.detail.harm) = (true, harm.into());
+    worse
+}
+
+fn minor(kind: NoticeKind, host: u32, second: i64) -> Notice {
+    let mut minor = notice(kind, host, second);
+    minor.detail.urgency = Urgency::Notice;
+    minor.receivers.remove(0);
+    minor
+}
+
+/// Submits and delivers a notice, and restores the outbox from its rows. Returns the further keys
+/// of the pager's message, if it got one.
+fn keys(outbox: &mut Outbox, notice: Notice) -> Option<BTreeSet<String>> {
+    outbox.submit(notice, &[]);
+    let mut restored = Outbox::default();
+    for content in outbox.rows().filter_map(|row| outbox.content(&row)) {
+        restored.load(wire::decode(&wire::encode(&content).unwrap()).unwrap());
+    }
+    assert!(restored.alerts().eq(outbox.alerts()) && restored.messages().eq(outbox.messages()));
+    deliver(outbox, PAGER);
+    let message = restored.messages().filter(|m| m.receiver.is_pager()).last();
+    message.map(|m| m.notice.detail.delivery.pager_keys.clone())
+}
+
+#[test]
+fn the_binary_encoding_of_a_notice_ends_with_its_receivers() {
+    let bytes = wire::encode(&worse(0, 0, "a")).unwrap();
+    assert!(bytes.ends_with(CHAT.as_bytes()));
+    assert_eq!(
+        wire::decode::<Notice>(&bytes).unwrap(),
+        notice(NoticeKind::Raised, 0, 0)
+    );
+}
+
+#[test]
+fn each_harm_pages_once_for_fifty_hosts_and_recovery_resolves_every_key() {
+    let mut outbox = Outbox::default();
+    let mut all = |of: &dyn Fn(u32) -> Notice| -> Vec<_> {
+        (0..50)
+            .filter_map(|host| keys(&mut outbox, of(host)))
+            .collect()
+    };
+    assert_eq!(all(&|host| page(host, 0)), [BTreeSet::new()]);
+    assert!(
+        all(&|host| Notice {
+            kind: approval(host),
+            ..page(host, 1)
+        })
+        .is_empty()
+    );
+    let mut further = BTreeSet::new();
+    for (second, harm) in [(2, "a"), (3, "b"), (4, "a")] {
+        let triggers = all(&|host| worse(host, second, harm));
+        assert_eq!(triggers.len(), 1);
+        further.extend(triggers.into_iter().flatten());
+    }
+    assert_eq!(further.len(), 3);
+    assert_eq!(
+        all(&|host| minor(NoticeKind::Recovered, host, 5)),
+        [further]
+    );
+}
+
+#[test]
+fn a_relapse_pages_within_the_window_and_ends_the_acknowledgment() {
+    let mut outbox = Outbox::default();
+    for notice in [page(0, 0), page(1, 0), minor(NoticeKind::Recovered, 1, 1)] {
+        keys(&mut outbox, notice);
+    }
+    let alert = outbox.alerts().next().unwrap().clone();
+    let by = Acknowledgment {
+        by: "ada".into(),
+        at: at(2),
+    };
+    outbox.acknowledge(alert, by, String::new());
+    assert_eq!(keys(&mut outbox, page(1, 3)).unwrap().len(), 1);
+    assert!(outbox.alerts().all(|alert| alert.acknowledged.is_none()));
+}
+
+#[test]
+fn a_notice_becomes_a_page_and_one_message_reports_its_fix_and_end() {
+    let mut outbox = Outbox::default();
+    assert_eq!(keys(&mut outbox, minor(approval(0), 0, 0)), None);
+    outbox.submit(
+        Notice {
+            kind: approval(0),
+            ..page(0, 1)
+        },
+        &[],
+    );
+    assert_eq!(outbox.messages().filter(|m| m.notice.is_page()).count(), 2);
+    deliver(&mut outbox, PAGER);
+    let mut fixed = minor(FIXED, 0, 2);
+    fixed.detail.resolves = true;
+    outbox.submit(fixed.clone(), &[]);
+    outbox.submit(fixed, &[]);
+    assert!(outbox.messages().all(|m| m.notice.closes()));
+    assert_eq!(deliver(&mut outbox.clone(), CHAT), ["success×1"]);
+    assert_eq!(deliver(&mut outbox, PAGER), ["success×1"]);
+}
+
+#[test]
+fn pages_outlast_a_flood_of_notices_and_the_retry_period() {
+    for silences in [vec![], vec![silence(100)]] {
+        let mut outbox = Outbox::default();
+        for host in 0..=1100 {
+            let mut notice = match host {
+                0 | 1100 => page(host, 1),
+                _ => minor(ESCALATED, host, 2),
+            };
+            notice.key = host.to_string();
+            outbox.submit(notice, &silences);
+        }
+        for second in [100, 200, 200 + RETRY_PERIOD.as_secs() as i64] {
+            outbox.sweep(at(second), &silences);
+        }
+        assert_eq!(outbox.messages().count(), 4);
+        assert!(outbox.messages().all(|m| m.notice.is_page()));
+    }
+}
