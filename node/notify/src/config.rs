@@ -8,14 +8,25 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Read;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// The maximum size of a file with a secret.
 const MAX_SECRET_BYTES: u64 = 64 << 10;
+/// The length of a PagerDuty integration key.
+const ROUTING_KEY_CHARS: usize = 32;
+/// How long a page waits for the ledger before its node sends it alone.
+pub(crate) const PAGE_LEDGER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The `[notify]` section.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NotifyConfig {
+    /// The longest time from the detection of harm that is not fixed to its page.
+    pub deadline: ConfigDuration,
+    /// Whether every anomaly is sent, to PagerDuty too. If unset, the data directory decides.
+    pub every_anomaly: Option<bool>,
+    /// Whether the daily digest is sent.
+    pub digest: bool,
     /// A Slack-compatible webhook.
     pub(crate) webhook_url: Option<Secret>,
     /// The environment variable that contains that webhook's URL.
@@ -30,9 +41,38 @@ pub struct NotifyConfig {
     pub(crate) routes: Vec<Route>,
 }
 
+impl NotifyConfig {
+    /// Returns how long a page can wait before its first attempt, unless it is marked as due.
+    pub fn page_delay(&self) -> Duration {
+        self.page_group_wait() + PAGE_LEDGER_TIMEOUT + Duration::from_secs(2)
+    }
+
+    /// Returns how long a page waits for other hosts.
+    pub(crate) fn page_group_wait(&self) -> Duration {
+        self.group_wait.0.min(self.deadline.0 / 2)
+    }
+
+    /// Returns the settings that are valid but probably wrong.
+    pub fn warnings(&self) -> Vec<String> {
+        let warning = |(name, section): (&String, &PagerDutyConfig)| {
+            let length = section.routing_key.read().ok()?.0.chars().count();
+            (length != ROUTING_KEY_CHARS).then(|| {
+                format!(
+                    "notify.pagerduty.{name}.routing_key has {length} characters, but the key of an \
+                     Events API v2 integration has {ROUTING_KEY_CHARS}"
+                )
+            })
+        };
+        self.pagerduty.iter().filter_map(warning).collect()
+    }
+}
+
 impl Default for NotifyConfig {
     fn default() -> Self {
         Self {
+            deadline: ConfigDuration::secs(60),
+            every_anomaly: None,
+            digest: true,
             webhook_url: None,
             webhook_url_env: None,
             group_wait: ConfigDuration::secs(3),

@@ -4,30 +4,32 @@ mod buttons;
 mod forward;
 mod local;
 mod probe;
+mod queue;
 mod report;
 mod schedule;
 mod sender;
 #[cfg(test)]
 mod tests;
+mod turn;
 
 pub use schedule::Topology;
 
-use crate::config::NotifyConfig;
+use crate::config::{NotifyConfig, PAGE_LEDGER_TIMEOUT};
 use crate::http::{self, Failure};
 use crate::notifiers::Notifier;
 use crate::notifiers::slack::Click;
 use crate::settings::{ConfigError, Settings};
 use hale_consensus::Ledger;
-use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_consensus::ledger::outbox::Counters;
+use hale_consensus::ledger::{RULES_WITH_URGENCY, RULES_WITH_USERS};
 use hale_model::Timestamp;
 use hale_model::ledger::{Answer, LedgerError};
-use hale_model::notify::{Delivered, Notice, NoticeKind, OutboxChange, Receiver};
+use hale_model::notify::{Delivered, Message, Notice, NoticeKind, OutboxChange, Receiver};
 use hale_model::sync::lock;
 use local::Local;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -35,6 +37,8 @@ use tokio::task::JoinHandle;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The same while nothing is queued. Only the removal of old alerts then depends on the clock.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a page whose deadline is near waits for the ledger.
+const DUE_LEDGER_TIMEOUT: Duration = Duration::from_millis(1200);
 
 /// What the engine needs of its node.
 pub trait Cluster: Send + Sync + 'static {
@@ -46,6 +50,11 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Returns the wall-clock time.
     fn now(&self) -> Timestamp;
+
+    /// Returns whether a release without urgency created this node's data.
+    fn predates_urgency(&self) -> bool {
+        false
+    }
 
     /// Returns whether this node is the Raft leader.
     fn is_leader(&self) -> bool;
@@ -99,6 +108,8 @@ pub struct Status {
     pub local: Counters,
     /// Notices that needed a person and matched no route, since this node started.
     pub unrouted: u64,
+    /// The result of [`Engine::every_anomaly`].
+    pub every_anomaly: bool,
 }
 
 /// Routes, stores and delivers notifications.
@@ -111,6 +122,8 @@ pub struct Engine<C> {
     /// Held from serializing the local state until it is on disk, so that writes keep their order.
     saving: tokio::sync::Mutex<()>,
     changed: watch::Sender<()>,
+    /// Signals that a page of this node has reached an outbox.
+    paged: watch::Sender<()>,
     tasks: Mutex<BTreeMap<Task, JoinHandle<()>>>,
 }
 
@@ -121,8 +134,10 @@ struct State {
     finished: BTreeMap<u64, Finished>,
     receivers: BTreeMap<Receiver, ReceiverStatus>,
     unrouted: u64,
-    /// The number of attempts in progress.
-    in_flight: usize,
+    /// The attempts in progress: whether the message is local, and its position.
+    in_flight: BTreeSet<(bool, u64)>,
+    /// When the first of the new pages stops waiting for the ledger.
+    fallback_at: Option<Instant>,
     is_stopping: bool,
 }
 
@@ -131,6 +146,17 @@ struct Finished {
     receiver: Receiver,
     delivered: Delivered,
     is_reported: bool,
+}
+
+impl Finished {
+    fn new(message: &Message, delivered: Delivered) -> Self {
+        Self {
+            alert: message.alert.clone(),
+            receiver: message.receiver.clone(),
+            delivered,
+            is_reported: false,
+        }
+    }
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -156,8 +182,12 @@ impl<C: Cluster> Engine<C> {
         config: &NotifyConfig,
         saved: Option<&[u8]>,
     ) -> Result<Arc<Self>, ConfigError> {
+        let local = saved.map(Local::decode).unwrap_or_default();
         let state = State {
-            local: saved.map(Local::decode).unwrap_or_default(),
+            fallback_at: local
+                .has_new_page()
+                .then(|| Instant::now() + PAGE_LEDGER_TIMEOUT),
+            local,
             ..State::default()
         };
         let engine = Arc::new(Self {
@@ -167,8 +197,10 @@ impl<C: Cluster> Engine<C> {
             state: Mutex::new(state),
             saving: tokio::sync::Mutex::default(),
             changed: watch::Sender::new(()),
+            paged: watch::Sender::new(()),
             tasks: Mutex::default(),
         });
+        engine.apply(config);
         lock(&engine.tasks).extend([
             (Task::Forward, tokio::spawn(Arc::clone(&engine).forward())),
             (Task::Report, tokio::spawn(Arc::clone(&engine).report())),
@@ -183,32 +215,43 @@ impl<C: Cluster> Engine<C> {
     /// Fails if the configuration is invalid. The old one stays in force then.
     pub fn reconfigure(self: &Arc<Self>, config: &NotifyConfig) -> Result<(), ConfigError> {
         self.settings.send_replace(Arc::new(Settings::new(config)?));
+        self.apply(config);
         self.start_senders();
         self.wake();
         Ok(())
+    }
+
+    /// Returns whether every anomaly is sent, as configured or as the data directory implies.
+    pub fn every_anomaly(&self) -> bool {
+        let configured = self.settings().every_anomaly;
+        configured.unwrap_or_else(|| self.cluster.predates_urgency())
     }
 
     /// Routes a notice and queues it. Returns false if it could not be written to disk; it is then
     /// sent from memory.
     pub async fn submit(&self, mut notice: Notice) -> bool {
         let settings = self.settings();
-        if notice.kind == NoticeKind::Recovered {
+        notice.detail.urgency = notice.urgency();
+        notice.detail.delivery.reporter = Some(self.cluster.topology().me);
+        notice.detail.delivery.every_anomaly = self.every_anomaly();
+        if notice.kind != NoticeKind::Recovered {
+            notice.receivers = settings.route(&notice);
+        }
+        if notice.closes() {
             // Another node may have raised the alert.
             let is_open = self.cluster.read(|l| l.outbox().continues(&notice));
             if settings.notifiers.is_empty() && !is_open {
                 return true;
             }
-        } else {
-            notice.receivers = settings.route(&notice);
-            if notice.receivers.is_empty() {
-                if notice.kind.opens() && !settings.notifiers.is_empty() {
-                    tracing::warn!(title = notice.title, "no route matches a notification");
-                    lock(&self.state).unrouted += 1;
-                }
-                return true;
+        } else if notice.receivers.is_empty() {
+            let is_needed = notice.is_page() || (notice.kind.opens() && self.every_anomaly());
+            if is_needed && !settings.notifiers.is_empty() {
+                tracing::warn!(title = notice.title, "no route matches a notification");
+                lock(&self.state).unrouted += 1;
             }
+            return true;
         }
-        lock(&self.state).local.push(notice);
+        self.enqueue(notice);
         self.wake();
         self.save().await
     }
@@ -220,6 +263,7 @@ impl<C: Cluster> Engine<C> {
 
     /// Returns the queues and the counters.
     pub fn status(&self) -> Status {
+        let every_anomaly = self.every_anomaly();
         let state = lock(&self.state);
         let mut receivers = BTreeMap::new();
         for receiver in self.settings().notifiers.keys() {
@@ -242,6 +286,7 @@ impl<C: Cluster> Engine<C> {
             cluster,
             local: state.local.counters(),
             unrouted: state.unrouted,
+            every_anomaly,
         }
     }
 
@@ -253,7 +298,7 @@ impl<C: Cluster> Engine<C> {
         let is_idle = || {
             let state = lock(&self.state);
             let is_reported = state.finished.values().all(|f| f.is_reported);
-            state.local.next().is_none() && state.in_flight == 0 && is_reported
+            state.local.next().is_none() && state.in_flight.is_empty() && is_reported
         };
         let idle = async {
             while !is_idle() {
@@ -265,6 +310,36 @@ impl<C: Cluster> Engine<C> {
         for task in tasks.into_values() {
             task.abort();
             task.await.ok();
+        }
+    }
+
+    fn enqueue(&self, mut notice: Notice) {
+        // Older rules need one notice for the fix and one for the recovery.
+        let is_split = notice.detail.resolves && notice.closes() && !self.has_details();
+        let recovery = is_split.then(|| local::recovery_of(&notice));
+        notice.detail.resolves &= !is_split;
+        let mut state = lock(&self.state);
+        if notice.is_page() {
+            let timeout = match notice.detail.is_due {
+                true => DUE_LEDGER_TIMEOUT,
+                false => PAGE_LEDGER_TIMEOUT,
+            };
+            let at = Instant::now() + timeout;
+            state.fallback_at = Some(state.fallback_at.map_or(at, |other| other.min(at)));
+        }
+        for notice in std::iter::once(notice).chain(recovery) {
+            state.local.push(notice);
+        }
+    }
+
+    /// Logs the warnings about a new configuration, and follows a corrected `webhook_url`.
+    fn apply(&self, config: &NotifyConfig) {
+        for warning in config.warnings() {
+            tracing::warn!("{warning}");
+        }
+        let settings = self.settings();
+        if let Some(new) = settings.notifiers.keys().find(|r| r.is_text_webhook()) {
+            lock(&self.state).local.redirect_text_webhook(new);
         }
     }
 
@@ -309,6 +384,11 @@ impl<C: Cluster> Engine<C> {
     /// Returns whether every node understands the cluster's outbox.
     fn has_shared_outbox(&self) -> bool {
         self.cluster.read(Ledger::rules) >= RULES_WITH_USERS
+    }
+
+    /// Returns whether every node understands urgency and briefings.
+    fn has_details(&self) -> bool {
+        self.cluster.read(Ledger::rules) >= RULES_WITH_URGENCY
     }
 
     /// Returns how long a task may sleep unless [`Self::wake`] is called.

@@ -7,7 +7,7 @@ pub(crate) mod tests;
 pub(crate) mod text;
 pub(crate) mod webhook;
 
-use crate::http::Failure;
+use crate::http::{self, Failure};
 use hale_model::Timestamp;
 use hale_model::notify::{Message, NoticeKind};
 
@@ -40,6 +40,21 @@ impl Notifier {
 
     /// Sends a message. Returns a reference to the thread if it started one.
     pub(crate) async fn send(&self, attempt: &Attempt<'_>) -> Result<Option<String>, Failure> {
+        let result = self.post(attempt).await;
+        result.map_err(|failure| failure.redacted(&self.secrets()))
+    }
+
+    fn secrets(&self) -> Vec<&str> {
+        match self {
+            // Slack's calls remove their own token.
+            Self::Slack(_) => vec![],
+            Self::PagerDuty(pagerduty) => vec![pagerduty.routing_key.0.as_str()],
+            Self::Webhook(webhook) => webhook.secrets(),
+            Self::Text(text) => http::secrets_of(&text.0),
+        }
+    }
+
+    async fn post(&self, attempt: &Attempt<'_>) -> Result<Option<String>, Failure> {
         match self {
             Self::Slack(slack) => return slack.send(attempt).await,
             Self::PagerDuty(pagerduty) => pagerduty.send(attempt).await?,

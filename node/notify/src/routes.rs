@@ -1,12 +1,12 @@
 //! Selects the receivers of a notice.
 
 use hale_model::notify::{Notice, Receiver};
-use hale_model::{ServiceName, Severity};
+use hale_model::{ServiceName, Severity, Urgency};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// The outcomes that a route can match.
-pub(crate) const OUTCOMES: [&str; 12] = [
+pub(crate) const OUTCOMES: [&str; 13] = [
     "success",
     "approval_required",
     "escalated",
@@ -19,6 +19,7 @@ pub(crate) const OUTCOMES: [&str; 12] = [
     "recurring",
     "circuit_breaker",
     "update",
+    "digest",
 ];
 
 /// A `[[notify.routes]]` entry. Every condition must hold, and an empty one always does.
@@ -29,6 +30,8 @@ pub(crate) struct Route {
     pub(crate) to: Vec<String>,
     #[serde(default)]
     severity: Vec<Severity>,
+    #[serde(default)]
+    urgency: Vec<Urgency>,
     #[serde(default)]
     pub(crate) outcome: Vec<String>,
     #[serde(default)]
@@ -43,6 +46,7 @@ impl Route {
             values.is_empty() || values.iter().any(is_match)
         }
         allows(&self.severity, |severity| *severity == notice.severity)
+            && allows(&self.urgency, |urgency| *urgency == notice.urgency())
             && allows(&self.outcome, |outcome| outcome == notice.kind.outcome())
             && allows(&self.service, |s| Some(s) == notice.service.as_ref())
             && self.tags.iter().all(|(k, v)| notice.tags.get(k) == Some(v))
@@ -54,6 +58,14 @@ pub(crate) fn selects(routes: &[Route], receiver: &Receiver, notice: &Notice) ->
     let names = |route: &&Route| route.to.iter().any(|to| to == receiver.name());
     let mut own = routes.iter().filter(names).peekable();
     own.peek().is_none() || own.any(|route| route.matches(notice))
+}
+
+/// Returns whether a route selects a notice for a receiver by its outcome.
+pub(crate) fn names_outcome(routes: &[Route], receiver: &Receiver, notice: &Notice) -> bool {
+    routes.iter().any(|route| {
+        let is_own = route.to.iter().any(|to| to == receiver.name());
+        is_own && !route.outcome.is_empty() && route.matches(notice)
+    })
 }
 
 #[cfg(test)]
@@ -78,6 +90,8 @@ mod tests {
         };
         check(json!([{"severity": ["warning", "critical"]}]), true);
         check(json!([{"severity": ["info"]}]), false);
+        check(json!([{"urgency": ["page"]}]), true);
+        check(json!([{"urgency": ["notice", "none"]}]), false);
         check(json!([{"outcome": ["escalated"]}]), true);
         check(json!([{"outcome": ["success"]}]), false);
         check(json!([{"service": ["shop"], "tags": {"team": "a"}}]), true);

@@ -12,6 +12,9 @@ use std::time::Duration;
 
 /// The longest `group_wait`.
 const MAX_GROUP_WAIT: Duration = Duration::from_secs(300);
+/// The shortest and the longest `deadline`.
+const MIN_DEADLINE: Duration = Duration::from_secs(1);
+const MAX_DEADLINE: Duration = Duration::from_secs(3600);
 
 /// An invalid key of `[notify]`. The message contains no secret.
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +49,8 @@ pub fn check(config: &NotifyConfig) -> Result<(), ConfigError> {
 pub(crate) struct Settings {
     pub(crate) notifiers: BTreeMap<Receiver, Notifier>,
     pub(crate) group_wait: Duration,
+    pub(crate) page_group_wait: Duration,
+    pub(crate) every_anomaly: Option<bool>,
     console_url: Option<String>,
     routes: Vec<Route>,
 }
@@ -55,6 +60,8 @@ impl Settings {
         let mut settings = Self {
             notifiers: text_webhook(config)?.into_iter().collect(),
             group_wait: config.group_wait.0,
+            page_group_wait: config.page_group_wait(),
+            every_anomaly: config.every_anomaly,
             console_url: (config.console_url.as_ref().map(|url| console_url(&url.0)))
                 .transpose()?,
             routes: config.routes.clone(),
@@ -72,6 +79,9 @@ impl Settings {
         }
         if settings.group_wait > MAX_GROUP_WAIT {
             return Err(ConfigError::new("group_wait", "must be at most 5m"));
+        }
+        if !(MIN_DEADLINE..=MAX_DEADLINE).contains(&config.deadline.0) {
+            return Err(ConfigError::new("deadline", "must be from 1s to 1h"));
         }
         for (i, route) in settings.routes.iter().enumerate() {
             let checked = settings.check_route(route);
@@ -93,7 +103,14 @@ impl Settings {
     /// Returns the receivers of a notice.
     pub(crate) fn route(&self, notice: &Notice) -> Vec<Receiver> {
         let selected = self.notifiers.iter().filter(|(receiver, notifier)| {
-            notifier.accepts(&notice.kind) && routes::selects(&self.routes, receiver, notice)
+            let is_wanted = match notice.kind.opens() {
+                _ if !receiver.is_pager() || notice.detail.delivery.every_anomaly => true,
+                true => notice.is_page(),
+                false => routes::names_outcome(&self.routes, receiver, notice),
+            };
+            is_wanted
+                && notifier.accepts(&notice.kind)
+                && routes::selects(&self.routes, receiver, notice)
         });
         selected.map(|(receiver, _)| receiver.clone()).collect()
     }
@@ -187,6 +204,31 @@ mod tests {
     use serde_json::json;
 
     #[test]
+    fn pagerduty_gets_pages_and_only_the_fixes_that_a_route_names() {
+        use hale_model::{Urgency, notify::NoticeKind};
+        let gets = |outcome: &[&str], kind, urgency, every_anomaly| {
+            let routes = json!([{"to": ["pagerduty.a"], "outcome": outcome}]);
+            let config = json!({"pagerduty": {"a": {"routing_key": "key"}}, "routes": routes});
+            let config: NotifyConfig = serde_json::from_value(config).unwrap();
+            assert!(config.warnings()[0].contains("has 3 characters"));
+            let mut notice = crate::notifiers::tests::notice(kind, 1);
+            notice.detail.urgency = urgency;
+            notice.detail.delivery.every_anomaly = every_anomaly;
+            !Settings::new(&config).unwrap().route(&notice).is_empty()
+        };
+        let fixed = || NoticeKind::Fixed {
+            is_unattended: true,
+        };
+        for all in [false, true] {
+            assert!(gets(&[], NoticeKind::Raised, Urgency::Page, all));
+            assert_eq!(gets(&[], NoticeKind::Raised, Urgency::Notice, all), all);
+            assert_eq!(gets(&[], fixed(), Urgency::Notice, all), all);
+            assert!(gets(&["success"], fixed(), Urgency::Notice, all));
+            assert!(!gets(&["digest"], NoticeKind::Digest, Urgency::None, all));
+        }
+    }
+
+    #[test]
     fn a_link_names_the_configured_console_or_the_sending_node() {
         let notice = crate::notifiers::tests::notice(hale_model::notify::NoticeKind::Raised, 1);
         for (config, base) in [
@@ -227,6 +269,8 @@ mod tests {
                 "only a scheme",
             ),
             (json!({"console_url": "https://b/hale"}), "only a scheme"),
+            (json!({"deadline": "0s"}), "notify.deadline"),
+            (json!({"deadline": "2h"}), "notify.deadline"),
             (json!({"group_wait": "1h"}), "notify.group_wait"),
             (slack("channel", json!("")), "slack.ops.channel is empty"),
             (slack("bot_token", json!("s3cret\nx")), "bot_token has more"),

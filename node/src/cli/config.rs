@@ -59,9 +59,9 @@ pub(super) fn run(ConfigCommand::Check(args): ConfigCommand, globals: &Globals, 
     let checked = source
         .load()
         .map_err(NodeError::from)
-        .and_then(|c| check(&c, published));
-    let findings = checked.map_err(|e| CliError::offline(e, ""))?;
-    let warnings: Vec<String> = findings.iter().map(ToString::to_string).collect();
+        .and_then(|c| Ok((check(&c, published)?, c.notify.warnings())));
+    let (findings, mut warnings) = checked.map_err(|e| CliError::offline(e, ""))?;
+    warnings.extend(findings.iter().map(ToString::to_string));
     out.value(&json!({"file": file.to_string_lossy(), "valid": true, "warnings": warnings}))?;
     if !out.json {
         warnings.iter().for_each(|warning| out.warn(warning));

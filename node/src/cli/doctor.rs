@@ -4,6 +4,7 @@
 mod clock;
 mod disk;
 mod node;
+mod notify;
 mod ports;
 mod privileges;
 mod sources;
@@ -117,6 +118,7 @@ async fn examine(args: DoctorArgs, globals: &Globals) -> Vec<Row> {
     let checks = [
         ("system", system::check().await),
         ("config", vec![loaded]),
+        ("notify", notify::check(config.as_ref(), &data_dir)),
         ("node", node.check(&data_dir)),
         ("privileges", privileges::check(node.pid)),
         ("sources", sources::check(config.as_ref(), &node).await),

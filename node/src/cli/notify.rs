@@ -31,7 +31,7 @@ Examples:
   hale notify ls
   hale notify ls --json | jq '.[] | select(.queued > 0)'
 
-QUEUED covers the cluster. The other columns count this node's attempts; usually the leader sends."
+QUEUED covers the cluster. The other columns count this node's attempts; the leader retries."
     )]
     Ls,
 }
@@ -75,7 +75,7 @@ async fn test(notifier: Option<String>, client: &Client, out: &Out) -> Exit {
     let (path, request) = ("/v1/notifiers/test", NotifyTestRequest { notifier });
     let Response { results } = client.post(path, &request).await?;
     out.value(&results)?;
-    let mut table = Table::new(["NOTIFIER", "RESULT"]).with_flexible_end();
+    let mut table = Table::new(["NOTIFIER", "RESULT"]);
     for result in &results {
         let outcome = match &result.error {
             Some(error) => (format!("failed: {error}"), Style::Bad),
@@ -94,12 +94,20 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
         return out.line("No notifier is configured on this node; see [notify] in the manual.");
     }
     let head = ["NOTIFIER", "QUEUED", "SENT", "FAILED", "ERROR"];
-    let mut table = Table::new(head).with_flexible_end();
+    // An error ends with the receiver's reason, so it is not shortened.
+    let mut table = Table::new(head);
+    let every_anomaly = notifiers.iter().any(|n| n.every_anomaly);
     for n in notifiers {
         let [queued, sent, failed] = [n.queued, n.sent, n.failed].map(plain);
         table.row([plain(n.name), queued, sent, failed, maybe(n.error)]);
     }
-    table.print(out)
+    table.print(out)?;
+    if every_anomaly {
+        out.line("")?;
+        out.line("Every anomaly is sent, which is the default for data of an earlier release.")?;
+        out.line("To page only for measured harm, set `every_anomaly = false` in [notify].")?;
+    }
+    Ok(())
 }
 
 pub(super) async fn ack(args: AckArgs, client: &Client, out: &Out) -> Exit {
@@ -129,7 +137,9 @@ async fn alerts(client: &Client, out: &Out) -> Result<(), CliError> {
     if alerts.is_empty() {
         return out.line("No alert is open.");
     }
-    let head = ["ALERT", "AGE", "SEVERITY", "HOSTS", "ACKED BY", "TITLE"];
+    let head = [
+        "ALERT", "AGE", "URGENCY", "SEVERITY", "HOSTS", "ACKED BY", "TITLE",
+    ];
     let mut table = Table::new(head).with_flexible_end();
     for alert in alerts {
         let hosts = match &alert.hosts[..] {
@@ -139,6 +149,7 @@ async fn alerts(client: &Client, out: &Out) -> Result<(), CliError> {
         table.row([
             plain(alert.id),
             plain(age(alert.opened_at)),
+            plain(alert.urgency.as_str()),
             plain(alert.severity.as_str()),
             plain(hosts),
             maybe(alert.acknowledged.map(|ack| ack.by)),

@@ -1,7 +1,7 @@
 //! Notifiers, their queues and the open alerts.
 
 use hale_model::notify::{Acknowledgment, Alert};
-use hale_model::{HostName, IncidentId, ServiceName, Severity, Timestamp};
+use hale_model::{HostName, IncidentId, ServiceName, Severity, Timestamp, Urgency};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,9 @@ pub struct NotifierView {
     pub failed: u64,
     /// The cause, if this node's latest attempt failed.
     pub error: Option<String>,
+    /// Whether this node sends every anomaly, whatever its urgency.
+    #[serde(default)]
+    pub every_anomaly: bool,
 }
 
 /// The result of testing a notifier.
@@ -36,10 +39,13 @@ pub struct NotifierTest {
 pub struct AlertView {
     /// The alert's ID.
     pub id: String,
-    /// The title of its first incident.
+    /// The title of its first incident, or of the latest that reported more harm.
     pub title: String,
     /// The highest severity reported.
     pub severity: Severity,
+    /// The highest urgency reported.
+    #[serde(default)]
+    pub urgency: Urgency,
     /// The environment.
     pub environment: String,
     /// The affected service.
@@ -61,6 +67,7 @@ impl From<&Alert> for AlertView {
             id: alert.id.clone(),
             title: alert.title.clone(),
             severity: alert.severity,
+            urgency: alert.urgency(),
             environment: alert.environment.clone(),
             service: alert.service.clone(),
             opened_at: alert.opened_at,

@@ -12,6 +12,7 @@ fn alert(by: Option<String>) -> AlertView {
         id: "alr_1".into(),
         title: "shop is down".into(),
         severity: Severity::Critical,
+        urgency: hale_model::Urgency::Page,
         environment: "production".into(),
         service: None,
         opened_at: at(),
@@ -42,6 +43,7 @@ impl Notifications for Fake {
             queued: 1,
             sent: 2,
             failed: 3,
+            every_anomaly: false,
             error: Some("HTTP status 503".into()),
         }]
     }

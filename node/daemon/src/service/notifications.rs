@@ -20,13 +20,15 @@ use std::time::Duration;
 #[async_trait]
 impl Notifications for NodeBackend {
     fn notifiers(&self) -> Vec<NotifierView> {
-        let receivers = self.node.notifier.status().receivers.into_iter();
+        let status = self.node.notifier.status();
+        let (receivers, every_anomaly) = (status.receivers.into_iter(), status.every_anomaly);
         let view = |(name, status): (String, hale_notify::ReceiverStatus)| NotifierView {
             name,
             queued: status.queued_in_cluster + status.queued_locally,
             sent: status.sent,
             failed: status.failed,
             error: status.error,
+            every_anomaly,
         };
         receivers.map(view).collect()
     }

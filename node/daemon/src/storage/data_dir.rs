@@ -18,6 +18,14 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const SAFE_BY_DEFAULT: &str = "safe-by-default";
 /// An empty file that a data directory has unless a version without discovery created it.
 const DISCOVER_BY_DEFAULT: &str = "discover-by-default";
+/// An empty file that a data directory has unless a version without urgency created its data.
+const URGENCY_BY_DEFAULT: &str = "urgency-by-default";
+
+/// Returns whether a node with this data directory, which need not exist yet, sends every anomaly
+/// by default.
+pub fn predates_urgency(path: &Path) -> bool {
+    !path.join(URGENCY_BY_DEFAULT).exists() && path.join("cluster.id").exists()
+}
 
 /// Returns whether a node with this data directory, which need not exist yet, discovers servers by
 /// default.
@@ -109,6 +117,7 @@ impl DataDir {
         if !data.join("cluster.id").exists() {
             data.adopt_modes()?;
             write_private(&data.join(DISCOVER_BY_DEFAULT), b"")?;
+            write_private(&data.join(URGENCY_BY_DEFAULT), b"")?;
         }
         Ok(data)
     }
@@ -124,6 +133,12 @@ impl DataDir {
             true => write_private(&self.join(SAFE_BY_DEFAULT), b""),
             false => Ok(()),
         }
+    }
+
+    /// Records that a new directory gets the data of a version without urgency.
+    pub(crate) fn inherit_every_anomaly(&self) -> Result<(), DataDirError> {
+        let path = self.join(URGENCY_BY_DEFAULT);
+        fs::remove_file(&path).map_err(io_error(&path))
     }
 
     /// Returns the path of a file in the directory.
@@ -285,6 +300,23 @@ pub fn default_data_dir() -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_older_data_sends_every_anomaly_and_does_so_after_restarts() {
+        for is_old in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            if is_old {
+                fs::write(dir.path().join("cluster.id"), "1").unwrap();
+            }
+            for _ in 0..2 {
+                DataDir::open(dir.path())
+                    .unwrap()
+                    .cluster_or_create()
+                    .unwrap();
+                assert_eq!(predates_urgency(dir.path()), is_old);
+            }
+        }
+    }
 
     #[test]
     fn the_advice_of_an_error_fits_its_cause() {

@@ -1,9 +1,9 @@
 //! Moves this node's notices to the ledger, or to the local outbox while the ledger is unavailable.
 //! Only this task changes the local alerts, which keeps the order of a host's notices.
 
-use super::{Cluster, Engine, lock, wait};
+use super::{Cluster, Engine, POLL_INTERVAL, lock, wait};
 use hale_model::ledger::Answer;
-use hale_model::notify::{Notice, OutboxChange};
+use hale_model::notify::{Notice, NoticeKind, OutboxChange};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,10 +18,11 @@ impl<C: Cluster> Engine<C> {
             let next = lock(&self.state).local.next().cloned();
             let is_changed = match next {
                 Some(notice) => {
-                    self.place(notice).await;
+                    Box::pin(self.place(notice)).await;
                     true
                 }
-                None => self.sweep_local() || self.hand_back(&mut resubmitted).await,
+                None if self.sweep_local() => true,
+                None => self.until_fallback(self.hand_back(&mut resubmitted)).await != Some(false),
             };
             if is_changed {
                 self.wake();
@@ -34,26 +35,82 @@ impl<C: Cluster> Engine<C> {
 
     /// Puts the oldest new notice into an outbox.
     async fn place(&self, notice: Notice) {
-        let is_shared = self.has_shared_outbox();
-        let silences = self.cluster.read(|ledger| ledger.silences(notice.at));
-        let keep = || lock(&self.state).local.keep_next(&silences, is_shared);
-        if !is_shared || lock(&self.state).local.outbox.continues(&notice) {
-            keep();
-            return;
-        }
-        let submit = OutboxChange::Submit(notice.into());
-        match self.cluster.propose(submit).await {
-            Ok(Answer::Refused(refusal)) => {
-                tracing::warn!(%refusal, "the ledger refused a notification; sending it from this node");
-                keep();
+        let needs_details = notice.detail.is_worse || notice.kind == NoticeKind::Digest;
+        let is_understood = self.has_details() || (self.has_shared_outbox() && !needs_details);
+        let is_page = notice.is_page();
+        if !is_understood || lock(&self.state).local.outbox.continues(&notice) {
+            self.keep_next();
+        } else {
+            match self.until_fallback(self.share(notice)).await.flatten() {
+                Some(Answer::Refused(refusal)) => {
+                    tracing::warn!(%refusal, "the ledger refused a notification; sending it from this node");
+                    self.keep_next();
+                }
+                Some(_) => drop(lock(&self.state).local.pop()),
+                None => {
+                    tracing::warn!(
+                        "the ledger is unavailable; sending notifications from this node"
+                    );
+                    // The other notices would each wait for the same timeout.
+                    while self.keep_next() {}
+                }
             }
-            Ok(_) => drop(lock(&self.state).local.pop()),
-            Err(error) => {
-                tracing::warn!(%error, "the ledger is unavailable; sending notifications from this node");
-                // The other notices would each wait for the same timeout.
-                while keep() {}
+        }
+        let mut state = lock(&self.state);
+        let was_last = !state.local.has_new_page() && state.fallback_at.take().is_some();
+        if is_page || was_last {
+            self.paged.send_replace(());
+        }
+    }
+
+    /// Proposes a notice. A page must also reach this node's copy, from which the node sends it if
+    /// the quorum is lost a moment later.
+    async fn share(&self, notice: Notice) -> Option<Answer> {
+        let is_page = notice.is_page();
+        let answer = self.cluster.propose(self.submission(notice)).await.ok()?;
+        (!is_page || self.cluster.refresh().await).then_some(answer)
+    }
+
+    fn submission(&self, notice: Notice) -> OutboxChange {
+        match self.has_details() {
+            true => OutboxChange::SubmitDetailed(notice.into()),
+            false => OutboxChange::Submit(notice.into()),
+        }
+    }
+
+    /// Waits for the ledger, but only as long as the new pages can.
+    async fn until_fallback<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut changes = self.changed.subscribe();
+        let mut work = Box::pin(work);
+        loop {
+            let at = lock(&self.state).fallback_at;
+            let left = at.map_or(POLL_INTERVAL, |at| {
+                at.saturating_duration_since(Instant::now())
+            });
+            if left.is_zero() {
+                return None;
+            }
+            tokio::select! {
+                result = &mut work => return Some(result),
+                () = wait(&mut changes, left) => {}
             }
         }
+    }
+
+    /// Moves the oldest new notice to the local outbox. Returns false if there was none.
+    fn keep_next(&self) -> bool {
+        let (settings, is_shared) = (self.settings(), self.has_shared_outbox());
+        let local = &mut lock(&self.state).local;
+        let Some(notice) = local.next() else {
+            return false;
+        };
+        let (silences, mut known) =
+            (self.cluster).read(|l| (l.silences(notice.at), l.outbox().excerpt(notice)));
+        if let Some(alert) = &mut known {
+            (alert.sent).retain(|sent| settings.notifiers.contains_key(&sent.receiver));
+        }
+        local.keep_next(&silences, is_shared, known);
+        true
     }
 
     /// Returns whether the local outbox has changed.
@@ -73,14 +130,15 @@ impl<C: Cluster> Engine<C> {
         if !self.has_shared_outbox() {
             return false;
         }
+        let has_details = self.has_details();
         let (recovery, alert, is_withholding) = {
             let local = &lock(&self.state).local;
-            let (recovery, alert) = (local.next_recovery(), local.next_to_adopt());
+            let (recovery, alert) = (local.next_recovery(), local.next_to_adopt(has_details));
             let is_withholding = local.outbox.is_withholding();
             (recovery.cloned(), alert.cloned(), is_withholding)
         };
         if let Some(recovery) = recovery {
-            let submit = OutboxChange::Submit(recovery.into());
+            let submit = self.submission(recovery);
             let is_answered = self.cluster.propose(submit).await.is_ok();
             if is_answered {
                 lock(&self.state).local.pop_recovery();
@@ -89,10 +147,11 @@ impl<C: Cluster> Engine<C> {
         }
         if let Some(alert) = alert {
             let id = alert.id.clone();
-            let answer = self
-                .cluster
-                .propose(OutboxChange::Adopt(alert.into()))
-                .await;
+            let adopt = match has_details {
+                true => OutboxChange::AdoptDetailed(alert.into()),
+                false => OutboxChange::Adopt(alert.into()),
+            };
+            let answer = self.cluster.propose(adopt).await;
             return matches!(answer, Ok(Answer::Done { .. }))
                 && lock(&self.state).local.outbox.remove_alert(&id).is_some();
         }

@@ -1,7 +1,7 @@
 //! Reports to the ledger what this node can send and has sent. The leader also sweeps the outbox.
 
-use super::{Cluster, Engine, POLL_INTERVAL, lock, wait};
-use hale_model::notify::OutboxChange;
+use super::{Cluster, Engine, Finished, POLL_INTERVAL, State, lock, wait};
+use hale_model::notify::{Delivered, OutboxChange};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
@@ -22,6 +22,9 @@ impl<C: Cluster> Engine<C> {
                 if !is_registered {
                     let register = OutboxChange::Receivers(own);
                     self.cluster.propose(register).await.ok();
+                    // The ledger refuses reports about a receiver that is not registered.
+                    let finished = &mut lock(&self.state).finished;
+                    finished.values_mut().for_each(|f| f.is_reported = false);
                 }
                 self.sweep_shared().await;
             }
@@ -33,13 +36,28 @@ impl<C: Cluster> Engine<C> {
         }
     }
 
+    /// Forgets the finished messages that the ledger has removed, and finishes its duplicates.
+    pub(super) fn update_finished(&self, state: &mut State) {
+        let State {
+            local, finished, ..
+        } = state;
+        self.cluster.read(|ledger| {
+            finished.retain(|seq, _| ledger.outbox().message(*seq).is_some());
+            if ledger.outbox().is_drained() {
+                return;
+            }
+            for message in local.duplicates(ledger.outbox()) {
+                let done = || Finished::new(message, Delivered::Accepted(None));
+                finished.entry(message.seq).or_insert_with(done);
+            }
+        });
+    }
+
     async fn report_finished(&self) {
         let unreported: Vec<_> = {
-            let finished = &mut lock(&self.state).finished;
-            self.cluster.read(|ledger| {
-                finished.retain(|seq, _| ledger.outbox().message(*seq).is_some());
-            });
-            let unreported = finished.iter().filter(|(_, f)| !f.is_reported);
+            let mut state = lock(&self.state);
+            self.update_finished(&mut state);
+            let unreported = state.finished.iter().filter(|(_, f)| !f.is_reported);
             unreported
                 .map(|(seq, f)| (*seq, f.delivered.clone()))
                 .collect()

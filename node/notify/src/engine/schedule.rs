@@ -1,16 +1,15 @@
-//! Decides which node sends, which message is next, and when to retry. It performs no I/O.
+//! Decides which node sends and when to retry. It performs no I/O.
 
 use hale_model::NodeId;
-use hale_model::notify::Message;
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The delay before the first retry. It doubles with each failure.
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay between attempts.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The maximum delay that `Retry-After` can ask for.
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
+pub(super) const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
 /// The cluster as one node sees it.
 #[derive(Debug, Clone)]
@@ -39,49 +38,6 @@ impl Topology {
         let live = senders.iter().filter(is_alive);
         let chosen = live.min_by_key(|node| (!is_leader(node), !is_member(node), **node));
         chosen == Some(&self.me) && (has_quorum || is_member(&self.me) || senders.len() == 1)
-    }
-}
-
-/// What a sender remembers about the messages of one outbox for one receiver.
-#[derive(Debug, Default)]
-pub(super) struct Queue(BTreeMap<u64, Seen>);
-
-#[derive(Debug)]
-struct Seen {
-    at: Instant,
-    failures: u32,
-}
-
-impl Queue {
-    /// Returns the message to send now. Those with the same key keep their order. Among keys, the
-    /// one that failed least goes first, so that a message that always fails blocks no other.
-    pub(super) fn next<'a>(
-        &mut self,
-        messages: impl Iterator<Item = &'a Message>,
-        group_wait: Duration,
-        now: Instant,
-    ) -> Option<&'a Message> {
-        let mut before = std::mem::take(&mut self.0);
-        let (mut keys, mut due) = (BTreeSet::new(), vec![]);
-        for message in messages {
-            let new = Seen {
-                at: now,
-                failures: 0,
-            };
-            let seen = before.remove(&message.seq).unwrap_or(new);
-            if keys.insert(&message.notice.key) && now.duration_since(seen.at) >= group_wait {
-                due.push((seen.failures, message));
-            }
-            self.0.insert(message.seq, seen);
-        }
-        let next = due.into_iter().min_by_key(|(failures, _)| *failures);
-        next.map(|(_, message)| message)
-    }
-
-    pub(super) fn count_failure(&mut self, seq: u64) {
-        if let Some(seen) = self.0.get_mut(&seq) {
-            seen.failures = seen.failures.saturating_add(1);
-        }
     }
 }
 

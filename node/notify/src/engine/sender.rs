@@ -1,155 +1,74 @@
-//! Delivers the messages of one receiver, one at a time.
+//! Delivers the messages of one receiver, and records the results.
 
-use super::schedule::{Queue, retry_delay};
+use super::queue::Lane;
+use super::schedule::{MAX_RETRY_AFTER, retry_delay};
+use super::turn::{Due, Memory};
 use super::{Cluster, Engine, Finished, State, lock, wait};
 use crate::http::Failure;
 use crate::notifiers::Attempt;
-use hale_consensus::ledger::outbox::Outbox;
-use hale_model::notify::{Delivered, Message, NoticeKind, Receiver};
+use hale_model::notify::{Delivered, Message, Receiver};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// How long a sender waits for a quorum to confirm that its copy of the outbox is current.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
-/// After this long without a quorum, it sends from the stale copy: a duplicate is better than a
-/// page that never comes.
-const STALE_SEND_DELAY: Duration = Duration::from_secs(15);
+/// The pause after a failed page, which limits the load on a failing receiver.
+const PAGE_FAILURE_DELAY: Duration = Duration::from_millis(250);
 
-/// What the task remembers between attempts.
-#[derive(Default)]
-struct Memory {
-    local: Queue,
-    shared: Queue,
-    /// Consecutive failures.
-    failures: u32,
-    unconfirmed_since: Option<Instant>,
-}
-
-/// A message that is due.
-struct Due {
-    message: Message,
-    thread: Option<String>,
-    is_local: bool,
-}
-
-impl Due {
-    fn new(outbox: &Outbox, message: &Message, is_local: bool) -> Self {
-        let alert = outbox.alert(&message.alert);
-        Self {
-            thread: alert.and_then(|alert| alert.threads.get(&message.receiver).cloned()),
-            message: message.clone(),
-            is_local,
-        }
-    }
-}
-
-/// Counts an attempt as in progress, also if its task is aborted.
-struct InFlight<'a>(&'a Mutex<State>);
+/// Marks an attempt as in progress until it ends or its task is aborted.
+struct InFlight<'a>(&'a Mutex<State>, (bool, u64));
 
 impl<'a> InFlight<'a> {
-    fn begin(state: &'a Mutex<State>) -> Option<Self> {
-        let mut locked = lock(state);
+    fn begin(state: &'a Mutex<State>, due: &Due) -> Option<Self> {
+        let (mut locked, id) = (lock(state), (due.is_local, due.message.seq));
         (!locked.is_stopping).then(|| {
-            locked.in_flight += 1;
-            Self(state)
+            locked.in_flight.insert(id);
+            Self(state, id)
         })
     }
 }
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        lock(self.0).in_flight -= 1;
+        lock(self.0).in_flight.remove(&self.1);
     }
 }
 
 impl<C: Cluster> Engine<C> {
+    /// Runs both lanes in one task, so that they cannot select the same message at once.
     pub(super) async fn send_to(self: Arc<Self>, receiver: Receiver) {
+        let pages = Box::pin(self.run_lane(&receiver, Lane::Pages));
+        let rest = Box::pin(self.run_lane(&receiver, Lane::Rest));
+        tokio::join!(pages, rest);
+    }
+
+    async fn run_lane(&self, receiver: &Receiver, lane: Lane) {
         let (mut changes, mut reloads) = (self.changed.subscribe(), self.settings.subscribe());
-        let mut memory = Memory::default();
+        let mut memory = Memory::new(lane, self.cluster.topology().me, self.paged.subscribe());
         loop {
-            let due = match self.next_local(&receiver, &mut memory.local) {
-                Some(due) => Some(due),
-                None => self.next_confirmed(&receiver, &mut memory).await,
-            };
-            let Some(due) = due else {
+            if reloads.borrow_and_update().has_changed() {
+                memory.local.retry_now();
+                memory.shared.retry_now();
+            }
+            let Some(due) = self.next_due(receiver, &mut memory).await else {
                 wait(&mut changes, self.poll_interval()).await;
                 continue;
             };
-            let Some(in_flight) = InFlight::begin(&self.state) else {
+            let Some(in_flight) = InFlight::begin(&self.state, &due) else {
                 return;
             };
-            reloads.mark_unchanged();
-            let result = self.attempt(&due).await;
-            let delay = self.conclude(due, result, &mut memory).await;
+            let ended = self.deliver(&due, &mut memory).await;
+            if let Ok(delivered) = &ended {
+                self.finish(&due, delivered.clone()).await;
+            }
             drop(in_flight);
             self.wake();
-            if let Some(delay) = delay {
-                wait(&mut reloads, delay).await;
+            if let Err(pause) = ended {
+                wait(&mut reloads.clone(), pause).await;
             }
         }
-    }
-
-    fn next_local(&self, receiver: &Receiver, queue: &mut Queue) -> Option<Due> {
-        let outbox = &lock(&self.state).local.outbox;
-        let own = outbox.messages().filter(|m| m.receiver == *receiver);
-        let message = queue.next(own, Duration::ZERO, Instant::now())?;
-        Some(Due::new(outbox, message, true))
-    }
-
-    /// Returns the next message of the cluster's outbox, if it is this node's to send.
-    async fn next_confirmed(&self, receiver: &Receiver, memory: &mut Memory) -> Option<Due> {
-        let is_due = self.next_shared(receiver, &mut memory.shared).is_some();
-        if !is_due || !(self.is_sender(receiver, true) || self.is_sender(receiver, false)) {
-            memory.unconfirmed_since = None;
-            return None;
-        }
-        let refreshed = tokio::time::timeout(REFRESH_TIMEOUT, self.cluster.refresh()).await;
-        let has_quorum = refreshed == Ok(true);
-        if has_quorum {
-            memory.unconfirmed_since = None;
-        } else {
-            let since = memory.unconfirmed_since.get_or_insert_with(Instant::now);
-            if since.elapsed() < STALE_SEND_DELAY {
-                return None;
-            }
-        }
-        let due = self.next_shared(receiver, &mut memory.shared);
-        due.filter(|_| self.is_sender(receiver, has_quorum))
-    }
-
-    fn next_shared(&self, receiver: &Receiver, queue: &mut Queue) -> Option<Due> {
-        let group_wait = self.settings().group_wait;
-        let finished = &lock(&self.state).finished;
-        let mut due = self.cluster.read(|ledger| {
-            let is_alone = ledger.roster().nth(1).is_none();
-            let group_wait = if is_alone { Duration::ZERO } else { group_wait };
-            let is_waiting =
-                |m: &&Message| m.receiver == *receiver && !finished.contains_key(&m.seq);
-            let waiting = ledger.outbox().messages().filter(is_waiting);
-            let message = queue.next(waiting, group_wait, Instant::now())?;
-            Some(Due::new(ledger.outbox(), message, false))
-        })?;
-        // The ledger may not know yet of a thread that this node has just started.
-        for done in finished.values() {
-            if let Delivered::Accepted(Some(thread)) = &done.delivered
-                && (done.alert == due.message.alert && done.receiver == *receiver)
-            {
-                due.thread = Some(thread.clone());
-            }
-        }
-        Some(due)
-    }
-
-    fn is_sender(&self, receiver: &Receiver, has_quorum: bool) -> bool {
-        let senders: Vec<_> = (self.cluster).read(|l| l.senders(receiver).copied().collect());
-        self.cluster.topology().is_sender(&senders, has_quorum)
     }
 
     async fn attempt(&self, due: &Due) -> Result<Option<String>, Failure> {
         let (settings, message) = (self.settings(), &due.message);
-        if due.is_local && self.is_open_elsewhere(message) {
-            return Ok(None);
-        }
         let notifier = settings.notifiers.get(&message.receiver);
         let notifier = notifier.ok_or(Failure::temporary("the notifier was removed"))?;
         let attempt = Attempt {
@@ -166,7 +85,7 @@ impl<C: Cluster> Engine<C> {
     /// Returns whether a message would resolve a page that the ledger keeps open for other hosts.
     fn is_open_elsewhere(&self, message: &Message) -> bool {
         let notice = &message.notice;
-        notice.kind == NoticeKind::Recovered
+        notice.closes()
             && self.cluster.read(|ledger| {
                 ledger.outbox().alerts().any(|alert| {
                     alert.key == notice.key
@@ -176,42 +95,71 @@ impl<C: Cluster> Engine<C> {
             })
     }
 
-    /// Records the result of an attempt. Returns the delay before the next one if it failed.
-    async fn conclude(
-        &self,
-        due: Due,
-        result: Result<Option<String>, Failure>,
-        memory: &mut Memory,
-    ) -> Option<Duration> {
-        let Due { message, .. } = &due;
-        self.count(&message.receiver, result.as_ref().err());
-        let delivered = match result {
-            Ok(thread) => Delivered::Accepted(thread),
-            Err(failure) if failure.is_final => Delivered::Rejected,
-            Err(failure) => {
-                match due.is_local {
-                    true => memory.local.count_failure(message.seq),
-                    false => memory.shared.count_failure(message.seq),
-                }
-                memory.failures = memory.failures.saturating_add(1);
-                let random = getrandom::u32().unwrap_or(0);
-                return Some(retry_delay(memory.failures, failure.retry_after, random));
-            }
-        };
-        memory.failures = 0;
-        if due.is_local {
-            (lock(&self.state).local.outbox).finish(message.seq, delivered);
-            self.save().await;
-        } else {
-            let finished = Finished {
-                alert: message.alert.clone(),
-                receiver: message.receiver.clone(),
-                delivered,
-                is_reported: false,
-            };
-            lock(&self.state).finished.insert(message.seq, finished);
+    /// Makes one attempt. Returns how the delivery has ended, or else how long the lane pauses.
+    async fn deliver(&self, due: &Due, memory: &mut Memory) -> Result<Delivered, Duration> {
+        let message = &due.message;
+        if due.ready.is_moot {
+            return Ok(Delivered::Rejected);
         }
-        None
+        if due.is_local && self.is_open_elsewhere(message) {
+            return Ok(Delivered::Accepted(None));
+        }
+        let mut result = self.attempt(due).await;
+        let is_refused = result.as_ref().is_err_and(|failure| failure.is_final);
+        if let Err(failure) = &mut result {
+            failure.is_final &= !due.is_kept;
+        }
+        self.count(&message.receiver, result.as_ref().err());
+        let retry_after = match result {
+            Ok(thread) => {
+                memory.failures = 0;
+                if due.is_local || due.ready.leads_to_own_page {
+                    self.note_delivered(due, thread.clone());
+                }
+                return Ok(Delivered::Accepted(thread));
+            }
+            Err(failure) if failure.is_final => return Ok(Delivered::Rejected),
+            Err(failure) => failure.retry_after,
+        };
+        let random = getrandom::u32().unwrap_or(0);
+        let delay = retry_delay(due.ready.failures.saturating_add(1), retry_after, random);
+        let queue = match due.is_local {
+            true => &mut memory.local,
+            false => &mut memory.shared,
+        };
+        queue.count_failure(message.seq, is_refused, Instant::now() + delay);
+        memory.failures = memory.failures.saturating_add(1);
+        Err(match memory.lane {
+            Lane::Pages => {
+                (retry_after.unwrap_or_default()).clamp(PAGE_FAILURE_DELAY, MAX_RETRY_AFTER)
+            }
+            Lane::Rest => retry_delay(memory.failures, retry_after, random),
+        })
+    }
+
+    /// Remembers a delivery across restarts. The ledger's message is finished in the same step, or
+    /// it would be reported as a duplicate, without its thread.
+    fn note_delivered(&self, due: &Due, thread: Option<String>) {
+        let mut state = lock(&self.state);
+        state.local.note_delivered(&due.message);
+        if !due.is_local {
+            let finished = Finished::new(&due.message, Delivered::Accepted(thread));
+            state.finished.insert(due.message.seq, finished);
+        }
+    }
+
+    async fn finish(&self, due: &Due, delivered: Delivered) {
+        let seq = due.message.seq;
+        if due.is_local {
+            lock(&self.state).local.outbox.finish(seq, delivered);
+        } else {
+            let finished = Finished::new(&due.message, delivered);
+            lock(&self.state).finished.entry(seq).or_insert(finished);
+        }
+        if due.is_local || due.ready.leads_to_own_page {
+            self.wake();
+            self.save().await;
+        }
     }
 
     /// Counts an attempt, and logs a failure unless it repeats the previous one.

@@ -1,5 +1,7 @@
 //! Engines that share a real ledger state in memory, and send to a webhook on a real socket.
 
+mod pages;
+
 use super::*;
 use crate::notifiers::tests::notice;
 use hale_audit::enrolment;
@@ -236,13 +238,14 @@ async fn a_recovery_without_a_quorum_resolves_the_ledgers_alert_later() {
 }
 
 #[tokio::test]
-async fn a_rejected_message_is_counted_and_a_failing_one_blocks_no_other() {
+async fn a_rejected_notice_is_counted_and_a_failing_one_blocks_no_other() {
     let world = World::new(1, RULES_WITH_USERS).await;
     *lock(&world.status) = Some(|body| body["title"].as_str().unwrap().parse().unwrap());
     let engine = world.start(0);
     for (host, status) in (0..).zip(["500", "400", "200"]) {
         let mut raised = notice(NoticeKind::Raised, host);
         (raised.key, raised.title) = (status.into(), status.into());
+        raised.severity = hale_model::Severity::Warning;
         engine.submit(raised).await;
     }
     world.expect(&["alert.triggered 1"]).await;

@@ -15,13 +15,15 @@ const MAX_SUMMARY_BYTES: usize = 1024;
 
 pub(crate) struct PagerDuty {
     api_url: String,
-    routing_key: Secret,
+    pub(super) routing_key: Secret,
 }
 
 pub(super) fn accepts(kind: &NoticeKind) -> bool {
     match kind {
         NoticeKind::Fixed { is_unattended } => *is_unattended,
-        NoticeKind::Recurring | NoticeKind::Delayed | NoticeKind::Update => false,
+        NoticeKind::Recurring | NoticeKind::Delayed | NoticeKind::Update | NoticeKind::Digest => {
+            false
+        }
         _ => true,
     }
 }
@@ -39,9 +41,26 @@ impl PagerDuty {
         event["links"] = json!([{"href": attempt.link, "text": text::LINK_LABEL}]);
         event["routing_key"] = json!(self.routing_key.0);
         let url = format!("{}{path}", self.api_url);
-        http::send(attempt.http.post(url).json(&event)).await?;
+        for event in with_further_keys(event, attempt.message) {
+            http::send(attempt.http.post(&url).json(&event)).await?;
+        }
         Ok(())
     }
+}
+
+/// Returns an event for each key. A trigger has one, and other events go to all keys of the alert.
+pub(super) fn with_further_keys(event: Value, message: &Message) -> Vec<Value> {
+    let first = event["dedup_key"].as_str().unwrap_or_default();
+    let further = message.notice.detail.delivery.pager_keys.iter().map(|key| {
+        let mut event = event.clone();
+        event["dedup_key"] = json!(format!("{first}-{key}"));
+        event
+    });
+    let mut events: Vec<_> = further.collect();
+    if events.is_empty() || !message.notice.kind.opens() {
+        events.push(event);
+    }
+    events
 }
 
 /// Returns the path and the event.
@@ -60,8 +79,8 @@ pub(super) fn render(message: &Message, cluster: u64) -> (&'static str, Value) {
         },
     });
     let action = match notice.kind {
+        _ if notice.closes() => "resolve",
         NoticeKind::Fixed { .. } => return ("/v2/change/enqueue", json!({ "payload": payload })),
-        NoticeKind::Recovered => "resolve",
         NoticeKind::Acknowledged => "acknowledge",
         _ => "trigger",
     };

@@ -11,7 +11,6 @@ use crate::config::{Secret, SlackConfig, SlackUser};
 use crate::http::{self, Failure};
 use crate::settings::{self, ConfigError};
 use hale_model::access;
-use hale_model::notify::NoticeKind;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -91,7 +90,8 @@ impl Slack {
         let mut body = blocks::render(message, attempt.link, self.has_buttons());
         if let Some((channel, ts)) = attempt.thread.and_then(|t| t.split_once(' ')) {
             let mut reply = body.clone();
-            let is_for_all = message.is_first_page || message.notice.kind == NoticeKind::Recovered;
+            let is_for_all =
+                message.is_first_page || message.notice.detail.is_worse || message.notice.closes();
             reply["channel"] = json!(channel);
             reply["thread_ts"] = json!(ts);
             reply["reply_broadcast"] = json!(is_for_all);
@@ -120,7 +120,8 @@ impl Slack {
 
 /// Calls a method. Slack reports errors with status 200 and `"ok": false`.
 async fn call(request: reqwest::RequestBuilder, token: &Secret) -> Result<Value, Failure> {
-    let response = http::json(http::send(request.bearer_auth(&token.0)).await?).await?;
+    let sent = http::send(request.bearer_auth(&token.0)).await;
+    let response = http::json(sent.map_err(|e| e.redacted(&[token.0.as_str()]))?).await?;
     if response["ok"] == true {
         return Ok(response);
     }

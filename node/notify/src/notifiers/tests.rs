@@ -26,6 +26,7 @@ pub(crate) fn notice(kind: NoticeKind, host: u32) -> Notice {
         details: String::new(),
         next: "`hale why inc_1`".into(),
         receivers: vec![],
+        detail: Default::default(),
     }
 }
 
@@ -119,6 +120,13 @@ fn pagerduty_events_of_one_fault_share_a_key_within_a_cluster() {
     let resolve = json!({"event_action": "resolve", "dedup_key": trigger["dedup_key"]});
     assert_eq!(event(NoticeKind::Recovered, 1), resolve);
     assert_ne!(event(NoticeKind::Recovered, 2), resolve);
+
+    for (kind, count) in [(NoticeKind::Raised, 1), (NoticeKind::Recovered, 2)] {
+        let mut worse = message(kind.clone());
+        worse.notice.detail.delivery.pager_keys.insert("a".into());
+        let events = pagerduty::with_further_keys(event(kind, 1), &worse);
+        assert!(events.len() == count && events[0]["dedup_key"] != trigger["dedup_key"]);
+    }
 
     let fixed = |is_unattended| NoticeKind::Fixed { is_unattended };
     assert!(pagerduty::accepts(&fixed(true)) && !pagerduty::accepts(&fixed(false)));

@@ -8,8 +8,8 @@ use crate::text;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hale_model::Digest;
 use hale_model::notify::{Message, NoticeKind};
+use hale_model::{Digest, Urgency};
 use reqwest::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 
@@ -44,6 +44,12 @@ impl Webhook {
         Ok(())
     }
 
+    pub(super) fn secrets(&self) -> Vec<&str> {
+        let mut secrets = http::secrets_of(&self.url);
+        secrets.extend(std::str::from_utf8(&self.key).ok());
+        secrets
+    }
+
     pub(super) fn sign(&self, id: &str, seconds: i64, body: &str) -> String {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &self.key);
         let tag = hmac::sign(&key, format!("{id}.{seconds}.{body}").as_bytes());
@@ -62,16 +68,21 @@ fn id(message: &Message) -> String {
 fn render(message: &Message, link: &str) -> Value {
     let notice = &message.notice;
     let event = match notice.kind {
-        NoticeKind::Recovered => "alert.resolved",
+        _ if notice.closes() => "alert.resolved",
         NoticeKind::Acknowledged => "alert.acknowledged",
         NoticeKind::Fixed { .. } => "remediation",
-        NoticeKind::Recurring | NoticeKind::Delayed | NoticeKind::Update => "information",
+        _ if !notice.kind.opens() => "information",
         _ if message.is_first_page => "alert.triggered",
         _ => "alert.updated",
     };
     let approval = match &notice.kind {
         NoticeKind::Approval { id, plan_digest } => json!({"id": id, "plan_digest": plan_digest}),
         _ => Value::Null,
+    };
+    // The end of a page is delivered as urgently as the page, but it need not wake anyone.
+    let urgency = match notice.kind.opens() {
+        true => notice.urgency(),
+        false => notice.urgency().min(Urgency::Notice),
     };
     json!({
         "schema": "hale.webhook.v1",
@@ -81,6 +92,9 @@ fn render(message: &Message, link: &str) -> Value {
         "alert": message.alert,
         "outcome": notice.kind.outcome(),
         "severity": notice.severity,
+        "urgency": urgency,
+        "worse": notice.detail.is_worse,
+        "briefing": notice.detail.briefing,
         "environment": notice.environment,
         "service": notice.service,
         "host": notice.host,

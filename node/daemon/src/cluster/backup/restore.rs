@@ -196,6 +196,9 @@ fn populate(
     )?;
     settings.write(data.path())?;
     data.token()?;
+    if backup.ledger.predates_urgency() {
+        data.inherit_every_anomaly()?;
+    }
     data.set_cluster(cluster)?;
     Ok(done)
 }

@@ -2,7 +2,7 @@
 
 use crate::cluster::acting;
 use crate::pipeline::Dependencies;
-use crate::storage::data_dir::write_private;
+use crate::storage::data_dir::{predates_urgency, write_private};
 use crate::support::now;
 use hale_consensus::{Consensus, Ledger};
 use hale_model::access::Caller;
@@ -23,6 +23,7 @@ pub(super) struct Node {
     key: Keypair,
     path: PathBuf,
     api_url: String,
+    predates_urgency: bool,
 }
 
 impl Node {
@@ -32,6 +33,7 @@ impl Node {
             key: deps.key.clone(),
             path: deps.data_dir.join(QUEUE_FILE),
             api_url: deps.api_url.clone(),
+            predates_urgency: predates_urgency(&deps.data_dir),
         }
     }
 
@@ -59,6 +61,10 @@ impl Cluster for Node {
 
     fn now(&self) -> Timestamp {
         now()
+    }
+
+    fn predates_urgency(&self) -> bool {
+        self.predates_urgency
     }
 
     fn is_leader(&self) -> bool {
