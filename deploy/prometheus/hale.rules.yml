@@ -145,7 +145,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Notifications for {{ $labels.notifier }} have been queued for 5 minutes"
-          description: "Run `hale notify test` for the cause. They are retried for 24 hours."
+          description: "Run `hale notify test` for the cause. They are retried for at least 24 hours."
       - alert: HaleNotificationsFailing
         expr: sum by (notifier) (increase(hale_notifications_failed_total[15m])) > 5
         labels: { severity: warning }

@@ -316,6 +316,7 @@ fn has_metric(scene: &Scene, line: &str) -> bool {
 fn notifiers_are_tested_and_an_unattended_fix_is_a_routed_change_event() {
     let receivers = Receivers::start();
     let routes = "[[notify.routes]]\nto = [\"pagerduty.oncall\"]\ntags = { team = \"a\" }\n\
+        outcome = [\"success\"]\n\
         [[notify.routes]]\nto = [\"webhook.main\"]\noutcome = [\"failed\"]\n";
     let mut scene = scene(&receivers, false, routes);
     let results = json_of(scene.node.cli(&["notify", "test", "--json"]));
@@ -360,6 +361,33 @@ fn notifiers_are_tested_and_an_unattended_fix_is_a_routed_change_event() {
     }
     assert!(receivers.accepted("/hook", "echo").is_empty());
     assert!(receivers.accepted("/v2/enqueue", "echo").is_empty());
+}
+
+#[test]
+fn a_page_that_pagerduty_refuses_shows_why_and_is_sent_with_the_corrected_key() {
+    let (receivers, keys) = (Receivers::start(), Scratch::new());
+    let file = keys.write("key", &format!("wrong-{SECRET}"));
+    let config = receivers.config().replace(
+        &format!("\"key-{SECRET}\""),
+        &format!("{{ file = {file:?} }}"),
+    );
+    let mut scene = Scene::prepare("echo", Scratch::new(), &config, "");
+    scene.node.start_again();
+    scene.learn();
+    scene.service.break_it();
+    for command in ["ls", "test"] {
+        let shown = wait_for("the reason is shown", 2 * SETTLE_TIMEOUT, || {
+            let shown = scene.node.cli(&["notify", command]).stdout;
+            shown.contains("Invalid routing key").then_some(shown)
+        });
+        assert!(!shown.contains(SECRET), "{shown}");
+    }
+    keys.write("key", &format!("key-{SECRET}"));
+    scene.node.kill9();
+    scene.node.start_again();
+    wait_for("the page is sent", WAIT_TIMEOUT, || {
+        receivers.accepted("/v2/enqueue", "echo").pop()
+    });
 }
 
 #[test]

@@ -143,6 +143,10 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>, socket_url: &str) -> Opti
     let (status, response) = match path {
         _ if state.is_down => (503, json!({})),
         "/hook" if !is_signed(&headers, &raw) => (401, json!({})),
+        _ if path.starts_with("/v2/") && body["routing_key"] != format!("key-{SECRET}") => {
+            let error = format!("Invalid routing key {}", body["routing_key"]);
+            (400, json!({"status": "invalid event", "errors": [error]}))
+        }
         "/v2/enqueue" | "/v2/change/enqueue" if !is_event(path, &body) => (400, json!({})),
         "/api/apps.connections.open" if has_token("xapp") => {
             (200, json!({"ok": true, "url": socket_url}))
@@ -179,7 +183,7 @@ fn is_signed(headers: &BTreeMap<&str, &str>, body: &[u8]) -> bool {
 fn is_event(path: &str, event: &Value) -> bool {
     let fits = |value: &Value, max| value.as_str().is_some_and(|s| (1..=max).contains(&s.len()));
     let payload = &event["payload"];
-    let is_complete = match event["event_action"].as_str() {
+    match event["event_action"].as_str() {
         None => path.contains("change") && fits(&payload["summary"], 1024),
         Some("trigger") => {
             let severities = ["critical", "error", "warning", "info"];
@@ -190,6 +194,5 @@ fn is_event(path: &str, event: &Value) -> bool {
         Some(action) => {
             ["acknowledge", "resolve"].contains(&action) && fits(&event["dedup_key"], 255)
         }
-    };
-    is_complete && event["routing_key"] == format!("key-{SECRET}")
+    }
 }

@@ -62,6 +62,7 @@ impl Outbox {
                 self.resolve(alert, notice.text.clone(), notice.at);
                 continue;
             }
+            alert.detail.urgency = alert.urgency();
             alert.updated_at = notice.at;
             informed.extend(alert.paged());
             let resolution = Notice {
