@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | `actor` | drives the scheduler and runs evaluations |
 //! | `replay` | ranks recorded incidents offline |
+//! | `paging` | decides whether, when and how urgently a person is notified |
 //! | `schedule` | decides when to evaluate and when to publish |
 //! | `autonomy` | the level that a playbook has earned |
 //! | `confidence` | applies history and gates to a ranking, and chooses the route |
@@ -21,6 +22,7 @@ pub mod catalogue;
 pub mod confidence;
 pub mod embed;
 pub mod incident;
+pub mod paging;
 pub mod ranking;
 pub mod replay;
 pub mod schedule;

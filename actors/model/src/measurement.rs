@@ -2,6 +2,7 @@
 
 use crate::change::Change;
 use crate::incident::{Consumer, Incident};
+use serde::{Deserialize, Serialize};
 
 /// What the cause of a failure means for a start of the service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -19,6 +20,24 @@ pub enum Condition {
     Unblocked,
 }
 
+/// Why a service's failure may end without help, from the weakest reason to the strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Explanation {
+    /// It runs, and passes its health check if it has one.
+    Passing,
+    /// It ended without an error, or systemd is restarting it after a crash.
+    Recovering,
+    /// A dependency is unavailable, and may only be restarting.
+    Dependency,
+    /// Its release has just changed.
+    Deploy,
+    /// It is starting.
+    Starting,
+    /// It was stopped, restarted or put into maintenance on request.
+    Deliberate,
+}
+
 /// The cause, changes and holders of an incident.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Measurement {
@@ -26,6 +45,8 @@ pub struct Measurement {
     pub condition: Condition,
     /// The kind of cause, which stays the same while its wording varies.
     pub kind: String,
+    /// The ordinary work that explains the failure, if any does.
+    pub explanation: Option<Explanation>,
     /// The cause with its evidence, if one was found.
     pub cause: Option<String>,
     /// The service's changes, or `None` if they could not be read.

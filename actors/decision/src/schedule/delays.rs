@@ -1,4 +1,4 @@
-//! The scheduler's timers and its table of delays.
+//! The scheduler's timers and their delays.
 
 use std::time::Duration;
 
@@ -31,21 +31,16 @@ const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-// Deferral of a decision that starts no run. The first entry that applies is used, measured from
-// the start of the first evaluation.
+// Deferral of a decision that starts no run, from the start of the first evaluation. It postpones
+// requests and records, but never a page: `crate::paging` decides on those.
 
-/// For a transient incident that matches no playbook. A slow query is not a fault.
-pub(super) const TRANSIENT_DELAY: Duration = secs(300);
-/// While another incident on the host is being remediated, which may resolve this one too.
-pub(super) const CONCURRENT_RUN_DELAY: Duration = secs(45);
-/// While a `recheck` probe of a top-ranked candidate is pending.
-pub(super) const PENDING_PROBE_DELAY: Duration = secs(20);
-/// For a resource that is filling up but has capacity left. The cause often shows only near the
-/// limit.
-pub(super) const FILLING_DELAY: Duration = secs(12);
-/// The default. Covers signals that follow shortly: the log line that names the cause, systemd
-/// giving up on the unit, or a recovery.
-pub(super) const ESCALATION_DELAY: Duration = secs(6);
+/// Covers signals that follow shortly: the log line that names the cause, systemd giving up on the
+/// unit, or a recovery.
+pub(super) const EVIDENCE_DELAY: Duration = secs(6);
+/// The same if more evidence is expected.
+pub(super) const MAX_EVIDENCE_DELAY: Duration = secs(20);
+/// How long an incident is only observed if nothing confirms a fault. A slow query is not one.
+pub(super) const OBSERVATION_PERIOD: Duration = secs(300);
 
 // While a decision is deferred.
 
@@ -54,7 +49,7 @@ pub(super) const ESCALATION_DELAY: Duration = secs(6);
 pub(super) const RECHECK_SCHEDULE: [Duration; 6] =
     [secs(2), secs(5), secs(15), secs(45), secs(120), secs(290)];
 /// Extends the deferral while the incident's checks pass again. If the incident resolves in the
-/// meantime, no notification is sent.
+/// meantime, the decision is dropped.
 pub(super) const RECOVERY_POLL_INTERVAL: Duration = secs(1);
 /// Limit on those extensions, from the deadline, and on postponing re-evaluations, from the time
 /// when the checks began to pass.

@@ -2,8 +2,8 @@
 
 use super::attention::Attention;
 use super::delays::{
-    CONCURRENT_RUN_DELAY, ESCALATION_DELAY, FALLBACK_DELAY, FILLING_DELAY, MAX_RECOVERY_WAIT,
-    PENDING_PROBE_DELAY, RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, TRANSIENT_DELAY,
+    EVIDENCE_DELAY, FALLBACK_DELAY, MAX_EVIDENCE_DELAY, MAX_RECOVERY_WAIT,
+    OBSERVATION_PERIOD, RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL,
     WITHHELD_RETRY_SCHEDULE,
 };
 use super::transient::{is_filling, is_only_logged, is_transient};
@@ -11,7 +11,7 @@ use super::{Decided, Deferred, Effect, Evaluation, Recheck, RecheckState, Schedu
 use crate::confidence;
 use crate::incident::is_about_limit;
 use hale_model::decision::Withheld;
-use hale_model::{Incident, IncidentId, Route};
+use hale_model::{Incident, IncidentId, Route, Urgency};
 use std::time::{Duration, Instant};
 
 /// Limit on consecutive results that are discarded because the incident changed. An incident that
@@ -22,6 +22,9 @@ pub(super) const MAX_FAILURES: u32 = 3;
 
 /// Returns whether nothing on the host confirms that the incident is a fault.
 fn is_unconfirmed(decided: &Decided, probes: &RecheckState) -> bool {
+    if decided.incident.urgency == Urgency::Page {
+return false;
+}
     is_transient(&decided.incident) && confidence::is_a_guess(&decided.decision)
         || probes.is_contradicted && is_only_logged(&decided.incident)
 }
@@ -237,17 +240,15 @@ impl Scheduler {
     fn deferral(&self, decided: &Decided, probes: &RecheckState) -> Duration {
         let (incident, decision) = (&decided.incident, &decided.decision);
         if is_unconfirmed(decided, probes) {
-            return TRANSIENT_DELAY;
+            return OBSERVATION_PERIOD;
         }
         let mut others = self.correlator.open().filter(|i| i.id != incident.id);
-        if others.any(|i| self.store.running(&i.id, decision.at).is_some()) {
-            CONCURRENT_RUN_DELAY
-        } else if probes.is_top_candidate_pending {
-            PENDING_PROBE_DELAY
-        } else if is_transient(incident) || is_filling(incident) {
-            FILLING_DELAY
-        } else {
-            ESCALATION_DELAY
+        let expects_evidence = probes.is_top_candidate_pending
+            || incident.urgency < Urgency::Page && (is_transient(incident) || is_filling(incident))
+            || others.any(|i| self.store.running(&i.id, decision.at).is_some());
+        match expects_evidence {
+            true => MAX_EVIDENCE_DELAY,
+            false => EVIDENCE_DELAY,
         }
     }
 

@@ -21,7 +21,7 @@ const ENDED_PREFIX: &str = "ended/";
 impl Scheduler {
     /// Creates a scheduler from stored rows. Being generic, it is compiled with the binary and shares
     /// its decoders; at this crate's optimization level they would take another 190 kB.
-    pub(crate) fn restore(
+    pub fn restore(
         now: Instant,
         settings: Settings,
         rows: impl IntoIterator<Item = (String, Vec<u8>)>,

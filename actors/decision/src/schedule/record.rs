@@ -4,7 +4,7 @@ use super::attention::Attention;
 use super::changes::Unsettled;
 use super::remeasure::Considered;
 use super::{Attempts, Decided};
-use hale_model::{Decision, Incident, PlaybookName, Route};
+use hale_model::{Decision, Incident, PlaybookName, Route, Urgency};
 use serde::{Deserialize, Serialize};
 
 /// Limit on decisions made and stored per incident. More evaluations do not improve the diagnosis
@@ -28,6 +28,9 @@ pub(crate) struct Record {
     /// A person had been notified before that plan.
     #[serde(default)]
     pub(super) was_notified: bool,
+    /// The last reported decision was made before the incident showed harm.
+    #[serde(default)]
+    pub(super) was_harmless: bool,
     /// Why the next decision is needed, if no signal caused it.
     #[serde(default)]
     pub(super) occasion: Option<Occasion>,
@@ -78,6 +81,7 @@ impl Record {
             considered: Considered::default(),
             plan: None,
             was_notified: false,
+was_harmless: false,
             occasion: None,
             decisions: vec![],
             is_declined: false,
@@ -148,6 +152,8 @@ impl Record {
             (Some(Occasion::Difference), Route::Ask | Route::Execute) => !was_ineffective,
             _ => false,
         };
+        // The escalation of a warning does not cover an outage.
+        is_new |= route == Route::Escalate && self.was_harmless && decided.incident.urgency == Urgency::Page;
         // Only a plan for the cause replaces a request.
         if attempts.is_requested && (route == Route::Escalate || decision.is_last_resort()) {
             is_new = false;
@@ -165,6 +171,7 @@ impl Record {
         self.plan = playbook(decision)
             .filter(|_| route != Route::Escalate)
             .cloned();
+self.was_harmless = decided.incident.urgency < Urgency::Page;
         self.attempts.is_requested = route == Route::Ask;
         self.was_notified = self.attention == Some(Attention::Notified);
         // A new plan needs an outcome of its own.

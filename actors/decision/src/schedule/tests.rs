@@ -65,8 +65,8 @@ fn a_run_starts_at_once_and_any_other_first_decision_is_deferred() {
         (Down, Execute, none(), "", 0),
         (Down, Ask, none(), "2 5", 6),
         (Down, Escalate, contradicted(), "2 5", 6),
-        (Filling, Escalate, none(), "2 5", 12),
-        (Deviation, Ask, none(), "2 5", 12),
+        (Filling, Escalate, none(), "2 5 15", 20),
+        (Deviation, Ask, none(), "2 5 15", 20),
         (Down, Ask, top_pending, "2 5 15", 20),
         (Deviation, Escalate, none(), all, 300),
         (Logged, Ask, contradicted(), all, 300),
@@ -125,10 +125,10 @@ fn a_postponed_evaluation_starts_as_soon_as_the_fault_shows_again() {
 }
 
 #[test]
-fn a_notification_waits_for_a_run_on_another_incident() {
+fn a_request_waits_for_a_run_on_another_incident() {
     check_after_run(
         &[Verdict(Ask, "b"), Start("web", Down)],
-        "eval@2 eval@4 eval@7 eval@17 ask:b@47",
+        "eval@2 eval@4 eval@7 eval@17 ask:b@22",
     );
 }
 

@@ -1,4 +1,4 @@
-//! Classifies incidents as transient or still developing. Notifications for them are delayed.
+//! Classifies incidents as transient or still developing. Their decisions wait for evidence.
 
 use hale_model::log_meaning::Meaning;
 use hale_model::{Anomaly, Direction, EventSource, Incident, Reading};

@@ -1,6 +1,9 @@
 //! Reads the cause, changes and holders of an incident for the decision actor.
 
+mod explanation;
+
 use super::State;
+use super::shared::wall;
 use crate::facts::Cache;
 use crate::plan;
 use hale_host::facts::cause::{Cause, Kind};
@@ -30,7 +33,7 @@ impl State {
         tokio::spawn(async move {
             let incident = plan::settled(plan::with_finite_numbers(incident));
             let facts = cache.about(&shared.env(&incident, &BTreeMap::new()).await);
-            let mut measured = read(&facts, incident.service.is_some()).await;
+            let mut measured = read(&facts, &incident).await;
             // On a host that is too slow for a comparison, the last one still names the suspects.
             if let Some(service) = &incident.service
                 && measured.changes.is_none()
@@ -59,9 +62,9 @@ impl State {
     }
 }
 
-async fn read(facts: &Facts, has_service: bool) -> Measurement {
+async fn read(facts: &Facts, incident: &Incident) -> Measurement {
     let cause = async {
-        match has_service {
+        match incident.service.is_some() {
             true => known(facts.cause()).await.flatten(),
             false => None,
         }
@@ -81,7 +84,17 @@ async fn read(facts: &Facts, has_service: bool) -> Measurement {
             .map(redacted)
             .collect()
     });
+    let explanation = match cause {
+        Some(cause) => {
+            // The cause was derived from the unit, so this reads nothing.
+            let unit = known(facts.unit()).await.flatten();
+            let changes = changes.as_deref().unwrap_or_default();
+            explanation::of(cause.kind, unit, changes, incident, wall())
+        }
+        None => None,
+    };
     Measurement {
+        explanation,
         condition: cause.map(condition).unwrap_or_default(),
         kind: cause
             .map(|cause| format!("{:?}", cause.kind))

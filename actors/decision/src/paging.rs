@@ -1,0 +1,205 @@
+//! Decides whether, when and how urgently anything about an incident is sent.
+//!
+//! [`Pager::on`] records what happens, and [`Pager::poll`] returns what is due. Neither reads a clock
+//! or performs I/O. A page needs only a symptom and the time, so no evaluation, run or quorum can
+//! delay it. `M` is the driver's description of what Hale did, which the policy only passes on.
+//!
+//! | Situation | Message |
+//! | --- | --- |
+//! | harm, and a request, an escalation or a failed run | a page |
+//! | harm at the deadline, also if it comes and goes | a page |
+//! | harm that ordinary work explains | nothing before the deadline |
+//! | other harm or a relapse after a page | a page that is marked as worse |
+//! | a fix, a warning, or a request without new harm | a notice |
+//! | the end of an incident | a closing message, if it was announced |
+
+mod outage;
+mod rules;
+#[cfg(test)]
+mod tests;
+mod tracked;
+
+use crate::incident::{Change, Doubt};
+use hale_model::measurement::Measurement;
+use hale_model::notify::NoticeKind;
+use hale_model::{ApprovalId, Digest, Incident, IncidentId, Timestamp, Urgency};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tracked::{Ending, Tracked};
+
+/// The part of the deadline that is left for delivery.
+const DELIVERY_MARGIN: Duration = Duration::from_secs(3);
+/// Limit on tracked incidents. It exceeds that on open ones, so only ended ones are dropped.
+const MAX_TRACKED: usize = 512;
+
+/// The settings of `[notify]` that the policy uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Settings {
+    /// The time within which harm reaches a person.
+    pub deadline: Duration,
+    /// The time that a page may wait for other hosts and for the ledger, unless it is due.
+    pub page_delay: Duration,
+    /// Whether every request and outcome is sent, whatever its urgency or explanation.
+    pub every_anomaly: bool,
+}
+
+impl Settings {
+    fn is_due(&self, now: Timestamp, since: Timestamp) -> bool {
+        now.since(since) >= self.deadline.saturating_sub(DELIVERY_MARGIN)
+    }
+}
+
+/// An approval request or an outcome.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Report<M> {
+    /// Identifies a report that is repeated after a restart.
+    pub id: Digest,
+    /// `Approval`, `Unresolved` or `Fixed`.
+    pub kind: NoticeKind,
+    /// Whether a step has run.
+    pub has_acted: bool,
+    /// Its description.
+    pub content: M,
+}
+
+/// What Hale has learned or done about an incident.
+#[derive(Debug, Clone)]
+pub enum Event<M> {
+    /// Its cause was measured.
+    Measured(Box<Measurement>),
+    /// A run is about to start.
+    Running(M),
+    /// A run has ended without anything to report.
+    Idle(M),
+    /// An operator denied the request.
+    Denied(M),
+    /// Approval was requested, or there is an outcome.
+    Reported(Report<M>),
+    /// A request was withdrawn.
+    Withdrawn(ApprovalId, M),
+}
+
+/// An action for the driver.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Effect<M> {
+    /// Sends a message.
+    Send(Box<Message<M>>),
+    /// Starts a measurement in the background. It ends in [`Event::Measured`].
+    Measure(Box<Incident>),
+}
+
+/// A message that is due.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Message<M> {
+    /// The incident. Its title is that of the symptom which the message is about.
+    pub incident: Incident,
+    /// The key of the symptom that was announced first. It identifies the alert.
+    pub key: String,
+    /// The kind of notice.
+    pub kind: NoticeKind,
+    /// Its urgency.
+    pub urgency: Urgency,
+    /// Whether it notifies again, also after an acknowledgment.
+    pub is_worse: bool,
+    /// Whether the deadline leaves no time for grouping.
+    pub is_due: bool,
+    /// Whether a fix also closes the alert.
+    pub resolves: bool,
+    /// What Hale did or does, if anything.
+    pub content: Option<M>,
+    /// Why the incident has ended without a measured recovery, if it has.
+    pub doubt: Option<String>,
+}
+
+/// The paging state of one host. The driver persists it after it has queued the messages.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Pager<M> {
+    incidents: BTreeMap<IncidentId, Tracked<M>>,
+}
+
+impl<M> Default for Pager<M> {
+    fn default() -> Self {
+        Self {
+            incidents: BTreeMap::new(),
+        }
+    }
+}
+
+impl<M: Clone> Pager<M> {
+    /// Records a change of an incident. One that is repeated has no effect.
+    pub fn on_change(&mut self, now: Timestamp, change: &Change) {
+        let incident = change.incident();
+        let mut tracked = (self.incidents.remove(&incident.id))
+            .or_else(|| self.take_predecessor(incident))
+            .unwrap_or_else(|| Tracked::new(incident, !matches!(change, Change::Opened(_))));
+        let ending = |doubt: Option<&Doubt>| Ending {
+            at: now,
+            doubt: doubt.map(Doubt::to_string),
+            hides_harm: tracked.outage.is_lasting()
+                && doubt.is_some_and(|doubt| *doubt != Doubt::OnlyLogged),
+        };
+        if tracked.ending.is_none() {
+            tracked.ending = match change {
+                Change::Opened(_) | Change::Updated(_) => None,
+                Change::Resolved(_) => Some(ending(None)),
+                Change::Closed(_, doubt) => Some(ending(Some(doubt))),
+            };
+            tracked.update(now, incident);
+        }
+        self.incidents.insert(incident.id.clone(), tracked);
+        if self.incidents.len() > MAX_TRACKED {
+            let rank = |t: &&Tracked<M>| (t.ending.is_none(), t.incident.urgency);
+            let least = self.incidents.values().min_by_key(rank);
+            if let Some(id) = least.map(|tracked| tracked.incident.id.clone()) {
+                self.incidents.remove(&id);
+            }
+        }
+    }
+
+    /// Records an event. Returns false if the incident is not tracked.
+    pub fn on(&mut self, now: Timestamp, id: &IncidentId, event: Event<M>) -> bool {
+        let tracked = self.incidents.get_mut(id);
+        tracked.map(|tracked| tracked.on(now, event)).is_some()
+    }
+
+    /// Returns what is due, the most urgent incident first. `is_held` says whether a maintenance
+    /// window covers an incident. Call it at least once per second while an incident is tracked.
+    pub fn poll(
+        &mut self,
+        now: Timestamp,
+        settings: &Settings,
+        is_held: impl Fn(&Incident) -> bool,
+    ) -> Vec<Effect<M>> {
+        let mut all = Vec::from_iter(self.incidents.values_mut());
+        all.sort_by_key(|tracked| std::cmp::Reverse(tracked.incident.urgency));
+        let mut effects = vec![];
+        for tracked in all {
+            let messages = tracked.poll(now, settings, is_held(&tracked.incident));
+            effects.extend(messages.into_iter().map(|m| Effect::Send(Box::new(m))));
+            if std::mem::take(&mut tracked.needs_measurement) {
+                effects.push(Effect::Measure(Box::new(tracked.incident.clone())));
+            }
+        }
+        self.incidents.retain(|_, tracked| !tracked.is_over(now));
+        effects
+    }
+
+    /// Returns the tracked incidents, including those that have just ended.
+    pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.incidents.values().map(|tracked| &tracked.incident)
+    }
+
+    /// Removes the ended incident whose outage a new one continues. A flapping check would otherwise
+    /// get a new deadline with each incident.
+    fn take_predecessor(&mut self, incident: &Incident) -> Option<Tracked<M>> {
+        let continues = |tracked: &&Tracked<M>| {
+            let mut symptoms = incident.symptoms.iter();
+            tracked.ending.is_some()
+                && tracked.incident.service == incident.service
+                && symptoms.any(|symptom| tracked.outage.includes(&symptom.key))
+        };
+        let id = self.incidents.values().find(continues)?.incident.id.clone();
+        self.incidents.remove(&id).map(Tracked::reopened)
+    }
+}

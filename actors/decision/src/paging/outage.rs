@@ -1,0 +1,209 @@
+//! Measures for how long harm has lasted, through the pauses of a check that flaps.
+
+use hale_model::measurement::Explanation;
+use hale_model::{Symptom, SymptomKind, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Unexplained harm that returns within this time is the same outage.
+const FLAP_WINDOW: Duration = Duration::from_secs(30);
+/// The same for harm that was fixed, or that ordinary work probably caused.
+const STABLE_PERIOD: Duration = Duration::from_secs(10);
+/// Symptoms that appear within this time of the first are one fault.
+const ONSET_PERIOD: Duration = Duration::from_secs(10);
+/// The pauses of a flapping check differ by about this much.
+const PAUSE_TOLERANCE: Duration = Duration::from_secs(2);
+/// Harm that has returned this often is flapping.
+const MIN_RETURNS: u32 = 2;
+
+/// The symptoms of urgency `page` that last, or have ended only recently.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Outage(BTreeMap<String, Harm>);
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Harm {
+    pub(super) kind: SymptomKind,
+    /// The start of its deadline.
+    pub(super) since: Timestamp,
+    /// When it last appeared.
+    pub(super) seen_at: Timestamp,
+    pub(super) explanation: Option<Explanation>,
+    /// The cause has been measured since it last appeared.
+    pub(super) is_measured: bool,
+    ended_at: Option<Timestamp>,
+    returns: u32,
+    longest_pause: Duration,
+    is_fixed: bool,
+    is_paged: bool,
+}
+
+impl Harm {
+    fn new(kind: SymptomKind, since: Timestamp) -> Self {
+        Self {
+            kind,
+            since,
+            seen_at: since,
+            explanation: None,
+            is_measured: false,
+            ended_at: None,
+            returns: 0,
+            longest_pause: Duration::ZERO,
+            is_fixed: false,
+            is_paged: false,
+        }
+    }
+
+    pub(super) fn is_lasting(&self) -> bool {
+        self.ended_at.is_none()
+    }
+
+    fn is_flapping(&self) -> bool {
+        self.returns >= MIN_RETURNS && !self.is_fixed
+    }
+
+    /// Returns whether it lasts, or flaps and is expected back.
+    fn is_present(&self, now: Timestamp) -> bool {
+        self.ended_at.is_none_or(|at| {
+            self.is_flapping() && now.since(at) <= self.longest_pause + PAUSE_TOLERANCE
+        })
+    }
+
+    /// Returns whether a return would be a new outage.
+    fn is_over(&self, now: Timestamp) -> bool {
+        let window = match self.explanation {
+            _ if self.is_fixed && self.is_paged => Duration::ZERO,
+            _ if self.is_fixed => STABLE_PERIOD,
+            _ if self.is_paged && self.is_flapping() => FLAP_WINDOW,
+            _ if self.is_paged => STABLE_PERIOD,
+            Some(Explanation::Deliberate) => Duration::ZERO,
+            Some(Explanation::Passing | Explanation::Recovering) | None => FLAP_WINDOW,
+            Some(_) => STABLE_PERIOD,
+        };
+        self.ended_at.is_some_and(|at| now.since(at) >= window)
+    }
+
+    /// Returns whether a new symptom only shows this fault in another way.
+    fn implies(&self, kind: SymptomKind, since: Timestamp) -> bool {
+        use SymptomKind::{Alert, Check, Down, Requests};
+        match (self.kind, kind) {
+            (Alert, _) | (_, Alert) => false,
+            (Down, Check | Requests) | (Check, Down | Requests) => true,
+            _ => since.since(self.since) <= ONSET_PERIOD,
+        }
+    }
+}
+
+/// Returns whether a stop or start of a service can cause a kind of symptom.
+pub(super) fn is_explicable(kind: SymptomKind) -> bool {
+    !matches!(kind, SymptomKind::Alert | SymptomKind::Limit)
+}
+
+impl Outage {
+    /// Takes the harm that lasts now. Returns whether any has appeared or returned.
+    pub(super) fn observe(&mut self, now: Timestamp, lasting: &[&Symptom]) -> bool {
+        self.0.retain(|_, harm| !harm.is_over(now));
+        let mut has_appeared = false;
+        for symptom in lasting {
+            match self.0.get_mut(&symptom.key) {
+                Some(harm) => {
+                    let Some(ended_at) = harm.ended_at else {
+                        continue;
+                    };
+                    *harm = Harm {
+                        since: harm.since,
+                        returns: harm.returns.saturating_add(1),
+                        longest_pause: harm.longest_pause.max(now.since(ended_at)),
+                        is_paged: harm.is_paged,
+                        ..Harm::new(symptom.kind, now)
+                    };
+                }
+                None => self.add(now, symptom),
+            }
+            has_appeared = true;
+        }
+        for (key, harm) in &mut self.0 {
+            // The clock may have been set back.
+            (harm.since, harm.seen_at) = (harm.since.min(now), harm.seen_at.min(now));
+            if lasting.iter().all(|symptom| symptom.key != *key) {
+                harm.ended_at = Some(harm.ended_at.unwrap_or(now).min(now));
+            }
+        }
+        has_appeared
+    }
+
+    /// Adds a symptom. It shares the deadline and the page of a fault that implies it, so a unit that
+    /// is down, starts and then fails its check is one outage.
+    fn add(&mut self, now: Timestamp, symptom: &Symptom) {
+        let (kind, since) = (symptom.kind, symptom.since.min(now));
+        let mut new = Harm::new(kind, since);
+        for known in self.0.values() {
+            if known.is_lasting() && known.implies(kind, since) {
+                new.since = new.since.min(known.since);
+                new.is_paged |= known.is_paged;
+                new.explanation = new.explanation.or(known.explanation);
+            }
+        }
+        self.0.insert(symptom.key.clone(), new);
+    }
+
+    /// Records the result of a measurement. `is_failing` says whether it found a fault.
+    pub(super) fn explain(&mut self, found: Option<Explanation>, is_failing: bool) {
+        for harm in self.0.values_mut() {
+            harm.is_measured = true;
+            harm.explanation = match found {
+                _ if !is_explicable(harm.kind) => None,
+                _ if is_failing && harm.is_lasting() => found,
+                // The measurement does not repeat every check, or what a sensor has reported.
+                Some(Explanation::Passing) if matches!(harm.kind, SymptomKind::Check | SymptomKind::Report) => {
+                    harm.explanation
+                }
+                _ => harm.explanation.max(found),
+            };
+        }
+    }
+
+    /// Starts the deadlines again.
+    pub(super) fn postpone(&mut self, now: Timestamp) {
+        self.0.retain(|_, harm| harm.is_lasting() || harm.is_paged);
+        for harm in self.0.values_mut().filter(|harm| !harm.is_paged) {
+            (harm.since, harm.seen_at, harm.returns) = (now, now, 0);
+        }
+    }
+
+    pub(super) fn mark_fixed(&mut self) {
+        self.0.values_mut().for_each(|harm| harm.is_fixed = true);
+    }
+
+    pub(super) fn mark_paged(&mut self, now: Timestamp) {
+        for harm in self.0.values_mut().filter(|harm| harm.is_present(now)) {
+            harm.is_paged = true;
+        }
+    }
+
+    /// Forgets the harm whose alert has closed, so that its return pages again.
+    pub(super) fn forget_paged(&mut self) {
+        self.0.retain(|_, harm| !harm.is_paged);
+    }
+
+    /// Returns the present harm that no page has covered, by key.
+    pub(super) fn unpaged(&self, now: Timestamp) -> impl Iterator<Item = (&String, &Harm)> {
+        (self.0.iter()).filter(move |(_, harm)| !harm.is_paged && harm.is_present(now))
+    }
+
+    pub(super) fn includes(&self, key: &str) -> bool {
+        self.0.contains_key(key)
+    }
+
+    pub(super) fn is_lasting(&self) -> bool {
+        self.0.values().any(Harm::is_lasting)
+    }
+
+    pub(super) fn is_flapping(&self) -> bool {
+        self.0.values().any(Harm::is_flapping)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}

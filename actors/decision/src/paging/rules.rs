@@ -1,0 +1,283 @@
+//! The rules for pages, notices and closing messages.
+
+use super::outage::{Harm, is_explicable};
+use super::tracked::{Need, OpenAlert, Tracked};
+use super::{Message, Settings};
+use hale_model::notify::NoticeKind;
+use hale_model::{OutcomeStatus, Symptom, SymptomKind, Timestamp, Urgency};
+use std::time::Duration;
+
+/// Time in which a recovery or the next playbook may make a request or an outcome obsolete.
+const SETTLE_DELAY: Duration = Duration::from_secs(2);
+/// Time in which the symptoms of one fault gather for one message.
+const GATHER_DELAY: Duration = Duration::from_secs(5);
+/// Log lines and deviations outlast an outage or a restart by up to this time.
+const AFTERMATH_PERIOD: Duration = Duration::from_secs(150);
+/// How long a closing message waits for the outcome of a run.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(30);
+
+const ESCALATED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Escalated);
+const ABORTED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Aborted);
+
+impl<M: Clone> Tracked<M> {
+    /// Returns the messages that are due.
+    pub(super) fn poll(
+        &mut self,
+        now: Timestamp,
+        settings: &Settings,
+        is_held: bool,
+    ) -> Vec<Message<M>> {
+        self.observe(now);
+        let mut messages = vec![];
+        if is_held {
+            self.outage.postpone(now);
+            (self.warnings.values_mut().flatten()).for_each(|since| *since = now);
+        } else {
+            messages.extend(self.page(now, settings));
+        }
+        if !is_held || self.need.as_ref().is_some_and(Need::is_failed_run) {
+            messages.extend(self.notice(now, settings));
+        }
+        if !self.outage.is_lasting() {
+            messages.extend(self.announce_fix());
+            messages.extend(self.close(now, settings, is_held));
+        }
+        messages
+    }
+
+    /// Returns why Hale needs a person, once that is unlikely to change.
+    fn settled_need(&self, now: Timestamp) -> Option<&Need<M>> {
+        let is_settled = |need: &&Need<M>| now < need.at || now.since(need.at) >= SETTLE_DELAY;
+        self.need.as_ref().filter(is_settled)
+    }
+
+    fn is_paged(&self) -> bool {
+        self.alert.iter().any(|a| a.urgency == Urgency::Page)
+    }
+
+    /// Returns whether waiting for the deadline is pointless.
+    fn needs_person(&self, now: Timestamp, harm: &Harm, settings: &Settings) -> bool {
+        let need = self.settled_need(now);
+        if need.is_some_and(|n| !n.is_sent && (n.is_failed_run() || settings.every_anomaly)) {
+            return true;
+        }
+        // A playbook whose pre-checks failed is retried, or another takes its place.
+        let has_given_up = need.is_some_and(|need| {
+            need.is_request() || need.at >= harm.since && need.report.kind != ABORTED
+        });
+        let is_unexplained =
+            !is_explicable(harm.kind) || harm.is_measured && harm.explanation.is_none();
+        let is_settling = self.need.is_some() && need.is_none();
+        (has_given_up || self.is_paged() && !self.is_running && !is_settling)
+            && is_unexplained
+            && now.since(harm.seen_at) >= GATHER_DELAY
+    }
+
+    fn page(&mut self, now: Timestamp, settings: &Settings) -> Option<Message<M>> {
+        let unpaged = Vec::from_iter(self.outage.unpaged(now));
+        let since = unpaged.iter().map(|(_, harm)| harm.since).min()?;
+        let is_urgent = |harm: &Harm| harm.is_lasting() && self.needs_person(now, harm, settings);
+        if !settings.is_due(now, since) && !unpaged.iter().any(|(_, harm)| is_urgent(harm)) {
+            return None;
+        }
+        let mut symptoms = self.incident.symptoms.iter();
+        let about = symptoms.find(|s| unpaged.iter().any(|(key, _)| **key == s.key));
+        let about = about.cloned();
+        self.outage.mark_paged(now);
+        Some(Message {
+            is_due: settings.is_due(now.plus(settings.page_delay), since),
+            ..self.announce(Urgency::Page, about.as_ref())
+        })
+    }
+
+    fn notice(&mut self, now: Timestamp, settings: &Settings) -> Option<Message<M>> {
+        let need = self.settled_need(now).filter(|need| !need.is_sent);
+        if need.is_some_and(Need::is_failed_run) {
+            // The person who has the page may rely on the run.
+            let is_worse = self.is_paged() && self.outage.is_lasting();
+            let urgency = if is_worse { Urgency::Page } else { Urgency::Notice };
+            return Some(Message {
+                is_worse,
+                ..self.announce(urgency, None)
+            });
+        }
+        // The page, if there will be one, carries the request.
+        if self.ending.is_some() || self.outage.unpaged(now).next().is_some() {
+            return None;
+        }
+        let warning = self.due_warning(now, settings).cloned();
+        let is_new = need.is_some_and(|need| settings.every_anomaly || self.is_news(now, need));
+        (warning.is_some() || is_new).then(|| self.announce(Urgency::Notice, warning.as_ref()))
+    }
+
+    fn is_aftermath(&self, now: Timestamp) -> bool {
+        let at = self.disturbed_at.max(self.fixed_at);
+        !self.outage.is_lasting() && at.is_some_and(|at| now.since(at) < AFTERMATH_PERIOD)
+    }
+
+    /// Returns whether a request or an outcome deserves a notice of its own.
+    fn is_news(&self, now: Timestamp, need: &Need<M>) -> bool {
+        let kind = &need.report.kind;
+        let is_proposal =
+            need.is_request() || *kind == NoticeKind::Unresolved(OutcomeStatus::WouldHaveRun);
+        let replaces_request = |alert: &OpenAlert| match kind {
+            NoticeKind::Update => now.since(need.at) >= GATHER_DELAY,
+            _ => *kind != ESCALATED || matches!(alert.kind, NoticeKind::Approval { .. }),
+        };
+        !self.is_aftermath(now) && (is_proposal || need.is_relapse || self.alert.iter().any(replaces_request))
+    }
+
+    /// Returns the worst warning that is due.
+    fn due_warning(&self, now: Timestamp, settings: &Settings) -> Option<&Symptom> {
+        self.incident.symptoms.iter().find(|symptom| {
+            let Some(Some(since)) = self.warnings.get(&symptom.key).copied() else {
+                return false;
+            };
+            let is_evidence = is_explicable(symptom.kind) && symptom.kind != SymptomKind::Check;
+            if is_evidence && self.alert.is_some()
+                || is_explicable(symptom.kind) && self.is_aftermath(now)
+                || Some(since) <= self.fixed_at && self.incident.urgency < Urgency::Page
+            {
+                return false;
+            }
+            let has_given_up = self.settled_need(now).is_some() || self.alert.is_some();
+            has_given_up && now.since(since) >= GATHER_DELAY || settings.is_due(now, since)
+        })
+    }
+
+    /// Opens or updates the alert. `about` is the new symptom, if there is one.
+    fn announce(&mut self, urgency: Urgency, about: Option<&Symptom>) -> Message<M> {
+        let (is_open, has_ended) = (self.alert.is_some(), self.ending.is_some());
+        let is_worse = self.key.is_some() && about.is_some();
+        let need = self.need.as_mut().filter(|need| {
+            let is_obsolete = has_ended && need.is_request()
+                || about.is_some() && need.report.kind == NoticeKind::Update;
+            !need.is_sent && !is_obsolete
+        });
+        let (kind, content) = match need {
+            Some(need) => {
+                need.is_sent = true;
+                (need.report.kind.clone(), Some(need.report.content.clone()))
+            }
+            None if is_open => (ESCALATED, self.activity.clone()),
+            None => (NoticeKind::Raised, self.activity.clone()),
+        };
+        // Each outside alert is sent in its own words.
+        let lead = about.or(self.incident.symptoms.first());
+        for symptom in &self.incident.symptoms {
+            if let Some(since) = self.warnings.get_mut(&symptom.key)
+                && (symptom.kind != SymptomKind::Alert || lead == Some(symptom))
+            {
+                *since = None;
+            }
+        }
+        let mut message = self.message(kind.clone(), content);
+        if let Some(symptom) = about {
+            let incident = &mut message.incident;
+            if incident.symptoms.first() != about {
+                incident.title.clone_from(&symptom.text);
+                incident.symptoms.sort_by_key(|s| s.key != symptom.key);
+            }
+            message.key = self.key.clone().unwrap_or_else(|| symptom.key.clone());
+        }
+        self.key = Some(message.key.clone());
+        if kind.opens() {
+            self.alert = Some(OpenAlert {
+                incident: self.incident.id.clone(),
+                urgency: if self.is_paged() { Urgency::Page } else { urgency },
+                kind,
+            });
+        }
+        Message {
+            urgency,
+            is_worse,
+            ..message
+        }
+    }
+
+    /// Announces a fix, which is also the closing message.
+    fn announce_fix(&mut self) -> Option<Message<M>> {
+        let fix = self.fix.take()?;
+        let resolves = self.alert.is_some() || self.is_adopted;
+        Some(Message {
+            kind: fix.kind,
+            urgency: Urgency::Notice,
+            resolves,
+            content: Some(fix.content),
+            ..self.recovered()
+        })
+    }
+
+    /// Names the harm that has ended, and not a warning that outlasts it.
+    fn about_worst(&self, mut message: Message<M>) -> Message<M> {
+        let symptoms = &mut message.incident.symptoms;
+        symptoms.sort_by_key(|symptom| std::cmp::Reverse(symptom.urgency));
+        let lead = self.incident.symptoms.first();
+        if let Some(worst) = symptoms.first().filter(|worst| Some(*worst) != lead) {
+            message.incident.title.clone_from(&worst.text);
+            message.key = self.key.clone().unwrap_or_else(|| worst.key.clone());
+        }
+        message
+    }
+
+    fn close(&mut self, now: Timestamp, settings: &Settings, is_held: bool) -> Option<Message<M>> {
+        let Some(ending) = &mut self.ending else {
+            // A warning may keep the incident open for days after its outage.
+            let has_recovered = self.is_paged() && self.outage.is_empty() && !self.is_running;
+            let is_outlasted = !self.warnings.is_empty()
+                && !self.need.as_ref().is_some_and(Need::is_failed_run);
+            return (has_recovered && is_outlasted).then(|| self.recovered());
+        };
+        let Some(doubt) = ending.doubt.clone() else {
+            let awaits_outcome = self.is_running && now.since(ending.at) < OUTCOME_TIMEOUT;
+            let is_announced = self.alert.is_some() || self.is_adopted;
+            let is_stable = !awaits_outcome && !self.outage.is_flapping();
+            return (is_announced && is_stable).then(|| self.recovered());
+        };
+        let hides_harm = std::mem::take(&mut ending.hides_harm) && !self.is_paged();
+        let expects_more = |alert: OpenAlert| {
+            let was_warning = [ESCALATED, NoticeKind::Raised].contains(&alert.kind);
+            alert.urgency == Urgency::Page || !was_warning || settings.every_anomaly
+        };
+        self.outage.forget_paged();
+        let (kind, urgency) = match self.alert.take().is_some_and(expects_more) {
+            _ if is_held => return None,
+            _ if hides_harm => (ESCALATED, Urgency::Page),
+            true => (NoticeKind::Update, Urgency::Notice),
+            false => return None,
+        };
+        Some(Message {
+            urgency,
+            is_due: hides_harm,
+            doubt: Some(doubt),
+            ..self.message(kind, None)
+        })
+    }
+
+    fn recovered(&mut self) -> Message<M> {
+        let activity = self.activity.clone();
+        let mut message = self.about_worst(self.message(NoticeKind::Recovered, activity));
+        if let Some(alert) = self.alert.take() {
+            (message.incident.id, message.urgency) = (alert.incident, alert.urgency);
+        }
+        self.is_adopted = false;
+        self.outage.forget_paged();
+        message
+    }
+
+    fn message(&self, kind: NoticeKind, content: Option<M>) -> Message<M> {
+        let lead = self.incident.symptoms.first().map(|symptom| &symptom.key);
+        let key = self.key.as_ref().or(lead).unwrap_or(&self.incident.title);
+        Message {
+            incident: self.incident.clone(),
+            key: key.clone(),
+            kind,
+            urgency: Urgency::Notice,
+            is_worse: false,
+is_due: false,
+resolves: false,
+            content,
+            doubt: None,
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! What the policy knows of one incident, and what it has sent.
+
+use super::outage::Outage;
+use super::{Event, Report};
+use hale_model::measurement::{Explanation, Measurement};
+use hale_model::notify::NoticeKind;
+use hale_model::{
+    ApprovalId, Digest, Incident, IncidentId, OutcomeStatus, Symptom, SymptomKind, Timestamp,
+    Urgency,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long an ended incident is kept for the outcome of its run.
+const RETENTION: Duration = Duration::from_secs(60);
+/// The number of reports whose repetition is recognized.
+const MAX_REPORT_IDS: usize = 8;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Tracked<M> {
+    pub(super) incident: Incident,
+    pub(super) ending: Option<Ending>,
+    pub(super) outage: Outage,
+    /// The symptoms of urgency `notice` by key: since when each has waited, or `None` once it is sent.
+    pub(super) warnings: BTreeMap<String, Option<Timestamp>>,
+    /// When harm last ended, or ordinary work was first measured.
+    pub(super) disturbed_at: Option<Timestamp>,
+    pub(super) needs_measurement: bool,
+    /// What Hale last did.
+    pub(super) activity: Option<M>,
+    pub(super) is_running: bool,
+    /// Why Hale needs a person.
+    pub(super) need: Option<Need<M>>,
+    /// A successful run that has not been announced.
+    pub(super) fix: Option<Report<M>>,
+    /// When a run succeeded, unless a person has been needed since.
+    pub(super) fixed_at: Option<Timestamp>,
+    report_ids: Vec<Digest>,
+    pub(super) key: Option<String>,
+    pub(super) alert: Option<OpenAlert>,
+    /// It opened before this state existed, so it may have an alert.
+    pub(super) is_adopted: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Ending {
+    pub(super) at: Timestamp,
+    pub(super) doubt: Option<String>,
+    /// Harm lasted until it could no longer be measured.
+    pub(super) hides_harm: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Need<M> {
+    pub(super) report: Report<M>,
+    pub(super) at: Timestamp,
+    pub(super) is_sent: bool,
+    /// It contradicts a run that succeeded.
+    pub(super) is_relapse: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct OpenAlert {
+    /// The incident under which the outbox knows it.
+    pub(super) incident: IncidentId,
+    pub(super) urgency: Urgency,
+    /// The kind of its latest message.
+    pub(super) kind: NoticeKind,
+}
+
+impl<M> Need<M> {
+    pub(super) fn is_request(&self) -> bool {
+        matches!(self.report.kind, NoticeKind::Approval { .. })
+    }
+
+    /// Returns whether a run has started to change the host and has not succeeded.
+    pub(super) fn is_failed_run(&self) -> bool {
+        use OutcomeStatus::{Abandoned, Failed, RolledBack};
+        let kind = &self.report.kind;
+        self.report.has_acted
+            || matches!(kind, NoticeKind::Unresolved(Failed | RolledBack | Abandoned))
+    }
+}
+
+impl<M: Clone> Tracked<M> {
+    pub(super) fn new(incident: &Incident, is_adopted: bool) -> Self {
+        Self {
+            incident: incident.clone(),
+            ending: None,
+            outage: Outage::default(),
+            warnings: BTreeMap::new(),
+            disturbed_at: None,
+            needs_measurement: false,
+            activity: None,
+            is_running: false,
+            need: None,
+            fix: None,
+            fixed_at: None,
+            report_ids: vec![],
+            key: None,
+            alert: None,
+            is_adopted,
+        }
+    }
+
+    /// Returns the state with which the next incident of the same outage starts.
+    pub(super) fn reopened(self) -> Self {
+        Self {
+            outage: self.outage,
+            key: self.key,
+            alert: self.alert,
+            ..Self::new(&self.incident, false)
+        }
+    }
+
+    pub(super) fn update(&mut self, now: Timestamp, incident: &Incident) {
+        let before = std::mem::replace(&mut self.incident, incident.clone());
+        let is_known = before.id == incident.id && before.updated_at != incident.updated_at;
+        if is_known && incident.cause.is_none() {
+            self.incident.cause = before.cause;
+        }
+        // A new incident is measured by its evaluation. Later harm may get none.
+        self.needs_measurement |= self.observe(now) && is_known;
+    }
+
+    /// Brings the outage and the warnings up to date. Returns whether harm has appeared.
+    pub(super) fn observe(&mut self, now: Timestamp) -> bool {
+        let symptoms = &self.incident.symptoms;
+        let lasts = |s: &&Symptom| s.ended_at.is_none() && self.ending.is_none();
+        let harmful = || symptoms.iter().filter(|s| s.urgency == Urgency::Page);
+        // The sender of an alert takes minutes to resolve it, so the run's verification counts until
+        // then. If there was other harm, the run may have been for that.
+        let is_fixed = |s: &Symptom| {
+            s.kind == SymptomKind::Alert && Some(s.since) <= self.fixed_at && harmful().count() == 1
+        };
+        let harm = Vec::from_iter(harmful().filter(lasts).filter(|s| !is_fixed(s)));
+        if harm.is_empty() && self.outage.is_lasting() {
+            self.disturbed_at = Some(now);
+        }
+        let before = std::mem::take(&mut self.warnings);
+        for symptom in symptoms.iter().filter(|s| s.urgency == Urgency::Notice) {
+            let since = before.get(&symptom.key).copied().unwrap_or(Some(now));
+            if lasts(&symptom) || since.is_none() {
+                let since = since.map(|since| since.min(now));
+                self.warnings.insert(symptom.key.clone(), since);
+            }
+        }
+        self.outage.observe(now, &harm)
+    }
+
+    pub(super) fn on(&mut self, now: Timestamp, event: Event<M>) {
+        match event {
+            Event::Measured(measurement) => self.on_measured(now, &measurement),
+            Event::Running(activity) => self.set_activity(activity, true),
+            // The request that continues a run may be reported before the end of that run.
+Event::Idle(_) if self.need.is_some() => {}
+            Event::Idle(activity) | Event::Denied(activity) => self.set_activity(activity, false),
+            Event::Reported(report) => self.on_report(now, report),
+            Event::Withdrawn(id, content) => self.on_withdrawn(now, &id, content),
+        }
+    }
+
+    fn on_measured(&mut self, now: Timestamp, measurement: &Measurement) {
+        measurement.apply_to(&mut self.incident);
+        // Hale's own restart looks like an operator's.
+        let has_acted = self.is_running || self.fix.is_some();
+        let found = match measurement.explanation {
+            Some(Explanation::Deliberate) if has_acted => Some(Explanation::Starting),
+            other => other,
+        };
+        self.outage.explain(found, measurement.is_failing());
+        if found > Some(Explanation::Recovering) {
+            self.disturbed_at.get_or_insert(now);
+        }
+    }
+
+    fn set_activity(&mut self, activity: M, is_running: bool) {
+        (self.activity, self.is_running) = (Some(activity), is_running);
+        // The next run does not undo what a failed one has left.
+        let failed = NoticeKind::Unresolved(OutcomeStatus::Failed);
+        (self.need).take_if(|need| need.is_sent || need.report.kind != failed);
+    }
+
+    fn on_report(&mut self, now: Timestamp, report: Report<M>) {
+        if self.report_ids.contains(&report.id) {
+            return;
+        }
+        self.report_ids.insert(0, report.id);
+        self.report_ids.truncate(MAX_REPORT_IDS);
+        if matches!(report.kind, NoticeKind::Fixed { .. }) {
+            self.set_activity(report.content.clone(), false);
+            self.outage.mark_fixed();
+            (self.fix, self.fixed_at) = (Some(report), Some(now));
+            return;
+        }
+        (self.is_running, self.fix) = (false, None);
+        let mut need = Need {
+            report,
+            at: now,
+            is_sent: false,
+is_relapse: self.fixed_at.take().is_some(),
+        };
+        if let Some(earlier) = self.need.as_ref().filter(|n| !n.is_sent && n.is_failed_run()) {
+            if !need.is_request() && !need.is_failed_run() {
+                return;
+            }
+            need.at = earlier.at;
+        }
+        self.activity = Some(need.report.content.clone());
+        self.need = Some(need);
+    }
+
+    fn on_withdrawn(&mut self, now: Timestamp, withdrawn: &ApprovalId, content: M) {
+        let is_withdrawn = |need: &mut Need<M>| match &need.report.kind {
+            NoticeKind::Approval { id, .. } => id == withdrawn,
+            _ => false,
+        };
+        let Some(need) = self.need.take_if(is_withdrawn) else {
+            return;
+        };
+        self.activity = None;
+        self.need = need.is_sent.then_some(Need {
+            report: Report {
+                kind: NoticeKind::Update,
+                content,
+                ..need.report
+            },
+            at: now,
+            is_sent: false,
+is_relapse: false,
+        });
+    }
+
+    pub(super) fn is_over(&self, now: Timestamp) -> bool {
+        let is_old = |ending: &Ending| now.since(ending.at) >= RETENTION;
+        let is_pending = |need: &Need<M>| !need.is_sent && need.is_failed_run();
+        self.ending.as_ref().is_some_and(is_old)
+            && self.alert.is_none()
+            && !self.need.as_ref().is_some_and(is_pending)
+    }
+}
