@@ -157,6 +157,25 @@ impl<M: Clone> Pager<M> {
         }
     }
 
+    /// Takes the scheduler's incidents after a restart, because either may have been saved last.
+    /// `now` is the time at which they were requested.
+    pub fn resume(&mut self, now: Timestamp, stored: Vec<Incident>) {
+        let is_lost = |i: &&Incident| i.updated_at < now && stored.iter().all(|s| s.id != i.id);
+        for mut lost in Vec::from_iter(self.incidents().filter(is_lost).cloned()) {
+            lost.resolved_at = Some(now);
+            self.on_change(now, &Change::Closed(lost, Doubt::StateLost));
+        }
+        for incident in stored {
+            let known = self.incidents.get(&incident.id);
+            let known_at = known.map(|tracked| tracked.incident.updated_at);
+            if incident.resolved_at.is_none() && known_at < Some(incident.updated_at) {
+                self.on_change(now, &Change::Updated(incident));
+            } else if incident.resolved_at.is_some() && known_at.is_some() {
+                self.on_change(now, &Change::Resolved(incident));
+            }
+        }
+    }
+
     /// Records an event. Returns false if the incident is not tracked.
     pub fn on(&mut self, now: Timestamp, id: &IncidentId, event: Event<M>) -> bool {
         let tracked = self.incidents.get_mut(id);

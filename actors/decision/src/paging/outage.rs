@@ -155,7 +155,9 @@ impl Outage {
                 _ if !is_explicable(harm.kind) => None,
                 _ if is_failing && harm.is_lasting() => found,
                 // The measurement does not repeat every check, or what a sensor has reported.
-                Some(Explanation::Passing) if matches!(harm.kind, SymptomKind::Check | SymptomKind::Report) => {
+                Some(Explanation::Passing)
+                    if matches!(harm.kind, SymptomKind::Check | SymptomKind::Report) =>
+                {
                     harm.explanation
                 }
                 _ => harm.explanation.max(found),

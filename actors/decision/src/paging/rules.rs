@@ -95,7 +95,11 @@ impl<M: Clone> Tracked<M> {
         if need.is_some_and(Need::is_failed_run) {
             // The person who has the page may rely on the run.
             let is_worse = self.is_paged() && self.outage.is_lasting();
-            let urgency = if is_worse { Urgency::Page } else { Urgency::Notice };
+            let urgency = if is_worse {
+                Urgency::Page
+            } else {
+                Urgency::Notice
+            };
             return Some(Message {
                 is_worse,
                 ..self.announce(urgency, None)
@@ -124,7 +128,8 @@ impl<M: Clone> Tracked<M> {
             NoticeKind::Update => now.since(need.at) >= GATHER_DELAY,
             _ => *kind != ESCALATED || matches!(alert.kind, NoticeKind::Approval { .. }),
         };
-        !self.is_aftermath(now) && (is_proposal || need.is_relapse || self.alert.iter().any(replaces_request))
+        !self.is_aftermath(now)
+            && (is_proposal || need.is_relapse || self.alert.iter().any(replaces_request))
     }
 
     /// Returns the worst warning that is due.
@@ -184,7 +189,11 @@ impl<M: Clone> Tracked<M> {
         if kind.opens() {
             self.alert = Some(OpenAlert {
                 incident: self.incident.id.clone(),
-                urgency: if self.is_paged() { Urgency::Page } else { urgency },
+                urgency: if self.is_paged() {
+                    Urgency::Page
+                } else {
+                    urgency
+                },
                 kind,
             });
         }
@@ -224,8 +233,8 @@ impl<M: Clone> Tracked<M> {
         let Some(ending) = &mut self.ending else {
             // A warning may keep the incident open for days after its outage.
             let has_recovered = self.is_paged() && self.outage.is_empty() && !self.is_running;
-            let is_outlasted = !self.warnings.is_empty()
-                && !self.need.as_ref().is_some_and(Need::is_failed_run);
+            let is_outlasted =
+                !self.warnings.is_empty() && !self.need.as_ref().is_some_and(Need::is_failed_run);
             return (has_recovered && is_outlasted).then(|| self.recovered());
         };
         let Some(doubt) = ending.doubt.clone() else {
@@ -274,8 +283,8 @@ impl<M: Clone> Tracked<M> {
             kind,
             urgency: Urgency::Notice,
             is_worse: false,
-is_due: false,
-resolves: false,
+            is_due: false,
+            resolves: false,
             content,
             doubt: None,
         }

@@ -79,7 +79,10 @@ impl<M> Need<M> {
         use OutcomeStatus::{Abandoned, Failed, RolledBack};
         let kind = &self.report.kind;
         self.report.has_acted
-            || matches!(kind, NoticeKind::Unresolved(Failed | RolledBack | Abandoned))
+            || matches!(
+                kind,
+                NoticeKind::Unresolved(Failed | RolledBack | Abandoned)
+            )
     }
 }
 
@@ -154,7 +157,7 @@ impl<M: Clone> Tracked<M> {
             Event::Measured(measurement) => self.on_measured(now, &measurement),
             Event::Running(activity) => self.set_activity(activity, true),
             // The request that continues a run may be reported before the end of that run.
-Event::Idle(_) if self.need.is_some() => {}
+            Event::Idle(_) if self.need.is_some() => {}
             Event::Idle(activity) | Event::Denied(activity) => self.set_activity(activity, false),
             Event::Reported(report) => self.on_report(now, report),
             Event::Withdrawn(id, content) => self.on_withdrawn(now, &id, content),
@@ -199,9 +202,13 @@ Event::Idle(_) if self.need.is_some() => {}
             report,
             at: now,
             is_sent: false,
-is_relapse: self.fixed_at.take().is_some(),
+            is_relapse: self.fixed_at.take().is_some(),
         };
-        if let Some(earlier) = self.need.as_ref().filter(|n| !n.is_sent && n.is_failed_run()) {
+        if let Some(earlier) = self
+            .need
+            .as_ref()
+            .filter(|n| !n.is_sent && n.is_failed_run())
+        {
             if !need.is_request() && !need.is_failed_run() {
                 return;
             }
@@ -228,7 +235,7 @@ is_relapse: self.fixed_at.take().is_some(),
             },
             at: now,
             is_sent: false,
-is_relapse: false,
+            is_relapse: false,
         });
     }
 

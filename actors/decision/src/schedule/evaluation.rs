@@ -2,9 +2,8 @@
 
 use super::attention::Attention;
 use super::delays::{
-    EVIDENCE_DELAY, FALLBACK_DELAY, MAX_EVIDENCE_DELAY, MAX_RECOVERY_WAIT,
-    OBSERVATION_PERIOD, RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL,
-    WITHHELD_RETRY_SCHEDULE,
+    EVIDENCE_DELAY, FALLBACK_DELAY, MAX_EVIDENCE_DELAY, MAX_RECOVERY_WAIT, OBSERVATION_PERIOD,
+    RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, WITHHELD_RETRY_SCHEDULE,
 };
 use super::transient::{is_filling, is_only_logged, is_transient};
 use super::{Decided, Deferred, Effect, Evaluation, Recheck, RecheckState, Scheduler, Timer};
@@ -23,8 +22,8 @@ pub(super) const MAX_FAILURES: u32 = 3;
 /// Returns whether nothing on the host confirms that the incident is a fault.
 fn is_unconfirmed(decided: &Decided, probes: &RecheckState) -> bool {
     if decided.incident.urgency == Urgency::Page {
-return false;
-}
+        return false;
+    }
     is_transient(&decided.incident) && confidence::is_a_guess(&decided.decision)
         || probes.is_contradicted && is_only_logged(&decided.incident)
 }

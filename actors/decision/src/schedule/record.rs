@@ -81,7 +81,7 @@ impl Record {
             considered: Considered::default(),
             plan: None,
             was_notified: false,
-was_harmless: false,
+            was_harmless: false,
             occasion: None,
             decisions: vec![],
             is_declined: false,
@@ -153,7 +153,9 @@ was_harmless: false,
             _ => false,
         };
         // The escalation of a warning does not cover an outage.
-        is_new |= route == Route::Escalate && self.was_harmless && decided.incident.urgency == Urgency::Page;
+        is_new |= route == Route::Escalate
+            && self.was_harmless
+            && decided.incident.urgency == Urgency::Page;
         // Only a plan for the cause replaces a request.
         if attempts.is_requested && (route == Route::Escalate || decision.is_last_resort()) {
             is_new = false;
@@ -171,7 +173,7 @@ was_harmless: false,
         self.plan = playbook(decision)
             .filter(|_| route != Route::Escalate)
             .cloned();
-self.was_harmless = decided.incident.urgency < Urgency::Page;
+        self.was_harmless = decided.incident.urgency < Urgency::Page;
         self.attempts.is_requested = route == Route::Ask;
         self.was_notified = self.attention == Some(Attention::Notified);
         // A new plan needs an outcome of its own.

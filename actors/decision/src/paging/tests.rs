@@ -1,0 +1,261 @@
+//! Scenarios on a virtual clock. `page:escalated@8` is a page at second 8, and `!` marks it as worse.
+
+use super::*;
+use Step::*;
+use hale_model::SymptomKind::{Alert, Check, Deviation, Down, Logged};
+use hale_model::measurement::{Condition, Explanation};
+use hale_model::{OutcomeStatus, Symptom, SymptomKind};
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Show(&'static str, SymptomKind, Urgency),
+    End(&'static str),
+    Cause(Option<Explanation>),
+    Request,
+    Withdraw,
+    Run,
+    Outcome(OutcomeStatus),
+    Resolve,
+    Lose,
+    Window(bool),
+    EveryAnomaly,
+}
+
+const FAIL: Step = Show("web", Check, Urgency::Page);
+const PASS: Step = End("web");
+const STOP: Step = Cause(Some(Explanation::Deliberate));
+const ESCALATE: Step = Outcome(OutcomeStatus::Escalated);
+const FIX: Step = Outcome(OutcomeStatus::Success);
+
+fn new_incident(at: Timestamp) -> Incident {
+    let incident = serde_json::json!({
+        "id": IncidentId::at(at, 1), "host": "web-1", "environment": "", "service": "shop",
+        "tags": {}, "opened_at": at, "updated_at": at, "state": "open", "severity": "critical",
+        "title": "", "anomalies": [], "events": [], "top_consumers": [],
+        "signature": Digest::ZERO, "recurrence_30d": 0,
+    });
+    serde_json::from_value(incident).unwrap()
+}
+
+fn change(step: Step, now: Timestamp, incident: &mut Incident) -> Option<Change> {
+    incident.updated_at = now;
+    match step {
+        Show(key, kind, urgency) => {
+            if incident.resolved_at.is_some() {
+                *incident = new_incident(now);
+            }
+            incident.symptoms.retain(|s| s.key != key);
+            incident.urgency = incident.urgency.max(urgency);
+            incident.symptoms.push(Symptom {
+                key: key.into(),
+                kind,
+                urgency,
+                since: now,
+                ended_at: None,
+                text: key.into(),
+            });
+        }
+        End(key) => {
+            incident
+                .symptoms
+                .iter_mut()
+                .find(|s| s.key == key)?
+                .ended_at = Some(now)
+        }
+        Resolve | Lose => incident.resolved_at = Some(now),
+        _ => return None,
+    }
+    Some(match step {
+        Resolve => Change::Resolved(incident.clone()),
+        Lose => Change::Closed(incident.clone(), Doubt::StateLost),
+        _ if incident.opened_at == now => Change::Opened(incident.clone()),
+        _ => Change::Updated(incident.clone()),
+    })
+}
+
+fn event(step: Step, now: Timestamp) -> Option<Event<u8>> {
+    let id: ApprovalId = "apr_77c0a1ee".parse().unwrap();
+    let kind = match step {
+        Run => return Some(Event::Running(0)),
+        Withdraw => return Some(Event::Withdrawn(id, 0)),
+        Request => NoticeKind::Approval {
+            id,
+            plan_digest: Digest::ZERO,
+        },
+        Outcome(OutcomeStatus::Success) => NoticeKind::Fixed {
+            is_unattended: true,
+        },
+        Outcome(status) => NoticeKind::Unresolved(status),
+        _ => return None,
+    };
+    let id = Digest::of(now.to_string().as_bytes());
+    Some(Event::Reported(Report {
+        id,
+        kind,
+        has_acted: false,
+        content: 0,
+    }))
+}
+
+/// Runs the steps at their seconds, with a restart and a measurement in every second.
+#[track_caller]
+fn check(steps: &[(i64, Step)], expected: &str) {
+    let mut settings = Settings {
+        deadline: Duration::from_secs(60),
+        page_delay: Duration::ZERO,
+        every_anomaly: false,
+    };
+    let mut incident = new_incident(Timestamp::from_secs(0));
+    let mut found = Measurement {
+        condition: Condition::Failing,
+        ..Measurement::default()
+    };
+    let (mut pager, mut is_held, mut log) = (Pager::<u8>::default(), false, vec![]);
+    for second in 0..300 {
+        let now = Timestamp::from_secs(second);
+        for (_, step) in steps.iter().filter(|(at, _)| *at == second) {
+            match *step {
+                Cause(explanation) => found.explanation = explanation,
+                Window(is_on) => is_held = is_on,
+                EveryAnomaly => settings.every_anomaly = true,
+                _ => {}
+            }
+            if let Some(change) = change(*step, now, &mut incident) {
+                pager.on_change(now, &change);
+            } else if let Some(event) = event(*step, now) {
+                pager.on(now, &incident.id, event);
+            }
+        }
+        pager.on(now, &incident.id, Event::Measured(found.clone().into()));
+        for effect in pager.poll(now, &settings, |_| is_held) {
+            if let Effect::Send(m) = effect {
+                let (urgency, mark) = (m.urgency.as_str(), if m.is_worse { "!" } else { "" });
+                log.push(format!("{urgency}:{}{mark}@{second}", m.kind.outcome()));
+            }
+        }
+        pager = serde_json::from_value(serde_json::json!(pager)).unwrap();
+    }
+    assert_eq!(log.join(" "), expected);
+}
+
+#[test]
+fn harm_pages_once_hale_gives_up_and_at_the_deadline_otherwise() {
+    check(
+        &[(0, FAIL), (6, ESCALATE), (90, ESCALATE)],
+        "page:escalated@8",
+    );
+    check(&[(0, FAIL), (6, Request)], "page:approval_required@8");
+    check(
+        &[(0, FAIL), (0, STOP), (9, Outcome(OutcomeStatus::Failed))],
+        "page:failed@11",
+    );
+    check(&[(0, FAIL), (1, Run)], "page:escalated@57");
+    check(&[(0, FAIL), (5, FIX)], "page:escalated@57");
+    check(
+        &[(0, FAIL), (70, Request)],
+        "page:escalated@57 notice:approval_required@72",
+    );
+    check(&[(0, FAIL), (9, Lose)], "page:escalated@9");
+}
+
+#[test]
+fn a_fix_is_one_message_whichever_of_outcome_and_recovery_comes_first() {
+    let aborted = Outcome(OutcomeStatus::Aborted);
+    check(
+        &[
+            (0, FAIL),
+            (1, aborted),
+            (21, Run),
+            (22, FIX),
+            (23, PASS),
+            (26, Resolve),
+        ],
+        "notice:success@23",
+    );
+    check(
+        &[(0, FAIL), (6, Request), (20, Run), (22, Resolve), (25, FIX)],
+        "page:approval_required@8 notice:success@25",
+    );
+}
+
+#[test]
+fn ordinary_work_sends_nothing_before_the_deadline() {
+    let logged = Show("log", Logged, Urgency::Notice);
+    let stop = [(0, STOP), (0, FAIL), (1, logged), (6, Request)];
+    check(&stop, "page:approval_required@57");
+    check(&[&stop[..], &[(56, PASS), (116, Resolve)]].concat(), "");
+}
+
+#[test]
+fn a_flapping_check_pages_once_and_separate_restarts_do_not() {
+    for pass in [PASS, Resolve] {
+        let rounds = Vec::from_iter((0..10).flat_map(|n| [(n * 10, FAIL), (n * 10 + 3, pass)]));
+        check(
+            &[&rounds[..], &[(99, Resolve)]].concat(),
+            "page:escalated@57 page:recovered@123",
+        );
+        check(&[&rounds[..], &[(0, STOP)]].concat(), "");
+    }
+}
+
+#[test]
+fn more_harm_pages_again_and_other_symptoms_of_the_outage_do_not() {
+    let after = |more: &[(i64, Step)], expected: &str| {
+        let steps = [&[(0, FAIL), (6, ESCALATE)], more].concat();
+        check(&steps, &format!("page:escalated@8{expected}"));
+    };
+    after(
+        &[
+            (9, Show("api", Check, Urgency::Page)),
+            (20, Show("unit", Down, Urgency::Page)),
+        ],
+        "",
+    );
+    after(
+        &[(30, Show("api", Check, Urgency::Page))],
+        " page:escalated!@35",
+    );
+    after(
+        &[(9, Show("queue", Alert, Urgency::Page))],
+        " page:escalated!@14",
+    );
+    after(&[(20, PASS), (40, FAIL)], " page:escalated!@45");
+}
+
+#[test]
+fn a_warning_is_one_notice_and_neither_hides_nor_prolongs_an_outage() {
+    let warning = Show("licence", Alert, Urgency::Notice);
+    check(
+        &[
+            (0, warning),
+            (6, ESCALATE),
+            (20, ESCALATE),
+            (40, FAIL),
+            (41, ESCALATE),
+            (80, PASS),
+        ],
+        "notice:escalated@8 page:escalated!@45 page:recovered@90",
+    );
+}
+
+#[test]
+fn a_deviation_is_sent_only_with_a_request_or_every_anomaly() {
+    let load = (0, Show("load", Deviation, Urgency::None));
+    check(&[load, (6, ESCALATE), (90, Lose)], "");
+    check(
+        &[load, (6, ESCALATE), (0, EveryAnomaly)],
+        "notice:escalated@8",
+    );
+    check(
+        &[load, (6, Request), (20, Withdraw)],
+        "notice:approval_required@8 notice:update@25",
+    );
+    check(&[load, (6, Request), (7, Withdraw)], "");
+}
+
+#[test]
+fn harm_pages_only_if_it_outlasts_a_maintenance_window() {
+    let held = [(0, Window(true)), (0, FAIL), (100, Window(false))];
+    check(&held, "page:escalated@156");
+    check(&[&held[..], &[(110, Resolve)]].concat(), "");
+}
