@@ -22,7 +22,7 @@ mod tracked;
 use crate::incident::{Change, Doubt};
 use hale_model::measurement::Measurement;
 use hale_model::notify::NoticeKind;
-use hale_model::{ApprovalId, Digest, Incident, IncidentId, Timestamp, Urgency};
+use hale_model::{ApprovalId, Digest, Incident, IncidentId, SymptomKind, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -193,7 +193,13 @@ impl<M: Clone> Pager<M> {
         let mut all = Vec::from_iter(self.incidents.values_mut());
         all.sort_by_key(|tracked| std::cmp::Reverse(tracked.incident.urgency));
         let mut effects = vec![];
+        let is_at_work = all.iter().any(|tracked| tracked.outage.is_ordinary_work());
         for tracked in all {
+            // The clients of a service log errors while it is away.
+            let lead = tracked.incident.symptoms.first();
+            if is_at_work && lead.is_some_and(|symptom| symptom.kind == SymptomKind::Logged) {
+                tracked.disturbed_at.get_or_insert(now);
+            }
             let messages = tracked.poll(now, settings, is_held(&tracked.incident));
             effects.extend(messages.into_iter().map(|m| Effect::Send(Box::new(m))));
             if std::mem::take(&mut tracked.needs_measurement) {
@@ -207,6 +213,13 @@ impl<M: Clone> Pager<M> {
     /// Returns the tracked incidents, including those that have just ended.
     pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
         self.incidents.values().map(|tracked| &tracked.incident)
+    }
+
+    /// Returns whether ordinary work explains an incident's harm, which has not paged.
+    pub fn is_ordinary_work(&self, id: &IncidentId) -> bool {
+        self.incidents
+            .get(id)
+            .is_some_and(|t| t.outage.is_ordinary_work())
     }
 
     /// Removes the ended incident whose outage a new one continues. A flapping check would otherwise

@@ -12,6 +12,7 @@ mod ledger_events;
 mod maintenance;
 mod notes;
 mod notify;
+mod paging;
 mod reconfigure;
 pub(crate) mod relay;
 mod reload;
@@ -97,6 +98,7 @@ struct Context {
     deps: Dependencies,
     slots: Slots,
     notifier: Notifier,
+    paging: paging::Paging,
     shadow: ShadowTracker,
     resolving: resolving::Resolving,
     checks: check_results::CheckResults,
@@ -138,6 +140,7 @@ impl Pipeline {
         let known_good = KnownGood::open(&deps);
         let context = Arc::new(Context {
             known_good: known_good.clone(),
+            paging: paging::Paging::load(&deps.data_dir),
             deps,
             slots: slots.clone(),
             notifier: notifier.clone(),
@@ -169,6 +172,8 @@ impl Pipeline {
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
             .await
             .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
+        context.resume_paging().await;
+        background.spawn(Arc::clone(&context).page_forever());
         // A freeze from before the start still applies.
         context.resync();
         background.spawn(Arc::clone(&context).watch_playbooks());
@@ -194,6 +199,7 @@ impl Pipeline {
         self.slots.decision.stop(STOP_TIMEOUT).await;
         self.slots.executor.stop(STOP_TIMEOUT).await;
         self.slots.audit.stop(STOP_TIMEOUT).await;
+        self.context.paging.save().await;
         drop(self.background);
         self.notifier.stop(Duration::from_secs(3)).await;
         if self

@@ -12,6 +12,8 @@ const FLAP_WINDOW: Duration = Duration::from_secs(30);
 const STABLE_PERIOD: Duration = Duration::from_secs(10);
 /// Symptoms that appear within this time of the first are one fault.
 const ONSET_PERIOD: Duration = Duration::from_secs(10);
+/// Sensors of different kinds detect one fault within this time of each other.
+const SENSOR_LAG: Duration = Duration::from_secs(30);
 /// The pauses of a flapping check differ by about this much.
 const PAUSE_TOLERANCE: Duration = Duration::from_secs(2);
 /// Harm that has returned this often is flapping.
@@ -84,11 +86,12 @@ impl Harm {
     }
 
     /// Returns whether a new symptom only shows this fault in another way.
-    fn implies(&self, kind: SymptomKind, since: Timestamp) -> bool {
+    fn implies(&self, kind: SymptomKind, since: Timestamp, is_same_sensor: bool) -> bool {
         use SymptomKind::{Alert, Check, Down, Requests};
         match (self.kind, kind) {
             (Alert, _) | (_, Alert) => false,
             (Down, Check | Requests) | (Check, Down | Requests) => true,
+            (Check, Check) if !is_same_sensor => since.since(self.since) <= SENSOR_LAG,
             _ => since.since(self.since) <= ONSET_PERIOD,
         }
     }
@@ -135,10 +138,18 @@ impl Outage {
     /// Adds a symptom. It shares the deadline and the page of a fault that implies it, so a unit that
     /// is down, starts and then fails its check is one outage.
     fn add(&mut self, now: Timestamp, symptom: &Symptom) {
-        let (kind, since) = (symptom.kind, symptom.since.min(now));
-        let mut new = Harm::new(kind, since);
-        for known in self.0.values() {
-            if known.is_lasting() && known.implies(kind, since) {
+        let (kind, mut since) = (symptom.kind, symptom.since.min(now));
+        if now.since(since) > SENSOR_LAG {
+            // It was only a warning until now.
+            since = now;
+        }
+        let mut new = Harm {
+            since,
+            ..Harm::new(kind, now)
+        };
+        for (key, known) in &self.0 {
+            let is_same_sensor = key.split(':').next() == symptom.key.split(':').next();
+            if known.is_lasting() && known.implies(kind, since, is_same_sensor) {
                 new.since = new.since.min(known.since);
                 new.is_paged |= known.is_paged;
                 new.explanation = new.explanation.or(known.explanation);
@@ -203,6 +214,10 @@ impl Outage {
 
     pub(super) fn is_flapping(&self) -> bool {
         self.0.values().any(Harm::is_flapping)
+    }
+
+    pub(super) fn is_ordinary_work(&self) -> bool {
+        (self.0.values()).any(|h| !h.is_paged && h.explanation > Some(Explanation::Recovering))
     }
 
     pub(super) fn is_empty(&self) -> bool {

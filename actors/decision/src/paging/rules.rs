@@ -4,7 +4,7 @@ use super::outage::{Harm, is_explicable};
 use super::tracked::{Need, OpenAlert, Tracked};
 use super::{Message, Settings};
 use hale_model::notify::NoticeKind;
-use hale_model::{OutcomeStatus, Symptom, SymptomKind, Timestamp, Urgency};
+use hale_model::{Incident, OutcomeStatus, Symptom, SymptomKind, Timestamp, Urgency};
 use std::time::Duration;
 
 /// Time in which a recovery or the next playbook may make a request or an outcome obsolete.
@@ -12,12 +12,19 @@ const SETTLE_DELAY: Duration = Duration::from_secs(2);
 /// Time in which the symptoms of one fault gather for one message.
 const GATHER_DELAY: Duration = Duration::from_secs(5);
 /// Log lines and deviations outlast an outage or a restart by up to this time.
-const AFTERMATH_PERIOD: Duration = Duration::from_secs(150);
+const AFTERMATH_PERIOD: Duration = Duration::from_secs(125);
 /// How long a closing message waits for the outcome of a run.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(30);
 
 const ESCALATED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Escalated);
 const ABORTED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Aborted);
+
+/// Returns the symptom that an incident's title states.
+fn lead(incident: &Incident) -> Option<&Symptom> {
+    let mut symptoms = incident.symptoms.iter();
+    let stated = symptoms.find(|symptom| incident.title.starts_with(&symptom.text));
+    stated.or(incident.symptoms.first())
+}
 
 impl<M: Clone> Tracked<M> {
     /// Returns the messages that are due.
@@ -34,6 +41,7 @@ impl<M: Clone> Tracked<M> {
             (self.warnings.values_mut().flatten()).for_each(|since| *since = now);
         } else {
             messages.extend(self.page(now, settings));
+            messages.extend(self.announce_downstream());
         }
         if !is_held || self.need.as_ref().is_some_and(Need::is_failed_run) {
             messages.extend(self.notice(now, settings));
@@ -145,8 +153,10 @@ impl<M: Clone> Tracked<M> {
             {
                 return false;
             }
+            // A single burst of log lines lasts until the deadline, so that alone sends nothing.
             let has_given_up = self.settled_need(now).is_some() || self.alert.is_some();
-            has_given_up && now.since(since) >= GATHER_DELAY || settings.is_due(now, since)
+            has_given_up && now.since(since) >= GATHER_DELAY
+                || settings.is_due(now, since) && symptom.kind != SymptomKind::Logged
         })
     }
 
@@ -168,7 +178,7 @@ impl<M: Clone> Tracked<M> {
             None => (NoticeKind::Raised, self.activity.clone()),
         };
         // Each outside alert is sent in its own words.
-        let lead = about.or(self.incident.symptoms.first());
+        let lead = about.or(lead(&self.incident));
         for symptom in &self.incident.symptoms {
             if let Some(since) = self.warnings.get_mut(&symptom.key)
                 && (symptom.kind != SymptomKind::Alert || lead == Some(symptom))
@@ -178,12 +188,7 @@ impl<M: Clone> Tracked<M> {
         }
         let mut message = self.message(kind.clone(), content);
         if let Some(symptom) = about {
-            let incident = &mut message.incident;
-            if incident.symptoms.first() != about {
-                incident.title.clone_from(&symptom.text);
-                incident.symptoms.sort_by_key(|s| s.key != symptom.key);
-            }
-            message.key = self.key.clone().unwrap_or_else(|| symptom.key.clone());
+            self.focus(&mut message, symptom);
         }
         self.key = Some(message.key.clone());
         if kind.opens() {
@@ -195,6 +200,7 @@ impl<M: Clone> Tracked<M> {
                     urgency
                 },
                 kind,
+                downstream: self.downstream(),
             });
         }
         Message {
@@ -217,16 +223,32 @@ impl<M: Clone> Tracked<M> {
         })
     }
 
-    /// Names the harm that has ended, and not a warning that outlasts it.
-    fn about_worst(&self, mut message: Message<M>) -> Message<M> {
-        let symptoms = &mut message.incident.symptoms;
-        symptoms.sort_by_key(|symptom| std::cmp::Reverse(symptom.urgency));
-        let lead = self.incident.symptoms.first();
-        if let Some(worst) = symptoms.first().filter(|worst| Some(*worst) != lead) {
-            message.incident.title.clone_from(&worst.text);
-            message.key = self.key.clone().unwrap_or_else(|| worst.key.clone());
+    /// Makes a symptom the subject of a message.
+    fn focus(&self, message: &mut Message<M>, symptom: &Symptom) {
+        if lead(&self.incident) != Some(symptom) {
+            message.incident.title.clone_from(&symptom.text);
         }
-        message
+        (message.incident.symptoms).sort_by_key(|s| s.key != symptom.key);
+        message.key = self.key.clone().unwrap_or_else(|| symptom.key.clone());
+    }
+
+    fn downstream(&self) -> Option<String> {
+        Some(
+            self.incident
+                .traces
+                .as_ref()?
+                .downstream
+                .as_ref()?
+                .to_string(),
+        )
+    }
+
+    /// Sends the failing downstream if its spans have arrived after the alert.
+    fn announce_downstream(&mut self) -> Option<Message<M>> {
+        let downstream = self.downstream().filter(|_| self.ending.is_none())?;
+        let before = self.alert.as_mut()?.downstream.replace(downstream.clone());
+        (before != Some(downstream))
+            .then(|| self.message(NoticeKind::Update, self.activity.clone()))
     }
 
     fn close(&mut self, now: Timestamp, settings: &Settings, is_held: bool) -> Option<Message<M>> {
@@ -265,7 +287,16 @@ impl<M: Clone> Tracked<M> {
 
     fn recovered(&mut self) -> Message<M> {
         let activity = self.activity.clone();
-        let mut message = self.about_worst(self.message(NoticeKind::Recovered, activity));
+        let mut message = self.message(NoticeKind::Recovered, activity);
+        // Name the harm that has ended, and not a warning that outlasts it.
+        let lead = lead(&self.incident).map(|symptom| symptom.urgency);
+        let symptoms = self.incident.symptoms.iter().rev();
+        if let Some(worst) = symptoms
+            .max_by_key(|s| s.urgency)
+            .filter(|s| Some(s.urgency) > lead)
+        {
+            self.focus(&mut message, worst);
+        }
         if let Some(alert) = self.alert.take() {
             (message.incident.id, message.urgency) = (alert.incident, alert.urgency);
         }
@@ -275,7 +306,7 @@ impl<M: Clone> Tracked<M> {
     }
 
     fn message(&self, kind: NoticeKind, content: Option<M>) -> Message<M> {
-        let lead = self.incident.symptoms.first().map(|symptom| &symptom.key);
+        let lead = lead(&self.incident).map(|symptom| &symptom.key);
         let key = self.key.as_ref().or(lead).unwrap_or(&self.incident.title);
         Message {
             incident: self.incident.clone(),

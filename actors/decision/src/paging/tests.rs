@@ -21,8 +21,8 @@ enum Step {
     EveryAnomaly,
 }
 
-const FAIL: Step = Show("web", Check, Urgency::Page);
-const PASS: Step = End("web");
+const FAIL: Step = Show("check:web", Check, Urgency::Page);
+const PASS: Step = End("check:web");
 const STOP: Step = Cause(Some(Explanation::Deliberate));
 const ESCALATE: Step = Outcome(OutcomeStatus::Escalated);
 const FIX: Step = Outcome(OutcomeStatus::Success);
@@ -206,13 +206,13 @@ fn more_harm_pages_again_and_other_symptoms_of_the_outage_do_not() {
     };
     after(
         &[
-            (9, Show("api", Check, Urgency::Page)),
+            (9, Show("check:api", Check, Urgency::Page)),
             (20, Show("unit", Down, Urgency::Page)),
         ],
         "",
     );
     after(
-        &[(30, Show("api", Check, Urgency::Page))],
+        &[(30, Show("check:api", Check, Urgency::Page))],
         " page:escalated!@35",
     );
     after(

@@ -67,6 +67,8 @@ pub(super) struct OpenAlert {
     pub(super) urgency: Urgency,
     /// The kind of its latest message.
     pub(super) kind: NoticeKind,
+    /// The failing downstream that it has named.
+    pub(super) downstream: Option<String>,
 }
 
 impl<M> Need<M> {

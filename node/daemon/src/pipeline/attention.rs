@@ -1,19 +1,21 @@
-//! Informs the decision actor when a person was notified, and follows up on incidents and approval
-//! requests that end without a result.
+//! Informs the paging policy of what Hale does, and the decision actor of what is left to a person.
 
-use super::notify::Alert;
-use super::{CALL_TIMEOUT, Context, timeline};
+use super::{Context, timeline};
 use hale_decision::actor::{Changes, Message};
 use hale_decision::incident::Doubt;
+use hale_decision::paging::{Event, Report};
 use hale_executor::actor as executor;
 use hale_executor::journal::Finished;
+use hale_model::briefing::Activity;
+use hale_model::execution::Mode;
 use hale_model::ledger::{Approval, ApprovalState};
-use hale_model::{ExecutionReport, Incident, IncidentId, OutcomeStatus, Severity};
+use hale_model::notify::NoticeKind;
+use hale_model::review::Review;
+use hale_model::{Decision, Digest, ExecutionReport, Incident, IncidentId, OutcomeStatus, Route};
 use std::sync::Arc;
 
 impl Context {
-    /// Reports who is responsible for an incident after an outcome. The executor's journal keeps the
-    /// report until it is recorded, so its notification is sent even after a crash.
+    /// Reports who is responsible for an incident after an outcome.
     pub(super) fn report_attention(&self, report: &ExecutionReport) {
         let id = report.incident.id.clone();
         let is_waiting = |a: &Approval| a.incident == id && a.state == ApprovalState::Waiting;
@@ -57,49 +59,74 @@ impl Context {
     }
 
     /// Reports an incident that ended without a measured recovery. Its page stays open.
-    pub(super) async fn on_closed(self: Arc<Self>, incident: Incident, doubt: Doubt) {
+    pub(super) fn on_closed(&self, incident: &Incident, doubt: &Doubt) {
         tracing::warn!(incident = %incident.id, "incident closed without recovery: {doubt}");
-        self.publish(timeline::closed(&incident, &doubt));
+        self.publish(timeline::closed(incident, doubt));
         self.resolving.forget(&incident.id);
-        let window = Arc::clone(&self).covering_window(incident.service.clone());
-        if window.await.is_some() {
-            return;
-        }
-        let text = format!(
-            "Hale stopped tracking this incident and cannot confirm a recovery: {doubt}. Next: \
-             `hale why {}`",
-            incident.id
-        );
-        let mut alert = Alert::of(&incident, text);
-        // In every other case a person was notified already, or the errors are probably harmless.
-        if doubt != Doubt::StateLost {
-            alert.severity = Severity::Info;
-        }
-        self.notifier.follow_up(alert).await;
     }
 
-    /// Informs the people who were asked for an approval that the request no longer exists.
-    pub(super) fn follow_up_withdrawal(&self, approval: &Approval) {
-        let (decision, notifier) = (self.slots.decision.clone(), self.notifier.clone());
-        let (id, approval) = (approval.incident.clone(), approval.clone());
-        tokio::spawn(async move {
-            let found = decision.call(CALL_TIMEOUT, |reply| Message::Incident(id, reply));
-            let Some(incident) = found.await.flatten() else {
-                return;
-            };
-            // The resolution of the page is the follow-up for an incident that has recovered.
-            if incident.resolved_at.is_some() {
+    /// Reports a decision to run. Any other leads to a request or an outcome.
+    pub(super) fn page_decision(&self, decision: &Decision) {
+        if decision.route == Route::Execute {
+            let running = Event::Running(Activity::of_decision(decision));
+            self.paging.on(&decision.incident, running);
+        }
+    }
+
+    /// Reports a request that is new, approved or withdrawn. Any other end has an outcome.
+    pub(super) fn page_approval(&self, approval: &Approval) {
+        let (id, playbook) = (approval.id.clone(), approval.playbook.clone());
+        let kind = NoticeKind::Approval {
+            id: id.clone(),
+            plan_digest: approval.plan_digest,
+        };
+        let is_manual = Review::of(approval).requested_by.is_some();
+        let event = match approval.state {
+            ApprovalState::Waiting if is_manual && !self.paging.is_open(&approval.incident) => {
+                let (notifier, approval) = (self.notifier.clone(), approval.clone());
+                tokio::spawn(async move { notifier.approval_requested(&approval, kind).await });
                 return;
             }
-            let text = format!(
-                "The request {} to run {} was withdrawn, and the incident is still open. Next: \
-                 `hale why {}`",
-                approval.id, approval.playbook, incident.id
-            );
-            let mut alert = Alert::of(&incident, text);
-            // The plan that replaces the request has a notification of its own.
-            alert.severity = Severity::Info;
-            notifier.follow_up(alert).await;
-        });
+            ApprovalState::Waiting => Event::Reported(Report {
+                id: Digest::of(id.to_string().as_bytes()),
+                kind,
+                has_acted: false,
+                content: Activity::of_approval(approval),
+            }),
+            ApprovalState::Approved => Event::Running(Activity::Running(playbook)),
+            ApprovalState::Superseded => Event::Withdrawn(id, Activity::Withdrawn(playbook)),
+            _ => return,
+        };
+        self.paging.on(&approval.incident, event);
+    }
+
+    /// Reports an outcome before it is recorded, which needs a quorum.
+    pub(super) async fn page_outcome(&self, report: &ExecutionReport) {
+        let (status, content) = (report.outcome.status, Activity::of_report(report));
+        let (incident, has_acted) = (&report.incident, !report.execution_log.is_empty());
+        let kind = match status {
+            OutcomeStatus::SelfResolved | OutcomeStatus::Denied => None,
+            _ if report.continues_as_approval() => None,
+            OutcomeStatus::Success => Some(NoticeKind::Fixed {
+                is_unattended: report.mode == Mode::Autonomous,
+            }),
+            _ => Some(NoticeKind::Unresolved(status)),
+        };
+        let event = match kind.clone() {
+            Some(kind) => Event::Reported(Report {
+                id: Digest::of(format!("{status:?} {}", report.ended_at.as_millis()).as_bytes()),
+                kind,
+                has_acted,
+                content,
+            }),
+            None if status == OutcomeStatus::Denied => Event::Denied(content),
+            None => Event::Idle(content),
+        };
+        let is_manual = matches!(report.mode, Mode::Manual { .. })
+            || incident.anomalies.is_empty() && incident.events.is_empty();
+        if !self.paging.on(&incident.id, event) && (is_manual || has_acted) {
+            let record = hale_audit::record::of(report, self.deps.key.node_id(), report.fence);
+            self.notifier.run_ended(&record, kind).await;
+        }
     }
 }

@@ -13,8 +13,6 @@ use tokio::sync::broadcast::error::RecvError;
 
 /// How long a service's series are excluded from learning after a lease is granted.
 const ACTION_EXCLUSION_PERIOD: Duration = Duration::from_secs(120);
-/// Maximum delay before the notification of an approval request.
-const MAX_APPROVAL_NOTIFY_DELAY: Duration = Duration::from_secs(5);
 /// Delay before a failed report to the ledger is retried.
 pub(super) const REPORT_RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -78,7 +76,7 @@ impl Context {
         for approval in approvals {
             // The node may have stopped before it announced the request.
             if approval.state == hale_model::ledger::ApprovalState::Waiting {
-                self.notify_if_still_waiting(&approval);
+                self.page_approval(&approval);
             }
             self.slots
                 .executor
@@ -129,6 +127,7 @@ impl Context {
                             hale_decision::actor::Message::Answered(approval.incident.clone());
                         self.slots.decision.send(answered);
                     }
+                    self.page_approval(&approval);
                     self.announce_approval(&approval);
                     self.slots
                         .executor
@@ -168,35 +167,16 @@ impl Context {
         let id = &approval.id;
         let by = approval.answered_by.as_deref().unwrap_or("an operator");
         let text = match approval.state {
-            // The executor emits the timeline event for a request; only the notification is sent
-            // here.
-            S::Waiting => return self.notify_if_still_waiting(approval),
-            S::Used => return,
+            // The executor emits the timeline event for a request.
+            S::Waiting | S::Used => return,
             S::Approved => format!("{id} approved by {by}"),
             S::Denied => format!("{id} denied by {by}"),
             S::Expired => format!("{id} expired without a response"),
             S::Superseded => {
-                self.follow_up_withdrawal(approval);
                 format!("{id} withdrawn: the plan changed or the incident resolved")
             }
         };
         let detail = serde_json::json!({"approval": approval.id, "state": approval.state});
         self.publish(subject.event(now(), Stage::Answered, text, detail));
-    }
-
-    /// Notifies of an approval request after a short delay, unless the incident has resolved by
-    /// then.
-    fn notify_if_still_waiting(&self, approval: &hale_model::ledger::Approval) {
-        let (notifier, approval) = (self.notifier.clone(), approval.clone());
-        let consensus = Arc::clone(&self.deps.consensus);
-        let interval = self.deps.config.current().telemetry.interval.0;
-        let delay = interval.saturating_mul(2).min(MAX_APPROVAL_NOTIFY_DELAY);
-        tokio::spawn(async move {
-            tokio::time::sleep(delay).await;
-            let state = consensus.read_stale(|l| l.approval(&approval.id).map(|a| a.state));
-            if state == Some(hale_model::ledger::ApprovalState::Waiting) {
-                notifier.approval_requested(&approval).await;
-            }
-        });
     }
 }

@@ -25,7 +25,9 @@ impl Context {
             n.signature == incident.signature
                 && n.closed.as_ref().is_none_or(|c| incident.opened_at <= c.at)
         };
-        if self.read_stale(|l| l.notes().any(is_covered)) {
+        if self.paging.is_ordinary_work(&incident.id)
+            || self.read_stale(|l| l.notes().any(is_covered))
+        {
             return;
         }
         let note = Note {

@@ -80,6 +80,10 @@ impl Paging {
         (lock(&self.pager).incidents()).any(|i| i.id == *id && i.resolved_at.is_none())
     }
 
+    pub(super) fn is_ordinary_work(&self, id: &IncidentId) -> bool {
+        lock(&self.pager).is_ordinary_work(id)
+    }
+
     /// Writes the state if it has changed.
     pub(super) async fn save(&self) {
         let _sending = self.sending.lock().await;
@@ -125,7 +129,8 @@ impl Context {
             page_delay: config.notify.page_delay(),
             every_anomaly: self.notifier.every_anomaly(),
         };
-        let services = BTreeSet::from_iter(lock(&paging.pager).incidents().map(|i| i.service.clone()));
+        let services =
+            BTreeSet::from_iter(lock(&paging.pager).incidents().map(|i| i.service.clone()));
         let mut held = vec![];
         for service in services {
             let window = Arc::clone(self).covering_window(service.clone()).await;
@@ -137,7 +142,9 @@ impl Context {
             match effect {
                 Effect::Send(message) => {
                     let approval = match &message.kind {
-                        NoticeKind::Approval { id, .. } => self.read_stale(|l| l.approval(id).cloned()),
+                        NoticeKind::Approval { id, .. } => {
+                            self.read_stale(|l| l.approval(id).cloned())
+                        }
                         _ => None,
                     };
                     let has_quorum = self.deps.consensus.metrics().leader.is_some();
@@ -154,7 +161,12 @@ impl Context {
 }
 
 /// Puts a message of the policy into words.
-fn notice(message: Message<Activity>, approval: Option<&Approval>, has_quorum: bool, at: Timestamp) -> Notice {
+fn notice(
+    message: Message<Activity>,
+    approval: Option<&Approval>,
+    has_quorum: bool,
+    at: Timestamp,
+) -> Notice {
     let (mut incident, kind) = (message.incident, message.kind);
     if kind.opens() && message.urgency == Urgency::Page {
         // A flapping check may be between two incidents.

@@ -1,7 +1,6 @@
 //! Passes each actor's output to the next actor, the timeline and the notifier.
 
 use super::Context;
-use super::notify::Alert;
 use super::timeline::{self, Subject};
 use crate::support::now;
 use hale_audit::actor::Recorded;
@@ -74,6 +73,7 @@ impl Context {
     }
 
     pub(super) async fn on_incident_change(self: Arc<Self>, change: Change) {
+        self.paging.on_change(&change);
         let series = |i: &Incident| {
             i.anomalies
                 .iter()
@@ -90,15 +90,12 @@ impl Context {
             Change::Opened(incident) => {
                 tracing::info!(incident = %incident.id, severity = incident.severity.as_str(), "{}", incident.title);
                 self.publish(timeline::detected(&incident));
-                self.notifier.update(&incident).await;
             }
-            Change::Updated(incident) => self.notifier.update(&incident).await,
-            Change::Closed(incident, doubt) => self.on_closed(incident, doubt).await,
+            Change::Updated(_) => {}
+            Change::Closed(incident, doubt) => self.on_closed(&incident, &doubt),
             Change::Resolved(incident) => {
                 tracing::info!(incident = %incident.id, "incident resolved");
                 self.publish(timeline::resolved(&incident));
-                let recovered = Alert::of(&incident, "The signals are normal again.");
-                self.notifier.resolve(recovered).await;
                 self.exclude_from_baselines(&incident, incident.opened_at, incident.updated_at);
                 let mut evidence = self.shadow.resolved(&incident.id);
                 evidence.extend(self.resolving.resolved(&incident.id, now()));
@@ -139,9 +136,9 @@ impl Context {
             incident,
             mut decision,
         } = decided;
-        self.notifier.observe(&incident);
         let changed_at = self.changed_at.lock().await;
         self.limit_to_level(&incident, &mut decision, &changed_at);
+        self.page_decision(&decision);
         for event in timeline::decided(&incident, &decision) {
             self.publish(event);
         }
@@ -188,6 +185,7 @@ impl Context {
 
     pub(super) async fn on_finished(self: Arc<Self>, mut finished: Finished) -> Result<(), String> {
         self.known_good.mask_output(&mut finished).await;
+        self.page_outcome(&finished.report).await;
         let evidence = self.evidence_from(&finished.report).await;
         let id = finished.report.incident.id.clone();
         self.report_changes(&finished);
@@ -215,6 +213,8 @@ impl Context {
             }
             _ => {}
         }
+        // The executor forgets the report once this returns.
+        self.paging.save().await;
         let report = self.downgrade_for_old_nodes(finished.report);
         let record = |reply| hale_audit::actor::Message::Record(Box::new(report), reply);
         match self.slots.audit.call(HANDOFF_TIMEOUT, record).await {
@@ -240,7 +240,6 @@ impl Context {
             outcome = record.outcome.status.as_str(),
             "{}", record.outcome.reason
         );
-        self.notifier.recorded(&record, entry.as_ref()).await;
     }
 }
 

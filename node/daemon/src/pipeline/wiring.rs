@@ -131,9 +131,14 @@ impl Context {
         self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await
     }
 
-    async fn measure(self: Arc<Self>, incident: Incident) -> Measurement {
+    pub(super) async fn measure(self: Arc<Self>, incident: Incident) -> Measurement {
+        let id = incident.id.clone();
         let message = |reply| executor::Message::Measure(Box::new(incident), reply);
         let response = self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await;
+        if let Some(measurement) = response.clone() {
+            let measured = hale_decision::paging::Event::Measured(Box::new(measurement));
+            self.paging.on(&id, measured);
+        }
         response.unwrap_or_default()
     }
 

@@ -72,7 +72,7 @@ impl Alert {
     }
 
     /// Returns the notice: redacted, and within the ledger's size limit.
-    pub(super) fn into_notice(
+    pub(crate) fn into_notice(
         mut self,
         kind: NoticeKind,
         environment: &str,
@@ -119,7 +119,7 @@ impl Alert {
     }
 }
 
-pub(super) fn key(environment: &str, service: Option<&ServiceName>, signal: &str) -> String {
+pub(crate) fn key(environment: &str, service: Option<&ServiceName>, signal: &str) -> String {
     let service = service.map_or("", ServiceName::as_str);
     format!("{environment}/{service}/{signal}")
 }

@@ -1,35 +1,9 @@
-//! What records are notified as, and the briefings of notices that have no incident at hand.
+//! The briefings of notices that have no incident at hand.
 
 use hale_model::briefing::{Activity, Briefing, NextStep, headline};
 use hale_model::ledger::Note;
-use hale_model::notify::NoticeKind;
 use hale_model::record::Record;
-use hale_model::{HostName, OutcomeStatus, PlaybookName, ServiceName};
-
-/// Returns what a record is notified as, or `None` if it needs no notification.
-pub(super) fn kind(record: &Record) -> Option<NoticeKind> {
-    let is_unattended = record.decision.execution_mode == "autonomous";
-    match record.outcome.status {
-        OutcomeStatus::SelfResolved | OutcomeStatus::Denied => None,
-        // A run that a guard stopped for approval is followed by the request, which notifies.
-        OutcomeStatus::Escalated if record.decision.approval_required && is_unattended => None,
-        OutcomeStatus::Success => Some(NoticeKind::Fixed { is_unattended }),
-        status => Some(NoticeKind::Unresolved(status)),
-    }
-}
-
-/// Returns why a manual run no longer requires action. Such a run has no signal whose recovery
-/// could close its alert.
-pub(super) fn end_of_manual_run(record: &Record) -> Option<&'static str> {
-    let context = &record.incident_context;
-    match record.outcome.status {
-        _ if !context.anomalies.is_empty() || !context.events.is_empty() => None,
-        OutcomeStatus::Success => Some("The manual run succeeded."),
-        OutcomeStatus::Denied => Some("The manual run was denied."),
-        OutcomeStatus::Expired => Some("The request for the manual run has expired."),
-        _ => None,
-    }
-}
+use hale_model::{HostName, PlaybookName, ServiceName};
 
 /// Describes the outcome of a manual run, or of an incident that the node no longer has.
 pub(super) fn record(record: &Record, host: &HostName) -> Briefing {

@@ -78,7 +78,9 @@ impl Story {
                 ShortStops => (random.within(3..50), random.within(6..30)),
                 _ => (1, 0),
             },
-            has_warning: fault != ShortStops && response < EndlessRun && random.pick(&[true, false]),
+            has_warning: fault != ShortStops
+                && response < EndlessRun
+                && random.pick(&[true, false]),
             is_fixed: false,
         }
     }
@@ -88,7 +90,10 @@ impl Story {
         let lasted = second.saturating_sub(self.during.start);
         let (down, up) = self.round;
         let first = self.during.contains(&second) && lasted % (down + up) < down && !self.is_fixed;
-        [first, first && self.fault == Fault::Spreading && lasted >= 80]
+        [
+            first,
+            first && self.fault == Fault::Spreading && lasted >= 80,
+        ]
     }
 }
 
@@ -96,24 +101,36 @@ impl Story {
 fn judge(seed: u64, story: &Story, node: &Node) {
     let service = story.service.parse().ok();
     let all = Vec::from_iter(node.delivered.iter().filter(|(_, n)| n.service == service));
-    let shown = Vec::from_iter(all.iter().map(|(at, n)| (at, n.kind.outcome(), n.urgency())));
+    let shown = Vec::from_iter(
+        all.iter()
+            .map(|(at, n)| (at, n.kind.outcome(), n.urgency())),
+    );
     let context = format!("seed {seed}: {story:?}: {shown:?}");
     let pages = Vec::from_iter(all.iter().filter(|(_, notice)| notice.is_page()));
-    let is_paged = |from: u64| pages.iter().any(|(at, _)| (from..=from + DEADLINE).contains(at));
+    let is_paged = |from: u64| {
+        pages
+            .iter()
+            .any(|(at, _)| (from..=from + DEADLINE).contains(at))
+    };
     let start = story.during.start;
     if story.fault == Fault::ShortStops {
         assert!(all.is_empty(), "{context}");
         return;
     }
     if story.is_fixed {
-        assert!(matches!(shown[..], [(_, "success", Urgency::Notice)]), "{context}");
+        assert!(
+            matches!(shown[..], [(_, "success", Urgency::Notice)]),
+            "{context}"
+        );
         return;
     }
     assert!(is_paged(start) && pages[0].0 >= start, "{context}");
     match story.fault {
         Fault::Spreading => assert!(pages.len() == 2 && is_paged(start + 80), "{context}"),
         Fault::LongStop => assert!(pages.len() == 1 && pages[0].0 >= start + 57, "{context}"),
-        Fault::Crash if story.response != Response::FailedRun => assert_eq!(pages.len(), 1, "{context}"),
+        Fault::Crash if story.response != Response::FailedRun => {
+            assert_eq!(pages.len(), 1, "{context}")
+        }
         _ => {}
     }
     assert!(all[0].1.kind.opens(), "{context}");

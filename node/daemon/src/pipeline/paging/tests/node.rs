@@ -81,7 +81,9 @@ impl Node {
         }
         for effect in self.pager.poll(self.at(), &SETTINGS, |_| false) {
             match effect {
-                paging::Effect::Send(message) => self.submit(notice(*message, None, self.has_quorum, self.at())),
+                paging::Effect::Send(message) => {
+                    self.submit(notice(*message, None, self.has_quorum, self.at()))
+                }
                 paging::Effect::Measure(incident) => drop(self.measure(&incident)),
             }
         }
@@ -98,7 +100,10 @@ impl Node {
 
     fn story(&mut self, incident: &Incident) -> &mut Story {
         let service = incident.service.as_ref().unwrap().as_str();
-        self.stories.iter_mut().find(|s| s.service == service).unwrap()
+        self.stories
+            .iter_mut()
+            .find(|s| s.service == service)
+            .unwrap()
     }
 
     fn cycle(&self) -> Observed {
@@ -118,7 +123,9 @@ impl Node {
             };
             for (name, fails) in ["web", "api"].into_iter().zip(story.fails(self.second)) {
                 let check = format!("{}-{name}", story.service);
-                events.extend(fails.then(|| event(EventSource::Health, EventKind::HealthCheckFailed, &check)));
+                events.extend(
+                    fails.then(|| event(EventSource::Health, EventKind::HealthCheckFailed, &check)),
+                );
                 up.insert(check, u8::from(!fails));
             }
             if story.has_warning && self.second < story.during.end + 60 {
@@ -148,7 +155,9 @@ impl Node {
                     }
                 }
                 Effect::ReportChange(change) => self.pager.on_change(self.at(), &change),
-                Effect::ReportDecision(decided) => responses.extend(self.execute(&decided.incident)),
+                Effect::ReportDecision(decided) => {
+                    responses.extend(self.execute(&decided.incident))
+                }
                 Effect::Evaluate(incident, _) => responses.extend(self.evaluate(*incident)),
                 Effect::Measure(incident) => {
                     let found = self.measure(&incident);
@@ -156,7 +165,8 @@ impl Node {
                 }
                 Effect::QueryWindow(_, query) => responses.insert(0, Event::Window(query, None)),
                 Effect::StartTimer(id, timer, delay) => {
-                    self.timers.push((self.second + delay.as_secs().max(1), id, timer));
+                    self.timers
+                        .push((self.second + delay.as_secs().max(1), id, timer));
                 }
                 _ => {}
             }
@@ -169,7 +179,9 @@ impl Node {
         let (condition, explanation) = match story.fault {
             _ if story.response == Response::Stuck => return None,
             _ if !story.fails(self.second)[0] => (Condition::Working, Some(Explanation::Passing)),
-            Fault::LongStop | Fault::ShortStops => (Condition::Failing, Some(Explanation::Deliberate)),
+            Fault::LongStop | Fault::ShortStops => {
+                (Condition::Failing, Some(Explanation::Deliberate))
+            }
             _ => (Condition::Failing, None),
         };
         let found = Box::new(Measurement {
@@ -208,18 +220,29 @@ impl Node {
             self.pager.on(self.at(), &id(), running);
         }
         let (kind, events) = match response {
-            Response::Escalate => (NoticeKind::Unresolved(OutcomeStatus::Escalated), vec![Event::Notified(id())]),
+            Response::Escalate => (
+                NoticeKind::Unresolved(OutcomeStatus::Escalated),
+                vec![Event::Notified(id())],
+            ),
             Response::Request if self.has_quorum => {
-                let (id, plan_digest) = (format!("apr_{}", digest.short()).parse().unwrap(), digest);
+                let (id, plan_digest) =
+                    (format!("apr_{}", digest.short()).parse().unwrap(), digest);
                 (NoticeKind::Approval { id, plan_digest }, vec![])
             }
             Response::FailedRun if self.has_quorum => (
                 NoticeKind::Unresolved(OutcomeStatus::RolledBack),
                 vec![Event::Notified(id()), Event::Ineffective(id())],
             ),
-            Response::Fix if self.has_quorum && self.story(incident).during.start == self.second => {
+            Response::Fix
+                if self.has_quorum && self.story(incident).during.start == self.second =>
+            {
                 self.story(incident).is_fixed = true;
-                (NoticeKind::Fixed { is_unattended: true }, vec![Event::Succeeded(id()), Event::Verified(id())])
+                (
+                    NoticeKind::Fixed {
+                        is_unattended: true,
+                    },
+                    vec![Event::Succeeded(id()), Event::Verified(id())],
+                )
             }
             _ => return vec![],
         };
@@ -229,7 +252,8 @@ impl Node {
             has_acted: response >= Response::EndlessRun,
             content: Activity::default(),
         };
-        self.pager.on(self.at(), &id(), paging::Event::Reported(report));
+        self.pager
+            .on(self.at(), &id(), paging::Event::Reported(report));
         events
     }
 
@@ -242,7 +266,10 @@ impl Node {
             return self.ledger.submit(notice, &[]);
         }
         let kind = NoticeKind::Recovered;
-        (self.recoveries).extend(notice.closes().then(|| Notice { kind, ..notice.clone() }));
+        (self.recoveries).extend(notice.closes().then(|| Notice {
+            kind,
+            ..notice.clone()
+        }));
         self.local.submit(notice, &[]);
     }
 
