@@ -167,7 +167,7 @@ impl<M: Clone> Tracked<M> {
         let need = self.need.as_mut().filter(|need| {
             let is_obsolete = has_ended && need.is_request()
                 || about.is_some() && need.report.kind == NoticeKind::Update;
-            !need.is_sent && !is_obsolete
+            (!need.is_sent || need.is_request() && urgency == Urgency::Page) && !is_obsolete
         });
         let (kind, content) = match need {
             Some(need) => {

@@ -131,9 +131,12 @@ impl Context {
         };
         let services =
             BTreeSet::from_iter(lock(&paging.pager).incidents().map(|i| i.service.clone()));
+        // For a proxy, the lookup reads the host.
+        let until = tokio::time::Instant::now() + POLL_INTERVAL;
         let mut held = vec![];
         for service in services {
-            let window = Arc::clone(self).covering_window(service.clone()).await;
+            let window = Arc::clone(self).covering_window(service.clone());
+            let window = tokio::time::timeout_at(until, window).await.ok().flatten();
             held.extend(window.map(|_| service));
         }
         let _sending = paging.sending.lock().await;
