@@ -5,7 +5,7 @@
 
 use super::Receiver;
 use crate::briefing::Briefing;
-use crate::{NodeId, Timestamp, Urgency};
+use crate::{IncidentId, NodeId, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -75,6 +75,10 @@ pub struct Rise {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostDetail {
+    /// Whether it has reported a page.
+    pub has_paged: bool,
+    /// The latest incident for which it has.
+    pub paged_incident: Option<IncidentId>,
     /// The IDs of the rises that it has reported.
     pub rises: BTreeSet<String>,
 }

@@ -3,7 +3,7 @@
 
 use super::grouping::is_within_window;
 use super::{MAX_RISES, MAX_SENT};
-use hale_model::notify::{Alert, Notice, Receiver, Rise};
+use hale_model::notify::{Alert, AlertHost, Notice, Receiver, Rise};
 use hale_model::{Digest, Urgency};
 use std::collections::BTreeSet;
 
@@ -42,9 +42,11 @@ fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
         return None;
     }
     let is_recent = (alert.sent.iter()).any(|s| s.is_page && is_within_window(s.at, notice.at));
-    match alert.hosts.get(&notice.host) {
+    match alert.hosts.get(&notice.host).filter(|h| h.detail.has_paged) {
         _ if alert.urgency() < Urgency::Page => Some("urgency"),
-        Some(host) if !host.is_open || host.incident < notice.incident => Some("relapse"),
+        Some(host) if !host.is_open || host.detail.paged_incident < notice.incident => {
+            Some("relapse")
+        }
         None if notice.detail.delivery.every_anomaly => None,
         None if !is_recent || alert.acknowledged.is_some() => Some("spread"),
         _ => None,
@@ -65,6 +67,7 @@ pub(super) fn upgrade(alert: &mut Alert) {
         alert.detail.urgency = alert.urgency();
         if alert.detail.urgency == Urgency::Page {
             alert.detail.woken = alert.paged();
+            alert.hosts.values_mut().for_each(mark_paged);
         }
     }
 }
@@ -88,6 +91,9 @@ pub(super) fn record(alert: &mut Alert, notice: &Notice, rise: Option<Rise>) {
     }
     if notice.is_page() {
         extend(&mut alert.detail.woken, &notice.receivers, MAX_SENT);
+        if let Some(host) = alert.hosts.get_mut(&notice.host) {
+            mark_paged(host);
+        }
     }
     if notice.detail.urgency >= alert.detail.urgency {
         alert.detail.urgency = notice.detail.urgency;
@@ -126,6 +132,11 @@ pub(super) fn merge(alert: &mut Alert, other: &Alert) {
     }
     extend(&mut alert.detail.woken, &other.detail.woken, MAX_SENT);
     add_pager_keys(alert, &other.detail.pager_keys);
+}
+
+fn mark_paged(host: &mut AlertHost) {
+    host.detail.has_paged = true;
+    host.detail.paged_incident = host.detail.paged_incident.take().max(host.incident.clone());
 }
 
 fn has(alert: &Alert, id: &str) -> bool {

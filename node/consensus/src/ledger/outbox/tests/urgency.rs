@@ -132,3 +132,15 @@ fn pages_outlast_a_flood_of_notices_and_the_retry_period() {
         assert!(outbox.messages().all(|m| m.notice.is_page()));
     }
 }
+
+#[test]
+fn an_alert_that_was_left_open_does_not_hide_the_next_outage() {
+    let mut outbox = Outbox::default();
+    keys(&mut outbox, page(0, 0));
+    let later = |notice: Notice| Notice {
+        incident: Some(IncidentId::at(at(9), 0)),
+        ..notice
+    };
+    assert_eq!(keys(&mut outbox, later(minor(ESCALATED, 0, 9))), None);
+    assert_eq!(keys(&mut outbox, later(page(0, 10))).unwrap().len(), 1);
+}
