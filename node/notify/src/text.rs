@@ -1,8 +1,8 @@
 //! The wording that the notifiers share.
 
-use hale_model::OutcomeStatus;
 use hale_model::briefing::row;
 use hale_model::notify::{Message, Notice, NoticeKind};
+use hale_model::{OutcomeStatus, Urgency};
 
 pub(crate) use hale_model::human::truncate;
 
@@ -37,6 +37,7 @@ pub(crate) fn heading(notice: &Notice) -> (&'static str, &'static str) {
         Recurring => ("🔁", "Recurring incident"),
         Delayed => ("⏸", "Circuit breaker tripped"),
         Update => ("ℹ️", "Update"),
+        Recovered if notice.detail.briefing.iter().any(|b| !b.is_over) => ("☑️", "Closed"),
         Recovered => ("✅", "Recovered"),
         Acknowledged => ("👀", "Acknowledged"),
     }
@@ -99,9 +100,17 @@ pub(crate) fn next(message: &Message) -> String {
     }
 }
 
+/// Returns the urgency that a message shows. The end of a page need not wake anyone.
+pub(crate) fn urgency(notice: &Notice) -> Urgency {
+    match notice.kind.opens() {
+        true => notice.urgency(),
+        false => notice.urgency().min(Urgency::Notice),
+    }
+}
+
 /// Returns the urgency, the severity and the environment.
 pub(crate) fn facts(notice: &Notice) -> String {
-    let (urgency, severity) = (notice.urgency().as_str(), notice.severity.as_str());
+    let (urgency, severity) = (urgency(notice).as_str(), notice.severity.as_str());
     format!(
         "Urgency {urgency}, severity {severity}, {}",
         notice.environment

@@ -287,7 +287,7 @@ impl Scheduler {
     pub(super) fn commit(&mut self, now: Instant, mut decided: Box<Decided>) {
         let id = decided.incident.id.clone();
         if let Some(playbook) = self.store.unreported(&id) {
-            let remark = format!("the fault persists or has returned after {playbook} ran");
+            let remark = hale_model::briefing::reasons::relapse(playbook.as_str());
             decided.decision.remarks.insert(0, remark);
             let rationale = &mut decided.decision.rationale;
             *rationale = format!(

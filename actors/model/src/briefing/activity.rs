@@ -1,6 +1,6 @@
 //! What Hale did or does about an incident, and what a person can do next.
 
-use super::reasons::NO_FIX;
+use super::reasons::{NO_FIX, relapse};
 use super::{NextStep, Reasons};
 use crate::execution::Mode;
 use crate::human::span;
@@ -136,6 +136,17 @@ impl Activity {
     /// Returns whether a run has succeeded.
     pub fn is_success(&self) -> bool {
         matches!(self, Self::Ended(ending) if ending.status == OutcomeStatus::Success)
+    }
+
+    /// Returns the activity for a fault that is known to last, which a success has then not fixed.
+    #[must_use]
+    pub fn while_failing(self) -> Self {
+        match &self {
+            Self::Ended(run) if self.is_success() => {
+                Self::Declined(relapse(run.playbook.as_deref().unwrap_or("a playbook")))
+            }
+            _ => self,
+        }
     }
 
     /// Describes the activity in a sentence without its subject, "Hale".

@@ -77,6 +77,11 @@ impl Reasons {
     }
 }
 
+/// Says that a successful run has not helped.
+pub fn relapse(playbook: &str) -> String {
+    format!("the fault persists or has returned after `{playbook}` ran")
+}
+
 fn clause(gate: &Gate, decision: &Decision) -> String {
     let text = match gate.name.as_str() {
         "confidence_to_execute" | "evidence" | "nearest" | "runner_up" | "person" => UNSURE,
@@ -111,10 +116,12 @@ fn level(gate: &Gate, decision: &Decision) -> String {
         Route::Escalate if is(LEVEL_BY_PLAYBOOK) => {
             format!("this kind of fault needs a person (see `hale playbook show {name}`)")
         }
-        _ if is(LEVEL_BY_PLAYBOOK) => "this fix always needs approval".into(),
+        _ if is(LEVEL_BY_PLAYBOOK) => "this fix never runs unattended".into(),
         _ if is(LEVEL_BY_RULE) => format!("a rule in the configuration restricts {name}"),
         _ if is(LEVEL_BY_ASK_MODE) => LEVEL_BY_ASK_MODE.into(),
-        _ if is(LEVEL_BY_SAFE_MODE) => "such a change needs approval in `safe` mode".into(),
+        _ if is(LEVEL_BY_SAFE_MODE) => {
+            "the node is in `safe` mode and this is no routine fix".into()
+        }
         _ => format!("{name} is not trusted to run unattended here"),
     }
 }

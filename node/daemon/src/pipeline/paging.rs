@@ -181,6 +181,7 @@ fn notice(
     let activity = match (message.doubt, message.content) {
         (Some(doubt), _) => Activity::Closed(doubt),
         (_, None | Some(Activity::Running(_))) if kind.opens() && !has_quorum => Activity::NoQuorum,
+        (_, Some(activity)) if kind.opens() => activity.while_failing(),
         (_, content) => content.unwrap_or_default(),
     };
     let mut alert = Alert::of(&incident, &activity);

@@ -74,6 +74,7 @@ pub(super) fn render(message: &Message, cluster: u64) -> (&'static str, Value) {
             "text": text::body(message),
             "details": notice.details,
             "next": text::next(message),
+            "urgency": text::urgency(notice),
             "incident": notice.incident,
             "tags": notice.tags,
         },

@@ -8,8 +8,8 @@ use crate::text;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hale_model::Digest;
 use hale_model::notify::{Message, NoticeKind};
-use hale_model::{Digest, Urgency};
 use reqwest::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 
@@ -79,11 +79,6 @@ fn render(message: &Message, link: &str) -> Value {
         NoticeKind::Approval { id, plan_digest } => json!({"id": id, "plan_digest": plan_digest}),
         _ => Value::Null,
     };
-    // The end of a page is delivered as urgently as the page, but it need not wake anyone.
-    let urgency = match notice.kind.opens() {
-        true => notice.urgency(),
-        false => notice.urgency().min(Urgency::Notice),
-    };
     json!({
         "schema": "hale.webhook.v1",
         "id": id(message),
@@ -92,7 +87,7 @@ fn render(message: &Message, link: &str) -> Value {
         "alert": message.alert,
         "outcome": notice.kind.outcome(),
         "severity": notice.severity,
-        "urgency": urgency,
+        "urgency": text::urgency(notice),
         "worse": notice.detail.is_worse,
         "briefing": notice.detail.briefing,
         "environment": notice.environment,
