@@ -100,7 +100,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Stats(args) => stats::run(args, &client()?, out).await,
         ClientCommand::Freeze(args) => freeze::freeze(args, &client()?, out).await,
         ClientCommand::Thaw(args) => freeze::thaw(args, &client()?, out).await,
-        ClientCommand::Maintenance(command) => maintenance::run(command, &client()?, out).await,
+        ClientCommand::Maintenance(command) => maintenance::run(command, globals, out).await,
         ClientCommand::Notify(command) => notify::run(command, &client()?, out).await,
         ClientCommand::Ack(args) => notify::ack(args, &client()?, out).await,
         ClientCommand::Silence(command) => silence::run(command, &client()?, out).await,

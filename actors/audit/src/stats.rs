@@ -1,4 +1,6 @@
-//! Computes statistics from records and approval entries.
+//! Computes statistics from records, approval entries and the hosts' histories.
+
+mod history;
 
 use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
@@ -38,6 +40,7 @@ enum Ending {
     Attended,
     SelfResolved,
     Escalated,
+    Open,
 }
 
 /// An incident as of its last decisive record.
@@ -65,6 +68,8 @@ pub struct Collector {
     incidents: HashMap<IncidentId, Incident>,
     /// The groups of the approval requests that have no response yet.
     requests: HashMap<String, Groups>,
+    /// The host-weeks in each period.
+    observed: BTreeMap<String, f64>,
     total: Tally,
     /// The tallies by period, by service and by playbook.
     groups: [BTreeMap<String, Tally>; 3],
@@ -204,11 +209,13 @@ impl Collector {
                     Ending::Attended => &mut figures.resolved_attended,
                     Ending::SelfResolved => &mut figures.self_resolved,
                     Ending::Escalated => &mut figures.escalated,
+ Ending::Open => &mut figures.open,
                 } += 1;
                 tally.detect.extend(incident.detect_seconds);
                 tally.resolve.extend(incident.resolve_seconds);
             });
         }
+        self.share_observed_time();
         let [by_period, by_service, by_playbook] = self.groups.map(|tallies| {
             tallies
                 .into_iter()
@@ -223,6 +230,7 @@ impl Collector {
             by_period,
             by_service,
             by_playbook,
+ silent: vec![],
         }
     }
 }
@@ -256,13 +264,14 @@ impl Tally {
     fn finish(self) -> Figures {
         let Figures {
             incidents,
-            resolved_unattended,
-            ..
+resolved_unattended, pages, host_weeks,
+ ..
         } = self.figures;
         Figures {
             unattended_share: (incidents > 0)
                 .then(|| resolved_unattended as f64 / incidents as f64),
-            time_to_detect: distribution(self.detect),
+pages_per_host_week: (host_weeks > 0.0).then(|| pages as f64 / host_weeks),
+ time_to_detect: distribution(self.detect),
             time_to_resolve: distribution(self.resolve),
             ..self.figures
         }

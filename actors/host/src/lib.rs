@@ -13,6 +13,7 @@ pub mod config_test;
 mod error;
 pub mod facts;
 pub mod files;
+pub mod foreground;
 pub mod health;
 pub mod http;
 pub mod journal;

@@ -22,6 +22,7 @@ pub mod event;
 pub mod execution;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+pub mod history;
 pub mod human;
 pub mod id;
 pub mod incident;

@@ -1,5 +1,6 @@
-//! Statistics of incidents and runs, computed from the audit log.
+//! Statistics of incidents and runs, computed from the audit log and the hosts' histories.
 
+use crate::id::HostName;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -36,13 +37,16 @@ pub struct Stats {
     pub by_service: BTreeMap<String, Figures>,
     /// The figures by playbook. Incidents for which none was run or proposed are under `(none)`.
     pub by_playbook: BTreeMap<String, Figures>,
+    /// The hosts that did not respond. Only their incidents with an audit record are counted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent: Vec<HostName>,
 }
 
 /// Counts and durations of one group.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StatsFigures")]
 pub struct Figures {
-    /// Incidents that have a record. The next 4 counts add up to this.
+    /// Incidents, with or without a record. The next 5 counts add up to this.
     pub incidents: u64,
     /// Incidents fixed by a run that no operator started or approved.
     pub resolved_unattended: u64,
@@ -52,9 +56,22 @@ pub struct Figures {
     pub self_resolved: u64,
     /// Incidents that were left to an operator.
     pub escalated: u64,
+    /// Incidents that are still open, and have neither a record nor a page.
+    #[serde(default)]
+    pub open: u64,
+    /// Pages that were queued for a receiver. One that covers several incidents counts once.
+    #[serde(default)]
+    pub pages: u64,
+    /// The time for which hosts were observed, summed over the hosts, in weeks.
+    #[serde(default)]
+    pub host_weeks: f64,
+    /// `pages` divided by `host_weeks`. Null if no host was observed.
+    #[serde(default)]
+    pub pages_per_host_week: Option<f64>,
     /// `resolved_unattended` divided by `incidents`. Null without incidents.
     pub unattended_share: Option<f64>,
-    /// The time from the first abnormal sample or event to the opening of the incident.
+    /// The time from the last passing check, or else the first abnormal sample or event, to the
+    /// opening of the incident.
     pub time_to_detect: Option<Distribution>,
     /// The time from the opening of an incident to the end of the run that fixed it.
     pub time_to_resolve: Option<Distribution>,

@@ -9,6 +9,8 @@ use crate::request::{
 use crate::response::envelopes::{Alerts, NotifierTests, Notifiers, Silences};
 use crate::response::{AlertView, NotifierTest, NotifierView};
 use async_trait::async_trait;
+use hale_model::Timestamp;
+use hale_model::history::{DailyDigest, HostHistory};
 use hale_model::notify::Silence;
 
 /// The notifications of a node.
@@ -19,6 +21,12 @@ pub trait Notifications {
 
     /// Sends a test alert from this node.
     async fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>>;
+
+    /// Returns this node's history, without what ended before `since`.
+    fn history(&self, since: Option<Timestamp>) -> HostHistory;
+
+    /// Returns the cluster's digest of the last 24 hours.
+    async fn digest(&self) -> Reply<DailyDigest>;
 
     /// Returns the open alerts, oldest first.
     async fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>>;

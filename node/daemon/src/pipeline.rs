@@ -6,6 +6,7 @@ mod attention;
 pub(crate) mod autonomy;
 pub(crate) mod cache;
 mod check_results;
+mod history;
 mod intervention;
 pub(crate) mod known_good;
 mod ledger_events;
@@ -39,6 +40,7 @@ use hale_consensus::Consensus;
 use hale_executor::actor as executor;
 use hale_model::port::{Port, port};
 use hale_model::{HostName, Keypair};
+pub(crate) use history::History;
 pub(crate) use known_good::KnownGood;
 pub(crate) use notify::Notifier;
 use ractor::{Actor, ActorRef};
@@ -59,6 +61,7 @@ pub(crate) struct Dependencies {
     pub(crate) key: Keypair,
     pub(crate) consensus: Arc<Consensus>,
     pub(crate) store: HostStore,
+    pub(crate) history: Arc<History>,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,
     pub(crate) feed: Feed,
@@ -165,6 +168,7 @@ impl Pipeline {
             .pending
             .add_digests(context.deps.library.snapshot().digests());
         let mut background = JoinSet::new();
+        background.spawn(Arc::clone(&context.deps.history).save_forever());
         background.spawn(Arc::clone(&context).watch_ledger());
         background.spawn(Arc::clone(&context).register_services());
         background.spawn(Arc::clone(&context).report_pending_forever());
@@ -201,6 +205,7 @@ impl Pipeline {
         self.slots.audit.stop(STOP_TIMEOUT).await;
         self.context.paging.save().await;
         drop(self.background);
+        self.context.deps.history.save().await;
         self.notifier.stop(Duration::from_secs(3)).await;
         if self
             .supervisor

@@ -9,6 +9,7 @@ mod budgets;
 mod changes;
 mod cluster;
 mod cluster_metrics;
+pub(crate) mod digest;
 mod facts;
 mod fan_out;
 mod fleet;
@@ -73,6 +74,7 @@ pub(crate) struct NodeState {
     pub(crate) slots: Slots,
     pub(crate) notifier: crate::pipeline::Notifier,
     pub(crate) known_good: crate::pipeline::KnownGood,
+    pub(crate) history: Arc<crate::pipeline::History>,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,
     pub(crate) feed: Feed,

@@ -1,8 +1,10 @@
 //! `hale maintenance`: starts, ends and lists maintenance windows.
 
+mod run;
+
 use super::client::part;
 use super::out::{Out, Style, Table, plain, until};
-use super::{CliError, Client, Exit, operator};
+use super::{CliError, Client, Exit, Globals, operator};
 use clap::{Args, Subcommand};
 use hale_api::{StartWindowRequest, StartedWindow};
 use hale_model::ConfigDuration;
@@ -17,6 +19,8 @@ const PATH: &str = "/v1/maintenance";
 pub(crate) enum MaintenanceCommand {
     /// Start a maintenance window now
     Start(StartArgs),
+    /// Run a command, such as a deploy, within a maintenance window
+    Run(run::RunArgs),
     /// End a maintenance window before it expires
     End(EndArgs),
     /// List the active maintenance windows of the cluster
@@ -96,11 +100,13 @@ fn reason(text: &str) -> Result<String, &'static str> {
     }
 }
 
-pub(super) async fn run(command: MaintenanceCommand, client: &Client, out: &Out) -> Exit {
+pub(super) async fn run(command: MaintenanceCommand, globals: &Globals, out: &Out) -> Exit {
+    let client = || Client::new(globals);
     match command {
-        MaintenanceCommand::Start(args) => start(args, client, out).await?,
-        MaintenanceCommand::End(args) => end(args, client, out).await?,
-        MaintenanceCommand::Ls => list(client, out).await?,
+        MaintenanceCommand::Run(args) => return Box::pin(run::run(args, globals, out)).await,
+        MaintenanceCommand::Start(args) => start(args, &client()?, out).await?,
+        MaintenanceCommand::End(args) => end(args, &client()?, out).await?,
+        MaintenanceCommand::Ls => list(&client()?, out).await?,
     }
     Ok(ExitCode::SUCCESS)
 }

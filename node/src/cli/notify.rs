@@ -5,6 +5,8 @@ use super::out::{Out, Style, Table, age, many, maybe, plain};
 use super::{CliError, Client, Exit, ok_unless, operator};
 use clap::{Args, Subcommand};
 use hale_api::{AckRequest, AlertView, NotifierTest, NotifierView, NotifyTestRequest};
+use hale_model::history::DailyDigest;
+use hale_node::support::text::clean;
 use serde::Deserialize;
 use std::process::ExitCode;
 
@@ -34,6 +36,14 @@ Examples:
 QUEUED covers the cluster. The other columns count this node's attempts; the leader retries."
     )]
     Ls,
+    /// Print the incidents of the last 24 hours that sent no notification
+    #[command(after_help = "\
+Examples:
+  hale notify digest
+  hale notify digest --json | jq -r '.groups[].latest'
+
+This sends nothing. `[notify] digest` sets the time of the daily message.")]
+    Digest,
 }
 
 #[derive(Debug, Args)]
@@ -63,6 +73,7 @@ pub(crate) struct AckArgs {
 pub(super) async fn run(command: NotifyCommand, client: &Client, out: &Out) -> Exit {
     match command {
         NotifyCommand::Test { notifier } => test(notifier, client, out).await,
+        NotifyCommand::Digest => digest(client, out).await.map(|()| ExitCode::SUCCESS),
         NotifyCommand::Ls => list(client, out).await.map(|()| ExitCode::SUCCESS),
     }
 }
@@ -85,6 +96,13 @@ async fn test(notifier: Option<String>, client: &Client, out: &Out) -> Exit {
     }
     table.print(out)?;
     Ok(ok_unless(results.iter().any(|result| !result.ok)))
+}
+
+async fn digest(client: &Client, out: &Out) -> Result<(), CliError> {
+    let digest: DailyDigest = client.get("/v1/digest").await?;
+    out.value(&digest)?;
+    out.line(digest.title())?;
+    digest.lines().iter().try_for_each(|line| out.wrapped("", &clean(line)))
 }
 
 async fn list(client: &Client, out: &Out) -> Result<(), CliError> {

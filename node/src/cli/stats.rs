@@ -1,6 +1,6 @@
-//! `hale stats`: how incidents ended, from the audit log.
+//! `hale stats`: how incidents ended, and how often they paged.
 
-use super::out::{Out, Table, count, maybe, plain, span};
+use super::out::{Out, Table, count, many, maybe, plain, span};
 use super::period::PeriodArgs;
 use super::{CliError, Client, Exit};
 use clap::{Args, ValueEnum};
@@ -20,8 +20,9 @@ Examples:
   hale stats --from 2026-01-01 --by month
   hale stats --by playbook --service postgresql
 
-An incident counts once it has a record in the audit log. DETECT is the median time from the first
-abnormal sample or event to the incident. RESOLVE is the median time from there to a verified fix.")]
+Every incident counts, with or without an audit record. DETECT is the median time from the last
+passing check, or else the first abnormal signal, to the incident. RESOLVE is the median time from
+there to a verified fix. A host-week is one host that was observed for one week.")]
 pub(crate) struct StatsArgs {
     #[command(flatten)]
     period: PeriodArgs,
@@ -83,8 +84,13 @@ pub(super) async fn run(mut args: StatsArgs, client: &Client, out: &Out) -> Exit
     };
     let stats: Stats = client.get(&query.path()).await?;
     out.value(&stats)?;
+    if !stats.silent.is_empty() {
+        let hosts = many(stats.silent.len() as u64, "host", "hosts");
+        out.warn(&format!("{hosts} did not respond, so incidents and pages may be missing; see `hale members`"));
+    }
     if stats.by_period.is_empty() {
         out.line("No incident, run or approval was recorded in this period.")?;
+print_pages(&stats.total, out)?;
         return Ok(ExitCode::SUCCESS);
     }
     print_total(&stats.total, out)?;
@@ -110,6 +116,14 @@ fn percent(share: f64) -> String {
     format!("{:.0} %", share * 100.0)
 }
 
+fn print_pages(f: &Figures, out: &Out) -> Result<(), CliError> {
+    let Some(rate) = f.pages_per_host_week else {
+        return Ok(());
+    };
+    let (pages, observed) = (count(f.pages), duration(f.host_weeks * 7.0 * 86_400.0));
+    out.fact("pages", &format!("{pages} in {observed} of host time: {rate:.2} pages per host-week"))
+}
+
 fn print_total(f: &Figures, out: &Out) -> Result<(), CliError> {
     match f.unattended_share {
         Some(share) => out.line(format!(
@@ -129,10 +143,11 @@ fn print_total(f: &Figures, out: &Out) -> Result<(), CliError> {
         out.fact(
             "others",
             &format!(
-                "{attended} resolved with an operator, {alone} self-resolved, {escalated} escalated"
+                "{attended} resolved with an operator, {alone} self-resolved, {escalated} escalated, {} open", count(f.open)
             ),
         )?;
     }
+    print_pages(f, out)?;
     for (label, times) in [
         ("to detect", f.time_to_detect),
         ("to resolve", f.time_to_resolve),
@@ -172,7 +187,7 @@ fn print_total(f: &Figures, out: &Out) -> Result<(), CliError> {
 fn table(title: &'static str, groups: &BTreeMap<String, Figures>, out: &Out) -> Table {
     let mut table = Table::new([
         title,
-        "INCIDENTS",
+        "INCIDENTS", "PAGES",
         "UNATTENDED",
         "DETECT",
         "RESOLVE",
@@ -183,8 +198,8 @@ fn table(title: &'static str, groups: &BTreeMap<String, Figures>, out: &Out) -> 
     let median = |times: Option<Distribution>| maybe(times.map(|t| duration(t.median_seconds)));
     for (name, f) in groups {
         table.row([
-            plain(out.shortened(&clean(name), 30)),
-            plain(count(f.incidents)),
+            plain(out.shortened(&clean(name), 24)),
+            plain(count(f.incidents)), plain(count(f.pages)),
             maybe(f.unattended_share.map(percent)),
             median(f.time_to_detect),
             median(f.time_to_resolve),

@@ -164,3 +164,36 @@ fn a_window_is_selected_unambiguously_and_survives_a_restore() {
     );
     assert_eq!(logged(&restored.node, "maintenance").len(), 3);
 }
+
+#[test]
+fn a_command_runs_in_a_window_of_its_own_and_keeps_its_exit_code() {
+    let scratch = Scratch::new();
+    let mut node = Node::new(&scratch, "").start();
+    let other = run(&node, "maintenance start --host test-host --service shop --for 1h --reason x");
+    let wrapped = |node: &Node, rest: &[&str]| {
+        let data = node.data_dir().display().to_string();
+        let start = ["maintenance", "run", "--data-dir", &data, "--service", "shop"];
+        hale(&[&start[..], rest].concat())
+    };
+    let commands: [(&[&str], _, &str); 5] = [
+        (&["--", "echo", "$HOME", "--json"], 0, "$HOME --json\n"),
+        (&["--", "sh", "-c", "exit 7"], 7, ""),
+        (&["--", "sh", "-c", "kill $PPID; exec sleep 600"], 143, ""),
+        (&["--", "/etc/passwd"], 126, ""),
+        (&["--", "/no/such/program"], 127, ""),
+    ];
+    for (command, code, output) in commands {
+        let ended = wrapped(&node, command);
+        assert_eq!((ended.code, &*ended.stdout), (Some(code), output), "{ended:?}");
+        assert_eq!(run(&node, "maintenance ls"), json!([other["window"]]));
+    }
+    let entries = logged(&node, "maintenance");
+    assert_eq!(entries.len(), 1 + 2 * commands.len());
+    assert!(entries.iter().all(|e| e["host"] == "test-host" && e["service"] == "shop"));
+
+    node.stop();
+    let refused = wrapped(&node, &["--", "echo", "ran"]);
+    assert_eq!((refused.code, &*refused.stdout), (Some(3), ""));
+    let forced = wrapped(&node, &["--best-effort", "--", "echo", "ran"]);
+    assert_eq!((forced.code, &*forced.stdout), (Some(0), "ran\n"));
+}

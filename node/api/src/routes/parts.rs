@@ -144,6 +144,7 @@ pub(super) const REPORT: &[Parameter] = &[
     SINCE,
     UNTIL,
 ];
+pub(super) const HISTORY: &[Parameter] = &[SINCE];
 pub(super) const STATS: &[Parameter] = &[
     SINCE,
     UNTIL,

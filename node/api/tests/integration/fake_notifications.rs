@@ -5,6 +5,7 @@ use crate::fixtures::{at, host, incident_id};
 use async_trait::async_trait;
 use hale_api::*;
 use hale_model::Severity;
+use hale_model::history::{DailyDigest, HostHistory};
 use hale_model::notify::{Acknowledgment, Silence};
 
 fn alert(by: Option<String>) -> AlertView {
@@ -53,6 +54,12 @@ impl Notifications for Fake {
             ok: true,
             error: None,
         }])
+    }
+    fn history(&self, _: Option<hale_model::Timestamp>) -> HostHistory {
+        HostHistory { host: host(), observed: vec![], incidents: vec![], digest_until: Some(at()) }
+    }
+    async fn digest(&self) -> Reply<DailyDigest> {
+        Ok(DailyDigest::of(&[], at(), at(), vec![host()]))
     }
     async fn alerts(&self, _: Consistency) -> Reply<Vec<AlertView>> {
         Ok(vec![alert(None)])

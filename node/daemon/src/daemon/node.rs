@@ -14,7 +14,7 @@ use crate::pipeline::cache::Cache;
 use crate::pipeline::watch::FleetWatch;
 use crate::pipeline::{self, Pipeline};
 use crate::service::backend::NodeBackend;
-use crate::service::{NodeState, peer_baselines};
+use crate::service::{NodeState, digest, peer_baselines};
 use crate::storage::ballast::Ballast;
 use crate::storage::data_dir::DataDir;
 use crate::storage::store::HostStore;
@@ -123,6 +123,7 @@ impl Node {
             key: key.clone(),
             consensus: Arc::clone(&consensus),
             store: store.clone(),
+ history: pipeline::History::open(host.clone(), store.clone()),
             library: library.clone(),
             cache: Arc::clone(&cache),
             feed: feed.clone(),
@@ -152,7 +153,8 @@ impl Node {
             fleet_cache: Default::default(),
             slots: pipeline.slots.clone(),
             notifier: pipeline.notifier(),
-            known_good: pipeline.known_good.clone(),
+history: Arc::clone(&deps.history),
+ known_good: pipeline.known_good.clone(),
             library: library.clone(),
             cache,
             feed,
@@ -162,6 +164,7 @@ impl Node {
             started: Instant::now(),
             store_bytes: Box::new(move || store.size()),
         });
+        watch_tasks.spawn(digest::send_daily(Arc::clone(&state)));
         let addr = server.addr();
         if let Some(cluster) = &cluster {
             let backend = NodeBackend::new(&state, false);

@@ -84,6 +84,12 @@ impl Context {
             Change::Opened(i) | Change::Updated(i) => (i, Some(series(i))),
             Change::Closed(i, _) | Change::Resolved(i) => (i, None),
         };
+        self.deps.history.observe(incident);
+        if let Change::Opened(_) = &change {
+            let checks = incident.service.as_ref().and_then(|s| self.checks.get(s));
+            let passed_at = checks.and_then(|checks| checks.failing_at.and(checks.passed_at));
+            self.deps.history.detected(incident, passed_at);
+        }
         let follow = hale_telemetry::Message::Follow(incident.id.clone(), series);
         self.slots.telemetry.send(follow);
         match change {

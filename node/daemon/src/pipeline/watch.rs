@@ -194,6 +194,7 @@ impl FleetWatch {
         let incident = self.expand(stored);
         let mut alert = Alert::of(&incident, &Activity::Diagnosing);
         alert.briefing = wording::briefing(stored, &incident);
+        self.deps.history.observe(&incident);
         // An outside signal is grouped by its own name, as on a member.
         if !matches!(stored.fault, FleetFault::Undelivered(_)) {
             alert.key = key(&stored.fault).to_owned();

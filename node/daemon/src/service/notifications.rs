@@ -11,6 +11,7 @@ use hale_api::{
 };
 use hale_consensus::Ledger;
 use hale_model::access::Caller;
+use hale_model::history::{DailyDigest, HostHistory};
 use hale_model::ledger::{Command, EntryKind};
 use hale_model::notify::{NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence};
 use hale_model::redact;
@@ -50,6 +51,15 @@ impl Notifications for NodeBackend {
                 "add one to the [notify] section of the configuration",
             )),
         }
+    }
+
+    fn history(&self, since: Option<hale_model::Timestamp>) -> HostHistory {
+        self.node.history.since(since.unwrap_or_default())
+    }
+
+    async fn digest(&self) -> Reply<DailyDigest> {
+        self.check_direct()?;
+        Ok(self.node.current_digest().await)
     }
 
     async fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>> {

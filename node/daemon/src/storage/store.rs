@@ -25,14 +25,17 @@ pub(crate) enum Part {
     Journal,
     /// Audit records that the ledger has not acknowledged yet.
     Outbox,
+    /// Summaries of incidents, for statistics and the digest.
+    History,
 }
 
 impl Part {
-    const ALL: [Self; 4] = [
+    const ALL: [Self; 5] = [
         Self::Baselines,
         Self::Incidents,
         Self::Journal,
         Self::Outbox,
+        Self::History,
     ];
 
     fn name(self) -> &'static str {
@@ -41,6 +44,7 @@ impl Part {
             Self::Incidents => "incidents",
             Self::Journal => "journal",
             Self::Outbox => "outbox",
+ Self::History => "history",
         }
     }
 }

@@ -63,5 +63,14 @@ pub(super) fn routes() -> Vec<Route> {
             .pace(Pace::Long)
             .query(STATS)
             .json(h::stats),
+        get("/v1/history", "history")
+            .about("Returns this node's incidents with their pages, and the periods in which it ran")
+            .needs(Role::Viewer, Reach::Cluster)
+            .query(HISTORY)
+            .json(async |c| Ok(c.backend().history(c.parsed("since")?))),
+        get("/v1/digest", "digest")
+            .about("Returns the incidents of the last 24 hours that sent no notification")
+            .needs(Role::Viewer, Reach::Cluster)
+            .json(async |c| c.backend().digest().await),
     ]
 }

@@ -106,6 +106,7 @@ impl NodeState {
     }
 
     pub(crate) async fn stats(self: &Arc<Self>, query: StatsQuery) -> Reply<Stats> {
+ let (histories, silent) = self.histories(query.filter.from.unwrap_or_default()).await;
         self.read_log(move |_, log, history| {
             let (service, playbook) = (
                 query.service.map(String::from),
@@ -119,7 +120,8 @@ impl NodeState {
             for index in log.select(&filter, log.len())? {
                 collector.add(&history.get(index)?);
             }
-            Ok(collector.finish(filter.from, filter.until))
+            collector.add_histories(&histories, &filter);
+Ok(Stats { silent, ..collector.finish(filter.from, filter.until) })
         })
         .await
     }
