@@ -1,5 +1,9 @@
 //! `facts.upstreams`: the servers on this host behind a proxy, and which of them hang.
 
+mod backend;
+
+pub use backend::is_intact_proxy_of;
+
 use super::{Facts, Read, Target, blocking, tool};
 use crate::ReadError;
 use crate::proc::sockets::Connection;
