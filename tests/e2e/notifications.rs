@@ -1,5 +1,6 @@
 //! What the person on call receives.
 
 mod delivery;
+mod digest;
 mod outages;
 mod paging;

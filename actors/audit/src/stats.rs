@@ -209,7 +209,7 @@ impl Collector {
                     Ending::Attended => &mut figures.resolved_attended,
                     Ending::SelfResolved => &mut figures.self_resolved,
                     Ending::Escalated => &mut figures.escalated,
- Ending::Open => &mut figures.open,
+                    Ending::Open => &mut figures.open,
                 } += 1;
                 tally.detect.extend(incident.detect_seconds);
                 tally.resolve.extend(incident.resolve_seconds);
@@ -230,7 +230,7 @@ impl Collector {
             by_period,
             by_service,
             by_playbook,
- silent: vec![],
+            silent: vec![],
         }
     }
 }
@@ -264,14 +264,16 @@ impl Tally {
     fn finish(self) -> Figures {
         let Figures {
             incidents,
-resolved_unattended, pages, host_weeks,
- ..
+            resolved_unattended,
+            pages,
+            host_weeks,
+            ..
         } = self.figures;
         Figures {
             unattended_share: (incidents > 0)
                 .then(|| resolved_unattended as f64 / incidents as f64),
-pages_per_host_week: (host_weeks > 0.0).then(|| pages as f64 / host_weeks),
- time_to_detect: distribution(self.detect),
+            pages_per_host_week: (host_weeks > 0.0).then(|| pages as f64 / host_weeks),
+            time_to_detect: distribution(self.detect),
             time_to_resolve: distribution(self.resolve),
             ..self.figures
         }

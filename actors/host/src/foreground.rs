@@ -8,7 +8,14 @@ use std::io::{self, ErrorKind};
 use std::os::unix::process::ExitStatusExt;
 use tokio::signal::unix::{self, SignalKind};
 
-const FORWARDED: [Signal; 6] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
+const FORWARDED: [Signal; 6] = [
+    Signal::HUP,
+    Signal::INT,
+    Signal::QUIT,
+    Signal::TERM,
+    Signal::USR1,
+    Signal::USR2,
+];
 
 /// Runs a command to its end, and returns its exit code, or 128 plus the signal that ended it. From
 /// now on, the usual signals do not end this process; they are passed to the command.
@@ -18,7 +25,9 @@ const FORWARDED: [Signal; 6] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::
 pub async fn run(argv: &[OsString]) -> io::Result<u8> {
     let (program, arguments) = argv.split_first().ok_or(ErrorKind::InvalidInput)?;
     let mut handlers = handlers()?;
-    let mut child = tokio::process::Command::new(program).args(arguments).spawn()?;
+    let mut child = tokio::process::Command::new(program)
+        .args(arguments)
+        .spawn()?;
     let status = loop {
         let signal = tokio::select! {
             status = child.wait() => break status?,
@@ -31,14 +40,22 @@ pub async fn run(argv: &[OsString]) -> io::Result<u8> {
         }
     };
     let code = status.code().or(status.signal().map(|number| 128 + number));
-    Ok(code.and_then(|code| code.try_into().ok()).unwrap_or(u8::MAX))
+    Ok(code
+        .and_then(|code| code.try_into().ok())
+        .unwrap_or(u8::MAX))
 }
 
 /// A signal that is ignored, as under `nohup`, gets no handler, so the command ignores it too.
 fn handlers() -> io::Result<Vec<(Signal, unix::Signal)>> {
-    let ignored = crate::proc::own().status().map_or(0, |status| status.sigign);
-    let handled = FORWARDED.into_iter().filter(|signal| ignored & (1 << (signal.as_raw() - 1)) == 0);
-    handled.map(|signal| Ok((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?))).collect()
+    let ignored = crate::proc::own()
+        .status()
+        .map_or(0, |status| status.sigign);
+    let handled = FORWARDED
+        .into_iter()
+        .filter(|signal| ignored & (1 << (signal.as_raw() - 1)) == 0);
+    handled
+        .map(|signal| Ok((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?)))
+        .collect()
 }
 
 async fn next(handlers: &mut [(Signal, unix::Signal)]) -> Signal {

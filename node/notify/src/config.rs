@@ -1,5 +1,6 @@
 //! The `[notify]` section of the configuration file.
 
+use crate::DigestTime;
 use crate::routes::Route;
 use hale_model::ConfigDuration;
 use hale_model::access::Role;
@@ -25,8 +26,8 @@ pub struct NotifyConfig {
     pub deadline: ConfigDuration,
     /// Whether every anomaly is sent, to PagerDuty too. If unset, the data directory decides.
     pub every_anomaly: Option<bool>,
-    /// Whether the daily digest is sent.
-    pub digest: bool,
+    /// When the daily digest is sent.
+    pub digest: DigestTime,
     /// A Slack-compatible webhook.
     pub(crate) webhook_url: Option<Secret>,
     /// The environment variable that contains that webhook's URL.
@@ -72,7 +73,7 @@ impl Default for NotifyConfig {
         Self {
             deadline: ConfigDuration::secs(60),
             every_anomaly: None,
-            digest: true,
+            digest: DigestTime::default(),
             webhook_url: None,
             webhook_url_env: None,
             group_wait: ConfigDuration::secs(3),

@@ -227,6 +227,15 @@ impl<C: Cluster> Engine<C> {
         configured.unwrap_or_else(|| self.cluster.predates_urgency())
     }
 
+    /// Returns whether a notice has a receiver, and no silence covers it.
+    pub fn reaches_anyone(&self, notice: &Notice) -> bool {
+        let mut notice = notice.clone();
+        notice.detail.delivery.every_anomaly = self.every_anomaly();
+        let silences = self.cluster.read(|ledger| ledger.silences(notice.at));
+        !self.settings().route(&notice).is_empty()
+            && !silences.iter().any(|s| s.covers(&notice, notice.at))
+    }
+
     /// Routes a notice and queues it. Returns false if it could not be written to disk; it is then
     /// sent from memory.
     pub async fn submit(&self, mut notice: Notice) -> bool {

@@ -5,6 +5,7 @@
 //! node groups and sends its own notices with a local outbox of the same type.
 
 mod config;
+mod digest_time;
 mod engine;
 mod http;
 mod notifiers;
@@ -13,6 +14,7 @@ mod settings;
 mod text;
 
 pub use config::NotifyConfig;
+pub use digest_time::DigestTime;
 pub use engine::{Cluster, Engine, ReceiverStatus, Status, Topology};
 pub use notifiers::slack::Click;
 pub use settings::{ConfigError, check};

@@ -36,6 +36,7 @@ pub(crate) fn heading(notice: &Notice) -> (&'static str, &'static str) {
         Fixed { .. } => ("🔧", "Fix applied"),
         Recurring => ("🔁", "Recurring incident"),
         Delayed => ("⏸", "Circuit breaker tripped"),
+        Digest => ("📋", "Daily digest"),
         Update => ("ℹ️", "Update"),
         Recovered if notice.detail.briefing.iter().any(|b| !b.is_over) => ("☑️", "Closed"),
         Recovered => ("✅", "Recovered"),

@@ -102,7 +102,10 @@ async fn digest(client: &Client, out: &Out) -> Result<(), CliError> {
     let digest: DailyDigest = client.get("/v1/digest").await?;
     out.value(&digest)?;
     out.line(digest.title())?;
-    digest.lines().iter().try_for_each(|line| out.wrapped("", &clean(line)))
+    digest
+        .lines()
+        .iter()
+        .try_for_each(|line| out.wrapped("", &clean(line)))
 }
 
 async fn list(client: &Client, out: &Out) -> Result<(), CliError> {

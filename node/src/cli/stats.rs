@@ -86,11 +86,13 @@ pub(super) async fn run(mut args: StatsArgs, client: &Client, out: &Out) -> Exit
     out.value(&stats)?;
     if !stats.silent.is_empty() {
         let hosts = many(stats.silent.len() as u64, "host", "hosts");
-        out.warn(&format!("{hosts} did not respond, so incidents and pages may be missing; see `hale members`"));
+        out.warn(&format!(
+            "{hosts} did not respond, so incidents and pages may be missing; see `hale members`"
+        ));
     }
     if stats.by_period.is_empty() {
         out.line("No incident, run or approval was recorded in this period.")?;
-print_pages(&stats.total, out)?;
+        print_pages(&stats.total, out)?;
         return Ok(ExitCode::SUCCESS);
     }
     print_total(&stats.total, out)?;
@@ -121,7 +123,10 @@ fn print_pages(f: &Figures, out: &Out) -> Result<(), CliError> {
         return Ok(());
     };
     let (pages, observed) = (count(f.pages), duration(f.host_weeks * 7.0 * 86_400.0));
-    out.fact("pages", &format!("{pages} in {observed} of host time: {rate:.2} pages per host-week"))
+    out.fact(
+        "pages",
+        &format!("{pages} in {observed} of host time: {rate:.2} pages per host-week"),
+    )
 }
 
 fn print_total(f: &Figures, out: &Out) -> Result<(), CliError> {
@@ -187,7 +192,8 @@ fn print_total(f: &Figures, out: &Out) -> Result<(), CliError> {
 fn table(title: &'static str, groups: &BTreeMap<String, Figures>, out: &Out) -> Table {
     let mut table = Table::new([
         title,
-        "INCIDENTS", "PAGES",
+        "INCIDENTS",
+        "PAGES",
         "UNATTENDED",
         "DETECT",
         "RESOLVE",
@@ -199,7 +205,8 @@ fn table(title: &'static str, groups: &BTreeMap<String, Figures>, out: &Out) -> 
     for (name, f) in groups {
         table.row([
             plain(out.shortened(&clean(name), 24)),
-            plain(count(f.incidents)), plain(count(f.pages)),
+            plain(count(f.incidents)),
+            plain(count(f.pages)),
             maybe(f.unattended_share.map(percent)),
             median(f.time_to_detect),
             median(f.time_to_resolve),

@@ -169,10 +169,20 @@ fn a_window_is_selected_unambiguously_and_survives_a_restore() {
 fn a_command_runs_in_a_window_of_its_own_and_keeps_its_exit_code() {
     let scratch = Scratch::new();
     let mut node = Node::new(&scratch, "").start();
-    let other = run(&node, "maintenance start --host test-host --service shop --for 1h --reason x");
+    let other = run(
+        &node,
+        "maintenance start --host test-host --service shop --for 1h --reason x",
+    );
     let wrapped = |node: &Node, rest: &[&str]| {
         let data = node.data_dir().display().to_string();
-        let start = ["maintenance", "run", "--data-dir", &data, "--service", "shop"];
+        let start = [
+            "maintenance",
+            "run",
+            "--data-dir",
+            &data,
+            "--service",
+            "shop",
+        ];
         hale(&[&start[..], rest].concat())
     };
     let commands: [(&[&str], _, &str); 5] = [
@@ -184,12 +194,20 @@ fn a_command_runs_in_a_window_of_its_own_and_keeps_its_exit_code() {
     ];
     for (command, code, output) in commands {
         let ended = wrapped(&node, command);
-        assert_eq!((ended.code, &*ended.stdout), (Some(code), output), "{ended:?}");
+        assert_eq!(
+            (ended.code, &*ended.stdout),
+            (Some(code), output),
+            "{ended:?}"
+        );
         assert_eq!(run(&node, "maintenance ls"), json!([other["window"]]));
     }
     let entries = logged(&node, "maintenance");
     assert_eq!(entries.len(), 1 + 2 * commands.len());
-    assert!(entries.iter().all(|e| e["host"] == "test-host" && e["service"] == "shop"));
+    assert!(
+        entries
+            .iter()
+            .all(|e| e["host"] == "test-host" && e["service"] == "shop")
+    );
 
     node.stop();
     let refused = wrapped(&node, &["--", "echo", "ran"]);

@@ -18,9 +18,14 @@ impl Collector {
         let from = filter.from.unwrap_or_default();
         let until = filter.until.unwrap_or(Timestamp::from_millis(i64::MAX));
         let is_selected = |host: &HostName| filter.host.as_ref().is_none_or(|only| only == host);
-        let selected = histories.iter().filter(|history| is_selected(&history.host));
+        let selected = histories
+            .iter()
+            .filter(|history| is_selected(&history.host));
         for period in selected.flat_map(|history| &history.observed) {
-            self.add_observed(ObservedPeriod { from: period.from.max(from), until: period.until.min(until) });
+            self.add_observed(ObservedPeriod {
+                from: period.from.max(from),
+                until: period.until.min(until),
+            });
         }
         let mut incidents = history::incidents(histories);
         incidents.retain(|incident| is_selected(&incident.host));
@@ -35,20 +40,34 @@ impl Collector {
                     None => Ending::Open,
                 };
                 let groups = self.groups_of(summary, summary.opened_at);
-                let incident = Incident { groups, ending, detect_seconds, resolve_seconds: None };
+                let incident = Incident {
+                    groups,
+                    ending,
+                    detect_seconds,
+                    resolve_seconds: None,
+                };
                 self.incidents.insert(summary.id.clone(), incident);
             }
         }
         for (at, summary) in distinct_pages(&incidents) {
             if (from..until).contains(&at) {
-                self.count(&self.groups_of(summary, at), |tally| tally.figures.pages += 1);
+                self.count(&self.groups_of(summary, at), |tally| {
+                    tally.figures.pages += 1
+                });
             }
         }
     }
 
     fn groups_of(&self, summary: &IncidentSummary, at: Timestamp) -> Groups {
-        let playbook = self.incidents.get(&summary.id).map(|i| i.groups.playbook.as_str());
-        Groups::new(at, summary.service.as_ref().map(ServiceName::as_str), playbook)
+        let playbook = self
+            .incidents
+            .get(&summary.id)
+            .map(|i| i.groups.playbook.as_str());
+        Groups::new(
+            at,
+            summary.service.as_ref().map(ServiceName::as_str),
+            playbook,
+        )
     }
 
     fn add_observed(&mut self, period: ObservedPeriod) {
@@ -56,7 +75,10 @@ impl Collector {
         while from < period.until {
             let midnight = (from.as_millis().div_euclid(DAY_MS) + 1).saturating_mul(DAY_MS);
             let until = Timestamp::from_millis(midnight).min(period.until);
-            let weeks = self.observed.entry(first_day(from, self.period)).or_default();
+            let weeks = self
+                .observed
+                .entry(first_day(from, self.period))
+                .or_default();
             *weeks += until.since(from).div_duration_f64(WEEK);
             from = until;
         }
@@ -78,12 +100,17 @@ impl Collector {
 
 /// Leaves out the pages that joined an alert which another incident had opened.
 fn distinct_pages(incidents: &[IncidentSummary]) -> Vec<(Timestamp, &IncidentSummary)> {
-    let mut pages: Vec<_> = incidents.iter().flat_map(|i| i.pages.iter().map(move |page| (page, i))).collect();
+    let mut pages: Vec<_> = incidents
+        .iter()
+        .flat_map(|i| i.pages.iter().map(move |page| (page, i)))
+        .collect();
     pages.sort_by_key(|(page, _)| page.at);
     let mut openers: BTreeMap<&str, &IncidentSummary> = BTreeMap::new();
     let mut distinct = vec![];
     for (page, incident) in pages {
-        let opener = openers.get(page.key.as_str()).filter(|opener| opener.id != incident.id);
+        let opener = openers
+            .get(page.key.as_str())
+            .filter(|opener| opener.id != incident.id);
         if !opener.is_some_and(|opener| opener.ended_at.is_none_or(|end| page.at < end)) {
             openers.insert(&page.key, incident);
             distinct.push((page.at, incident));
@@ -114,11 +141,17 @@ mod tests {
             ended_at: Some(day(n + 1)),
             detect_ms: Some(1500),
             is_announced: has_paged,
-            pages: Vec::from_iter(has_paged.then(|| AnnouncedPage { at: day(n), key: "down".into() })),
+            pages: Vec::from_iter(has_paged.then(|| AnnouncedPage {
+                at: day(n),
+                key: "down".into(),
+            })),
         };
         HostHistory {
             host: name.parse().unwrap(),
-            observed: vec![ObservedPeriod { from: day(4), until: day(18) }],
+            observed: vec![ObservedPeriod {
+                from: day(4),
+                until: day(18),
+            }],
             incidents: incidents.iter().map(incident).collect(),
             digest_until: None,
         }
@@ -126,17 +159,30 @@ mod tests {
 
     #[test]
     fn every_incident_counts_and_a_shared_page_counts_once() {
-        let hosts = [host("a", &[(5, true), (7, false), (12, true), (14, true)]), host("b", &[(5, true)])];
+        let hosts = [
+            host("a", &[(5, true), (7, false), (12, true), (14, true)]),
+            host("b", &[(5, true)]),
+        ];
         for (from, only, expected) in [
             (None, None, "5 3 0.75"),
             (Some(day(11)), None, "2 2 1.00"),
             (None, "b".parse().ok(), "1 1 0.50"),
         ] {
             let mut collector = Collector::default();
-            collector.add_histories(&hosts, &Filter { from, host: only, ..Filter::default() });
+            collector.add_histories(
+                &hosts,
+                &Filter {
+                    from,
+                    host: only,
+                    ..Filter::default()
+                },
+            );
             let total = collector.finish(from, None).total;
             let rate = total.pages_per_host_week.unwrap();
-            assert_eq!(format!("{} {} {rate:.2}", total.incidents, total.pages), expected);
+            assert_eq!(
+                format!("{} {} {rate:.2}", total.incidents, total.pages),
+                expected
+            );
             assert_eq!(total.time_to_detect.unwrap().median_seconds, 1.5);
         }
     }

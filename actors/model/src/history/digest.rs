@@ -50,21 +50,33 @@ pub struct DigestGroup {
 
 impl DailyDigest {
     /// Compiles the digest of the incidents that opened in a period.
-    pub fn of(all: &[IncidentSummary], from: Timestamp, until: Timestamp, silent: Vec<HostName>) -> Self {
+    pub fn of(
+        all: &[IncidentSummary],
+        from: Timestamp,
+        until: Timestamp,
+        silent: Vec<HostName>,
+    ) -> Self {
         let mut groups: BTreeMap<_, Vec<&IncidentSummary>> = BTreeMap::new();
         for incident in all {
             if !incident.is_announced && (from..until).contains(&incident.opened_at) {
-                groups.entry((&incident.service, &incident.symptom)).or_default().push(incident);
+                groups
+                    .entry((&incident.service, &incident.symptom))
+                    .or_default()
+                    .push(incident);
             }
         }
         let mut groups: Vec<_> = groups.into_values().collect();
-        groups.sort_by_cached_key(|group| Reverse((group.iter().map(|i| i.urgency).max(), group.len())));
+        groups.sort_by_cached_key(|group| {
+            Reverse((group.iter().map(|i| i.urgency).max(), group.len()))
+        });
         let first = groups.iter().take(MAX_GROUPS);
         Self {
             from,
             until,
             incidents: groups.iter().map(|group| group.len() as u64).sum(),
-            groups: first.filter_map(|group| DigestGroup::of(group, until)).collect(),
+            groups: first
+                .filter_map(|group| DigestGroup::of(group, until))
+                .collect(),
             silent,
         }
     }
@@ -72,7 +84,10 @@ impl DailyDigest {
     /// Returns the headline.
     pub fn title(&self) -> String {
         let incidents = many(self.incidents, "incident", "incidents");
-        format!("Daily digest: {incidents} without a notification since {}", utc(self.from))
+        format!(
+            "{incidents} without a notification since {}",
+            utc(self.from)
+        )
     }
 
     /// Returns a line for each group, and lines for what is left out.
@@ -85,7 +100,10 @@ impl DailyDigest {
         if !self.silent.is_empty() {
             lines.push(format!("No response from {}.", names(&self.silent)));
         }
-        lines.iter().map(|line| truncate(line, MAX_LINE_BYTES)).collect()
+        lines
+            .iter()
+            .map(|line| truncate(line, MAX_LINE_BYTES))
+            .collect()
     }
 }
 
@@ -93,7 +111,9 @@ impl DigestGroup {
     fn of(group: &[&IncidentSummary], until: Timestamp) -> Option<Self> {
         let latest = group.iter().max_by_key(|incident| incident.opened_at)?;
         let hosts: BTreeSet<_> = group.iter().map(|incident| incident.host.clone()).collect();
-        let durations = group.iter().map(|i| i.ended_at.unwrap_or(until).since(i.opened_at));
+        let durations = group
+            .iter()
+            .map(|i| i.ended_at.unwrap_or(until).since(i.opened_at));
         Some(Self {
             service: latest.service.clone(),
             title: latest.title.clone(),
@@ -118,7 +138,11 @@ impl DigestGroup {
 }
 
 fn names(hosts: &[HostName]) -> String {
-    let named: Vec<&str> = hosts.iter().take(MAX_NAMED_HOSTS).map(HostName::as_str).collect();
+    let named: Vec<&str> = hosts
+        .iter()
+        .take(MAX_NAMED_HOSTS)
+        .map(HostName::as_str)
+        .collect();
     match hosts.len() - named.len() {
         0 => named.join(", "),
         more => format!("{} and {more} more", named.join(", ")),
@@ -149,7 +173,13 @@ mod tests {
         let digest = DailyDigest::of(&all, at(1), at(30), vec!["db-1".parse().unwrap()]);
         let lines = digest.lines();
         assert_eq!(digest.incidents, 28);
-        assert_eq!(lines[0], "- web-1, web-3, web-4 and 2 more (5 times, 1 still open): load is 6");
-        assert_eq!(lines[MAX_GROUPS..], ["and 14 more", "No response from db-1."]);
+        assert_eq!(
+            lines[0],
+            "- web-1, web-3, web-4 and 2 more (5 times, 1 still open): load is 6"
+        );
+        assert_eq!(
+            lines[MAX_GROUPS..],
+            ["and 14 more", "No response from db-1."]
+        );
     }
 }

@@ -56,7 +56,12 @@ impl Notifications for Fake {
         }])
     }
     fn history(&self, _: Option<hale_model::Timestamp>) -> HostHistory {
-        HostHistory { host: host(), observed: vec![], incidents: vec![], digest_until: Some(at()) }
+        HostHistory {
+            host: host(),
+            observed: vec![],
+            incidents: vec![],
+            digest_until: Some(at()),
+        }
     }
     async fn digest(&self) -> Reply<DailyDigest> {
         Ok(DailyDigest::of(&[], at(), at(), vec![host()]))

@@ -5,7 +5,7 @@ use crate::support::{next_tick, now};
 use hale_model::history::{AnnouncedPage, HostHistory, IncidentSummary, ObservedPeriod};
 use hale_model::notify::Notice;
 use hale_model::sync::lock;
-use hale_model::{HostName, Incident, IncidentId, Timestamp, Urgency, human, redact};
+use hale_model::{HostName, Incident, IncidentId, Timestamp, human, redact};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -54,7 +54,8 @@ impl History {
     pub(crate) fn open(host: HostName, store: HostStore) -> Arc<Self> {
         let mut state = State::default();
         let rows = store.scan(Part::History);
-        let rows = rows.inspect_err(|error| tracing::warn!(%error, "cannot read the incident history"));
+        let rows =
+            rows.inspect_err(|error| tracing::warn!(%error, "cannot read the incident history"));
         for (key, value) in rows.unwrap_or_default() {
             if key == HEADER_KEY {
                 state.header = serde_json::from_slice(&value).unwrap_or_default();
@@ -75,7 +76,11 @@ impl History {
     /// Notes an incident's current state.
     pub(super) fn observe(&self, incident: &Incident) {
         let text = |text: &str| human::truncate(&redact::text(text), MAX_TEXT_BYTES);
-        let worst = incident.symptoms.iter().rev().max_by_key(|symptom| symptom.urgency);
+        let worst = incident
+            .symptoms
+            .iter()
+            .rev()
+            .max_by_key(|symptom| symptom.urgency);
         let mut state = lock(&self.state);
         let known = state.incidents.get(&incident.id);
         let summary = IncidentSummary {
@@ -104,11 +109,16 @@ impl History {
     pub(super) fn detected(&self, incident: &Incident, passed_at: Option<Timestamp>) {
         let signals = incident.anomalies.iter().map(|anomaly| anomaly.since);
         let signals = signals.chain(incident.events.iter().map(|event| event.at));
-        let began_at = signals.chain(passed_at).fold(incident.opened_at, Timestamp::min);
+        let began_at = signals
+            .chain(passed_at)
+            .fold(incident.opened_at, Timestamp::min);
         // A fault that outlasted an earlier incident was already known.
         let known_until = {
             let state = lock(&self.state);
-            let earlier = state.incidents.values().filter(|i| i.service == incident.service);
+            let earlier = state
+                .incidents
+                .values()
+                .filter(|i| i.service == incident.service);
             earlier.filter_map(|i| i.ended_at).max().unwrap_or_default()
         };
         let took = now().since(began_at.max(known_until));
@@ -120,11 +130,12 @@ impl History {
     /// Notes a notice that was queued for a receiver.
     pub(super) fn announced(&self, notice: &Notice) {
         let Some(id) = &notice.incident else { return };
-        let is_page = notice.kind.opens() && notice.detail.urgency == Urgency::Page;
+        let is_page = notice.is_page();
         self.change(id, |summary| {
             summary.is_announced = true;
             // Other messages about an open alert do not page again.
-            let is_new = notice.detail.is_worse || summary.pages.iter().all(|page| page.key != notice.key);
+            let is_new =
+                notice.detail.is_worse || summary.pages.iter().all(|page| page.key != notice.key);
             if is_page && is_new && summary.pages.len() < MAX_PAGES {
                 let (at, key) = (notice.at, notice.key.clone());
                 summary.pages.push(AnnouncedPage { at, key });
@@ -146,7 +157,10 @@ impl History {
     pub(crate) fn since(&self, since: Timestamp) -> HostHistory {
         let state = lock(&self.state);
         let header = self.header(&state, since);
-        let incidents = state.incidents.values().filter(|i| i.ended_at.is_none_or(|end| end >= since));
+        let incidents = state
+            .incidents
+            .values()
+            .filter(|i| i.ended_at.is_none_or(|end| end >= since));
         HostHistory {
             host: self.host.clone(),
             observed: header.observed,
@@ -167,7 +181,9 @@ impl History {
 
     pub(super) async fn save(self: &Arc<Self>) {
         let history = Arc::clone(self);
-        tokio::task::spawn_blocking(move || history.write()).await.ok();
+        tokio::task::spawn_blocking(move || history.write())
+            .await
+            .ok();
     }
 
     fn write(&self) {
@@ -178,20 +194,28 @@ impl History {
         let mut rows = vec![(HEADER_KEY.to_vec(), header.ok())];
         let unsaved = std::mem::take(&mut state.unsaved);
         for id in &unsaved {
-            let value = state.incidents.get(id).and_then(|i| serde_json::to_vec(i).ok());
+            let value = state
+                .incidents
+                .get(id)
+                .and_then(|i| serde_json::to_vec(i).ok());
             rows.push((id.as_str().into(), value));
         }
         drop(state);
         if let Err(error) = self.store.write(Part::History, rows) {
             tracing::warn!(%error, "failed to save the incident history; retrying later");
-            lock(&self.state).unsaved.extend(unsaved.into_iter().rev().take(MAX_INCIDENTS));
+            lock(&self.state)
+                .unsaved
+                .extend(unsaved.into_iter().rev().take(MAX_INCIDENTS));
         }
     }
 
     /// Returns the header with the current period, whose length does not depend on the wall clock.
     fn header(&self, state: &State, since: Timestamp) -> Header {
         let (mut header, until) = (state.header.clone(), now());
-        let (from, since) = (until.minus(self.started.elapsed()), since.max(header.complete_since));
+        let (from, since) = (
+            until.minus(self.started.elapsed()),
+            since.max(header.complete_since),
+        );
         header.observed.push(ObservedPeriod { from, until });
         header.observed.retain_mut(|period| {
             period.from = period.from.max(since);

@@ -22,14 +22,21 @@ impl Context {
     ) -> Option<Window> {
         let host = &self.deps.host;
         let mut windows: Vec<Window> = self.read_stale(|ledger| {
-            ledger.windows(now()).filter(|w| w.concerns(host)).cloned().collect()
+            ledger
+                .windows(now())
+                .filter(|w| w.concerns(host))
+                .cloned()
+                .collect()
         });
         windows.sort_by_key(|window| std::cmp::Reverse(window.until));
         if let Some(own) = windows.iter().find(|w| w.covers(host, service.as_ref())) {
             return Some(own.clone());
         }
         for window in windows {
-            if self.fails_through(service.as_ref()?, window.service.as_ref()?).await {
+            if self
+                .fails_through(service.as_ref()?, window.service.as_ref()?)
+                .await
+            {
                 return Some(window);
             }
         }
@@ -40,9 +47,16 @@ impl Context {
         let checks = self.checks.verdict(backend);
         let is_healthy = checks.passed_at.is_some()
             && !checks.is_failing
-            && checks.recovered_at.is_none_or(|at| now().since(at) > PROXY_RECOVERY_DELAY);
+            && checks
+                .recovered_at
+                .is_none_or(|at| now().since(at) > PROXY_RECOVERY_DELAY);
         let config = self.deps.config.current();
-        let target = |name: &ServiceName| Some(Target::of_service(name, config.executor.services.get(name)?));
+        let target = |name: &ServiceName| {
+            Some(Target::of_service(
+                name,
+                config.executor.services.get(name)?,
+            ))
+        };
         let (Some(proxy), Some(backend)) = (target(proxy), target(backend)) else {
             return false;
         };

@@ -20,6 +20,7 @@ use super::Dependencies;
 use crate::config::{NotifyConfig, SharedConfig};
 use crate::support::now;
 use hale_model::briefing::Briefing;
+use hale_model::history::DailyDigest;
 use hale_model::ledger::{Approval, Note};
 use hale_model::notify::{Notice, NoticeKind};
 use hale_model::record::Record;
@@ -38,6 +39,7 @@ struct Inner {
     host: HostName,
     environment: String,
     config: SharedConfig,
+    history: Arc<super::History>,
 }
 
 impl Notifier {
@@ -54,6 +56,7 @@ impl Notifier {
             host: deps.host.clone(),
             environment: config.node.environment.clone(),
             config: deps.config.clone(),
+            history: Arc::clone(&deps.history),
         })))
     }
 
@@ -69,7 +72,34 @@ impl Notifier {
 
     /// Queues a notice. Every notice passes through here. Returns whether it is on disk.
     pub(super) async fn submit(&self, notice: Notice) -> bool {
+        if notice.kind != NoticeKind::Recovered && self.0.engine.reaches_anyone(&notice) {
+            self.0.history.announced(&notice);
+        }
         self.0.engine.submit(notice).await
+    }
+
+    /// Sends a digest. The outbox accepts only one for each period, from whichever node.
+    pub(crate) async fn digest(&self, digest: &DailyDigest) {
+        let key = format!("digest/{}", digest.until);
+        let notice = Notice {
+            id: hale_model::Digest::of(key.as_bytes()),
+            kind: NoticeKind::Digest,
+            key,
+            at: now(),
+            severity: Severity::Info,
+            host: self.0.host.clone(),
+            environment: self.0.environment.clone(),
+            service: None,
+            tags: Default::default(),
+            incident: None,
+            title: digest.title(),
+            text: digest.lines().join("\n"),
+            details: String::new(),
+            next: "`hale incidents --state all`".into(),
+            receivers: vec![],
+            detail: Default::default(),
+        };
+        self.submit(notice).await;
     }
 
     /// Opens an alert, unless it is already open for its host. Returns whether it is on disk.

@@ -44,7 +44,7 @@ impl Part {
             Self::Incidents => "incidents",
             Self::Journal => "journal",
             Self::Outbox => "outbox",
- Self::History => "history",
+            Self::History => "history",
         }
     }
 }

@@ -66,10 +66,17 @@ impl RunArgs {
 }
 
 pub(super) async fn run(args: RunArgs, globals: &Globals, out: &Out) -> Exit {
-    let mut windows = Windows { args: &args, globals, out, active: vec![] };
+    let mut windows = Windows {
+        args: &args,
+        globals,
+        out,
+        active: vec![],
+    };
     match windows.start().await {
         Ok(warnings) => warnings.iter().for_each(|warning| out.warn(warning)),
-        Err(error) if args.best_effort => out.warn(&format!("running without a maintenance window: {error}")),
+        Err(error) if args.best_effort => {
+            out.warn(&format!("running without a maintenance window: {error}"))
+        }
         Err(error) => {
             out.warn("the command was not run; --best-effort runs it without a maintenance window");
             return Err(error);
@@ -84,7 +91,11 @@ pub(super) async fn run(args: RunArgs, globals: &Globals, out: &Out) -> Exit {
     let (result, ()) = tokio::join!(command, windows.renew_until(ended));
     windows.end().await;
     Ok(ExitCode::from(result.unwrap_or_else(|error| {
-        let code = if error.kind() == ErrorKind::NotFound { 127 } else { 126 };
+        let code = if error.kind() == ErrorKind::NotFound {
+            127
+        } else {
+            126
+        };
         let next = "check the program's path and permissions";
         let error = CliError::failure(format!("cannot run {}: {error}", args.program()), next);
         out.failed(&error, next, code);
@@ -115,7 +126,10 @@ impl Windows<'_> {
             service: args.service.clone(),
             duration_seconds: WINDOW_DURATION.as_secs(),
             by: operator(args.by.clone()),
-            reason: args.reason.clone().unwrap_or_else(|| format!("running {}", args.program())),
+            reason: args
+                .reason
+                .clone()
+                .unwrap_or_else(|| format!("running {}", args.program())),
         };
         let started: StartedWindow = client.post(PATH, &request).await?;
         self.active.retain(|(_, at)| at.elapsed() < WINDOW_DURATION);
@@ -127,13 +141,19 @@ impl Windows<'_> {
     async fn renew_until(&mut self, mut ended: oneshot::Receiver<()>) {
         let mut is_failing = self.active.is_empty();
         loop {
-            let delay = if is_failing { RETRY_DELAY } else { RENEW_INTERVAL };
+            let delay = if is_failing {
+                RETRY_DELAY
+            } else {
+                RENEW_INTERVAL
+            };
             if timeout(delay, &mut ended).await.is_ok() {
                 return;
             }
             let result = self.start().await;
             if let (Err(error), false) = (&result, is_failing) {
-                self.out.warn(&format!("cannot renew the maintenance window: {error}; retrying"));
+                self.out.warn(&format!(
+                    "cannot renew the maintenance window: {error}; retrying"
+                ));
             }
             is_failing = result.is_err();
         }
@@ -152,7 +172,9 @@ impl Windows<'_> {
                 Err(_) => "timed out".to_owned(),
             };
             let seconds = WINDOW_DURATION.as_secs();
-            self.out.warn(&format!("cannot end the maintenance window {id}: {why}; it expires within {seconds} s"));
+            self.out.warn(&format!(
+                "cannot end the maintenance window {id}: {why}; it expires within {seconds} s"
+            ));
         }
     }
 }

@@ -18,7 +18,9 @@ pub async fn is_intact_proxy_of(proxy: &Target, backend: &Target, snapshots: &St
     }
     let (own, behind) = (addresses(proxy, snapshots), addresses(backend, snapshots));
     let read = blocking(move || {
-        let mut upstreams = config.map(|path| proxy_config::upstreams(&path)).unwrap_or_default();
+        let mut upstreams = config
+            .map(|path| proxy_config::upstreams(&path))
+            .unwrap_or_default();
         // A backend's health check may pass through the proxy.
         upstreams.retain(|upstream| !own.contains(upstream));
         let listeners = net::listeners().unwrap_or_default();
@@ -27,7 +29,8 @@ pub async fn is_intact_proxy_of(proxy: &Target, backend: &Target, snapshots: &St
             Upstream::Socket(path) => net::has_unix_listener(path) == Ok(true),
             Upstream::Remote => true,
         };
-        let is_only_gap = !upstreams.is_disjoint(&behind) && upstreams.difference(&behind).all(listens);
+        let is_only_gap =
+            !upstreams.is_disjoint(&behind) && upstreams.difference(&behind).all(listens);
         own.iter().any(listens) && (is_declared || is_only_gap)
     });
     read.await == Ok(true)
@@ -44,9 +47,14 @@ fn addresses(target: &Target, snapshots: &Store) -> BTreeSet<Upstream> {
             all.insert(Upstream::Socket(path));
         }
     }
-    let snapshot = target.text("name").and_then(|name| snapshots.latest(&name.parse().ok()?).ok()?);
+    let snapshot = target
+        .text("name")
+        .and_then(|name| snapshots.latest(&name.parse().ok()?).ok()?);
     for address in snapshot.iter().flat_map(|snapshot| &snapshot.listens) {
-        let port = address.rsplit(':').next().and_then(|port| port.parse().ok());
+        let port = address
+            .rsplit(':')
+            .next()
+            .and_then(|port| port.parse().ok());
         all.insert(port.map_or_else(|| Upstream::Socket(address.into()), Upstream::Port));
     }
     all
@@ -68,12 +76,21 @@ mod tests {
         });
         let (_listener, directory) = (open.listen(1).unwrap(), tempfile::tempdir().unwrap());
         let config = directory.path().join("haproxy.cfg");
-        for (own, servers, expected) in [(up, &[behind][..], true), (down, &[behind], false), (up, &[behind, down], false), (up, &[], false)] {
-            let lines: Vec<_> = servers.iter().map(|port| format!("server a 127.0.0.1:{port}")).collect();
+        for (own, servers, expected) in [
+            (up, &[behind][..], true),
+            (down, &[behind], false),
+            (up, &[behind, down], false),
+            (up, &[], false),
+        ] {
+            let lines: Vec<_> = servers
+                .iter()
+                .map(|port| format!("server a 127.0.0.1:{port}"))
+                .collect();
             std::fs::write(&config, lines.join("\n")).unwrap();
             let proxy = facts(json!({"port": own, "proxy_config": config}));
             let backend = facts(json!({"port": behind}));
-            let found = is_intact_proxy_of(proxy.target(), backend.target(), &Store::default()).await;
+            let found =
+                is_intact_proxy_of(proxy.target(), backend.target(), &Store::default()).await;
             assert_eq!(found, expected, "{own} {servers:?}");
         }
     }

@@ -64,7 +64,9 @@ pub(super) fn routes() -> Vec<Route> {
             .query(STATS)
             .json(h::stats),
         get("/v1/history", "history")
-            .about("Returns this node's incidents with their pages, and the periods in which it ran")
+            .about(
+                "Returns this node's incidents with their pages, and the periods in which it ran",
+            )
             .needs(Role::Viewer, Reach::Cluster)
             .query(HISTORY)
             .json(async |c| Ok(c.backend().history(c.parsed("since")?))),

@@ -106,7 +106,7 @@ impl NodeState {
     }
 
     pub(crate) async fn stats(self: &Arc<Self>, query: StatsQuery) -> Reply<Stats> {
- let (histories, silent) = self.histories(query.filter.from.unwrap_or_default()).await;
+        let (histories, silent) = self.histories(query.filter.from.unwrap_or_default()).await;
         self.read_log(move |_, log, history| {
             let (service, playbook) = (
                 query.service.map(String::from),
@@ -121,7 +121,10 @@ impl NodeState {
                 collector.add(&history.get(index)?);
             }
             collector.add_histories(&histories, &filter);
-Ok(Stats { silent, ..collector.finish(filter.from, filter.until) })
+            Ok(Stats {
+                silent,
+                ..collector.finish(filter.from, filter.until)
+            })
         })
         .await
     }
