@@ -38,16 +38,6 @@ diagnose:
     when: has(service.rollback_command) && has(service.release_link) && !service.?auto_revert.orValue(false)
     condition: "!has(facts.health) || facts.health.?status.orValue(0) < 500"
     reason: "`app_5xx_rollback_release` runs the service's own command."
-  - name: library_is_not_installed
-    type: command
-    when: >-
-      has(facts.cause) && has(facts.cause.evidence) &&
-      facts.cause.evidence.matches('\\.so[\\d.]*: cannot open shared object file: No such')
-    argv: [ldconfig, -N, -X, --verbose]
-    expect: >-
-      !result.stdout.contains('\t' + facts.cause.evidence.capture('([\\w+.-]+): cannot open shared') + ' ->')
-    timeout: 7s
-    reason: The missing library is installed, so `shared_libraries_reread` can keep the release.
 
 pre_execution_checks:
   - { use: may_restore, with: { repeat: "${params.repeat}" } }

@@ -57,7 +57,7 @@ impl Evaluation {
         Ok((Decided { incident, decision }, probes))
     }
 
-    /// Measures the incident while it searches by text. A confirmed restore ends the search.
+    /// Measures the incident while it searches by text. A restore without a rival ends the search.
     async fn choose(&mut self, query: &Query) -> Result<(Measurement, Choice), JoinError> {
         let before = self.clone();
         let expects_restore = self.incident.changes.iter().any(|c| c.evidence.is_some());
@@ -75,7 +75,7 @@ impl Evaluation {
         measurement.apply_to(&mut self.incident);
         let selection = self.selection();
         let restore = match self.nominated(query, &measurement, &[Basis::Change]).await {
-            Some(restore) if selection.is_nominated_plan(&restore) => {
+            Some(restore) if selection.is_final_restore(&restore, query) => {
                 return Ok((measurement, restore));
             }
             other => other,
@@ -84,6 +84,7 @@ impl Evaluation {
             Some(found) => found,
             None => searching.await?,
         };
+        let restore = restore.filter(|restore| !selection.precedes(&choice, restore, query));
         let mut bases = vec![Basis::Holder, Basis::Unblocked];
         bases.retain(|basis| selection.yields_to(&choice, *basis));
         let other = self.nominated(query, &measurement, &bases).await;

@@ -4,9 +4,11 @@ use super::candidates::{Candidate, Ranking, Stage};
 use super::evidence::{self, is_for_service};
 use super::query::Query;
 use crate::catalogue::Entry;
+use crate::catalogue::log_pattern::Lines;
 use crate::text::words;
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
-use hale_model::{Finding, Incident};
+use hale_model::{Finding, Incident, Route};
+use hale_playbooks::Remedy;
 use std::collections::BTreeMap;
 
 /// Besides errors of the operating system, the lines that report what can block a start for a time.
@@ -60,6 +62,18 @@ pub(crate) fn nominees(
         })
     };
     entries.iter().enumerate().filter_map(nominate).collect()
+}
+
+/// Returns whether a playbook is a repair, not a restart, for an error that the service logged.
+pub(crate) fn is_specific_repair(entry: &Entry, query: &Query) -> bool {
+    let is_repair =
+        entry.remedy == Remedy::Other && !entry.is_restart() && entry.max_route > Route::Escalate;
+    let applies = entry.services.is_empty() || is_for_service(query, entry);
+    if !(is_repair && applies && entry.is_ranked_by_text()) {
+        return false;
+    }
+    let lines: Lines<'_> = query.logs.iter().map(String::as_str).collect();
+    entry.logs.iter().any(|pattern| pattern.is_in(&lines))
 }
 
 fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(Basis, String)> {

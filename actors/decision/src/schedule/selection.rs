@@ -5,7 +5,8 @@ use super::transient::is_only_logged;
 use super::{Attempts, RecheckState};
 use crate::catalogue::Entry;
 use crate::confidence::{self, last_resort};
-use crate::ranking::nomination::Basis;
+use crate::ranking::nomination::{Basis, is_specific_repair};
+use crate::ranking::query::Query;
 use hale_model::decision::NOMINATED_GATE;
 use hale_model::{Decision, Finding, Incident, Route};
 
@@ -103,9 +104,21 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Returns whether the probes of a nominated playbook allow it, and its plan may be reported.
-    pub(crate) fn is_nominated_plan(self, choice: &Choice) -> bool {
-        choice.is_nominated() && self.is_usable(choice)
+    /// Returns whether a restore may be reported, and no search by text could find a repair instead.
+    pub(crate) fn is_final_restore(self, restore: &Choice, query: &Query) -> bool {
+        let is_rival = |e: &Entry| !self.attempts.includes(&e.name) && is_specific_repair(e, query);
+        restore.is_nominated() && self.is_usable(restore) && !self.entries.iter().any(is_rival)
+    }
+
+    /// Returns whether a match is a specific repair that its strong probes confirm. It precedes a
+    /// restore because it keeps the rest of the change, unless only the restore may run unattended.
+    pub(crate) fn precedes(self, by_text: &Choice, restore: &Choice, query: &Query) -> bool {
+        self.is_usable(by_text)
+            && by_text.probes.confirmed.is_some()
+            && by_text.decision.route >= restore.decision.route
+            && self
+                .matched(by_text)
+                .is_some_and(|e| is_specific_repair(e, query))
     }
 
     /// Prefers a nominated playbook that its probes allow, unless only the match may run.

@@ -198,20 +198,12 @@ fn content(snapshot: &Snapshot, part: Part, found: &Resolved) -> Option<Goal> {
         return leads_somewhere.then(|| Goal::Link(link.target.clone(), link.attributes));
     }
     if let Some(file) = snapshot.files.get(&path) {
-        if is_self_managed_key(&path, file.attributes.uid) {
-            return None;
-        }
         // The snapshot holds only a part of a release, and a key may have been destroyed on purpose.
         let missing = found.missing_components();
         let is_lost = part == Part::Release && missing > 1 || is_private_key(&path) && missing > 0;
         return (!is_lost).then_some(Goal::File(file.content?, file.attributes));
     }
     (part != Part::Release && !snapshot.places.contains_key(&path)).then_some(Goal::Absent)
-}
-
-/// A service rolls over the keys in its state directory itself, so an earlier version may be revoked.
-fn is_self_managed_key(path: &Path, owner: u32) -> bool {
-    owner != 0 && path.starts_with("/var/lib") && is_private_key(path)
 }
 
 pub(super) fn is_private_key(path: &Path) -> bool {
@@ -324,21 +316,4 @@ fn describe(path: &Path, goal: &Goal, taken_at: Timestamp) -> String {
         ),
     };
     hale_model::redact::text(&text).replace(char::is_control, "?")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_service_manages_only_its_own_keys_in_its_state_directory() {
-        for (path, owner, expected) in [
-            ("/var/lib/shop/signing.key", 7, true),
-            ("/var/lib/shop/signing.key", 0, false),
-            ("/var/lib/shop/shop.conf", 7, false),
-            ("/etc/shop/signing.key", 7, false),
-        ] {
-            assert_eq!(is_self_managed_key(Path::new(path), owner), expected);
-        }
-    }
 }

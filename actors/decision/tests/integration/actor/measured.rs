@@ -92,6 +92,45 @@ async fn a_restore_wins_only_if_its_change_is_tied_to_the_fault_and_probes_confi
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_confirmed_repair_of_the_logged_error_precedes_a_restore() {
+    use hale_decision::catalogue::log_pattern::LogPattern;
+    let error = "libfares.so.2: cannot open shared object file";
+    for (pattern, tag, refuted, expected) in [
+        ("shared object", "library", &[RESTART][..], "repair"),
+        (
+            "shared object",
+            "library",
+            &[RESTART, "repair"][..],
+            "restore",
+        ),
+        ("shared object", "restart", &[RESTART][..], "restore"),
+        ("another error", "library", &[RESTART][..], "restore"),
+    ] {
+        let mut setup = setup(&["repair", "restore"], refuted);
+        setup.policy.max_route = Route::Ask;
+        setup.added.push(Entry {
+            name: "repair".parse().unwrap(),
+            description: format!("A service is down and its health check fails: {error}."),
+            tags: vec![tag.into()],
+            logs: vec![LogPattern::new(pattern)],
+            remedy: Default::default(),
+            begins_with_a_restart: false,
+            ..library()
+                .into_iter()
+                .find(|e| e.name.as_str() == RESTART)
+                .unwrap()
+        });
+        let changes = json!([{
+            "service": "shop", "at": "2026-02-12T11:26:00Z", "part": "release", "kind": "modified",
+            "state": "unverified", "subject": "/srv/current", "summary": "41 to 42", "evidence": error,
+        }]);
+        setup.measurement.changes = serde_json::from_value(changes).unwrap();
+        let decision = failing(setup, &[error]).await.expect(Route::Ask).decision;
+        assert_eq!(decision.proposed().unwrap().as_str(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_holder_nominates_a_playbook_and_the_safety_gates_stay() {
     let mut setup = setup(&[RESTART, "end_job"], &[]);
     setup.measurement.holders = Some(vec![consumer("memory", "the import holds 80 %")]);
