@@ -4,11 +4,13 @@
 //! service therefore samples its connections, and all facts and guards share that task's result. It
 //! starts with the first query and ends soon after the last.
 
+mod deadlock;
 mod tracker;
 
 use crate::proc::closed::Subscription;
 use crate::proc::{self, sockets};
 use crate::{ReadError, facts::tool};
+use deadlock::Deadlock;
 use hale_model::analysis::OVERLOADED;
 use hale_model::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +48,8 @@ pub struct Traffic {
     pub completed: u64,
     /// The recent responses for which no client had to wait, by port.
     pub(crate) prompt: BTreeMap<u16, u64>,
+    /// None of its threads can make progress, so a longer observation would add nothing.
+    is_deadlocked: bool,
 }
 
 impl Traffic {
@@ -67,7 +71,7 @@ impl Traffic {
             0 => MIN_OBSERVATION,
             _ => timeout,
         };
-        self.is_served() || self.period >= needed
+        self.is_served() || self.is_deadlocked || self.period >= needed
     }
 }
 
@@ -89,8 +93,8 @@ impl fmt::Display for Traffic {
     }
 }
 
-/// Returns once the processes complete a request, have no clients, or have kept clients waiting for
-/// `timeout`. Prompt responses count only on `port`.
+/// Returns once the processes complete a request, are deadlocked, have no clients, or have kept
+/// clients waiting for `timeout`. Prompt responses count only on `port`.
 pub(crate) async fn observe(
     pids: &[i32],
     port: Option<u16>,
@@ -139,6 +143,7 @@ async fn sample(
 ) {
     // Without the events, a waiting client whose connection ends counts as served.
     let events = Subscription::open().ok();
+    let (mut deadlock, is_one_process) = (Deadlock::default(), pids.len() == 1);
     let mut tracker = Tracker::new(pids, rustix::process::getpid().as_raw_nonzero().get());
     let (began, mut needed_at) = (Instant::now(), Instant::now());
     loop {
@@ -158,7 +163,13 @@ async fn sample(
         if proc::of(leader).stat().is_err() {
             tracker.forget_clients();
         }
-        let traffic = all.map(|all| tracker.update(at, &all, &closed));
+        // Threads that cannot be read may be working.
+        let is_deadlocked =
+            is_one_process && deadlock.record(proc::usage::locked_workers(leader).ok().flatten());
+        let traffic = all.map(|all| Traffic {
+            is_deadlocked,
+            ..tracker.update(at, &all, &closed)
+        });
         if sender.send(traffic).is_err() {
             return;
         }

@@ -141,6 +141,34 @@ fn wait_of(state: &str, channel: &str, syscall: &str) -> Option<Wait> {
     })
 }
 
+/// Returns the IDs of a process's other threads, if each waits without a timeout for a lock that is
+/// private to the process, while the main thread only waits on one socket.
+pub(crate) fn locked_workers(pid: i32) -> Result<Option<Vec<i32>>, ReadError> {
+    const FUTEX_PRIVATE_FLAG: u64 = 128;
+    let mut ids = super::of(pid).thread_ids()?;
+    if ids.len() > MAX_THREADS {
+        return Ok(None);
+    }
+    for id in &ids {
+        let read = |name: &str| file::text(&super::of(pid).path(&format!("task/{id}/{name}")));
+        let (channel, syscall) = (read("wchan")?, read("syscall")?);
+        let argument =
+            |n: usize| u64::from_str_radix(syscall.split(' ').nth(n)?.strip_prefix("0x")?, 16).ok();
+        let is_waiting = if *id == pid {
+            // The second argument of poll(2) counts descriptors; that of epoll_wait(2) is an address.
+            channel.contains("accept") || channel.contains("poll") && argument(2) == Some(1)
+        } else {
+            let is_private = argument(2).is_some_and(|op| op & FUTEX_PRIVATE_FLAG != 0);
+            channel.contains("futex") && is_private && argument(4) == Some(0)
+        };
+        if !is_waiting {
+            return Ok(None);
+        }
+    }
+    ids.retain(|id| *id != pid);
+    Ok(Some(ids))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
