@@ -15,7 +15,7 @@ use crate::sources::syslog::Router;
 use crate::sources::{self, Context, Info, Schedule, Spec};
 use crate::system_log::{Duplicates, Services};
 use crate::{snapshot, traces};
-use hale_model::{Batch, Event, Sample, SeriesKey, SourceStatus, Timestamp};
+use hale_model::{Batch, Event, EventKind, Sample, SeriesKey, SourceStatus, Timestamp};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -64,6 +64,8 @@ struct Slot {
     /// The last read belongs to an extra cycle.
     is_extra: bool,
     is_unconfirmed: bool,
+    /// The last read found a database unavailable or full.
+    is_failing: bool,
     waker: Option<Waker>,
     /// The second instance, while an incident follows one of the sensor's series.
     spare: Option<Arc<Mutex<followed::Spare>>>,
@@ -206,6 +208,7 @@ impl Collector {
                 spare: None,
                 is_extra: false,
                 is_unconfirmed: false,
+                is_failing: false,
                 spec,
                 info,
                 is_listener: !source.listeners(config).is_empty(),
@@ -431,7 +434,17 @@ impl Collector {
             }
             let samples = self.gate.admit(found.samples, &mut into.drops);
             slot.read_in = self.cycle;
+            let has_recovered = followed::shows_recovery(&slot.samples, &samples);
+            slot.is_failing = found.events.iter().any(|e| {
+                matches!(
+                    e.kind,
+                    EventKind::DatabaseUnavailable | EventKind::DatabaseConnectionsExhausted
+                )
+            });
             slot.remember(&samples, found.extra);
+            if has_recovered {
+                self.confirm_recovery();
+            }
             into.samples.extend(samples);
             into.samples.extend(found.external);
             into.events.extend(found.events);
@@ -440,6 +453,15 @@ impl Collector {
         let sources = self.slots.iter().flat_map(|slot| slot.status.clone());
         lock(&self.shared.stats).sources = sources.collect();
         Some(i)
+    }
+
+    /// Samples fast again, and reads the failing databases once, so that an incident can end before
+    /// the next regular cycle.
+    fn confirm_recovery(&mut self) {
+        lock(&self.shared.followed).resume();
+        for slot in &mut self.slots {
+            slot.is_unconfirmed |= slot.is_failing;
+        }
     }
 
     async fn deliver(&mut self, gathered: Gathered, at: Timestamp) {

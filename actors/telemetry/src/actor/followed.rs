@@ -2,7 +2,7 @@
 
 use crate::sensors::{Found, Sensor};
 use crate::sources::{Context, Spec};
-use hale_model::{IncidentId, SeriesKey, Timestamp};
+use hale_model::{IncidentId, Sample, SeriesKey, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -21,9 +21,15 @@ impl Followed {
     /// Starts or renews the fast period of an incident, or ends it if there are no `series`.
     pub(super) fn set(&mut self, incident: IncidentId, series: Option<Vec<SeriesKey>>) {
         let now = Instant::now();
-        self.0
-            .retain(|id, (until, _)| *id != incident && *until > now);
+        self.0.remove(&incident);
         (self.0).extend(series.map(|series| (incident, (now + FAST_PERIOD, series))));
+    }
+
+    /// Starts the fast period of every open incident again.
+    pub(super) fn resume(&mut self) {
+        for (until, _) in self.0.values_mut() {
+            *until = Instant::now() + FAST_PERIOD;
+        }
     }
 
     /// Returns the series to sample faster, or `None` if no incident is in its fast period.
@@ -33,6 +39,28 @@ impl Followed {
         current.peek()?;
         Some(current.flat_map(|(_, series)| series).cloned().collect())
     }
+}
+
+/// Returns whether a check, unit or server works, if the sample says so.
+fn is_up(sample: &Sample) -> Option<bool> {
+    match sample.series.metric.as_str() {
+        "health.up" | "systemd.unit_active" | "database.up" | "redis.up" => {
+            Some(sample.value > 0.0)
+        }
+        "check.state" => Some(sample.value == 0.0),
+        _ => None,
+    }
+}
+
+/// Returns whether something works that did not, or had no state, in the `earlier` samples.
+pub(super) fn shows_recovery(earlier: &[Sample], samples: &[Sample]) -> bool {
+    let works = |sample: &&Sample| is_up(sample) == Some(true);
+    let is_new = |sample: &Sample| match earlier.iter().find(|old| old.series == sample.series) {
+        Some(old) => !works(&old),
+        // A unit that is stopped or starting has no sample.
+        None => sample.series.metric == "systemd.unit_active",
+    };
+    samples.iter().filter(works).any(is_new)
 }
 
 /// Reads a second instance of a sensor, and keeps only `series`. The regular instance measures rates
@@ -70,6 +98,8 @@ mod tests {
         assert_eq!(followed.series(), Some([series].into()));
         tokio::time::advance(FAST_PERIOD).await;
         assert_eq!(followed.series(), None);
+        followed.resume();
+        assert!(followed.series().is_some());
         followed.set(id.clone(), Some(vec![]));
         assert_eq!(followed.series(), Some([].into()));
         followed.set(id, None);
