@@ -1,12 +1,13 @@
 //! Writes to the ledger on behalf of a person.
 
 use crate::support::now;
-use hale_api::{ApprovalView, Problem};
+use hale_api::{ApprovalView, Code, Problem};
 use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_consensus::{Consensus, Ledger};
 use hale_model::access::{AccessChange, Caller, Method, USER_SCHEMA};
 use hale_model::ledger::{
-    Answer, Approval, Command, Delegated, EntryKind, LedgerError, Proof, Refusal, Signed,
+    Answer, Approval, ApprovalState, Command, Delegated, EntryKind, LedgerError, Proof, Refusal,
+    Signed,
 };
 use hale_model::{ApprovalId, Digest, Keypair, canonical, redact};
 use serde_json::{Value, json};
@@ -93,6 +94,27 @@ pub(crate) fn approval_view(ledger: &Ledger, approval: &Approval) -> ApprovalVie
     )
 }
 
+/// Explains that a request was withdrawn, and names the one that replaces it.
+fn withdrawn(ledger: &Ledger, request: &ApprovalView) -> Problem {
+    let replaces =
+        |a: &&Approval| a.incident == request.incident && a.state == ApprovalState::Waiting;
+    let (reason, next) = match ledger.approvals().find(replaces) {
+        Some(Approval { id, playbook, .. }) => (
+            format!("it was superseded by {id}, which runs {playbook}"),
+            format!("review the plan with `hale approve`, then run `hale approve {id}`"),
+        ),
+        None => (
+            "Hale withdrew it, and nothing awaits approval for its incident".to_owned(),
+            format!("hale why {}", request.incident),
+        ),
+    };
+    Problem::new(
+        Code::Refused,
+        format!("approval {} is no longer pending: {reason}", request.id),
+        next,
+    )
+}
+
 /// Approves or denies a request. Without a digest, the response is to its current plan.
 pub(crate) async fn answer(
     consensus: &Consensus,
@@ -135,7 +157,14 @@ pub(crate) async fn answer(
         by: caller.name(),
         entry: sign(consensus, key, caller, EntryKind::Approval, body)?,
     };
-    write(consensus, caller, command).await?;
+    match propose(consensus, caller, command).await? {
+        Answer::Refused(Refusal::NotWaiting {
+            state: ApprovalState::Superseded,
+            ..
+        }) => return Err(consensus.read(|l| withdrawn(l, &before)).await?),
+        Answer::Refused(refusal) => return Err(refusal.into()),
+        _ => {}
+    }
     let after = current().await?;
     // The ledger drops the plan of a request that has ended.
     Ok(ApprovalView {
