@@ -77,6 +77,8 @@ pub struct Ports {
     /// Receives every change of an incident before it is evaluated. A resolved incident must not
     /// start a run.
     pub changed: Port<Change>,
+    /// Receives the end of an open incident's harm. See [`Effect::ReportRecovery`].
+    pub recovered: Port<(IncidentId, Timestamp)>,
     /// Receives an incident that is overdue for a notification. See [`Effect::Escalate`].
     pub escalate: Port<(Incident, String)>,
     /// Returns the verified outcomes of a playbook on a service.
@@ -131,6 +133,10 @@ pub enum Message {
     Why(IncidentId, RpcReplyPort<Option<Why>>),
     /// Returns the number of indexed playbooks, or `None` until the first index is built.
     Indexed(RpcReplyPort<Option<usize>>),
+    /// See [`Event::RunStarted`].
+    RunStarted(IncidentId),
+    /// See [`Event::RunEnded`].
+    RunEnded(IncidentId),
     /// See [`Event::Declined`].
     Declined(IncidentId),
     /// See [`Event::Refused`].
@@ -223,6 +229,8 @@ impl Actor for DecisionActor {
                 effects
             }
             Message::CausesFound(found) => state.on(Event::CausesFound(found)),
+            Message::RunStarted(id) => state.on(Event::RunStarted(id)),
+            Message::RunEnded(id) => state.on(Event::RunEnded(id)),
             Message::Declined(id) => state.on(Event::Declined(id)),
             Message::Refused(id, playbook) => state.on(Event::Refused(id, playbook)),
             Message::GaveUp(id) => state.on(Event::GaveUp(id)),
@@ -283,6 +291,7 @@ impl State {
                 }
                 Effect::ReportChange(change) => (self.ports.changed)(*change).await,
                 Effect::ReportDecision(decided) => (self.ports.decided)(*decided).await,
+                Effect::ReportRecovery(id, at) => (self.ports.recovered)((id, at)).await,
                 Effect::ReportStillFailing(id) => {
                     tracing::warn!(incident = %id, "playbook succeeded, but the fault persists or has returned");
                 }

@@ -5,9 +5,11 @@ mod admission;
 pub mod describe;
 mod ending;
 mod evidence;
+mod leftovers;
 mod memory;
 mod opening;
 mod recovery;
+mod relief;
 mod subject;
 mod symptoms;
 mod traces;
@@ -19,10 +21,12 @@ use hale_model::measurement::Measurement;
 use hale_model::{
     Anomaly, Digest, Event, Incident, IncidentId, Level, Observed, SeriesKey, Severity, Timestamp,
 };
+use leftovers::Leftovers;
 use memory::Memory;
 pub use memory::{Remembered, Saved};
 use recovery::Recovery;
 pub use recovery::{Doubt, Levels};
+use relief::Relief;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -121,6 +125,7 @@ pub struct Correlator {
     recent: VecDeque<(Subject, Event)>,
     memory: Memory,
     waiting: Waiting,
+    leftovers: Leftovers,
 }
 
 /// An open incident and the state that determines its end.
@@ -151,6 +156,8 @@ struct Open {
     fails: bool,
     #[serde(default)]
     recovery: Recovery,
+    #[serde(default)]
+    relief: Relief,
     /// Since when it has no signals, and why it has not recovered.
     #[serde(skip)]
     quiet: Option<(Timestamp, Option<Doubt>)>,
@@ -172,6 +179,7 @@ impl Correlator {
             recent: VecDeque::new(),
             memory,
             waiting: Waiting::default(),
+            leftovers: Leftovers::default(),
         }
     }
 
@@ -198,9 +206,11 @@ impl Correlator {
         self.open.iter().map(|o| &o.incident)
     }
 
-    /// Returns whether an incident consists only of failed checks, and they pass again.
+    /// Returns whether an incident's harm has just ended, or it has only checks and they pass again.
     pub fn is_recovering(&self, id: &IncidentId) -> bool {
-        self.open.iter().any(|o| o.incident.id == *id && o.passes)
+        self.open
+            .iter()
+            .any(|o| o.incident.id == *id && (o.passes || o.relief.is_recent()))
     }
 
     /// Returns the symptoms of an open incident in `observed`, which must be the last cycle.
@@ -222,7 +232,7 @@ impl Correlator {
     /// Discards the quiet cycles that an incident has had so far.
     pub fn measure_again(&mut self, id: &IncidentId) {
         if let Some(open) = self.open.iter_mut().find(|o| o.incident.id == *id) {
-            open.quiet_rounds = 0;
+            (open.quiet_rounds, open.relief) = (0, Relief::default());
         }
     }
 
@@ -243,6 +253,7 @@ impl Correlator {
         observed: &Observed,
         may_end: impl FnMut(&IncidentId, &Quiet) -> bool,
     ) -> Vec<Change> {
+        self.leftovers.expire(now);
         self.count_anomalous_cycles(observed);
         self.remember_events(now, observed);
         self.join(now, observed);

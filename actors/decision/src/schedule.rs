@@ -8,6 +8,8 @@
 //! | incident opens or changes | Evaluate, unless it is held, being remediated or out of decisions. |
 //! | an outage joins a lesser incident | Evaluate, without the earlier decisions and attempts. |
 //! | checks pass again | Postpone re-evaluations and pending probes, for at most 60 s. |
+//! | harm is over, incident stays open | Withdraw its request; publish only what concerns another fault. |
+//! | harm returns after that | Evaluate, without the earlier decisions and attempts. |
 //! | incident resolves | Drop its deferred decision. If a run fixed it, evaluate the others. |
 //! | evaluation ends, incident changed | Discard the result and evaluate again, at most twice. |
 //! | evaluation ends, a run can start | Publish. |
@@ -23,7 +25,8 @@
 //! | signals stop, changes are pending or were left | Stay open. |
 //! | a notification is overdue | Escalate on [`Timer::Escalate`]. |
 //! | pending probe is due | Evaluate; use the result only if that probe now matches. |
-//! | operator responded | Stop running pending probes; publish nothing during an approved run. |
+//! | operator responded | Stop running pending probes. |
+//! | a run is approved or holds its lease | Publish nothing until it ends. |
 //! | plan was withheld | Evaluate without it, and with it again on [`Timer::WithheldRetry`]. |
 //! | measured cause differs | Evaluate, also after an escalation, a request or a failed run. |
 
@@ -55,7 +58,7 @@ pub use recheck::RecheckState;
 use crate::incident::{Backlog, Change, Correlator, Remembered, is_about_limit};
 use attention::Attention;
 use changes::Unsettled;
-use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY, RUN_GRACE_PERIOD};
+use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY, MAX_RUN_TIME, RUN_GRACE_PERIOD};
 use hale_model::decision::Withheld;
 use hale_model::ledger::Window;
 use hale_model::measurement::Measurement;
@@ -99,6 +102,10 @@ pub enum Event {
     Window(WindowQuery, Option<Box<Window>>),
     /// A timer of an [`Effect::StartTimer`] expired.
     Timer(IncidentId, Timer),
+    /// A run has acquired its lease.
+    RunStarted(IncidentId),
+    /// Precedes the outcome of such a run.
+    RunEnded(IncidentId),
     /// The chosen playbook's pre-checks failed; it changed nothing.
     Declined(IncidentId),
     /// The chosen playbook escalated before its first step.
@@ -139,6 +146,8 @@ pub enum Effect {
     ReportChange(Box<Change>),
     /// Reports a decision.
     ReportDecision(Box<Decided>),
+    /// Reports that the harm of an incident that is still open was over at this time.
+    ReportRecovery(IncidentId, Timestamp),
     /// Logs that the fault persists or has returned after a successful run.
     ReportStillFailing(IncidentId),
     /// Escalates an incident for this reason, unless its run or approval request is in progress.
@@ -203,6 +212,10 @@ struct IncidentState {
     needs_approval: bool,
     /// When an operator responded, until the outcome is reported.
     answered_at: Option<Instant>,
+    /// When a run acquired its lease, until it ends.
+    run_started_at: Option<Instant>,
+    /// The time in the last [`Effect::ReportRecovery`].
+    reported_recovery: Option<Timestamp>,
     /// How often withheld plans were tried again.
     withheld_retries: usize,
     /// A [`Timer::WithheldRetry`] is outstanding.
@@ -210,9 +223,13 @@ struct IncidentState {
 }
 
 impl IncidentState {
-    fn is_running_with_approval(&self, now: Instant) -> bool {
-        self.answered_at
-            .is_some_and(|at| now.saturating_duration_since(at) < RUN_GRACE_PERIOD)
+    /// Returns whether a run holds its lease, or was approved and is about to.
+    fn is_running(&self, now: Instant) -> bool {
+        let is_within = |at: Option<Instant>, limit: Duration| {
+            at.is_some_and(|at| now.saturating_duration_since(at) < limit)
+        };
+        is_within(self.answered_at, RUN_GRACE_PERIOD)
+            || is_within(self.run_started_at, MAX_RUN_TIME)
     }
 }
 
@@ -277,6 +294,11 @@ impl Scheduler {
         }
         match event {
             Event::Measured(id, measurement) => self.on_measured(now, &id, &measurement),
+            Event::RunStarted(id) => {
+                let has_plan = self.is_open(&id) && self.store.is_decided(&id);
+                self.state(&id).run_started_at = has_plan.then_some(now);
+            }
+            Event::RunEnded(id) => self.on_outcome(&id),
             Event::Withheld(id, plan) => self.on_withheld(now, &id, plan),
             Event::NeedsApproval(id) => self.state(&id).needs_approval = self.is_open(&id),
             Event::Denied(id) => {
@@ -318,6 +340,7 @@ impl Scheduler {
                 // A decision since `Succeeded` has ended the post-check, which alone revokes this.
                 let check = &mut self.state(&id).post_check;
                 check.get_or_insert(PostCheck::new(now, false));
+                self.correlator.confirm_recovery(&id);
                 self.set_attention(&id, Attention::Verified);
             }
             Event::Notified(id) => self.set_attention(&id, Attention::Notified),
@@ -375,6 +398,7 @@ impl Scheduler {
                 self.on_changed(now, &id);
             }
         }
+        self.report_recoveries(now);
         self.start_watches(now);
         self.run_postponed(now);
         self.run_post_checks(now, observed);

@@ -8,6 +8,7 @@ mod dry_run;
 mod inspection;
 mod manual;
 mod measurement;
+mod obsolete;
 mod proposal;
 mod recovery;
 mod rehearsal;
@@ -29,7 +30,7 @@ use hale_model::measurement::Measurement;
 use hale_model::port::Port;
 use hale_model::{
     ApprovalId, Decision, Diagnosis, EarlyStop, ExecutionId, HostName, Incident, IncidentId,
-    Keypair, PlaybookName, Reading,
+    Keypair, PlaybookName, Reading, Timestamp,
 };
 use hale_playbooks::{LazyPlaybook, Playbook};
 pub use inspection::{Inspected, Inspection};
@@ -61,6 +62,8 @@ pub struct Ports {
     /// it to close the grant or, without a grant, to append a record. After a crash, a report may
     /// be submitted twice.
     pub finished: Port<Finished, Result<(), String>>,
+    /// Reports that a run for this incident has acquired its lease.
+    pub started: Port<IncidentId>,
     /// Reports that a run for this incident is about to make changes that it may roll back.
     pub changing: Port<IncidentId>,
     /// Reports that no approval was requested for a decision. The receiver must decide again.
@@ -112,6 +115,8 @@ pub enum Message {
     ApprovalChanged(Box<Approval>),
     /// An incident's signals are normal again.
     IncidentResolved(IncidentId),
+    /// The harm of an incident that is still open was over at this time.
+    HarmEnded(IncidentId, Timestamp),
     /// Escalates an incident without a notification, for this reason.
     Unattended(Box<Incident>, String),
     /// The cluster was frozen or thawed.
@@ -184,6 +189,8 @@ pub struct State {
     measuring: BTreeMap<IncidentId, Weak<crate::facts::Cache>>,
     /// Incidents that have been escalated, so that each is escalated only once.
     escalated: VecDeque<IncidentId>,
+    /// When the harm of incidents that stayed open was over.
+    recoveries: BTreeMap<IncidentId, Timestamp>,
     /// Messages received during recovery, in order. `None` once recovery is complete.
     deferred: Option<Vec<Deferred>>,
     /// `None` until the ledger has reported it.
@@ -198,6 +205,7 @@ enum Deferred {
     Decided(Box<Incident>, Box<Decision>),
     Answered(Box<Approval>),
     Resolved(IncidentId),
+    HarmEnded(IncidentId, Timestamp),
 }
 
 impl Actor for Executor {
@@ -229,6 +237,7 @@ impl Actor for Executor {
             pending_approvals: BTreeMap::new(),
             measuring: BTreeMap::new(),
             escalated: VecDeque::new(),
+            recoveries: BTreeMap::new(),
             deferred: Some(vec![]),
             is_frozen: None,
         })
@@ -259,6 +268,9 @@ impl Actor for Executor {
             Message::Approved(id, next) => state.approved(&myself, &id, next),
             Message::Acting(incident) => state.withdraw_requests_of(&incident),
             Message::IncidentResolved(id) => state.dispatch(&myself, Deferred::Resolved(id)).await,
+            Message::HarmEnded(id, at) => {
+                state.dispatch(&myself, Deferred::HarmEnded(id, at)).await
+            }
             Message::Unattended(incident, why) => state.unattended(*incident, why),
             Message::Frozen(frozen) => {
                 state.is_frozen = Some(frozen);
@@ -336,6 +348,7 @@ impl State {
                 self.decided(myself, incident, decision);
             }
             (None, Deferred::Answered(approval)) => self.approval_changed(myself, *approval),
+            (None, Deferred::HarmEnded(id, at)) => self.harm_ended(id, at),
             (None, Deferred::Resolved(id)) => self.incident_resolved(&id).await,
         }
     }

@@ -201,7 +201,14 @@ impl<'a> Guards<'a> {
         if is_first && self.is_unattended() {
             let counted = (self.ports.count_run)(self.intent.plan.execution.clone()).await;
             let flip = "time, or a higher `runs_per_hour` under `[breakers]`";
-            counted.map_err(|why| approval("circuit_breaker", why, "fewer runs", flip))?;
+            let explained = counted.map_err(|why| match self.intent.incident.recurrence_30d {
+                0 => why,
+                earlier => format!(
+                    "this fault has occurred {} times in 30 days, and {why}",
+                    earlier.saturating_add(1)
+                ),
+            });
+            explained.map_err(|why| approval("circuit_breaker", why, "fewer runs", flip))?;
         }
         Ok(())
     }

@@ -70,3 +70,10 @@ pub struct Symptom {
     /// A redacted statement with its numbers and paths, such as `/var is 97 % full`.
     pub text: String,
 }
+
+impl Symptom {
+    /// Returns whether it is or was harm that Hale measured itself, unlike another system's alert.
+    pub fn is_measured_harm(&self) -> bool {
+        self.urgency == Urgency::Page && self.kind != SymptomKind::Alert
+    }
+}

@@ -15,6 +15,7 @@ mod notes;
 mod notify;
 mod paging;
 mod reconfigure;
+mod recovery;
 pub(crate) mod relay;
 mod reload;
 mod resolving;

@@ -1,4 +1,4 @@
-//! Ends the incidents whose signals have stopped.
+//! Ends the incidents whose harm is over or whose signals have stopped.
 
 use super::{Change, Correlator, Open, Quiet};
 use hale_model::{Event, Incident, IncidentId, IncidentState, Level, Observed, Timestamp};
@@ -15,6 +15,7 @@ impl Correlator {
         let mut still_open = vec![];
         for mut open in std::mem::take(&mut self.open) {
             open.recovery.observe(&open.incident, observed);
+            open.observe_relief(now, observed);
             let is_quiet = open.active.is_empty() && open.errors(observed).next().is_none();
             let is_from_sensor = |e: &Event| e.source == hale_model::EventSource::Sensor;
             // An extra cycle does not read the sensors, so their silence in it means nothing.
@@ -43,6 +44,7 @@ impl Correlator {
             if quiet.is_some_and(|quiet| may_end(&open.incident.id, &quiet)) {
                 self.memory
                     .ended(open.incident.signature, open.incident.opened_at, now);
+                self.leftovers.add(now, &open);
                 // Its lines must not open it again.
                 self.recent.retain(|(of, _)| *of != open.subject);
                 changes.push(Change::Resolved(open.ended(now)));
@@ -64,10 +66,12 @@ impl Open {
         observed: &Observed,
     ) -> Option<Quiet> {
         let since = self.quiet.take().map_or(now, |(since, _)| since.min(now));
-        if !has_stopped {
+        let has_recovered = self.has_only_leftovers(now);
+        if !(has_stopped || has_recovered) || self.relief.is_pausing() {
             return None;
         }
         let doubt = self.recovery.doubt(&self.incident, &observed.snapshot);
+        let doubt = doubt.filter(|_| !has_recovered);
         self.quiet = Some((since, doubt.clone()));
         let lasted = now.since(since);
         Some(Quiet { doubt, lasted })

@@ -98,12 +98,18 @@ impl Correlator {
             // An anomaly outlasts its last abnormal reading. One that had to wait, as for a
             // cooldown, may therefore belong to a fault that is over.
             let is_current = cycles == self.settings.persist_rounds || a.reading.at >= observed.at;
-            a.severity >= Severity::Warning && cycles >= self.settings.persist_rounds && is_current
+            a.severity >= Severity::Warning
+                && cycles >= self.settings.persist_rounds
+                && is_current
+                && !self.leftovers.has_anomaly(a, observed)
         });
         let by_series: BTreeSet<Subject> =
             persisted.map(|a| Subject::of_series(&a.reading)).collect();
         let mut errors: BTreeMap<&Subject, u64> = BTreeMap::new();
         for (subject, event) in self.recent.iter().filter(|(_, e)| e.level >= Level::Error) {
+            if self.leftovers.has_event(subject, event) {
+                continue;
+            }
             // A single error from a sensor, a check, the kernel or the service manager is enough.
             let weight = if event.source == EventSource::Log {
                 event.count
@@ -180,6 +186,7 @@ impl Correlator {
         };
         let mut open = Open {
             incident,
+            relief: self.leftovers.relief_of(&subject),
             subject,
             tracker: Tracker::default(),
             development: Development::Unchanged,

@@ -166,6 +166,20 @@ impl Recovery {
         not_passing.or_else(of_series).or(only_logged)
     }
 
+    /// Returns whether a series is down or full, or was and is no longer reported.
+    pub(super) fn may_be_at_limit(&self) -> bool {
+        self.0
+            .iter()
+            .any(|t| t.is_at_limit(t.latest.unwrap_or(t.first.value)))
+    }
+
+    /// Returns whether a series that has a limit is still far from its original baseline.
+    pub(super) fn has_elevated_usage(&self) -> bool {
+        self.0
+            .iter()
+            .any(|t| t.first.bounds.is_some() && t.doubt().is_some())
+    }
+
     pub(super) fn levels(&self) -> Levels {
         let mut fresh = self.0.iter().filter(|t| t.is_fresh);
         let shares = self.0.iter().filter_map(|t| match t.has_leveled_off {

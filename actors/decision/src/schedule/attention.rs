@@ -7,7 +7,7 @@ use super::delays::{
     ESCALATION_RETRY_DELAY, POST_SILENCE_DELAY, RELAPSE_TIMEOUT, UNATTENDED_TIMEOUT,
 };
 use super::evaluation::MAX_FAILURES;
-use super::post_check::Finding;
+use super::post_check::{Finding, PostCheck};
 use super::{Effect, IncidentState, Scheduler, Timer};
 use crate::incident::{Change, Doubt, Quiet, is_about_limit};
 use hale_model::{Incident, IncidentId, Observed, Timestamp};
@@ -112,6 +112,11 @@ impl Scheduler {
             else {
                 continue;
             };
+            if self.is_harmless(&id) {
+                // Log lines and warnings do not disprove a recovery that was measured.
+                self.state(&id).post_check = Some(PostCheck::new(now, check.was_skipped));
+                continue;
+            }
             let finding = check.record_cycle(now, &symptoms);
             if finding == Finding::Faulty {
                 self.on_relapse(now, &id, check.was_skipped, observed.at);

@@ -59,6 +59,8 @@ pub(super) const MAX_RECOVERY_WAIT: Duration = secs(60);
 
 /// Time for which changes to an incident are attributed to its run and cause no evaluation.
 pub(super) const RUN_GRACE_PERIOD: Duration = secs(60);
+/// Time after which a run whose end was not reported no longer keeps decisions back.
+pub(super) const MAX_RUN_TIME: Duration = secs(2 * 3600);
 /// Delay of [`Timer::DeclinedRetry`]. The service may have been starting or stopping.
 pub(super) const DECLINED_RETRY_DELAY: Duration = secs(20);
 /// The successive delays of [`Timer::WithheldRetry`].

@@ -1,6 +1,5 @@
 //! Starts evaluations, and discards, defers or publishes their results.
 
-use super::attention::Attention;
 use super::delays::{
     EVIDENCE_DELAY, FALLBACK_DELAY, MAX_EVIDENCE_DELAY, MAX_RECOVERY_WAIT, OBSERVATION_PERIOD,
     RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, WITHHELD_RETRY_SCHEDULE,
@@ -110,7 +109,7 @@ impl Scheduler {
     }
 
     fn keep_measurement(&mut self, now: Instant, id: &IncidentId, probes: &RecheckState) {
-        if !self.is_open(id) || self.state(id).is_running_with_approval(now) {
+        if !self.is_open(id) || self.state(id).is_running(now) {
             return;
         }
         self.correlator.explain(id, &probes.measurement);
@@ -122,10 +121,14 @@ impl Scheduler {
         }
     }
 
-    /// Ends an approved run. An evaluation that overlapped it saw the host in between.
+    /// Ends a run. An evaluation that overlapped it saw the host in between.
     pub(super) fn on_outcome(&mut self, id: &IncidentId) {
         let state = self.state(id);
-        if state.answered_at.take().is_some()
+        if state
+            .answered_at
+            .take()
+            .or(state.run_started_at.take())
+            .is_some()
             && let Some(evaluation) = &mut state.evaluation
         {
             evaluation.is_stale = true;
@@ -273,16 +276,6 @@ impl Scheduler {
         })
     }
 
-    /// Returns whether an approved run has succeeded. No probe confirms the fault after that,
-    /// so an evaluation finds no playbook. The post-check reports a fault that persists.
-    fn is_fixed_with_approval(&self, id: &IncidentId) -> bool {
-        let check = self.states.get(id).and_then(|s| s.post_check.as_ref());
-        let has_succeeded =
-            check.is_some() && self.store.is_decided(id) && !self.store.unsettled(id).is_left;
-        let is_verified = self.store.attention(id) == Some(Attention::Verified);
-        self.store.is_answered(id) && (has_succeeded || is_verified)
-    }
-
     /// Records a decision that no maintenance window holds, and reports it if it is new.
     pub(super) fn commit(&mut self, now: Instant, mut decided: Box<Decided>) {
         let id = decided.incident.id.clone();
@@ -295,12 +288,15 @@ impl Scheduler {
             );
         }
         self.state(&id).is_held = false;
-        let route = decided.decision.route;
-        let is_obsolete = self.state(&id).is_running_with_approval(now)
-            || route != Route::Execute && self.is_fixed_with_approval(&id);
-        if is_obsolete {
-            return self.store.release(&id);
+        if self.state(&id).is_running(now) || self.is_obsolete(&decided) {
+            if self.store.is_decided(&id) {
+                return self.store.release(&id);
+            }
+            if decided.decision.route != Route::Escalate {
+                confidence::withhold(&mut decided.decision, "the fault is over");
+            }
         }
+        let route = decided.decision.route;
         let measurement = std::mem::take(&mut self.state(&id).measurement);
         let is_new = self.store.record_decision(&decided);
         if is_new && let Some(considered) = self.store.considered(&id) {

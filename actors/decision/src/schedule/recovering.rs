@@ -1,11 +1,12 @@
-//! Postpones re-evaluations of an incident whose failed checks pass again.
+//! Keeps a fault that is over from causing evaluations, requests and escalations.
 //!
 //! No probe confirms a fault that is over, so such an evaluation runs the probes of every
 //! candidate, and then replaces a correct diagnosis with "no playbook matches".
 
-use super::Scheduler;
+use super::attention::Attention;
 use super::delays::MAX_RECOVERY_WAIT;
-use hale_model::IncidentId;
+use super::{Decided, Effect, Scheduler};
+use hale_model::{IncidentId, Route, Symptom, SymptomKind, Timestamp, Urgency};
 use std::time::Instant;
 
 impl Scheduler {
@@ -18,6 +19,70 @@ impl Scheduler {
         }
     }
 
+    /// Returns when an open incident recovered, unless that may rest on changes that will not stay.
+    pub(super) fn recovered_at(&self, id: &IncidentId) -> Option<Timestamp> {
+        self.correlator
+            .recovered_at(id)
+            .filter(|_| self.store.unsettled(id) == Default::default())
+    }
+
+    /// Reports each recovery of an incident that something lesser keeps open.
+    pub(super) fn report_recoveries(&mut self, now: Instant) {
+        let recovered = self
+            .correlator
+            .open()
+            .filter_map(|i| Some((i.id.clone(), self.recovered_at(&i.id)?)));
+        for (id, at) in recovered.collect::<Vec<_>>() {
+            let state = self.state(&id);
+            if state.is_running(now) || state.reported_recovery.replace(at) == Some(at) {
+                continue;
+            }
+            // What remains after a run may be a second fault.
+            state.is_postponed |= state.post_check.is_some();
+            if let Some(incident) = self.incident(&id) {
+                self.store.record(&incident).attempts.is_requested = false;
+                let writes = self.store.put(&incident);
+                self.save(writes);
+            }
+            self.effects.push(Effect::ReportRecovery(id, at));
+        }
+    }
+
+    /// Returns whether an incident has recovered, and no critical alert disputes that.
+    pub(super) fn is_harmless(&self, id: &IncidentId) -> bool {
+        let mut symptoms = self.open_incident(id).into_iter().flat_map(|i| &i.symptoms);
+        self.recovered_at(id).is_some()
+            && symptoms.all(|s| s.ended_at.is_some() || s.urgency < Urgency::Page)
+    }
+
+    /// Returns whether a decision is about a fault that is over, or that a run has fixed. The
+    /// post-check reports one that persists.
+    pub(super) fn is_obsolete(&self, Decided { incident, decision }: &Decided) -> bool {
+        let id = &incident.id;
+        let has_plan = decision.route > Route::Escalate && !decision.is_last_resort();
+        if let Some(at) = self.recovered_at(id) {
+            let is_new = |s: &Symptom| {
+                s.since > at
+                    && s.ended_at.is_none()
+                    && s.urgency > Urgency::None
+                    && s.kind != SymptomKind::Logged
+            };
+            let mut findings = decision.chosen().into_iter().flat_map(|c| &c.findings);
+            let is_confirmed = findings.any(|f| f.is_strong && f.found == Some(true));
+            let is_current = has_plan && is_confirmed && incident.updated_at > at
+                || incident.symptoms.iter().any(is_new)
+                || self.store.unreported(id).is_some() && !self.is_harmless(id);
+            return !is_current;
+        }
+        let is_answered = self.store.is_answered(id);
+        let check = self.states.get(id).and_then(|s| s.post_check.as_ref());
+        let has_succeeded = check.is_some_and(|check| is_answered || !check.was_skipped)
+            && !self.store.unsettled(id).is_left
+            || self.store.attention(id) == Some(Attention::Verified);
+        let is_unneeded = !has_plan || is_answered && decision.route == Route::Ask;
+        self.store.is_decided(id) && has_succeeded && is_unneeded
+    }
+
     pub(super) fn is_about_to_resolve(&self, now: Instant, id: &IncidentId) -> bool {
         let since = self.states.get(id).and_then(|state| state.recovering_since);
         since.is_some_and(|since| now.saturating_duration_since(since) < MAX_RECOVERY_WAIT)
@@ -27,7 +92,8 @@ impl Scheduler {
     pub(super) fn reevaluate(&mut self, now: Instant, id: &IncidentId) {
         let has_decision = self.deferred(id).is_some() || self.store.is_decided(id);
         // Changes during a run are ignored, and must not cause an evaluation later.
-        if has_decision && !self.store.has_run(id) && self.is_about_to_resolve(now, id) {
+        let may_be_running = self.store.has_run(id) && self.recovered_at(id).is_none();
+        if has_decision && !may_be_running && self.is_about_to_resolve(now, id) {
             self.state(id).is_postponed = true;
         } else {
             self.evaluate(now, id);

@@ -118,7 +118,7 @@ impl Scheduler {
         };
         let is_running = self.store.running(id, incident.updated_at).is_some()
             && !state.needs_approval
-            || state.is_running_with_approval(now);
+            || state.is_running(now);
         let is_busy = is_running
             || state.post_check.is_some()
             || state.is_held

@@ -2,6 +2,7 @@
 //! decision to request approval for playbook `a` at second 6.
 
 mod attention;
+mod recovery;
 mod remeasure;
 mod simulation;
 
@@ -380,8 +381,8 @@ proptest! {
         steps in proptest::collection::vec(any_step(), 1..60),
     ) {
         let mut simulation = run(&steps);
-        // Longer than the cooldown plus the longest deferral and recovery wait.
-        for step in [Slow(false), Window(None), IndexReady, Wait(430)] {
+        // Longer than the time for leftovers plus the longest deferral and recovery wait.
+        for step in [Slow(false), Window(None), IndexReady, Wait(730)] {
             simulation.step(step);
         }
         for incident in simulation.scheduler.correlator.open() {

@@ -1,4 +1,4 @@
-//! Ensures that what was spent on a minor fault is not missing for the harm that joins its incident.
+//! Ensures that what was spent on a minor or past fault is not missing for new harm in its incident.
 
 use super::Scheduler;
 use super::delays::RUN_GRACE_PERIOD;
@@ -9,12 +9,13 @@ use std::time::Instant;
 
 impl Record {
     /// Forgets the decisions and attempts, unless the outage may be the result of a run or an
-    /// operator has taken the incident over.
-    fn start_over(&mut self, incident: &Incident) -> bool {
+    /// operator has taken the incident over. Neither holds for harm that `has_returned` after a recovery.
+    fn start_over(&mut self, incident: &Incident, has_returned: bool) -> bool {
         let mut runs = self.decisions.iter().filter(|d| d.route == Route::Execute);
         let has_just_run = runs.any(|run| incident.updated_at.since(run.at) < RUN_GRACE_PERIOD);
         let is_unsettled = self.unsettled.is_pending || self.unsettled.is_left;
-        if self.decisions.is_empty() || has_just_run || is_unsettled || self.attempts.is_denied {
+        let continues = self.decisions.is_empty() || has_just_run || self.attempts.is_denied;
+        if is_unsettled || continues && !has_returned {
             return false;
         }
         *self = Self {
@@ -47,13 +48,17 @@ impl Scheduler {
     /// Returns whether new harm has given the incident further decisions.
     fn renew(&mut self, now: Instant, id: &IncidentId) -> bool {
         let development = self.correlator.development(id);
-        let is_worse =
-            development >= Development::Harm && !self.state(id).is_running_with_approval(now);
+        if self.state(id).is_running(now) {
+            return false;
+        }
+        let has_returned = self.correlator.take_return(id);
+        let is_worse = has_returned || development >= Development::Harm;
         let Some(incident) = self.open_incident(id).filter(|_| is_worse).cloned() else {
             return false;
         };
         let record = self.store.record(&incident);
-        if development != Development::Outage || !record.start_over(&incident) {
+        let is_new = has_returned || development == Development::Outage;
+        if !is_new || !record.start_over(&incident, has_returned) {
             return record.extend();
         }
         let state = self.state(id);

@@ -100,6 +100,7 @@ async fn start(setup: Setup) -> Node {
     let (changed_in, changed) = mpsc::channel(64);
     let (load, save) = (Arc::clone(&disk), disk);
     let ports = Ports {
+        recovered: port(|_| async {}),
         decided: port(move |d| {
             let to = decided_in.clone();
             async move { to.send(d).await.unwrap_or_default() }

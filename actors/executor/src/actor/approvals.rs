@@ -21,7 +21,7 @@ use tokio::time::sleep;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl State {
-    /// Requests an operator's approval of a plan.
+    /// Requests an operator's approval of a plan, in place of the incident's earlier request.
     pub(super) fn request_approval(
         &mut self,
         myself: &ActorRef<Message>,
@@ -30,7 +30,12 @@ impl State {
     ) {
         let incident = proposal.setup.intent.incident.clone();
         match build_request(&self.shared, proposal, BTreeMap::new(), None) {
-            Ok(request) => self.submit_request(myself, *request),
+            Ok(request) => {
+                if let Some(earlier) = self.request_of(&incident.id).cloned() {
+                    self.withdraw(&earlier, &format!("superseded by {}", request.approval.id));
+                }
+                self.submit_request(myself, *request);
+            }
             Err(e) => self.escalate(incident, decision, e.to_string()),
         }
     }

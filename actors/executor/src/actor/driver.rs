@@ -9,7 +9,7 @@ use crate::plan;
 use crate::run::{ActionResult, Effect, Event, Guard, Perform, Point, Run, Running, Setup};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Acquire, Answer, Command, EntryKind, Lease, LedgerError, Refusal, Scope};
-use hale_model::{ExecutionId, IncidentId, IncidentState};
+use hale_model::{ExecutionId, IncidentId, IncidentState, Stage};
 use hale_playbooks::language::Action;
 use ractor::ActorRef;
 use serde_json::Value;
@@ -259,7 +259,13 @@ impl Driver {
                     let _ = stop.send(Level::AtOnce);
                 }
             }
-            Effect::Progress(progress) => self.shared.publish(progress),
+            Effect::Progress(progress) => {
+                // Progress is queued, so it could arrive after the run's report.
+                if progress.stage == Stage::Leased {
+                    (self.shared.ports.started)(progress.incident.clone()).await;
+                }
+                self.shared.publish(progress);
+            }
             Effect::Finish(finished) => {
                 self.has_closed = finished.close.is_some();
                 let mut keys = std::mem::take(&mut self.journaled);

@@ -44,6 +44,7 @@ impl State {
             tracing::debug!(incident = %incident.id, "ignoring the decision: a run is already handling the incident");
             return;
         }
+        self.note_return(&incident);
         if decision.is_last_resort() && self.request_of(&incident.id).is_some() {
             return;
         }
@@ -116,6 +117,9 @@ impl State {
             Ok(setup) => setup,
             Err(why) => return self.escalate(incident, decision, why),
         };
+        if self.is_obsolete(&incident, &setup.playbook.name) {
+            return self_resolved(&self.shared, incident, Some(decision), Mode::Autonomous);
+        }
         if mode == NodeMode::Observe {
             return self.would_have_run(setup, decision, route);
         }
@@ -153,10 +157,10 @@ impl State {
         self.shared.report(finished, vec![]);
     }
 
-    /// Returns whether a pending request covers a proposal, and withdraws one that does not.
-    fn is_already_requested(&mut self, proposal: &Proposal) -> bool {
+    /// Returns whether a pending request covers a proposal.
+    fn is_already_requested(&self, proposal: &Proposal) -> bool {
         let plan = &proposal.setup.intent.plan;
-        let Some(request) = self.request_of(&plan.incident).cloned() else {
+        let Some(request) = self.request_of(&plan.incident) else {
             return false;
         };
         let is_current = (self.playbook(&request.plan.playbook))
@@ -172,11 +176,7 @@ impl State {
             }
         };
         let is_covered = is_covered && !proposal.has_hazard_beyond(&request.approval);
-        if is_current && is_covered || request.approval.state == ApprovalState::Approved {
-            return true;
-        }
-        self.withdraw(&request, "superseded by a newer decision");
-        false
+        is_current && is_covered || request.approval.state == ApprovalState::Approved
     }
 
     /// Escalates an incident, unless it has been escalated before.

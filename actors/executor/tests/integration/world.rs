@@ -217,6 +217,7 @@ fn ports(backend: &Arc<Mutex<Backend>>) -> Ports {
             withheld.lock().unwrap().withheld.push(plan);
             async {}
         }),
+        started: port(|_| async {}),
         changing: port(|_| async {}),
         intervention: port(|_| async { Ok(None) }),
         frozen: port(move |()| {

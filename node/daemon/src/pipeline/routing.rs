@@ -172,6 +172,10 @@ impl Context {
         self.slots.decision.send(Message::Withheld(id, plan));
     }
 
+    pub(super) async fn on_started(self: Arc<Self>, id: IncidentId) {
+        self.slots.decision.send(Message::RunStarted(id));
+    }
+
     pub(super) async fn on_progress(self: Arc<Self>, progress: Progress) {
         let mut detail = progress.detail;
         if let Some(execution) = progress.execution {
@@ -190,10 +194,14 @@ impl Context {
     }
 
     pub(super) async fn on_finished(self: Arc<Self>, mut finished: Finished) -> Result<(), String> {
+        self.excuse_late_approval(&mut finished).await;
         self.known_good.mask_output(&mut finished).await;
         self.page_outcome(&finished.report).await;
         let evidence = self.evidence_from(&finished.report).await;
         let id = finished.report.incident.id.clone();
+        if finished.report.plan.is_some() {
+            self.slots.decision.send(Message::RunEnded(id.clone()));
+        }
         self.report_changes(&finished);
         self.report_attention(&finished.report);
         match finished.report.outcome.status {

@@ -86,6 +86,7 @@ impl Context {
                 }),
                 maintenance: context_port(&context, Self::covering_window),
                 diagnose: context_port(&context, Self::diagnose),
+                recovered: context_port(&context, Self::on_recovered),
                 measure: context_port(&context, Self::measure),
                 consumers: context_port(&context, Self::consumers),
                 load: context_port(&context, |context, ()| async move {
@@ -192,6 +193,7 @@ impl Context {
                 context.load_named(Part::Journal).await
             }),
             finished: context_port(self, Self::on_finished),
+            started: context_port(self, Self::on_started),
             changing: context_port(self, Self::on_changing),
             withheld: context_port(self, Self::on_withheld),
             intervention: context_port(self, Self::intervention),

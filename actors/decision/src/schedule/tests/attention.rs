@@ -49,7 +49,7 @@ fn log_lines_that_the_checks_contradict_are_closed_without_an_escalation() {
 
 #[test]
 fn a_verified_fix_sends_no_notification() {
-    for (fault, second) in [(Down, 8), (Deviation, 8), (Logged, 65), (Check, 65)] {
+    for (fault, second) in [(Down, 8), (Deviation, 8), (Logged, 65), (Check, 11)] {
         let steps = [Start("db", fault), Until(5), Stop("db"), Fixed("db")];
         check(&steps, &format!("execute:a@0 resolved@{second}"));
     }
@@ -58,12 +58,11 @@ fn a_verified_fix_sends_no_notification() {
 }
 
 #[test]
-fn a_fault_that_returns_30_seconds_after_its_fix_is_escalated() {
+fn a_fault_that_returns_without_a_measured_recovery_is_escalated() {
     for (first, again, restart, second) in [
         (Logged, Logged, false, 36),
         (Logged, Logged, true, 36),
         (Logged, Down, false, 38),
-        (Check, Check, false, 38),
     ] {
         let mut steps = vec![Start("db", first), Until(5), Stop("db"), Fixed("db")];
         steps.extend(
@@ -139,6 +138,8 @@ fn any_step() -> impl Strategy<Value = Step> {
         Event::Ineffective,
         Event::Succeeded,
         Event::Skipped,
+        Event::RunStarted,
+        Event::RunEnded,
         Event::Answered,
     ];
     let faults = select(vec![Down, Deviation, Filling, Logged, Check]);

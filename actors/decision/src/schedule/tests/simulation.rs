@@ -25,6 +25,8 @@ pub(super) enum Fault {
     Logged,
     /// The health check reports a failure.
     Check,
+    /// A minor alert fires.
+    Alert,
 }
 
 impl Fault {
@@ -33,7 +35,7 @@ impl Fault {
             Self::Down => "systemd.unit_active",
             Self::Deviation => "custom.basket_size",
             Self::Filling => "custom.queue_percent",
-            Self::Logged | Self::Check => return None,
+            Self::Logged | Self::Check | Self::Alert => return None,
         };
         SeriesKey::parse(&format!("{metric}_{service}"))
     }
@@ -66,6 +68,8 @@ pub(super) enum Mask {
 pub(super) enum Step {
     Start(&'static str, Fault),
     Stop(&'static str),
+    /// Ends one fault of a service.
+    End(&'static str, Fault),
     /// Runs one more second, then stops the signals of a service.
     Hide(&'static str, Mask),
     /// Reports a run that passed its verification, whether or not the fault is gone.
@@ -107,6 +111,8 @@ pub(super) struct Simulation {
     pub(super) log: Vec<String>,
     /// The seconds at which measurements were requested.
     pub(super) measured_at: Vec<u64>,
+    /// The seconds at which recoveries of open incidents were reported.
+    pub(super) recovered_at: Vec<u64>,
     origin: Instant,
     second: u64,
     next_second: u64,
@@ -145,6 +151,7 @@ impl Simulation {
             evaluations: vec![],
             log: vec![],
             measured_at: vec![],
+            recovered_at: vec![],
             origin,
             second: 0,
             next_second: 0,
@@ -178,6 +185,7 @@ impl Simulation {
                 self.faults.retain(|(of, _)| *of != service);
                 self.masks.remove(service);
             }
+            Step::End(service, fault) => self.faults.retain(|known| *known != (service, fault)),
             Step::Hide(service, mask) => {
                 self.tick(self.next_second);
                 self.masks.insert(service, mask);
@@ -248,6 +256,10 @@ impl Simulation {
         let faults = self.faults.iter().filter(|(of, _)| *of == service);
         let faults = faults.map(|(_, fault)| *fault);
         let faults = faults.filter(|fault| fault.is_part_of(incident, service));
+        // Once a failed check passes again, what merely trails it is no longer the incident's fault.
+        let had_harm = Fault::Check.is_part_of(incident, service);
+        let faults =
+            faults.filter(|fault| !had_harm || matches!(fault, Fault::Check | Fault::Down));
         (faults.collect(), self.masks.contains_key(service))
     }
 
@@ -341,6 +353,11 @@ impl Simulation {
                     {
                         self.notify(incident.id);
                     }
+                }
+                Effect::ReportRecovery(id, _) => {
+                    let incident = self.scheduler.incident(&id).unwrap();
+                    assert!(self.present(&incident).0.is_empty(), "{:?}", self.log);
+                    self.recovered_at.push(second);
                 }
                 Effect::ReportStillFailing(_) => self.log.push(format!("still-failing@{second}")),
                 Effect::Evaluate(incident, _) => {
@@ -444,6 +461,7 @@ impl Simulation {
                     filling.reading.seconds_to_limit = Some(600.0);
                     anomalies.push(filling);
                 }
+                Fault::Alert => event(EventSource::Alert, "licence"),
                 Fault::Logged => event(EventSource::Log, "app.log"),
                 Fault::Check => event(EventSource::Health, service),
             }

@@ -401,3 +401,32 @@ async fn a_resolved_incident_withdraws_its_request() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_harm_withdraws_its_request_but_not_that_for_an_alert() {
+    use hale_model::{Symptom, SymptomKind, Urgency};
+    for (kind, expected) in [
+        (SymptomKind::Check, OutcomeStatus::SelfResolved),
+        (SymptomKind::Alert, OutcomeStatus::Success),
+    ] {
+        let dir = Scratch::with(&["a.log"]);
+        let world = World::start(vec![dir.playbook("fix", "", DELETE_LOGS)]).await;
+        let mut incident = incident(1);
+        incident.symptoms.push(Symptom {
+            key: "shop".into(),
+            kind,
+            urgency: Urgency::Page,
+            since: incident.opened_at,
+            ended_at: None,
+            text: "shop fails".into(),
+        });
+        world.decide(&incident, Route::Ask, "fix").await;
+        let request = world.pending_request().await;
+        world
+            .actor
+            .cast(Message::HarmEnded(incident.id, incident.updated_at))
+            .unwrap();
+        run(&world, &request, expected).await;
+        assert_eq!(dir.has("a.log"), kind == SymptomKind::Check);
+    }
+}

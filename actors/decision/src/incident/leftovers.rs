@@ -1,0 +1,81 @@
+//! Keeps the signals that trail an outage from opening another incident. Harm always opens one.
+
+use super::{MAX_OPEN, Open, Relief, Subject, symptoms};
+use hale_model::{Anomaly, Event, EventSource, Observed, SeriesKey, Symptom, Timestamp, Urgency};
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+/// For this long, any deviation of the subject and the outage's own log lines are leftovers.
+const WARM_UP_PERIOD: Duration = Duration::from_secs(60);
+/// For this long, the series that still deviated at its end are, unless they head for a limit.
+const CATCH_UP_PERIOD: Duration = Duration::from_secs(300);
+
+/// The outages that have ended most recently, at most one per subject.
+#[derive(Debug, Default)]
+pub(super) struct Leftovers(VecDeque<Ended>);
+
+#[derive(Debug)]
+struct Ended {
+    at: Timestamp,
+    subject: Subject,
+    series: BTreeSet<SeriesKey>,
+    templates: BTreeSet<String>,
+    relief: Relief,
+}
+
+impl Leftovers {
+    /// Remembers an incident that has ended, if it did harm.
+    pub(super) fn add(&mut self, now: Timestamp, open: &Open) {
+        if !open.incident.symptoms.iter().any(Symptom::is_measured_harm) {
+            return;
+        }
+        self.0.retain(|ended| ended.subject != open.subject);
+        self.0.push_front(Ended {
+            at: now,
+            subject: open.subject.clone(),
+            series: open.active.clone(),
+            templates: open
+                .incident
+                .events
+                .iter()
+                .map(|e| e.template.clone())
+                .collect(),
+            relief: open.relief.for_successor(),
+        });
+        self.0.truncate(MAX_OPEN);
+    }
+
+    /// Forgets old outages, and those in the future of a clock that was set back.
+    pub(super) fn expire(&mut self, now: Timestamp) {
+        self.0
+            .retain(|ended| ended.at <= now && now.since(ended.at) < CATCH_UP_PERIOD);
+    }
+
+    /// Returns how the subject's last outage ended, so that flapping shows across incidents.
+    pub(super) fn relief_of(&self, subject: &Subject) -> Relief {
+        let ended = self.0.iter().find(|ended| ended.subject == *subject);
+        ended.map(|ended| ended.relief.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn has_anomaly(&self, anomaly: &Anomaly, observed: &Observed) -> bool {
+        let reading = &anomaly.reading;
+        let trails = |ended: &Ended| {
+            let is_known = ended.series.contains(&reading.series);
+            match reading.at.since(ended.at) < WARM_UP_PERIOD {
+                true => is_known || Subject::of_series(reading).is_same_place(&ended.subject),
+                false => is_known && reading.seconds_to_limit.is_none(),
+            }
+        };
+        self.0.iter().any(trails)
+            && symptoms::of_anomaly(anomaly, observed).is_none_or(|s| s.urgency == Urgency::None)
+    }
+
+    pub(super) fn has_event(&self, subject: &Subject, event: &Event) -> bool {
+        let trails = |ended: &Ended| {
+            ended.subject == *subject
+                && event.at.since(ended.at) < WARM_UP_PERIOD
+                && ended.templates.contains(&event.template)
+        };
+        event.source == EventSource::Log && self.0.iter().any(trails)
+    }
+}

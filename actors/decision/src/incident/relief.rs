@@ -1,0 +1,169 @@
+//! Decides when the harm of an incident is over, whatever deviations trail it.
+
+use super::{Correlator, Open};
+use hale_model::{EventSource, IncidentId, Observed, Symptom, SymptomKind, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Harm must be absent for this long, unless a run has verified its end.
+const STABLE_PERIOD: Duration = Duration::from_secs(5);
+/// The same after an automatic restart. A unit in a crash loop works for a moment after each.
+const STABLE_PERIOD_AFTER_CRASH: Duration = Duration::from_secs(15);
+/// Harm that returns within this time is flapping, and must be absent for twice its longest pause.
+const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// An incident that is still open this long after its harm has another reason to be.
+const SETTLING_PERIOD: Duration = Duration::from_secs(60);
+
+/// The absence of an incident's harm. Persisted.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Relief {
+    /// When the recovery was established. Only harm revokes it, not one failed probe.
+    recovered_at: Option<Timestamp>,
+    /// The first cycle without harm.
+    paused_at: Option<Timestamp>,
+    longest_pause: Duration,
+    /// Since when every cycle has been healthy.
+    #[serde(skip)]
+    healthy_since: Option<Timestamp>,
+    #[serde(skip)]
+    verified_at: Option<Timestamp>,
+    #[serde(skip)]
+    observed_at: Option<Timestamp>,
+    #[serde(skip)]
+    error_at: Option<Timestamp>,
+    /// The last cycle showed harm after a recovery.
+    #[serde(skip)]
+    has_returned: bool,
+}
+
+impl Relief {
+    fn healthy_for(&self) -> Option<Duration> {
+        Some(self.observed_at?.since(self.healthy_since?))
+    }
+
+    /// Returns whether the harm ended during a run that passed its verification, or just after it.
+    fn is_verified(&self) -> bool {
+        let both = self.paused_at.zip(self.verified_at);
+        both.is_some_and(|(paused, verified)| paused.since(verified) <= STABLE_PERIOD)
+    }
+
+    fn record_harm(&mut self, now: Timestamp) {
+        self.has_returned = self.recovered_at.take().is_some();
+        if let Some(pause) = self.paused_at.map(|at| now.since(at)) {
+            self.longest_pause = match pause <= MAX_PAUSE && !self.is_verified() {
+                true => self.longest_pause.max(pause),
+                false => Duration::ZERO,
+            };
+            (self.paused_at, self.verified_at) = (None, None);
+        }
+    }
+
+    /// Returns the state with which the next incident of the same subject starts.
+    pub(super) fn for_successor(&self) -> Self {
+        Self {
+            recovered_at: None,
+            healthy_since: None,
+            ..self.clone()
+        }
+    }
+
+    /// Returns whether the harm has ended a short time ago.
+    pub(super) fn is_recent(&self) -> bool {
+        self.healthy_for()
+            .is_some_and(|time| time < SETTLING_PERIOD)
+    }
+
+    /// Returns whether harm that comes and goes may only be pausing.
+    pub(super) fn is_pausing(&self) -> bool {
+        self.recovered_at.is_none()
+            && self
+                .healthy_for()
+                .is_some_and(|time| time < self.longest_pause * 2)
+    }
+}
+
+impl Open {
+    /// Takes a cycle after the incident's symptoms and series have been updated.
+    pub(super) fn observe_relief(&mut self, now: Timestamp, observed: &Observed) {
+        let has_errors = self.errors(observed).next().is_some();
+        let (incident, relief) = (&self.incident, &mut self.relief);
+        let harm = || incident.symptoms.iter().filter(|s| s.is_measured_harm());
+        let healthy_since = relief.healthy_since.take().unwrap_or(now).min(now);
+        relief.error_at = has_errors.then_some(now).or(relief.error_at).min(Some(now));
+        (relief.observed_at, relief.has_returned) = (Some(now), false);
+        if harm().any(|s| s.ended_at.is_none()) {
+            return relief.record_harm(now);
+        }
+        // A resource that hovers around its threshold has not recovered.
+        let hovers = harm().any(|s| s.kind == SymptomKind::Limit)
+            && relief.verified_at.is_none()
+            && self.recovery.has_elevated_usage();
+        if harm().next().is_none() || self.fails || hovers || self.recovery.may_be_at_limit() {
+            return;
+        }
+        relief.healthy_since = Some(healthy_since);
+        relief.paused_at.get_or_insert(now);
+        let mut metrics = incident.anomalies.iter().map(|a| &a.reading.series.metric);
+        let period = match metrics.any(|metric| metric == "systemd.unit_restarts") {
+            true => STABLE_PERIOD_AFTER_CRASH,
+            false => STABLE_PERIOD,
+        };
+        if relief.is_verified() || now.since(healthy_since) >= period && !relief.is_pausing() {
+            relief.recovered_at.get_or_insert(now);
+        }
+    }
+
+    /// Returns whether the harm is over, errors have stopped, and only deviations remain.
+    pub(super) fn has_only_leftovers(&self, now: Timestamp) -> bool {
+        let (incident, relief) = (&self.incident, &self.relief);
+        let is_over = |symptom: &Symptom| match symptom.kind {
+            _ if symptom.ended_at.is_some() => true,
+            SymptomKind::Deviation | SymptomKind::Logged => true,
+            // The kernel reports what has happened; a sensor reports what lasts.
+            SymptomKind::Report => incident
+                .events
+                .iter()
+                .all(|e| e.source != EventSource::Sensor),
+            _ => false,
+        };
+        relief.recovered_at.is_some()
+            && relief.healthy_for() >= Some(STABLE_PERIOD)
+            && relief
+                .error_at
+                .is_none_or(|at| now.since(at) >= STABLE_PERIOD)
+            && incident.symptoms.iter().all(is_over)
+    }
+}
+
+impl Correlator {
+    /// Returns when an open incident recovered from its harm, if it is healthy now.
+    pub(crate) fn recovered_at(&self, id: &IncidentId) -> Option<Timestamp> {
+        let relief = &self.open.iter().find(|o| o.incident.id == *id)?.relief;
+        relief.healthy_since.and(relief.recovered_at)
+    }
+
+    /// Records that a run has passed its verification.
+    pub(crate) fn confirm_recovery(&mut self, id: &IncidentId) {
+        if let Some(Open { relief, .. }) = self.open.iter_mut().find(|o| o.incident.id == *id) {
+            relief.verified_at = relief.observed_at;
+            let now = relief.healthy_since.and(relief.observed_at);
+            relief.recovered_at = relief.recovered_at.or(now);
+        }
+    }
+
+    /// Counts a recurrence if harm has just returned after a recovery, and returns whether it has.
+    pub(crate) fn take_return(&mut self, id: &IncidentId) -> bool {
+        let has_returned = |o: &&mut Open| o.incident.id == *id && o.relief.has_returned;
+        let Some(Open {
+            incident, relief, ..
+        }) = self.open.iter_mut().find(has_returned)
+        else {
+            return false;
+        };
+        relief.has_returned = false;
+        incident.recurrence_30d = incident.recurrence_30d.saturating_add(1);
+        self.memory
+            .ended(incident.signature, incident.opened_at, incident.updated_at);
+        true
+    }
+}
