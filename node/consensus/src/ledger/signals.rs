@@ -10,13 +10,16 @@ mod state;
 pub use state::{Feed, Reader, Routed, SignalRow, signal_id};
 pub(super) use state::{SignalContent, Signals};
 
-use super::{Applied, Ledger, LedgerEvent, RULES_WITH_SIGNALS, Row, bad_entry, limits};
+use super::{
+    Applied, Ledger, LedgerEvent, RULES_WITH_SIGNALS, RULES_WITH_URGENCY, Row, bad_entry, limits,
+};
 use hale_model::ledger::Refusal;
 use hale_model::signal::{
     self, RelayedSample, Signal, SignalChange, SignalState, Update, Upstream,
 };
 use hale_model::source::MAX_TEXT_BYTES;
 use hale_model::{HostName, NodeId, SourceStatus, Timestamp};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 impl Ledger {
@@ -186,7 +189,7 @@ impl Ledger {
             Some((Succession::Repeat, before, revision)) if before == host => (revision, vec![]),
             Some((_, before, _)) => (index, before.into_iter().chain(host.clone()).collect()),
             None => {
-                self.evict_signal(upstream, at)?;
+                self.evict_signal(upstream, at, &signal)?;
                 (index, host.iter().cloned().collect())
             }
         };
@@ -202,14 +205,31 @@ impl Ledger {
         Ok(changed)
     }
 
-    fn evict_signal(&mut self, upstream: Upstream, at: Timestamp) -> Result<(), Full> {
+    /// Makes room for `new`: at the cost of a signal that has ended, or else of a less severe one.
+    fn evict_signal(
+        &mut self,
+        upstream: Upstream,
+        at: Timestamp,
+        new: &Signal,
+    ) -> Result<(), Full> {
+        let may_displace = self.rules() >= RULES_WITH_URGENCY && new.state == SignalState::Firing;
         let feed = self.signals.feed_mut(upstream);
         if feed.signals.len() < limits::MAX_SIGNALS {
             return Ok(());
         }
         let ended = (feed.signals.values()).filter(|r| !feed.is_firing(upstream, r, at));
-        let oldest = ended.min_by_key(|routed| routed.revision).ok_or(Full)?;
-        let key = oldest.signal.key.clone();
+        let key = match ended.min_by_key(|routed| routed.revision) {
+            Some(oldest) => oldest.signal.key.clone(),
+            None => {
+                // The newest is the least likely to have an incident, which would seem to resolve.
+                let least =
+                    (feed.signals.values()).max_by_key(|r| (Reverse(r.signal.level), r.revision));
+                let lesser = least.filter(|r| may_displace && r.signal.level < new.level);
+                let key = lesser.ok_or(Full)?.signal.key.clone();
+                feed.reader.dropped = feed.reader.dropped.saturating_add(1);
+                key
+            }
+        };
         feed.signals.remove(&key);
         self.touch_signals(SignalRow::Signal(upstream, key));
         Ok(())

@@ -189,7 +189,9 @@ fn notice(
         alert = alert.with_plan(approval);
     }
     let environment = &incident.environment;
-    alert.key = super::notify::key(environment, incident.service.as_ref(), &message.key);
+    // The ID of an outside alert differs from host to host.
+    let signal = message.key.split('#').next().unwrap_or_default();
+    alert.key = super::notify::key(environment, incident.service.as_ref(), signal);
     let mut notice = alert.into_notice(kind, environment, at);
     let detail = &mut notice.detail;
     (detail.urgency, detail.is_due) = (message.urgency, message.is_due);

@@ -140,6 +140,18 @@ fn a_full_table_evicts_only_what_has_ended_and_counts_the_rest() {
     assert_eq!(put("late", Firing), (false, 1));
     put("7", Resolved);
     assert_eq!(put("late", Firing), (true, 1));
+
+    let critical = Signal {
+        level: Level::Critical,
+        ..signal("outage", 0, Firing)
+    };
+    done(&mut ledger, 10, store(0, Alertmanager, critical));
+    let feed = ledger.feed(Alertmanager).unwrap();
+    assert!(feed.signals.contains_key("outage"));
+    assert_eq!(
+        (feed.signals.len(), feed.reader.dropped),
+        (limits::MAX_SIGNALS, 2)
+    );
 }
 
 #[test]
