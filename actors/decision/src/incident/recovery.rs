@@ -4,6 +4,7 @@
 //! fault. Each series is therefore compared with its baseline from the start of the incident.
 
 use super::checked;
+use hale_model::quantity::Quantity;
 use hale_model::{Anomaly, EventSource, Incident, Level, Observed, Reading, SeriesKey, Severity};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -39,9 +40,15 @@ impl fmt::Display for Doubt {
                 f,
                 "its events have stopped, and nothing else showed the fault"
             ),
-            Self::SeriesStopped(series) => write!(f, "{series} is no longer reported"),
+            Self::SeriesStopped(series) => {
+                write!(f, "{} is no longer reported", Quantity::of(series).name)
+            }
             Self::StillDeviates(series) => {
-                write!(f, "{series} has not returned to its earlier level")
+                write!(
+                    f,
+                    "{} has not returned to its earlier level",
+                    Quantity::of(series).name
+                )
             }
             Self::CheckNotPassing(check) => write!(f, "the check {check} has not passed again"),
             Self::ChangesLeft => write!(f, "a run did not complete its rollback"),
