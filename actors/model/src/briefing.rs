@@ -25,6 +25,8 @@ const MAX_TEXT_BYTES: usize = 2200;
 const MAX_HEADLINE_BYTES: usize = 600;
 const MAX_ACTION_BYTES: usize = 900;
 const MAX_LINES_PER_ROW: usize = 8;
+/// A shorter text, such as `permission denied`, does not identify an error.
+const MIN_QUOTE_BYTES: usize = 40;
 const MAX_NEXT_STEPS: usize = 3;
 const MAX_COMMAND_BYTES: usize = 300;
 const MAX_EFFECT_BYTES: usize = 200;
@@ -198,7 +200,8 @@ impl Briefing {
 
     /// Returns whether it already contains a text.
     pub fn mentions(&self, text: &str) -> bool {
-        repeats(&self.headline, text) || repeats(&self.text(), text)
+        let shown = format!("{}\n{}", self.headline, self.text());
+        repeats(&shown, text) || self.cause.iter().any(|cause| quotes(cause, text))
     }
 
     /// Returns the [`rows`](Self::rows) as plain text.
@@ -221,6 +224,12 @@ fn repeats(shown: &str, text: &str) -> bool {
         || shown.match_indices(text).any(|(at, _)| {
             !shown[..at].ends_with(continues) && !shown[at + text.len()..].starts_with(continues)
         })
+}
+
+/// Returns whether a cause quotes an error, which may have another time or process ID before it.
+fn quotes(cause: &str, error: &str) -> bool {
+    let mut ends = error.match_indices(": ").map(|(at, _)| &error[at + 2..]);
+    ends.any(|end| end.len() >= MIN_QUOTE_BYTES && repeats(cause, end))
 }
 
 /// Returns one redacted line, so that a user's text cannot pass for a row or control a terminal.

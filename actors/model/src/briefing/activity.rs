@@ -56,7 +56,7 @@ pub struct Ending {
     pub status: OutcomeStatus,
     /// The playbook, if one was planned.
     pub playbook: Option<String>,
-    /// The person who approved or started the run.
+    /// The person who approved the run.
     pub by: Option<String>,
     /// The reason for the result.
     pub reason: String,
@@ -107,8 +107,8 @@ impl Activity {
             return Self::of_decision(decision);
         }
         let by = match &report.mode {
-            Mode::Approved { by } | Mode::Manual { by } => Some(by.as_str()),
-            Mode::Autonomous => None,
+            Mode::Approved { by } => Some(by.as_str()),
+            Mode::Autonomous | Mode::Manual { .. } => None,
         };
         let playbook = report.plan.as_ref().map(|plan| plan.playbook.as_str());
         Self::of_outcome(&report.outcome, playbook, by)
@@ -118,7 +118,11 @@ impl Activity {
     pub fn of_record(record: &Record) -> Self {
         let decision = &record.decision;
         let playbook = decision.playbook_selected.as_deref();
-        Self::of_outcome(&record.outcome, playbook, decision.approved_by.as_deref())
+        let by = decision
+            .approved_by
+            .as_deref()
+            .filter(|_| decision.approval_required);
+        Self::of_outcome(&record.outcome, playbook, by)
     }
 
     /// Returns the activity that ended with an outcome.

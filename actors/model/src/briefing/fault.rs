@@ -1,6 +1,6 @@
 //! The parts of a briefing that describe the fault: its headline, symptoms, cause and changes.
 
-use super::{Activity, Briefing, NextStep, repeats};
+use super::{Activity, Briefing, NextStep, quotes, repeats};
 use crate::analysis::{MAY_HANG, OVERLOADED, STOPPED};
 use crate::human::clock;
 use crate::{Analysis, HostName, Incident, ServiceName, Symptom, SymptomKind, Timestamp, Urgency};
@@ -87,6 +87,8 @@ pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) ->
     let mut symptoms = Vec::from_iter(incident.symptoms.iter().filter(|s| !is_minor(s)));
     symptoms.retain(|s| s.text != statement(incident) && !repeats(&shown, &s.text));
     symptoms.retain(|s| !is_current || s.ended_at.is_none() || s.kind == SymptomKind::Logged);
+    // After a recovery, the headline stands for what Hale measured.
+    symptoms.retain(|s| !rest.is_over || s.kind == SymptomKind::Alert);
     symptoms.sort_by_key(|s| Reverse((s.urgency, s.since)));
     let mut log_lines = 0;
     symptoms.retain(|s| {
@@ -97,7 +99,6 @@ pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) ->
         (_, SymptomKind::Logged) => s.text.clone(),
         (Some(end), _) => format!("{} (until {})", s.text, clock(end)),
         _ if is_current => format!("{} (since {})", s.text, clock(s.since)),
-        _ if rest.is_over => s.text.clone(),
         (_, SymptomKind::Alert) => format!("{} (still firing)", s.text),
         _ => format!("{} (when last measured)", s.text),
     };
@@ -118,6 +119,7 @@ pub(super) fn cause(analysis: &Analysis, withdrawal: Option<&str>, action: &str)
         .changes
         .first()
         .and_then(|c| analysis.evidence_of(c));
+    let error = error.filter(|error| !cause.is_some_and(|cause| quotes(cause, error)));
     let holders = analysis
         .holders
         .iter()

@@ -169,6 +169,15 @@ fn a_measured_overload_replaces_a_suspected_hang() {
 }
 
 #[test]
+fn an_error_is_recognized_behind_another_timestamp() {
+    let error = |at: u32, line: u32| {
+        format!("10:{at} [7]: unknown directive in /etc/shop/conf.d/a.conf:{line}")
+    };
+    let cause = format!("the configuration is invalid ({})", error(10, 51));
+    assert!(quotes(&cause, &error(11, 51)) && !quotes(&cause, &error(11, 5)));
+}
+
+#[test]
 fn long_lines_do_not_displace_short_ones() {
     let long = |n: u32| format!("{n} {}", "ä ".repeat(2000));
     let briefing = Briefing {

@@ -194,6 +194,13 @@ pub fn timeline_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
         (Stage::Asked, _) if event.detail["playbook"].is_string() => {
             format!("requested for {}", field("playbook"))
         }
+        (Stage::Resolved, _) if event.detail["recovered"] != false => {
+            "all signals are back to normal".into()
+        }
+        // The executor reports these answers too, with the playbook.
+        (Stage::Answered, _) if matches!(field("state"), "approved" | "denied" | "expired") => {
+            return None;
+        }
         // The briefing gives the reasons.
         (Stage::Confident, _) if event.detail["route"] == "execute" => {
             format!("to run {}", field("playbook"))
