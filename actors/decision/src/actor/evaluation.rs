@@ -46,7 +46,10 @@ impl Evaluation {
     pub(super) async fn run(mut self) -> Result<(Decided, RecheckState), JoinError> {
         let start = Instant::now();
         self.incident.top_consumers = consumers(&self.incident, &self.ports).await;
-        let query = Query::from(&*describe::by_software(&self.incident, &self.software));
+        let query = {
+            let focused = describe::without_standing_warnings(&self.incident);
+            Query::from(&*describe::by_software(&focused, &self.software))
+        };
         let (measurement, choice) = Box::pin(self.choose(&query)).await?;
         let offer = Box::pin(self.last_resort(&choice)).await;
         let (mut decision, mut probes) = (offer.unwrap_or(choice.decision), choice.probes);

@@ -3,15 +3,40 @@
 //! measured to cost a tenth of the correct matches.
 
 use crate::text::words;
-use hale_model::{Anomaly, Direction, Event, Incident, ServiceName};
+use hale_model::log_meaning::Meaning;
+use hale_model::{Anomaly, Direction, Event, Incident, ServiceName, Urgency};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::time::Duration;
 
 /// Limit on the series, events and consumers that a text lists.
 const MAX_LISTED: usize = 6;
 /// The longest text of one event, in bytes.
 const MAX_EVENT_BYTES: usize = 240;
+/// A warning that fired this long before the harm began is about something else.
+const STANDING_WARNING_AGE: Duration = Duration::from_secs(5);
+
+/// Leaves out the outside warnings that predate an incident's harm, so that the harm is ranked as
+/// it would be alone. One that reports damaged data stays, because it must still prevent a restart.
+pub fn without_standing_warnings(incident: &Incident) -> Incident {
+    let harm = incident
+        .symptoms
+        .iter()
+        .filter(|s| s.is_measured_harm() && s.ended_at.is_none());
+    let onset = harm.map(|s| s.since).min();
+    let standing = incident.symptoms.iter().filter(|s| {
+        s.urgency < Urgency::Page
+            && onset.is_some_and(|at| at.since(s.since) >= STANDING_WARNING_AGE)
+    });
+    let ids = Vec::from_iter(standing.filter_map(|s| Some(s.key.rsplit_once('#')?.1)));
+    let mut focused = incident.clone();
+    focused.events.retain(|event| {
+        let id = event.fields.get("id").and_then(|id| id.as_str());
+        id.is_none_or(|id| !ids.contains(&id)) || Meaning::DataCorrupt.matches(&event.message)
+    });
+    focused
+}
 
 /// Replaces service names with their software, so that PostgreSQL playbooks match `orders-db`.
 pub fn by_software<'i>(

@@ -56,6 +56,10 @@ impl Scheduler {
         let Some(incident) = self.open_incident(id).filter(|_| is_worse).cloned() else {
             return false;
         };
+        if development == Development::Outage {
+            // Its decision waits for evidence, however long that of the lesser fault has.
+            self.state(id).started_at = None;
+        }
         let record = self.store.record(&incident);
         let is_new = has_returned || development == Development::Outage;
         if !is_new || !record.start_over(&incident, has_returned) {

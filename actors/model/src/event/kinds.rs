@@ -91,7 +91,7 @@ kinds! {
             field("result", Text),
             optional("exit_status", Integer),
             field("restart_loop", Boolean),
-            optional("oneshot", Boolean),
+            optional("job", Boolean),
         ],
         samples: [
             "systemd unit shop.service failed: result exit-code, exit status 203",

@@ -109,7 +109,7 @@ fn is_service_unit(event: &Event, observed: &Observed) -> bool {
     let watched = &observed.snapshot["metrics"]["systemd"]["unit_restarts"];
     event.kind != EventKind::UnitFailed
         || watched.get(&event.origin).is_some()
-        || event.origin.ends_with(".service") && !event.fields.contains_key("oneshot")
+        || event.origin.ends_with(".service") && !event.fields.contains_key("job")
 }
 
 /// Returns whether the kubelet reports its node as down or out of a resource.

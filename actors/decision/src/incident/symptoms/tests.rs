@@ -140,7 +140,7 @@ fn titles_keep_the_particulars() {
         (failing_check(), Page, FAILING),
         (unit.clone(), Page, "shop has failed: exit status 3"),
         (
-            unit.with("oneshot", true),
+            unit.with("job", true),
             Notice,
             "shop has failed: exit status 3",
         ),
@@ -205,6 +205,16 @@ fn an_outage_leads_an_incident_that_is_full_of_critical_alerts() {
     );
     assert_eq!(correlator.development(&incident.id), Development::Outage);
     assert!(correlator.on(at(2), &cycle(2, &[], &all)).is_empty());
+}
+
+#[test]
+fn an_outage_is_ranked_without_the_warnings_that_predate_it() {
+    let [old, new] = [1, 2].map(|id| alert("shop", id, Level::Error));
+    let all = [old, new, failing_check()];
+    let incident = incident([cycle(0, &[], &all[..1]), cycle(40, &[], &all)]);
+    let ranked = crate::incident::describe::without_standing_warnings(&incident);
+    let messages = Vec::from_iter(ranked.events.iter().map(|e| &e.message));
+    assert_eq!(messages, [&all[1].message, &all[2].message]);
 }
 
 #[test]

@@ -37,6 +37,8 @@ pub(super) struct Unit {
     pub(super) group: String,
     /// Whether it runs to completion, unlike a daemon.
     pub(super) is_oneshot: bool,
+    /// Whether it was created for one run, as by `systemd-run`.
+    pub(super) is_transient: bool,
     /// Whether systemd has no unit file for it.
     pub(super) is_missing: bool,
     /// Whether it is a disabled service that is inactive without an error.
@@ -87,7 +89,10 @@ impl Unit {
                     "exit_status",
                     self.status.parse::<i64>().ok().filter(|s| *s != 0),
                 )
-                .with("oneshot", self.is_oneshot.then_some(true))
+                .with(
+                    "job",
+                    (self.is_oneshot || self.is_transient).then_some(true),
+                )
                 .with("restart_loop", self.down.is_some()),
         }
     }
@@ -140,6 +145,7 @@ pub(super) fn parse(blocks: &[Properties]) -> Vec<Unit> {
                 "NRestarts" => unit.restarts = value.parse().unwrap_or(0.0),
                 "Type" => unit.is_oneshot = value == "oneshot",
                 "UnitFileState" => {
+                    unit.is_transient = value == "transient";
                     (is_enabled, is_disabled) = (value == "enabled", value == "disabled");
                 }
                 "TriggeredBy" => {
