@@ -3,7 +3,7 @@
 //! measured to cost a tenth of the correct matches.
 
 use crate::text::words;
-use hale_model::log_meaning::Meaning;
+use hale_model::log_meaning::{Meaning, is_any};
 use hale_model::{Anomaly, Direction, Event, Incident, ServiceName, Urgency};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -33,7 +33,11 @@ pub fn without_standing_warnings(incident: &Incident) -> Incident {
     let mut focused = incident.clone();
     focused.events.retain(|event| {
         let id = event.fields.get("id").and_then(|id| id.as_str());
-        id.is_none_or(|id| !ids.contains(&id)) || Meaning::DataCorrupt.matches(&event.message)
+        id.is_none_or(|id| !ids.contains(&id))
+            || is_any(
+                &event.message,
+                &[Meaning::DataCorrupt, Meaning::MentionsDamage],
+            )
     });
     focused
 }
