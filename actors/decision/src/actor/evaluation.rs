@@ -77,8 +77,11 @@ impl Evaluation {
         };
         measurement.apply_to(&mut self.incident);
         let selection = self.selection();
+        // The cause may quote a log that no sensor follows.
+        let mut logged = query.clone();
+        logged.logs.extend(measurement.cause.clone());
         let restore = match self.nominated(query, &measurement, &[Basis::Change]).await {
-            Some(restore) if selection.is_final_restore(&restore, query) => {
+            Some(restore) if selection.is_final_restore(&restore, &logged) => {
                 return Ok((measurement, restore));
             }
             other => other,
@@ -87,7 +90,7 @@ impl Evaluation {
             Some(found) => found,
             None => searching.await?,
         };
-        let restore = restore.filter(|restore| !selection.precedes(&choice, restore, query));
+        let restore = restore.filter(|restore| !selection.precedes(&choice, restore, &logged));
         let mut bases = vec![Basis::Holder, Basis::Unblocked];
         bases.retain(|basis| selection.yields_to(&choice, *basis));
         let other = self.nominated(query, &measurement, &bases).await;
