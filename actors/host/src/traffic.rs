@@ -120,6 +120,15 @@ pub(crate) async fn observe(
     }
 }
 
+/// Returns whether the current sampling of a process has found it deadlocked.
+pub(crate) fn is_deadlocked(pids: &[i32]) -> bool {
+    lock(&WATCHES).iter().any(|((_, pid), results)| {
+        pids == [*pid]
+            && results.has_changed().is_ok()
+            && results.borrow().as_ref().is_ok_and(|t| t.is_deadlocked)
+    })
+}
+
 fn subscribe(leader: (Duration, i32), pids: &[i32]) -> Result<Watch, ReadError> {
     let mut watches = lock(&WATCHES);
     watches.retain(|_, results| results.has_changed().is_ok());

@@ -49,6 +49,9 @@ impl Observation {
     /// Observes what can be read of a service. `unit` is empty if the service has none.
     pub async fn of(service: &Target, unit: &Properties, pids: Vec<i32>, runner: Runner) -> Self {
         let (paths, own) = (Paths::of(service, unit), pids.iter().copied().collect());
+        let url = service
+            .text("health_url")
+            .filter(|_| !crate::traffic::is_deadlocked(&pids));
         let on_disk = work::scan("its files", move || {
             let lines = paths.recent_lines(MAX_LINE_AGE, MAX_LINES);
             Ok((Usage::of(&pids, &paths), lines))
@@ -56,7 +59,7 @@ impl Observation {
         let (on_disk, journal, response, connections) = tokio::join!(
             on_disk,
             journal_lines(unit.id(), runner.clone()),
-            health_response(service),
+            health_response(url),
             sockets::all(runner),
         );
         let (usage, lines) = on_disk.unwrap_or_else(|error| (Err(error), vec![]));
@@ -114,10 +117,8 @@ async fn journal_lines(unit: &str, runner: Runner) -> Result<Vec<String>, ReadEr
     Ok(entries.iter().filter_map(line).collect())
 }
 
-async fn health_response(service: &Target) -> Option<http::Response> {
-    http::get(service.text("health_url")?, Duration::from_secs(1))
-        .await
-        .ok()
+async fn health_response(url: Option<&str>) -> Option<http::Response> {
+    http::get(url?, Duration::from_secs(1)).await.ok()
 }
 
 /// Compares successive observations.
