@@ -113,7 +113,7 @@ pub(crate) fn urgency(notice: &Notice) -> Urgency {
 pub(crate) fn facts(notice: &Notice) -> String {
     let (urgency, severity) = (urgency(notice).as_str(), notice.severity.as_str());
     format!(
-        "Urgency {urgency}, severity {severity}, {}",
+        "Urgency {urgency}, severity {severity}, environment {}",
         notice.environment
     )
 }

@@ -59,7 +59,7 @@ fn text_names_the_host_once_and_counts_the_others() {
     let mut message = message(NoticeKind::Raised);
     let expected = "⚠️ *Action required*: shop on host-1: down\nHale     knows no fix\n\
         Next     `hale why inc_1`\n         `hale ack alr_1` (shows that you are on it)\n\
-        Urgency page, severity critical, production: http://node:7117/ui/incidents/inc_1";
+        Urgency page, severity critical, environment production: http://node:7117/ui/incidents/inc_1";
     assert_eq!(text::render(&message, LINK), expected);
     message.host_count = 50;
     message.other_hosts.insert(HostName::new("host-2").unwrap());
