@@ -98,6 +98,8 @@ pub fn of_incident(incident: &Incident) -> Value {
         "title": incident.title,
         "tags": incident.tags,
         "opened_at": incident.opened_at,
+        // Only facts read this one.
+        "began_at": incident.began_at(),
         "recurrence": incident.recurrence_30d,
         "metric": reading.map(|r| &r.series.metric),
         "series": reading.map(|r| r.series.to_string()),

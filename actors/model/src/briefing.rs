@@ -91,7 +91,7 @@ impl Briefing {
         briefing.cause.extend(fault::clues(incident));
         let ended_at = fault::ended_at(incident, activity);
         if let Some(at) = ended_at {
-            let lasted = span(at.since(incident.opened_at));
+            let lasted = span(at.since(incident.began_at()));
             briefing.headline += &format!(" (ended after {lasted})");
             briefing.action = activity.action_after_recovery();
             briefing.next.clear();

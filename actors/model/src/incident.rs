@@ -105,4 +105,19 @@ impl Incident {
     pub fn lead(&self) -> Option<&Anomaly> {
         self.anomalies.first()
     }
+
+    /// Returns when the fault began. An outage can join an incident that is open for something less.
+    pub fn began_at(&self) -> Timestamp {
+        let harm = self.symptoms.iter().filter(|s| s.is_measured_harm());
+        let Some(onset) = harm.map(|symptom| symptom.since).min() else {
+            return self.opened_at;
+        };
+        // A symptom starts again whenever a check flaps, while the check's anomaly lasts.
+        let anomalies = self.anomalies.iter();
+        let checks = anomalies.filter(|a| a.reading.series.metric == "health.up");
+        checks
+            .map(|a| a.since)
+            .fold(onset, Ord::min)
+            .max(self.opened_at)
+    }
 }

@@ -87,6 +87,15 @@ fn a_deliberate_stop_gives_the_fault_the_cause_the_reason_and_the_command() {
 }
 
 #[test]
+fn an_outage_is_not_dated_from_the_warning_that_it_joined() {
+    let mut incident = incident(&[(SymptomKind::Down, "shop is stopped")]);
+    incident.opened_at = Timestamp::from_secs(1);
+    incident.symptoms[0].ended_at = Some(Timestamp::from_secs(80));
+    let headline = Briefing::of(&incident, &Activity::Recovered).headline;
+    assert!(headline.ends_with("(ended after 20 s)"), "{headline}");
+}
+
+#[test]
 fn reasons_have_no_scores_and_never_name_a_poor_match() {
     let text = |route, failed: &[(&str, &str)]| Reasons::of(&decision(route, failed)).text();
     let doubts = [("confidence_to_execute", "0.8"), ("runner_up", "0.1")];

@@ -96,7 +96,10 @@ pub(super) async fn observe(
             || blocking(move || peers.difference(&own).any(|peer| is_closed(peer))).await?,
         is_isolated: is_sudden && !was_restarted || service.is_suspended,
         crashed_at: unit.and_then(|unit| crash_after(unit, latest.taken_at)),
-        began_at: Timestamp::deserialize(&incident["opened_at"]).ok(),
+        began_at: Timestamp::deserialize(
+            incident.get("began_at").unwrap_or(&incident["opened_at"]),
+        )
+        .ok(),
         cause: cause.kind,
         summary: cause.summary,
         peer: cause.peer,
