@@ -30,7 +30,7 @@ use hale_model::measurement::Measurement;
 use hale_model::port::Port;
 use hale_model::{
     ApprovalId, Decision, Diagnosis, EarlyStop, ExecutionId, HostName, Incident, IncidentId,
-    Keypair, PlaybookName, Reading, Timestamp,
+    Keypair, PlaybookName, Reading, Timestamp, Urgency,
 };
 use hale_playbooks::{LazyPlaybook, Playbook};
 pub use inspection::{Inspected, Inspection};
@@ -187,8 +187,8 @@ pub struct State {
     pending_approvals: BTreeMap<ApprovalId, Asked>,
     /// The facts of the measurements in progress.
     measuring: BTreeMap<IncidentId, Weak<crate::facts::Cache>>,
-    /// Incidents that have been escalated, so that each is escalated only once.
-    escalated: VecDeque<IncidentId>,
+    /// Incidents that have been escalated, and whether for harm. Each pair is escalated only once.
+    escalated: VecDeque<(IncidentId, bool)>,
     /// When the harm of incidents that stayed open was over.
     recoveries: BTreeMap<IncidentId, Timestamp>,
     /// Messages received during recovery, in order. `None` once recovery is complete.
@@ -361,7 +361,7 @@ impl State {
         }
         // If the fault outlasts this run, it is escalated again.
         let incident = &setup.intent.plan.incident;
-        self.escalated.retain(|id| id != incident);
+        self.escalated.retain(|(id, _)| id != incident);
         self.waiting.push_back(setup);
         self.start_waiting(myself);
         Ok(())
@@ -403,16 +403,18 @@ impl State {
                 .any(|s| s.intent.plan.incident == *incident)
     }
 
-    /// Records an escalation. Returns false if the incident was escalated before.
-    fn is_first_escalation(&mut self, incident: &IncidentId) -> bool {
+    /// Records an escalation. Returns false if the incident was escalated before, unless that was
+    /// for a warning and it does harm now.
+    fn is_first_escalation(&mut self, incident: &Incident) -> bool {
         const MAX_REMEMBERED: usize = 1024;
-        if self.escalated.contains(incident) {
+        let key = (incident.id.clone(), incident.urgency == Urgency::Page);
+        if self.escalated.contains(&key) {
             return false;
         }
         if self.escalated.len() >= MAX_REMEMBERED {
             self.escalated.pop_front();
         }
-        self.escalated.push_back(incident.clone());
+        self.escalated.push_back(key);
         true
     }
 }

@@ -101,6 +101,10 @@ fn an_acknowledged_warning_hides_neither_a_new_alert_nor_an_outage() {
     scene.service.break_it();
     let page = on_call.message(&[("service", "billing"), ("urgency", "page")]);
     assert_eq!(page["severity"], "critical");
+    wait_until("the outage has its own record", WAIT_TIMEOUT, || {
+        let records = scene.node.get("/v1/audit/entries?kind=record");
+        records.to_string().contains("HTTP 503")
+    });
     let path = format!("/v1/incidents/{}", page["incident"].as_str().unwrap());
     let shown = scene.node.get(&path);
     for title in [&page["title"], &shown["incident"]["title"]] {

@@ -51,7 +51,7 @@ impl State {
         };
         if self.recoveries.get(&incident.id).is_some_and(has_returned) {
             self.recoveries.remove(&incident.id);
-            self.escalated.retain(|id| *id != incident.id);
+            self.escalated.retain(|(id, _)| *id != incident.id);
         }
     }
 }

@@ -58,7 +58,7 @@ impl State {
         {
             self.withdraw(&offer, "a restart is no longer offered");
             // The operator must learn why, even after an earlier escalation.
-            self.escalated.retain(|id| *id != incident.id);
+            self.escalated.retain(|(id, _)| *id != incident.id);
         }
         let chosen = decision.chosen().map(|m| m.playbook.clone());
         let playbook = chosen.as_ref().and_then(|name| self.playbook(name));
@@ -181,7 +181,7 @@ impl State {
 
     /// Escalates an incident, unless it has been escalated before.
     pub(super) fn escalate(&mut self, incident: Incident, decision: Decision, why: String) {
-        if !self.is_first_escalation(&incident.id) {
+        if !self.is_first_escalation(&incident) {
             return;
         }
         let incident = plan::with_finite_numbers(incident);
