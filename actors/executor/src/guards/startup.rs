@@ -8,10 +8,11 @@ use hale_host::startup::Startup;
 use hale_host::startup::progress::{Observation, Tracker};
 use hale_host::{Properties, ReadError};
 use hale_model::execution::Mode;
+use hale_playbooks::Remedy;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The consecutive polls that a unit must pass after an automatic restart. In a crash loop, a
@@ -84,7 +85,32 @@ impl Guards<'_> {
             return first.unread_work.map_or(Ok(None), Err);
         }
         tracing::info!(subject = %subject.name, "waiting for a start or recovery that is in progress");
-        self.follow(subject, status, Tracker::new(first)).await
+        match self.follow(subject, status, Tracker::new(first)).await? {
+            None => Ok(Box::pin(self.new_cause()).await),
+            verdict => Ok(verdict),
+        }
+    }
+
+    /// Ends a restart that was decided during a deploy, before the deploy could be seen to fail.
+    async fn new_cause(&self) -> Option<Verdict> {
+        let mut known = self.intent.incident.changes.iter();
+        if !self.is_unattended()
+            || self.playbook.remedy != Remedy::GenericRestart
+            || known.any(|change| change.evidence.is_some())
+        {
+            return None;
+        }
+        let facts = crate::facts::about(self.env, &self.tools.clients);
+        // The decision was made without this fact, so it stands if the fact is unreadable.
+        let changes = timeout(hale_host::facts::TIMEOUT, facts.changes())
+            .await
+            .ok()?
+            .ok()??;
+        let cause = changes.items.iter().find(|c| c.evidence.is_some())?;
+        Some(Verdict::Outdated(format!(
+            "a restart would not undo the change of {}",
+            cause.subject
+        )))
     }
 
     /// Observes a start until it ends, stalls or exceeds [`MAX_WAIT`].

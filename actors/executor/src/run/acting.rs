@@ -258,7 +258,11 @@ impl Run {
                 }
             }
             _ if result.must_escalate => {
-                let why = format!("`{}`: {}", line.step, line.message);
+                // The name of a check that the playbook does not contain would tell a person nothing.
+                let why = match line.step.starts_with("default:") {
+                    true => line.message.clone(),
+                    false => format!("`{}`: {}", line.step, line.message),
+                };
                 self.log(cursor, line);
                 self.conclude(OutcomeStatus::Escalated, why);
             }

@@ -79,10 +79,10 @@ impl Run {
                 cursor.is_cleared = point != Point::Admission;
                 self.go(cursor);
             }
-            Verdict::Maintenance(why) if !self.has_touched() => {
+            Verdict::Maintenance(why) | Verdict::Outdated(why) if !self.has_touched() => {
                 self.conclude(OutcomeStatus::Aborted, format!("{why}; {left}"));
             }
-            Verdict::Maintenance(why) | Verdict::Refused(why) => {
+            Verdict::Maintenance(why) | Verdict::Outdated(why) | Verdict::Refused(why) => {
                 self.conclude(OutcomeStatus::Escalated, format!("{why}; {left}"));
             }
             Verdict::NeedsApproval(gate) => {

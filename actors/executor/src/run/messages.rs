@@ -164,6 +164,8 @@ pub enum Verdict {
     Recovered,
     /// The host or service is in maintenance.
     Maintenance(String),
+    /// A cause has shown since the decision, which must be made again.
+    Outdated(String),
     /// The run may continue only with approval.
     NeedsApproval(Gate),
     /// The run would disrupt work in progress.

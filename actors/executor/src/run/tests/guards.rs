@@ -36,6 +36,10 @@ fn an_objection_before_the_first_change_releases_the_lease_with_nothing_done() {
     for (verdict, status) in [
         (Verdict::Recovered, OutcomeStatus::SelfResolved),
         (
+            Verdict::Outdated("a release".into()),
+            OutcomeStatus::Aborted,
+        ),
+        (
             Verdict::Maintenance("a window".into()),
             OutcomeStatus::Aborted,
         ),
