@@ -198,7 +198,7 @@ impl<M: Clone> Pager<M> {
             // The clients of a service log errors while it is away.
             let lead = tracked.incident.symptoms.first();
             if is_at_work && lead.is_some_and(|symptom| symptom.kind == SymptomKind::Logged) {
-                tracked.disturbed_at.get_or_insert(now);
+                tracked.disturbed_at = Some(now);
             }
             let messages = tracked.poll(now, settings, is_held(&tracked.incident));
             effects.extend(messages.into_iter().map(|m| Effect::Send(Box::new(m))));

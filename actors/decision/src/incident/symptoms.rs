@@ -39,7 +39,7 @@ pub enum Development {
     /// They are the same, apart from their numbers.
     #[default]
     Unchanged,
-    /// One appeared, ended, returned or changed its urgency.
+    /// One appeared, ended, returned or changed its urgency, or the service fails in another way.
     Changed,
     /// One needs a page for the first time.
     Harm,
@@ -211,7 +211,10 @@ fn development(now: Timestamp, before: &[Symptom], after: &[Symptom]) -> Develop
             .filter(is_page)
             .all(|known| known.key != s.key)
     };
-    let outline = |s: &Symptom| (s.key.clone(), s.urgency, s.ended_at);
+    // A check that was refused during a start may time out or get an error afterwards.
+    let words =
+        |s: &Symptom| is_outage(&s).then(|| s.text.replace(|c: char| !c.is_alphabetic(), ""));
+    let outline = |s: &Symptom| (s.key.clone(), s.urgency, s.ended_at, words(s));
     if was_working && after.iter().filter(is_outage).any(|s| s.ended_at.is_none()) {
         Development::Outage
     } else if after.iter().filter(is_page).any(is_new) {

@@ -24,7 +24,7 @@ pub(super) struct Tracked<M> {
     pub(super) outage: Outage,
     /// The symptoms of urgency `notice` by key: since when each has waited, or `None` once it is sent.
     pub(super) warnings: BTreeMap<String, Option<Timestamp>>,
-    /// When harm last ended, or ordinary work was first measured.
+    /// When harm last ended, or ordinary work was measured.
     pub(super) disturbed_at: Option<Timestamp>,
     pub(super) needs_measurement: bool,
     /// What Hale last did.

@@ -215,6 +215,10 @@ meanings! {
     /// A status report lists a database, cache or broker as down.
     BackendDown: r"\b(database|db|postgres(ql)?|mysql|mariadb|mongo(db)?|redis|cache|queue|broker)\W+((connection|server|status|is)\W+){0,2}(unavailable|not available|unreachable|down|offline)\b" =>
         r#"{"status":"DOWN","components":{"db":{"status":"DOWN"}}}"#;
+    /// A worker or a session was ended on request, as in every restart.
+    Shutdown: "was sent SIGTERM" | "due to administrator command" =>
+        "[ERROR] Worker (pid:103) was sent SIGTERM!",
+        "FATAL:  terminating connection due to administrator command";
     /// The other side closed a connection early.
     Disconnect: "connection reset by peer" | "broken pipe" =>
         "BrokenPipeError: [Errno 32] Broken pipe";

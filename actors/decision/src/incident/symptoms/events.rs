@@ -155,7 +155,10 @@ fn requests(event: &Event, observed: &Observed) -> Sign {
 /// All lines of one log are one symptom, which quotes the first error.
 fn logged(event: &Event) -> Sign {
     let is_error = event.level >= Level::Error
-        && !is_any(&event.message, &[Meaning::Disconnect, Meaning::Preamble]);
+        && !is_any(
+            &event.message,
+            &[Meaning::Disconnect, Meaning::Preamble, Meaning::Shutdown],
+        );
     let urgency = if is_error { Notice } else { Urgency::None };
     let (key, text) = (format!("log:{}", event.origin), statement::of_line(event));
     Sign {

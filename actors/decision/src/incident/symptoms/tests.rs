@@ -80,6 +80,19 @@ fn incident(cycles: impl IntoIterator<Item = Observed>) -> Incident {
 }
 
 #[test]
+fn a_check_that_returns_to_an_earlier_error_updates_the_title() {
+    let refused = event(
+        EventKind::HealthCheckFailed,
+        EventSource::Health,
+        "shop-http",
+    );
+    let mut correlator = play([cycle(0, &[], &[failing_check()]), cycle(1, &[], &[refused])]);
+    let observed = cycle(2, &[], &[failing_check()]);
+    let changes = correlator.on_guarded(observed.at, &observed, |_, _| false);
+    assert!(matches!(&changes[..], [Change::Updated(i)] if i.title == FAILING));
+}
+
+#[test]
 fn series_page_for_harm_and_never_for_load() {
     let (errors, served) = (r#"http_total{code="503"}"#, r#"http_total{code="200"}"#);
     let slow = ("health.latency_seconds", 2.0);
