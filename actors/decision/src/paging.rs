@@ -176,6 +176,14 @@ impl<M: Clone> Pager<M> {
         }
     }
 
+    /// Records whether the cluster has a quorum, without which Hale can fix nothing.
+    pub fn set_quorum(&mut self, now: Timestamp, has_quorum: bool) {
+        for tracked in self.incidents.values_mut() {
+            let since = tracked.blocked_since.unwrap_or(now);
+            tracked.blocked_since = (!has_quorum).then_some(since);
+        }
+    }
+
     /// Records an event. Returns false if the incident is not tracked.
     pub fn on(&mut self, now: Timestamp, id: &IncidentId, event: Event<M>) -> bool {
         let tracked = self.incidents.get_mut(id);

@@ -11,6 +11,8 @@ use std::time::Duration;
 const SETTLE_DELAY: Duration = Duration::from_secs(2);
 /// Time in which the symptoms of one fault gather for one message.
 const GATHER_DELAY: Duration = Duration::from_secs(5);
+/// A cluster without a leader for this long is not merely holding an election.
+const ELECTION_PERIOD: Duration = Duration::from_secs(15);
 /// Log lines and deviations outlast an outage or a restart by up to this time.
 const AFTERMATH_PERIOD: Duration = Duration::from_secs(125);
 /// How long a closing message waits for the outcome of a run.
@@ -76,7 +78,10 @@ impl<M: Clone> Tracked<M> {
         let is_unexplained =
             !is_explicable(harm.kind) || harm.is_measured && harm.explanation.is_none();
         let is_settling = self.need.is_some() && need.is_none();
-        (has_given_up || self.is_paged() && !self.is_running && !is_settling)
+        let is_blocked = self
+            .blocked_since
+            .is_some_and(|at| now.since(at) >= ELECTION_PERIOD);
+        (has_given_up || is_blocked || self.is_paged() && !self.is_running && !is_settling)
             && is_unexplained
             && now.since(harm.seen_at) >= GATHER_DELAY
     }
@@ -200,6 +205,10 @@ impl<M: Clone> Tracked<M> {
                     urgency
                 },
                 kind,
+                title: match &self.alert {
+                    Some(alert) if alert.urgency > urgency => alert.title.clone(),
+                    _ => message.incident.title.clone(),
+                },
                 downstream: self.downstream(),
             });
         }
@@ -299,6 +308,7 @@ impl<M: Clone> Tracked<M> {
         }
         if let Some(alert) = self.alert.take() {
             (message.incident.id, message.urgency) = (alert.incident, alert.urgency);
+            message.incident.title = alert.title;
         }
         self.is_adopted = false;
         self.outage.forget_paged();

@@ -19,6 +19,7 @@ enum Step {
     Lose,
     Window(bool),
     EveryAnomaly,
+    Quorum(bool),
 }
 
 const FAIL: Step = Show("check:web", Check, Urgency::Page);
@@ -117,6 +118,7 @@ fn check(steps: &[(i64, Step)], expected: &str) {
             match *step {
                 Cause(explanation) => found.explanation = explanation,
                 Window(is_on) => is_held = is_on,
+                Quorum(has_quorum) => pager.set_quorum(now, has_quorum),
                 EveryAnomaly => settings.every_anomaly = true,
                 _ => {}
             }
@@ -175,6 +177,19 @@ fn a_fix_is_one_message_whichever_of_outcome_and_recovery_comes_first() {
     check(
         &[(0, FAIL), (6, Request), (20, Run), (22, Resolve), (25, FIX)],
         "page:approval_required@8 notice:success@25",
+    );
+}
+
+#[test]
+fn a_lost_quorum_pages_early_and_an_election_does_not() {
+    check(&[(0, FAIL), (1, Quorum(false))], "page:escalated@16");
+    check(
+        &[(0, FAIL), (1, Quorum(false)), (9, Quorum(true))],
+        "page:escalated@57",
+    );
+    check(
+        &[(0, FAIL), (0, STOP), (1, Quorum(false))],
+        "page:escalated@57",
     );
 }
 

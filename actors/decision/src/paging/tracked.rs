@@ -30,6 +30,8 @@ pub(super) struct Tracked<M> {
     /// What Hale last did.
     pub(super) activity: Option<M>,
     pub(super) is_running: bool,
+    /// Since when there has been no quorum.
+    pub(super) blocked_since: Option<Timestamp>,
     /// Why Hale needs a person.
     pub(super) need: Option<Need<M>>,
     /// A successful run that has not been announced.
@@ -65,6 +67,8 @@ pub(super) struct OpenAlert {
     /// The incident under which the outbox knows it.
     pub(super) incident: IncidentId,
     pub(super) urgency: Urgency,
+    /// The title of its latest message of that urgency, which the closing message repeats.
+    pub(super) title: String,
     /// The kind of its latest message.
     pub(super) kind: NoticeKind,
     /// The failing downstream that it has named.
@@ -99,6 +103,7 @@ impl<M: Clone> Tracked<M> {
             needs_measurement: false,
             activity: None,
             is_running: false,
+            blocked_since: None,
             need: None,
             fix: None,
             fixed_at: None,

@@ -124,6 +124,8 @@ impl Context {
 
     async fn send_due(self: &Arc<Self>) {
         let (paging, config) = (&self.paging, self.deps.config.current());
+        let has_quorum = self.deps.consensus.metrics().leader.is_some();
+        lock(&paging.pager).set_quorum(now(), has_quorum);
         let settings = Settings {
             deadline: config.notify.deadline.0,
             page_delay: config.notify.page_delay(),
@@ -150,7 +152,6 @@ impl Context {
                         }
                         _ => None,
                     };
-                    let has_quorum = self.deps.consensus.metrics().leader.is_some();
                     let notice = notice(*message, approval.as_ref(), has_quorum, now());
                     self.notifier.submit(notice).await;
                     paging.is_unsaved.store(true, Ordering::SeqCst);

@@ -79,6 +79,7 @@ impl Node {
             let (_, id, timer) = self.timers.remove(due);
             self.schedule(Event::Timer(id, timer));
         }
+        self.pager.set_quorum(self.at(), self.has_quorum);
         for effect in self.pager.poll(self.at(), &SETTINGS, |_| false) {
             match effect {
                 paging::Effect::Send(message) => {
