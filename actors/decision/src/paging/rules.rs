@@ -118,8 +118,11 @@ impl<M: Clone> Tracked<M> {
                 ..self.announce(urgency, None)
             });
         }
+        // An outcome, such as an expired request, may be what has closed the incident.
+        let is_outcome = need.is_some_and(|need| !need.is_request());
+        let is_over = self.ending.iter().any(|e| e.doubt.is_none() || !is_outcome);
         // The page, if there will be one, carries the request.
-        if self.ending.is_some() || self.outage.unpaged(now).next().is_some() {
+        if is_over || self.outage.unpaged(now).next().is_some() {
             return None;
         }
         let warning = self.due_warning(now, settings).cloned();
@@ -261,6 +264,7 @@ impl<M: Clone> Tracked<M> {
     }
 
     fn close(&mut self, now: Timestamp, settings: &Settings, is_held: bool) -> Option<Message<M>> {
+        let is_settling = self.need.is_some() && self.settled_need(now).is_none();
         let Some(ending) = &mut self.ending else {
             // A warning may keep the incident open for days after its outage.
             let has_recovered = self.is_paged() && self.outage.is_empty() && !self.is_running;
@@ -274,6 +278,9 @@ impl<M: Clone> Tracked<M> {
             let is_stable = !awaits_outcome && !self.outage.is_flapping();
             return (is_announced && is_stable).then(|| self.recovered());
         };
+        if is_settling {
+            return None;
+        }
         let hides_harm = std::mem::take(&mut ending.hides_harm) && !self.is_paged();
         let expects_more = |alert: OpenAlert| {
             let was_warning = [ESCALATED, NoticeKind::Raised].contains(&alert.kind);

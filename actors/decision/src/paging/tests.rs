@@ -265,6 +265,15 @@ fn a_deviation_is_sent_only_with_a_request_or_every_anomaly() {
         &[load, (6, Request), (20, Withdraw)],
         "notice:approval_required@8 notice:update@25",
     );
+    check(
+        &[
+            load,
+            (6, Request),
+            (80, Outcome(OutcomeStatus::Expired)),
+            (80, Lose),
+        ],
+        "notice:approval_required@8 notice:expired@82 notice:update@82",
+    );
     check(&[load, (6, Request), (7, Withdraw)], "");
 }
 

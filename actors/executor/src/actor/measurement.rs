@@ -85,6 +85,13 @@ async fn read(facts: &Facts, incident: &Incident) -> Measurement {
             .collect()
     });
     let explanation = match cause {
+        Some(cause) if cause.kind == Kind::Finished => {
+            // A job does not run while its timer is stopped.
+            let trigger = known(facts.trigger()).await.flatten();
+            trigger
+                .filter(|t| !t.is_active && !t.is_failed)
+                .map(|_| hale_model::measurement::Explanation::Deliberate)
+        }
         Some(cause) => {
             // The cause was derived from the unit, so this reads nothing.
             let unit = known(facts.unit()).await.flatten();
