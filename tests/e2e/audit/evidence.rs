@@ -22,6 +22,8 @@ struct History {
     incident: String,
     /// The path of a trust file from before the incident.
     trust: String,
+    /// Its end would be another incident.
+    _service: Service,
 }
 
 impl History {
@@ -83,6 +85,7 @@ impl History {
             .unwrap()
             .to_owned();
         Some(Self {
+            _service: service,
             fleet,
             auditor,
             incident,

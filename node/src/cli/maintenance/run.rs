@@ -53,7 +53,7 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     best_effort: bool,
     /// The program and its arguments
-    #[arg(value_name = "COMMAND", required = true, last = true)]
+    #[arg(value_name = "PROGRAM", required = true, last = true)]
     command: Vec<OsString>,
 }
 
