@@ -137,6 +137,11 @@ impl<M: Clone> Tracked<M> {
 
     /// Returns whether a request or an outcome deserves a notice of its own.
     fn is_news(&self, now: Timestamp, need: &Need<M>) -> bool {
+        // An incident whose fault has come and gone stays open for a while, and so may its request.
+        let is_over = |s: &Symptom| s.ended_at.is_some() || s.urgency == Urgency::None;
+        if self.incident.urgency == Urgency::Page && self.incident.symptoms.iter().all(is_over) {
+            return false;
+        }
         let kind = &need.report.kind;
         let is_proposal =
             need.is_request() || *kind == NoticeKind::Unresolved(OutcomeStatus::WouldHaveRun);

@@ -197,6 +197,7 @@ fn a_lost_quorum_pages_early_and_an_election_does_not() {
 fn ordinary_work_sends_nothing_before_the_deadline() {
     let logged = Show("log", Logged, Urgency::Notice);
     let stop = [(0, STOP), (0, FAIL), (1, logged), (6, Request)];
+    check(&[&stop[..], &[(20, PASS), (80, End("log"))]].concat(), "");
     check(&stop, "page:approval_required@57");
     check(&[&stop[..], &[(56, PASS), (116, Resolve)]].concat(), "");
 }
