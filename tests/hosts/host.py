@@ -131,6 +131,13 @@ class Host:
         """Runs `hale` as the cluster's admin, and returns its JSON output."""
         return json.loads(self.run(f"hale {arguments} --json"))
 
+    def crash(self, unit):
+        self.run(f"systemctl kill --kill-whom=main --signal=KILL {unit}")
+
+    def starts(self, unit):
+        """Returns how often a unit has been started."""
+        return self.run(f"journalctl --unit {unit} --output cat").count(f"Started {unit}.service")
+
     def power_off(self):
         """Kills every process of the host at once. Its disk is lost."""
         self.container.kill()

@@ -114,6 +114,13 @@ class Lab(contextlib.ExitStack):
         records = [json.loads(entry["body"]) for entry in entries if entry.get("kind") == "record"]
         return [r for r in records if any(s["status"] != "skipped" for s in r["execution_log"])]
 
+    def wait_for_runs(self, count):
+        wait_for(f"{count} runs are recorded", lambda: len(self.runs(self.db)) >= count)
+
+    def restarted(self):
+        """Returns the names of the hosts whose shop has been restarted."""
+        return [host.name for host in self.web if host.starts("shop") != 1]
+
     def wait_until_serving(self, host):
         wait_for(f"the shop responds on {host.name}", lambda: status(host) == 200)
 
@@ -139,6 +146,24 @@ class Lab(contextlib.ExitStack):
         delay = page.at - since
         self.expect(delay <= DETECTION + DEADLINE, f"the page came {delay:.0f} s after the fault")
         return page
+
+    def expect_only_page(self, page):
+        others = [p.body["payload"]["summary"] for p in self.receivers.pages() if p is not page]
+        self.expect(not others, f"further pages were sent: {others}")
+
+    def outlast_deadline(self, since):
+        """Waits until any page about a fault would have arrived."""
+        time.sleep(max(0, since + 2 * DETECTION + DEADLINE - time.time()))
+
+    def approve(self, *hosts):
+        """Waits for a request of each host, and approves the first page's alert with one command."""
+        names, desk = {host.name for host in hosts}, self.web[0]
+        wait_for(f"{names} ask", lambda: names <= {r["host"] for r in desk.hale("approve")})
+        hooks = self.receivers.hooks
+        page = wait_for("a page", lambda: [h for h in hooks() if h.body["urgency"] == "page"])[0]
+        command = f"hale approve {page.body['alert']}"
+        self.step(command)
+        say(desk.name, desk.run(command))
 
     def wait_until_resolved(self, page):
         wait_for("the page is resolved", lambda: self.receivers.is_resolved(page))

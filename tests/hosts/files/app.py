@@ -3,12 +3,15 @@
 import functools
 import logging
 import os
+import time
 
 import pg8000.native
 
 logging.basicConfig(level=logging.INFO, format="%(levelname)s %(message)s")
 log = logging.getLogger("shop")
 DB_HOST = os.environ["DB_HOST"]
+STARTED_AT = time.time()
+FAULT = "/var/tmp/shop-fault"
 QUERIES = {
     "/": "select max(id) from orders",
     "/health": "select 1",
@@ -25,6 +28,9 @@ def database():
 
 def respond(path):
     # RELEASE
+    if os.path.exists(FAULT) and os.path.getmtime(FAULT) > STARTED_AT:
+        log.error("cannot render %s: the template registry is in an invalid state", path)
+        return "500 Internal Server Error", "internal error"
     if path not in QUERIES:
         return "404 Not Found", "not found"
     try:

@@ -1,9 +1,18 @@
 """A scenario is a function that takes a `Lab`. Its docstring appears in `--help`."""
 
+from .database import database_disk_full, database_host_dies, database_stopped
 from .day import ordinary_day
+from .fleet import bad_release_on_one_host, one_approval, useful_restart, useless_restart
 from .quorum import outage_without_quorum
 
 ALL = [
     ordinary_day,
     outage_without_quorum,
+    database_stopped,
+    database_host_dies,
+    database_disk_full,
+    useless_restart,
+    useful_restart,
+    one_approval,
+    bad_release_on_one_host,
 ]

@@ -16,8 +16,13 @@ def ordinary_day(lab):
     morning(lab)
     page = outage(lab)
     afternoon(lab)
-    others = [p.body["payload"]["summary"] for p in lab.receivers.pages() if p is not page]
-    lab.expect(not others, f"further pages were sent: {others}")
+    lab.expect_only_page(page)
+    # The load of the outer machine may cause a notice, but none about a service.
+    hooks = [hook.body for hook in lab.receivers.hooks() if hook.body["service"]]
+    outage_id = page.body["payload"]["custom_details"]["incident"]
+    alerts = [hook["alert"] for hook in hooks if hook["incident"] == outage_id]
+    sent = [hook["summary"] for hook in hooks if hook["alert"] not in alerts]
+    lab.expect(not sent, f"ordinary work sent {sent}")
     ran = [record["decision"]["playbook_selected"] for record in lab.runs(lab.db)]
     lab.expect(not ran, f"Hale interfered with {ran}")
     pending = [request["playbook"] for request in lab.db.hale("approve")]
@@ -28,13 +33,11 @@ def ordinary_day(lab):
 
 def morning(lab):
     first, second = lab.web
-    stopped_at = lab.step(f"stop the shop on {second.name} for 40 s")
-    second.run("systemctl stop shop; sleep 40; systemctl start shop")
-    time.sleep(DETECTION + DEADLINE - 40)
-    # The load of the outer machine may cause a notice, but none about this host's services.
-    hooks = [hook.body for hook in lab.receivers.hooks(stopped_at)]
-    sent = [hook["summary"] for hook in hooks if hook["service"] and hook["host"] == second.name]
-    lab.expect(not sent, f"a short, deliberate stop sent {sent}")
+    lab.step(f"stop the shop on {second.name} for 40 s")
+    second.run("systemctl stop shop")
+    time.sleep(40)
+    lab.expect(second.hale("approve"), "no request to start the shop exists")
+    work(lab, [second], "systemctl start shop")
     work(lab, [first], "deploy 2")
     work(lab, [second], "deploy 2")
     burst(lab)
@@ -51,8 +54,7 @@ def outage(lab):
     host.run("deploy 3 'apply_discount(path)'")
     page = lab.expect_page(broken_at, "shop", host.name)
     lab.expect("apply_discount" in str(page.body), "the page does not quote the error")
-    # The outage outlasts the deadline, so that a second page about it would arrive too.
-    time.sleep(max(0, broken_at + DETECTION + DEADLINE + PAUSE - time.time()))
+    lab.outlast_deadline(broken_at)
     lab.expect(status(host) == 500, "the bad release does not fail")
     lab.expect(not lab.receivers.is_resolved(page), "the page was resolved during the outage")
     work(lab, [host], "deploy 4")

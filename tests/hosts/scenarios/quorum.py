@@ -11,7 +11,7 @@ def outage_without_quorum(lab):
     lab.step("stop 2 of the 3 nodes")
     each(others, lambda host: host.run("systemctl stop hale"))
     crashed_at = lab.step(f"OUTAGE: the shop crashes on {survivor.name}")
-    survivor.run("kill -KILL $(systemctl show --property MainPID --value shop)")
+    survivor.crash("shop")
     page = lab.expect_page(crashed_at, "shop", survivor.name)
     lab.expect("quorum" in str(page.body), "the page does not say why Hale cannot act")
     lab.expect(status(survivor) == 502, "the shop was restarted without a quorum")

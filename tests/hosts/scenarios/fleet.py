@@ -1,0 +1,87 @@
+"""Faults of a service that runs on many hosts."""
+
+import re
+import time
+
+from lab import each
+from traffic import status
+
+# A worker fails every request if this file is newer than the worker.
+FAULT = "/var/tmp/shop-fault"
+STARTED_AT = "systemctl show --value --property ExecMainStartTimestampMonotonic shop"
+# The fault must stay away from the first host for this long.
+TRIAL = 10
+
+
+def useless_restart(lab):
+    """A restart that does not help runs on at most 2 of 8 hosts, and one page is sent."""
+    lab.start(web_hosts=8)
+    broken_at = lab.step("OUTAGE: all shops fail, also after a restart")
+    each(lab.web, lambda host: host.run(f"touch --date=tomorrow {FAULT}"))
+    page = lab.expect_page(broken_at, "shop")
+    lab.wait_for_runs(2)
+    lab.outlast_deadline(time.time())
+    lab.expect(len(lab.restarted()) == 2, f"the shop was restarted on {lab.restarted()}")
+    stops = [hook for hook in lab.receivers.hooks() if "stopped the rollout" in hook.body["text"]]
+    lab.expect(len(stops) == 1, f"{len(stops)} messages say that the rollout has stopped")
+
+    lab.step("the fault ends")
+    each(lab.web, lambda host: host.run(f"rm {FAULT}"))
+    lab.wait_until_resolved(page)
+    lab.expect_only_page(page)
+    expect_no_breaker(lab)
+
+
+def useful_restart(lab):
+    """A restart that helps is verified on one host, and then reaches all 8."""
+    lab.start(web_hosts=8)
+    lab.step("OUTAGE: all shops fail until they are restarted")
+    each(lab.web, lambda host: host.run(f"touch {FAULT}"))
+    for host in lab.web:
+        lab.wait_until_serving(host)
+    lab.step("all shops work")
+    lab.wait_for_runs(8)
+    starts = [host.starts("shop") for host in lab.web]
+    lab.expect(starts == [2] * 8, f"the shops were started {starts} times")
+    first, second, *_ = sorted(int(host.run(STARTED_AT)) / 1e6 for host in lab.web)
+    lab.expect(second - first >= TRIAL, f"the second host followed after {second - first:.0f} s")
+    # The last hosts may wait for longer than the deadline.
+    for page in lab.receivers.pages()[:1]:
+        lab.wait_until_resolved(page)
+        lab.expect_only_page(page)
+    expect_no_breaker(lab)
+
+
+def one_approval(lab):
+    """A bad release on 3 hosts is one page, and one approval reverts it everywhere."""
+    lab.start(web_hosts=3)
+    broken_at = lab.step("OUTAGE: deploy a bad release on all hosts")
+    each(lab.web, lambda host: host.run("deploy 2 'import pricing_rules'"))
+    page = lab.expect_page(broken_at, "shop")
+    lab.approve(*lab.web)
+    each(lab.web, lab.wait_until_serving)
+    lab.wait_until_resolved(page)
+    lab.expect_only_page(page)
+    expect_no_breaker(lab)
+
+
+def bad_release_on_one_host(lab):
+    """The page compares the failing host's release with that of its healthy peers."""
+    lab.start(web_hosts=3)
+    *healthy, host = lab.web
+    broken_at = lab.step(f"OUTAGE: deploy a bad release on {host.name}")
+    host.run("deploy 42 'import pricing_rules'")
+    page = lab.expect_page(broken_at, "shop", host.name)
+    text = page.body["payload"]["custom_details"]["text"]
+    lab.expect(re.search(r"\b42\b.* 2 healthy hosts .*\b1\b", text), "the page has no comparison")
+    lab.approve(host)
+    lab.wait_until_serving(host)
+    lab.wait_until_resolved(page)
+    lab.expect_only_page(page)
+    lab.expect(lab.restarted() == [host.name], f"the shop was restarted on {lab.restarted()}")
+    lab.expect(each(healthy, status) == [200, 200], "a healthy host fails")
+
+
+def expect_no_breaker(lab):
+    outcomes = [hook.body["outcome"] for hook in lab.receivers.hooks()]
+    lab.expect("circuit_breaker" not in outcomes, "a host that waited its turn sent a message")
