@@ -166,6 +166,49 @@ fn messages_keep_numbers_paths_and_the_sending_host_but_no_secret() {
 }
 
 #[test]
+fn a_dependent_on_another_node_joins_the_alert_until_it_outlasts_the_cause() {
+    let (mut on_call, mut fleet) = (OnCall::start(), Fleet::new(None));
+    let [stock, billing] =
+        ["stock.broken", "billing.broken"].map(|file| Service::start(&fleet.scratch.path(file)));
+    // The deadline leaves a busy machine enough time to find the cause.
+    let notify = on_call.config().replace("'10s'", "'30s'");
+    let config = |name: &str, service: &Service| {
+        format!(
+            "{notify}[services.{name}]\nhealth_url = '{}'\n",
+            service.url()
+        )
+    };
+    fleet.members[0].sections += &config("stock", &stock);
+    fleet.found();
+    let second = fleet.add(fleet.joining());
+    fleet.members[second].sections += &config("billing", &billing);
+    fleet.members[second].sections += "depends_on = ['stock@host-1']\n";
+    fleet.members[second].run();
+    wait_until("both checks have passed", WAIT_TIMEOUT, || {
+        stock.requests().min(billing.requests()) >= 5
+    });
+
+    stock.break_it();
+    billing.break_it();
+    let page = on_call.message(&[("urgency", "page")]);
+    assert!(
+        page["summary"].to_string().contains("stock on host-1"),
+        "{page:#}"
+    );
+    wait_until("both incidents have that alert", WAIT_TIMEOUT, || {
+        let open = fleet.members[0].get("/v1/incidents");
+        let rows = open["incidents"].as_array().unwrap().iter();
+        rows.filter(|row| row["alert"] == page["alert"]).count() == 2
+    });
+
+    std::fs::remove_file(&stock.broken).unwrap();
+    let own = on_call.message(&[("urgency", "page"), ("summary", "billing on host-2")]);
+    assert_ne!(own["alert"], page["alert"]);
+    let pages = on_call.messages.iter().filter(|m| m["urgency"] == "page");
+    assert_eq!(pages.count(), 2, "{:#}", json!(on_call.messages));
+}
+
+#[test]
 fn an_outage_pages_and_resolves_without_a_quorum() {
     let (mut on_call, mut fleet) = (OnCall::start(), Fleet::new(None));
     write_repair(&fleet.scratch);
