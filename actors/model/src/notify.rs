@@ -2,9 +2,11 @@
 //! form an [`Alert`]; an alert queues a [`Message`] for each [`Receiver`].
 
 mod detail;
+mod members;
 mod silence;
 
 pub use detail::{AlertDetail, Delivery, Detail, HostDetail, Rise};
+pub use members::{AlertRoot, Member};
 pub use silence::{
     MAX_SILENCE, NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence,
 };
@@ -186,7 +188,7 @@ impl Notice {
     }
 }
 
-/// One fault on any number of hosts: one page, and one thread in chat.
+/// One cause, with its incidents on any number of hosts: one page, and one thread in chat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alert {
     /// The ID: `alr_5b1e9d20f3`.

@@ -20,7 +20,7 @@ use crate::notifiers::Notifier;
 use crate::notifiers::slack::Click;
 use crate::settings::{ConfigError, Settings};
 use hale_consensus::Ledger;
-use hale_consensus::ledger::outbox::Counters;
+use hale_consensus::ledger::outbox::{Counters, Outbox};
 use hale_consensus::ledger::{RULES_WITH_URGENCY, RULES_WITH_USERS};
 use hale_model::Timestamp;
 use hale_model::ledger::{Answer, LedgerError};
@@ -246,18 +246,18 @@ impl<C: Cluster> Engine<C> {
         if notice.kind != NoticeKind::Recovered {
             notice.receivers = settings.route(&notice);
         }
-        if notice.closes() {
-            // Another node may have raised the alert.
-            let is_open = self.cluster.read(|l| l.outbox().continues(&notice));
-            if settings.notifiers.is_empty() && !is_open {
-                return true;
-            }
-        } else if notice.receivers.is_empty() {
+        if notice.receivers.is_empty() {
             let is_needed = notice.is_page() || (notice.kind.opens() && self.every_anomaly());
-            if is_needed && !settings.notifiers.is_empty() {
+            if is_needed && notice.detail.root.is_none() && !settings.notifiers.is_empty() {
                 tracing::warn!(title = notice.title, "no route matches a notification");
                 lock(&self.state).unrouted += 1;
             }
+            // The console shows an alert even if it is sent nowhere.
+            if !(notice.kind.opens() || notice.closes() || notice.kind == NoticeKind::Update) {
+                return true;
+            }
+        }
+        if !self.has_details() && notice.detail.is_quiet {
             return true;
         }
         self.enqueue(notice);
@@ -268,6 +268,13 @@ impl<C: Cluster> Engine<C> {
     /// Makes the tasks look at the outboxes now. Call it when the ledger's outbox changes.
     pub fn wake(&self) {
         self.changed.send_replace(());
+    }
+
+    /// Reads the alerts as this node knows them: the ledger's, with what it has not been given yet.
+    pub fn read_alerts<T>(&self, view: impl FnOnce(&Outbox, &Ledger) -> T) -> T {
+        let state = lock(&self.state);
+        self.cluster
+            .read(|ledger| view(&state.local.overlay(ledger.outbox()), ledger))
     }
 
     /// Returns the queues and the counters.

@@ -51,7 +51,11 @@ pub(crate) fn headline(heading: &str, message: &Message) -> String {
         .split(' ')
         .any(|word| word.trim_end_matches(':') == host.as_str());
     match message.host_count {
-        0 | 1 if names_host || message.notice.kind == NoticeKind::Digest => {
+        0 | 1
+            if names_host
+                || message.notice.detail.root.is_some()
+                || message.notice.kind == NoticeKind::Digest =>
+        {
             format!("{heading}: {title}")
         }
         0 | 1 => format!("{heading} on {host}: {title}"),

@@ -3,7 +3,7 @@
 //! The binary encoding of the enclosing types is fixed, so it omits these parts. Commands and rows
 //! that have them hold JSON instead; see [`crate::wire::as_json`].
 
-use super::Receiver;
+use super::{AlertRoot, Member, Notice, Receiver};
 use crate::briefing::Briefing;
 use crate::{IncidentId, NodeId, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,11 @@ pub struct Detail {
     pub is_due: bool,
     /// Whether a [`super::NoticeKind::Fixed`] also reports the host's recovery.
     pub resolves: bool,
+    /// The failing dependency, whose alert the notice joins. An opening notice without one takes
+    /// its incident out of such an alert.
+    pub root: Option<AlertRoot>,
+    /// Whether it only joins the alert of `root`, and sends nothing.
+    pub is_quiet: bool,
     /// The content for people.
     pub briefing: Option<Briefing>,
     /// What the engine and the outbox add.
@@ -48,8 +53,18 @@ pub struct Delivery {
 pub struct AlertDetail {
     /// The highest urgency reported.
     pub urgency: Urgency,
-    /// The latest briefing with that urgency.
+    /// The latest briefing of the cause, or of a dependent until the cause reports.
     pub briefing: Option<Briefing>,
+    /// The incident that the briefing describes.
+    pub lead: Option<IncidentId>,
+    /// The cause, as the first dependent named it.
+    pub root: Option<AlertRoot>,
+    /// Its incidents, in the order in which they joined.
+    pub members: Vec<Member>,
+    /// The cause's fix or recovery, which is sent when all members have recovered.
+    pub closing: Option<Box<Notice>>,
+    /// The IDs under which nodes announced it without the ledger.
+    pub aliases: BTreeSet<String>,
     /// The receivers that got a message with the urgency `page`.
     pub woken: BTreeSet<Receiver>,
     /// The latest rises, oldest first.

@@ -2,8 +2,10 @@
 //! one for the cluster, and each node has its own for the time without a ledger.
 
 mod closing;
+mod dependents;
 mod grouping;
 mod handover;
+mod members;
 mod rises;
 mod sweep;
 #[cfg(test)]
@@ -92,7 +94,10 @@ pub struct Outbox {
 }
 
 fn withheld_key(notice: &Notice) -> String {
-    format!("{} {}", notice.host, notice.key)
+    match notice.detail.root.as_ref().and(notice.service.as_ref()) {
+        Some(dependent) => format!("{} {} {dependent}", notice.host, notice.key),
+        None => format!("{} {}", notice.host, notice.key),
+    }
 }
 
 /// Returns the order in which limits keep notices. One without a detail may be a page.
@@ -213,6 +218,17 @@ impl Outbox {
         }
         self.touched.insert(OutboxRow::Alert(alert.id.clone()));
         self.alerts.insert(alert.id.clone(), alert);
+        self.limit_members();
+    }
+
+    /// Ends the wait for other hosts of an alert's pages.
+    fn hasten(&mut self, alert: &str) {
+        for message in self.messages.values_mut().filter(|m| m.alert == alert) {
+            if message.notice.detail.urgency == Urgency::Page {
+                message.notice.detail.is_due = true;
+                self.touched.insert(OutboxRow::Message(message.seq));
+            }
+        }
     }
 
     /// Queues a message under the next position.

@@ -101,6 +101,8 @@ impl<C: Cluster> Engine<C> {
     fn keep_next(&self) -> bool {
         let (settings, is_shared) = (self.settings(), self.has_shared_outbox());
         let local = &mut lock(&self.state).local;
+        self.cluster
+            .read(|ledger| local.skip_paged(ledger.outbox()));
         let Some(notice) = local.next() else {
             return false;
         };

@@ -4,6 +4,7 @@ use hale_consensus::ledger::outbox::{Counters, Outbox};
 use hale_model::notify::{Alert, Message, Notice, NoticeKind, Receiver, Silence};
 use hale_model::{Digest, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 
 /// The maximum length of each list of notices.
@@ -95,6 +96,31 @@ impl Local {
         messages
             .filter(|m| own.contains(&(&m.notice.id, &m.receiver)))
             .collect()
+    }
+
+    /// Returns the ledger's outbox as it will be once it has this node's recoveries and alerts.
+    pub(super) fn overlay<'a>(&self, shared: &'a Outbox) -> Cow<'a, Outbox> {
+        let mut all = Cow::Borrowed(shared);
+        for recovery in &self.recoveries {
+            all.to_mut().submit(recovery.clone(), &[]);
+        }
+        for alert in self.outbox.alerts().filter(|alert| alert.is_open()) {
+            all.to_mut().adopt(alert.clone());
+        }
+        all
+    }
+
+    /// Removes the receivers that a dependent's cause has paged from the oldest new notice.
+    pub(super) fn skip_paged(&mut self, shared: &Outbox) {
+        if let Some(notice) = self
+            .inbox
+            .front_mut()
+            .filter(|n| n.kind.opens() && !n.detail.is_worse)
+            && let Some(alert) = (notice.detail.root.as_ref()).and_then(|r| shared.alert_for(r))
+            && !shared.has_messages_for(&alert.key)
+        {
+            notice.receivers.retain(|r| !alert.detail.woken.contains(r));
+        }
     }
 
     /// Gives what was meant for an earlier `webhook_url` to the current one.

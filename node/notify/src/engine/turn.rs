@@ -7,9 +7,11 @@
 use super::queue::{Lane, Queue, Ready};
 use super::{Cluster, Engine, lock};
 use crate::http::ATTEMPT_TIMEOUT;
+use hale_consensus::Ledger;
 use hale_consensus::ledger::outbox::Outbox;
 use hale_model::NodeId;
-use hale_model::notify::{Delivered, Message, Receiver};
+use hale_model::briefing::NextStep;
+use hale_model::notify::{Alert, Delivered, Message, NoticeKind, Receiver};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -66,18 +68,41 @@ pub(super) struct Due {
 }
 
 impl Due {
-    fn new(outbox: &Outbox, ready: Ready, is_local: bool) -> Option<Self> {
+    fn new(outbox: &Outbox, ledger: &Ledger, ready: Ready, is_local: bool) -> Option<Self> {
         let message = outbox.message(ready.seq)?;
         let alert = outbox.alert(&message.alert);
         let is_page = message.notice.is_page() || message.receiver.is_pager();
         Some(Self {
             thread: alert.and_then(|alert| alert.threads.get(&message.receiver).cloned()),
-            message: message.clone(),
+            message: completed(message.clone(), alert, ledger),
             is_local,
             is_kept: is_page && outbox.is_outstanding(message),
             ready,
         })
     }
+}
+
+/// Adds the dependents and the requests that a message's alert has by now.
+fn completed(mut message: Message, alert: Option<&Alert>, ledger: &Ledger) -> Message {
+    let notice = &mut message.notice;
+    let is_request = matches!(notice.kind, NoticeKind::Approval { .. });
+    if let Some((alert, briefing)) = alert.zip(notice.detail.briefing.as_mut()) {
+        let members = &alert.detail.members;
+        let waiting = ledger
+            .approvals()
+            .filter(|a| members.iter().any(|m| m.awaits(a)));
+        let requests = if is_request || message.is_first_page {
+            waiting.count()
+        } else {
+            0
+        };
+        if requests > 1 || alert.detail.root.is_some() {
+            *briefing = alert.complete(briefing.clone(), requests);
+            notice.text = briefing.text();
+            notice.next = Vec::from_iter(briefing.next.iter().map(NextStep::quoted)).join("\n");
+        }
+    }
+    message
 }
 
 impl<C: Cluster> Engine<C> {
@@ -113,7 +138,8 @@ impl<C: Cluster> Engine<C> {
         let own = outbox.messages().filter(|m| m.receiver == *receiver);
         let ready = (memory.local).ready(own, memory.me, Duration::ZERO, Instant::now());
         let is_free = |ready: &Ready| !state.in_flight.contains(&(true, ready.seq));
-        Due::new(outbox, ready.into_iter().find(is_free)?, true)
+        let ready = ready.into_iter().find(is_free)?;
+        self.cluster.read(|l| Due::new(outbox, l, ready, true))
     }
 
     /// Returns the next message of the cluster's outbox that is this node's to send.
@@ -166,7 +192,9 @@ impl<C: Cluster> Engine<C> {
 
     fn shared_due(&self, ready: Ready) -> Option<Due> {
         let finished = &lock(&self.state).finished;
-        let mut due = self.cluster.read(|l| Due::new(l.outbox(), ready, false))?;
+        let mut due = self
+            .cluster
+            .read(|l| Due::new(l.outbox(), l, ready, false))?;
         // The ledger may not know yet of a thread that this node has just started.
         for done in finished.values() {
             if let Delivered::Accepted(Some(thread)) = &done.delivered

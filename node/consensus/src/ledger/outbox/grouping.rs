@@ -2,13 +2,13 @@
 
 use super::{
     GROUP_WINDOW, MAX_ALERT_HOSTS, MAX_NAMED_HOSTS, MAX_SENT, MAX_WITHHELD, Outbox, OutboxRow,
-    rank, rises, withheld_key,
+    dependents, members, rank, rises, withheld_key,
 };
 use hale_model::notify::{
     Alert, AlertDetail, AlertHost, Delivery, Detail, HostDetail, Message, Notice, NoticeKind,
     Receiver, Rise, Sent, Silence,
 };
-use hale_model::{OutcomeStatus, Timestamp};
+use hale_model::{OutcomeStatus, Timestamp, Urgency};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The effect of a notice on one receiver.
@@ -26,6 +26,12 @@ enum Verdict {
 impl Outbox {
     /// Adds a notice. Repeating a host's latest notice changes nothing.
     pub fn submit(&mut self, mut notice: Notice, silences: &[Silence]) {
+        if notice.kind.opens() {
+            self.regroup(&mut notice);
+        } else if notice.detail.root.take().is_some() && notice.kind == NoticeKind::Update {
+            return;
+        }
+        notice.detail.is_quiet &= notice.detail.root.is_some();
         if notice.closes() {
             let informed = self.recover(&notice);
             if notice.kind == NoticeKind::Recovered {
@@ -40,9 +46,17 @@ impl Outbox {
         if notice.kind == NoticeKind::Digest && self.alerts().any(|a| a.key == notice.key) {
             return;
         }
-        if silences.iter().any(|s| s.covers(&notice, notice.at)) {
+        if !notice.detail.is_quiet && silences.iter().any(|s| s.covers(&notice, notice.at)) {
             return self.withhold(notice);
         }
+        match &notice.detail.root {
+            Some(root) => self.join(&notice, root),
+            None => self.report(notice),
+        }
+    }
+
+    /// Adds a notice to the alert of its own fault.
+    fn report(&mut self, notice: Notice) {
         let mut alert = self.find(&notice).cloned().unwrap_or_else(|| new(&notice));
         if is_repeated(&alert, &notice) {
             return;
@@ -53,6 +67,10 @@ impl Outbox {
                 id: alert.id,
                 key: alert.key,
                 threads: alert.threads,
+                detail: AlertDetail {
+                    members: alert.detail.members,
+                    ..AlertDetail::default()
+                },
                 ..new(&notice)
             };
         }
@@ -64,7 +82,14 @@ impl Outbox {
             match verdict_for(&alert, &notice, rise.as_ref(), receiver) {
                 Verdict::Wake => self.wake(&mut alert, &notice, rise.as_ref(), receiver),
                 Verdict::Send => {
-                    let message = message(&alert, &notice, receiver);
+                    let mut message = message(&alert, &notice, receiver);
+                    // Without more harm, what follows a page is an update.
+                    if notice.has_detail()
+                        && notice.is_page()
+                        && !notice.detail.delivery.every_anomaly
+                    {
+                        message.notice.detail.urgency = Urgency::Notice;
+                    }
                     self.send(&mut alert, message);
                 }
                 Verdict::Group => self.group(&alert, &notice, receiver),
@@ -73,6 +98,10 @@ impl Outbox {
         }
         add_host(&mut alert, &notice);
         rises::record(&mut alert, &notice, rise);
+        members::record(&mut alert, &notice);
+        if notice.detail.is_due {
+            self.hasten(&alert.id);
+        }
         self.put_alert(alert);
     }
 
@@ -83,6 +112,9 @@ impl Outbox {
     }
 
     pub(super) fn find(&self, notice: &Notice) -> Option<&Alert> {
+        if let Some(root) = notice.detail.root.as_ref().filter(|_| notice.kind.opens()) {
+            return self.alert_for(root);
+        }
         let open = || self.alerts().filter(|alert| alert.is_open());
         // Informational notices, such as the same fix on many hosts, are grouped too.
         let is_same_notice = |alert: &&Alert| {
@@ -125,7 +157,13 @@ impl Outbox {
         self.withheld.insert(key, notice);
     }
 
-    fn wake(&mut self, alert: &mut Alert, notice: &Notice, rise: Option<&Rise>, to: &Receiver) {
+    pub(super) fn wake(
+        &mut self,
+        alert: &mut Alert,
+        notice: &Notice,
+        rise: Option<&Rise>,
+        to: &Receiver,
+    ) {
         let mut message = message(alert, notice, to);
         let detail = &mut message.notice.detail;
         detail.is_worse = alert.paged().contains(to);
@@ -140,12 +178,12 @@ impl Outbox {
         self.send(alert, message);
     }
 
-    fn send(&mut self, alert: &mut Alert, mut message: Message) {
+    pub(super) fn send(&mut self, alert: &mut Alert, mut message: Message) {
         let (notice, receiver) = (&message.notice, &message.receiver);
         message.is_first_page = notice.kind.opens() && !alert.paged().contains(receiver);
         let sent = Sent {
             receiver: receiver.clone(),
-            outcome: notice.kind.outcome().into(),
+            outcome: dependents::topic(notice),
             is_page: notice.kind.opens(),
             host: notice.host.clone(),
             severity: notice.severity,
@@ -163,11 +201,11 @@ impl Outbox {
                 && m.receiver == *receiver
                 && m.notice.kind.outcome() == notice.kind.outcome()
                 && m.notice.closes() == notice.closes()
+                && m.notice.detail.root.is_none()
         });
         match same {
             Some(m) if m.notice.host == notice.host || m.other_hosts.contains(&notice.host) => {}
             Some(m) => {
-                m.notice.detail.is_due |= notice.detail.is_due && m.notice.has_detail();
                 m.host_count = m.host_count.saturating_add(1);
                 if m.other_hosts.len() < MAX_NAMED_HOSTS {
                     m.other_hosts.insert(notice.host.clone());
@@ -193,6 +231,18 @@ fn verdict_for(
     let is_triggered =
         receiver.is_pager() && notice.kind.opens() && alert.paged().contains(receiver);
     if is_triggered && notice.has_detail() && !notice.detail.delivery.every_anomaly {
+        return Verdict::Group;
+    }
+    // Another host has already reported that this fault needs a person.
+    let is_plain = matches!(notice.kind, NoticeKind::Raised);
+    let is_reported =
+        alert.detail.woken.contains(receiver) && members::causes(alert).any(|m| m.is_open());
+    if is_plain
+        && is_reported
+        && notice.is_page()
+        && !alert.hosts.contains_key(&notice.host)
+        && !notice.detail.delivery.every_anomaly
+    {
         return Verdict::Group;
     }
     let is_known = alert.hosts.get(&notice.host).is_some_and(|h| h.is_open)
@@ -233,7 +283,15 @@ fn has_same_incident(alert: &Alert, notice: &Notice) -> bool {
 }
 
 fn has_incident(alert: &Alert, notice: &Notice) -> bool {
-    notice.incident.is_some() && has_same_incident(alert, notice)
+    let is_named = alert
+        .detail
+        .root
+        .iter()
+        .any(|root| root.incident == notice.incident);
+    let is_member = alert.detail.members.iter().any(|member| {
+        members::is_subject(member, notice) && !(member.is_dependent && notice.kind.opens())
+    });
+    notice.incident.is_some() && (is_named || is_member || has_same_incident(alert, notice))
 }
 
 fn is_repeated(alert: &Alert, notice: &Notice) -> bool {
@@ -249,7 +307,7 @@ fn is_repeated(alert: &Alert, notice: &Notice) -> bool {
     })
 }
 
-fn new(notice: &Notice) -> Alert {
+pub(super) fn new(notice: &Notice) -> Alert {
     let id = notice.id.as_bytes().iter().take(5);
     Alert {
         id: id.fold("alr_".to_owned(), |id, byte| format!("{id}{byte:02x}")),
@@ -268,7 +326,7 @@ fn new(notice: &Notice) -> Alert {
     }
 }
 
-fn add_host(alert: &mut Alert, notice: &Notice) {
+pub(super) fn add_host(alert: &mut Alert, notice: &Notice) {
     alert.severity = alert.severity.max(notice.severity);
     alert.updated_at = notice.at;
     if alert.hosts.len() >= MAX_ALERT_HOSTS && !alert.hosts.contains_key(&notice.host) {
@@ -284,7 +342,13 @@ fn add_host(alert: &mut Alert, notice: &Notice) {
         last_approval: None,
         detail: HostDetail::default(),
     });
-    if notice.kind.opens() || !host.is_open {
+    let is_dependent = match notice.kind.opens() {
+        true => notice.detail.root.is_some(),
+        false => {
+            (alert.detail.members.iter()).any(|m| m.is_dependent && members::is_subject(m, notice))
+        }
+    };
+    if !is_dependent && (notice.kind.opens() || !host.is_open) {
         host.incident.clone_from(&notice.incident);
     }
     host.is_open |= notice.kind.opens();

@@ -1,7 +1,7 @@
 //! Moves alerts to another outbox, and messages to another receiver.
 
 use super::grouping::remember;
-use super::{MAX_ALERT_HOSTS, MAX_SENT, Outbox, OutboxRow, rises};
+use super::{MAX_ALERT_HOSTS, MAX_SENT, Outbox, OutboxRow, members, rises};
 use hale_model::notify::{Alert, Notice, Receiver};
 
 impl Outbox {
@@ -10,19 +10,27 @@ impl Outbox {
     pub fn excerpt(&self, notice: &Notice) -> Option<Alert> {
         let mut alert = self.find(notice)?.clone();
         alert.hosts.retain(|host, _| *host == notice.host);
+        alert.detail.members.retain(|m| m.host == notice.host);
         alert.is_open().then_some(alert)
     }
 
     /// Merges an open alert of another outbox into this one. It queues nothing.
     pub fn adopt(&mut self, other: Alert) {
         let same = self.alerts().find(|a| a.is_open() && a.key == other.key);
+        let same = same.or_else(|| self.alert_for(other.detail.root.as_ref()?));
         let Some(mut alert) = same.cloned() else {
             return self.put_alert(other);
         };
         rises::merge(&mut alert, &other);
+        if !alert.detail.members.is_empty() {
+            for member in other.members().iter().filter(|m| m.is_open()) {
+                members::put(&mut alert, member.clone());
+            }
+        }
         let capacity = MAX_ALERT_HOSTS.saturating_sub(alert.hosts.len());
         let open = other.hosts.into_iter().filter(|(_, host)| host.is_open);
         alert.hosts.extend(open.take(capacity));
+        members::update_hosts(&mut alert);
         for sent in other.sent {
             remember(&mut alert, sent);
         }

@@ -2,13 +2,18 @@
 //! report it. Notices without a detail change nothing here.
 
 use super::grouping::is_within_window;
-use super::{MAX_RISES, MAX_SENT};
-use hale_model::notify::{Alert, AlertHost, Notice, Receiver, Rise};
+use super::{MAX_RISES, MAX_SENT, members};
+use hale_model::notify::{Alert, AlertHost, Notice, NoticeKind, Receiver, Rise};
 use hale_model::{Digest, Urgency};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The length of a rise's ID.
 const ID_BYTES: usize = 8;
+/// A dependent that fails this long after its cause is more harm.
+const LATE_DEPENDENT_DELAY: Duration = Duration::from_secs(300);
+/// The same once the alert is acknowledged.
+const ACKNOWLEDGED_DEPENDENT_DELAY: Duration = Duration::from_secs(90);
 
 /// Returns the rise that a notice starts or joins, if it reports one.
 pub(super) fn of(alert: &Alert, notice: &Notice) -> Option<Rise> {
@@ -41,16 +46,39 @@ fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
     if !alert.is_open() || !notice.is_page() {
         return None;
     }
+    if alert.urgency() < Urgency::Page {
+        return Some("urgency");
+    }
+    if notice.detail.root.is_some() {
+        return is_late(alert, notice).then_some("dependents");
+    }
+    let is_first = alert.detail.woken.is_empty() || members::causes(alert).next().is_none();
     let is_recent = (alert.sent.iter()).any(|s| s.is_page && is_within_window(s.at, notice.at));
     match alert.hosts.get(&notice.host).filter(|h| h.detail.has_paged) {
-        _ if alert.urgency() < Urgency::Page => Some("urgency"),
+        Some(_) if members::has_cause_ended(alert) => Some("relapse"),
         Some(host) if !host.is_open || host.detail.paged_incident < notice.incident => {
             Some("relapse")
         }
-        None if notice.detail.delivery.every_anomaly => None,
+        None if is_first || notice.detail.delivery.every_anomaly => None,
         None if !is_recent || alert.acknowledged.is_some() => Some("spread"),
         _ => None,
     }
+}
+
+/// Returns whether a dependent's first page comes too late to be part of the known outage.
+fn is_late(alert: &Alert, notice: &Notice) -> bool {
+    let member = members::open(alert, notice);
+    let joined_at = member.map_or(notice.at, |member| member.joined_at);
+    let delay = match alert.acknowledged.as_ref().filter(|ack| ack.at < joined_at) {
+        Some(_) => ACKNOWLEDGED_DEPENDENT_DELAY,
+        None => LATE_DEPENDENT_DELAY,
+    };
+    let paged_at = alert
+        .detail
+        .rises
+        .last()
+        .map_or(alert.opened_at, |rise| rise.at);
+    member.is_none_or(|member| member.is_quiet) && joined_at.since(paged_at) >= delay
 }
 
 /// Returns whether a receiver must get a notice, whatever it has been sent before.
@@ -70,6 +98,9 @@ pub(super) fn upgrade(alert: &mut Alert) {
             alert.hosts.values_mut().for_each(mark_paged);
         }
     }
+    if alert.is_open() && alert.detail.members.is_empty() {
+        alert.detail.members = alert.members().into_owned();
+    }
 }
 
 /// Returns the key with which a rise is triggered. At the limit, it is an earlier one.
@@ -86,20 +117,22 @@ pub(super) fn add_pager_keys<'a>(alert: &mut Alert, keys: impl IntoIterator<Item
 
 /// Records the urgency and the rise of a notice whose messages are queued.
 pub(super) fn record(alert: &mut Alert, notice: &Notice, rise: Option<Rise>) {
-    if !notice.has_detail() || (!notice.kind.opens() && alert.has_detail()) {
+    if !notice.has_detail() {
+        return;
+    }
+    describe(alert, notice);
+    if !notice.kind.opens() && !alert.detail.members.is_empty() {
         return;
     }
     if notice.is_page() {
         extend(&mut alert.detail.woken, &notice.receivers, MAX_SENT);
-        if let Some(host) = alert.hosts.get_mut(&notice.host) {
+        if let (Some(host), None) = (alert.hosts.get_mut(&notice.host), &notice.detail.root) {
             mark_paged(host);
         }
     }
     if notice.detail.urgency >= alert.detail.urgency {
         alert.detail.urgency = notice.detail.urgency;
-        alert.detail.briefing.clone_from(&notice.detail.briefing);
         if rise.as_ref().is_some_and(|rise| !has(alert, &rise.id)) {
-            alert.title.clone_from(&notice.title);
             alert.acknowledged = None;
         }
     }
@@ -113,6 +146,28 @@ pub(super) fn record(alert: &mut Alert, notice: &Notice, rise: Option<Rise>) {
     put(alert, rise);
 }
 
+/// Takes a notice's title and briefing if they describe the cause best.
+fn describe(alert: &mut Alert, notice: &Notice) {
+    let is_first = members::causes(alert).next().is_none();
+    let is_lead = alert.detail.lead == notice.incident && members::open(alert, notice).is_some();
+    let is_best = match (&notice.detail.root, notice.kind.opens()) {
+        (Some(_), _) => is_first,
+        (None, true) => is_first || is_lead || notice.detail.urgency >= alert.detail.urgency,
+        (None, false) => {
+            alert.detail.members.is_empty() || (is_lead && notice.kind == NoticeKind::Update)
+        }
+    };
+    if is_best {
+        alert.title.clone_from(&notice.title);
+        alert.detail.briefing.clone_from(&notice.detail.briefing);
+        alert.detail.lead.clone_from(&notice.incident);
+        alert
+            .detail
+            .closing
+            .take_if(|closing| closing.host == notice.host);
+    }
+}
+
 /// Adds what another outbox has recorded for the same fault.
 pub(super) fn merge(alert: &mut Alert, other: &Alert) {
     if !other.has_detail() {
@@ -121,11 +176,23 @@ pub(super) fn merge(alert: &mut Alert, other: &Alert) {
     upgrade(alert);
     let rises = other.detail.rises.iter();
     let new: Vec<_> = rises.filter(|rise| !has(alert, &rise.id)).collect();
-    if (other.detail.urgency, !new.is_empty()) > (alert.detail.urgency, false) {
-        alert.detail.urgency = other.detail.urgency;
-        alert.detail.briefing.clone_from(&other.detail.briefing);
+    let is_worse = (other.detail.urgency, !new.is_empty()) > (alert.detail.urgency, false);
+    let has_cause = |alert: &Alert| members::causes(alert).next().is_some();
+    if (has_cause(other), is_worse) > (has_cause(alert), false) {
         alert.title.clone_from(&other.title);
-        alert.acknowledged = None;
+        alert.detail.briefing.clone_from(&other.detail.briefing);
+        alert.detail.lead.clone_from(&other.detail.lead);
+    }
+    if is_worse {
+        (alert.detail.urgency, alert.acknowledged) = (other.detail.urgency, None);
+    }
+    alert.detail.root = alert
+        .detail
+        .root
+        .take()
+        .or_else(|| other.detail.root.clone());
+    if other.id != alert.id && other.id.len() == alert.id.len() {
+        extend(&mut alert.detail.aliases, [&other.id], MAX_SENT);
     }
     for rise in new {
         put(alert, rise.clone());

@@ -10,6 +10,8 @@ use std::time::Duration;
 const OVERDUE_DELAY: Duration = Duration::from_secs(60);
 /// How long a resolved alert keeps its thread for a fault that returns.
 const RESOLVED_RETENTION: Duration = Duration::from_secs(24 * 3600);
+/// The same for an announced alert that lists its incidents, which a postmortem needs.
+const POSTMORTEM_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long an open alert is kept without an update.
 const OPEN_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
 
@@ -67,6 +69,9 @@ impl Outbox {
     fn is_obsolete(&self, alert: &Alert, now: Timestamp) -> bool {
         let retention = match alert.is_open() {
             true => OPEN_RETENTION,
+            false if !alert.detail.members.is_empty() && alert.is_announced() => {
+                POSTMORTEM_RETENTION
+            }
             false => RESOLVED_RETENTION,
         };
         now.since(alert.updated_at) >= retention && !self.has_messages_for(&alert.key)

@@ -1,5 +1,6 @@
 //! Grouping, silences and limits of the outbox.
 
+mod dependents;
 mod urgency;
 
 use super::*;

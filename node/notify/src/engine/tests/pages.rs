@@ -129,3 +129,19 @@ fn a_full_inbox_takes_a_page_and_an_older_file_is_read() {
         "slow"
     );
 }
+
+#[tokio::test]
+async fn an_alert_is_listed_without_a_notifier_or_a_quorum() {
+    let world = World::new(1, RULES_WITH_URGENCY).await;
+    world.has_no_quorum.store(true, Relaxed);
+    let engine = world.start(0);
+    engine.reconfigure(&NotifyConfig::default()).unwrap();
+    let open = || engine.read_alerts(|all, _| all.alerts().filter(|a| a.is_open()).count());
+    engine.submit(titled("down", Urgency::Page)).await;
+    until(|| open() == 1).await;
+    world.has_no_quorum.store(false, Relaxed);
+    until(|| world.open_hosts() == 1).await;
+    world.has_no_quorum.store(true, Relaxed);
+    engine.submit(notice(NoticeKind::Recovered, 1)).await;
+    until(|| open() == 0).await;
+}
