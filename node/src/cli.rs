@@ -1,6 +1,7 @@
 //! The command line. `args` defines the commands, `entry` dispatches them, and each group of client
 //! commands has its own file.
 
+mod alerts;
 mod approvals;
 mod args;
 mod audit;
@@ -102,6 +103,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Thaw(args) => freeze::thaw(args, &client()?, out).await,
         ClientCommand::Maintenance(command) => maintenance::run(command, globals, out).await,
         ClientCommand::Notify(command) => notify::run(command, &client()?, out).await,
+        ClientCommand::Alerts(args) => alerts::run(args, &client()?, out).await,
         ClientCommand::Ack(args) => notify::ack(args, &client()?, out).await,
         ClientCommand::Silence(command) => silence::run(command, &client()?, out).await,
         ClientCommand::Metrics(args) => metrics::run(args, &client()?, out).await,

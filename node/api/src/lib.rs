@@ -47,7 +47,7 @@ pub use request::{
     filter_query,
 };
 pub use request::{ChangeQuery, IncidentSearch, PublishRequest, RevertRequest};
-pub use response::{AccessWarning, AlertView, FactsView, NotifierTest, NotifierView};
+pub use response::{AccessWarning, AlertMember, AlertView, FactsView, NotifierTest, NotifierView};
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,
     CheckpointView, EntryPage, EntryView, EpisodeView, ErrorBody, ErrorView, Excluded,

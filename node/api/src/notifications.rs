@@ -1,10 +1,12 @@
 //! The routes of notifiers, alerts and silences: what they need of the node, and their handlers.
 
+use crate::Problem;
 use crate::alertmanager::{AlertmanagerMessage, AlertsAccepted};
 use crate::backend::Reply;
 use crate::call::Call;
 use crate::request::{
-    AckRequest, ByRequest, Consistency, NotifyTestRequest, SilenceRequest, validate_name,
+    AckRequest, ByRequest, Consistency, IncidentFilter, NotifyTestRequest, SilenceRequest,
+    validate_name,
 };
 use crate::response::envelopes::{Alerts, NotifierTests, Notifiers, Silences};
 use crate::response::{AlertView, NotifierTest, NotifierView};
@@ -28,8 +30,15 @@ pub trait Notifications {
     /// Returns the cluster's digest of the last 24 hours.
     async fn digest(&self) -> Reply<DailyDigest>;
 
-    /// Returns the open alerts, oldest first.
-    async fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>>;
+    /// Returns the alerts, oldest first.
+    async fn alerts(
+        &self,
+        state: IncidentFilter,
+        consistency: Consistency,
+    ) -> Reply<Vec<AlertView>>;
+
+    /// Returns an alert, given its ID or that of one of its incidents.
+    async fn alert(&self, id: String, consistency: Consistency) -> Reply<AlertView>;
 
     /// Acknowledges or resolves an alert, given its ID or that of one of its incidents.
     async fn acknowledge(&self, id: String, request: AckRequest) -> Reply<AlertView>;
@@ -58,15 +67,35 @@ pub(crate) async fn test(c: Call) -> Reply<NotifierTests> {
 }
 
 pub(crate) async fn alerts(c: Call) -> Reply<Alerts> {
-    let mut alerts = c.backend().alerts(c.consistency()).await?;
-    alerts.retain(|alert| (alert.hosts.iter()).any(|host| c.sees(host, alert.service.as_ref())));
+    let state = match c.text("state") {
+        Some("resolved") => IncidentFilter::Resolved,
+        Some("all") => IncidentFilter::All,
+        _ => IncidentFilter::Open,
+    };
+    let all = c.backend().alerts(state, c.consistency()).await?;
+    let alerts = all.into_iter().flat_map(|a| visible(&c, a)).collect();
     Ok(Alerts { alerts })
+}
+
+pub(crate) async fn alert(c: Call) -> Reply<AlertView> {
+    let id: String = c.part("id")?;
+    validate_name("alert ID", &id)?;
+    let alert = c.backend().alert(id, c.consistency()).await?;
+    visible(&c, alert)
+}
+
+/// Returns the part of an alert that is within the caller's scope.
+fn visible(c: &Call, alert: AlertView) -> Reply<AlertView> {
+    let id = alert.id.clone();
+    let part = alert.restricted(|host, service| c.sees(host, service));
+    part.ok_or_else(|| Problem::not_found("alert", &id, "hale alerts"))
 }
 
 pub(crate) async fn acknowledge(c: Call) -> Reply<AlertView> {
     let id: String = c.part("id")?;
     validate_name("alert ID", &id)?;
-    c.backend().acknowledge(id, c.body()?).await
+    let alert = c.backend().acknowledge(id, c.body()?).await?;
+    visible(&c, alert)
 }
 
 pub(crate) async fn silences(c: Call) -> Reply<Silences> {

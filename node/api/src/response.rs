@@ -1,6 +1,7 @@
 //! Response bodies, where they differ from the domain types. The OpenAPI schemas are derived from
 //! these types, and their doc comments are the published descriptions.
 
+mod alerts;
 mod approval;
 mod audit;
 mod changes;
@@ -14,6 +15,7 @@ mod publish;
 mod series;
 pub(crate) mod untyped;
 
+pub use alerts::*;
 pub use approval::*;
 pub use audit::*;
 pub use changes::*;
@@ -254,6 +256,9 @@ pub struct IncidentRow {
     /// that no recovery is recorded.
     #[serde(default)]
     pub from_audit_log: bool,
+    /// The ID of the alert that holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alert: Option<String>,
 }
 
 impl IncidentRow {
@@ -289,6 +294,7 @@ impl IncidentRow {
             route: decision.map(|d| d.route),
             outcome,
             from_audit_log: false,
+            alert: None,
         }
     }
 }

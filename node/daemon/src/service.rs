@@ -2,6 +2,7 @@
 
 mod access_log;
 mod alertmanager;
+mod alerts;
 mod audit;
 pub(crate) mod backend;
 mod baselines;

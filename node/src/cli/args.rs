@@ -183,6 +183,8 @@ pub(crate) enum ClientCommand {
     /// Test notifiers, or list their queues
     #[command(subcommand)]
     Notify(notify::NotifyCommand),
+    /// List alerts: each cause with the incidents that share it
+    Alerts(super::alerts::AlertsArgs),
     /// Acknowledge an alert, or list the open alerts
     Ack(notify::AckArgs),
     /// Withhold notifications for a limited time

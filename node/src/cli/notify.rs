@@ -1,7 +1,7 @@
-//! `hale notify` and `hale ack`: tests and lists notifiers, and lists and acknowledges alerts.
+//! `hale notify` and `hale ack`: tests and lists notifiers, and acknowledges alerts.
 
 use super::client::part;
-use super::out::{Out, Style, Table, age, many, maybe, plain};
+use super::out::{Out, Style, Table, maybe, plain};
 use super::{CliError, Client, Exit, ok_unless, operator};
 use clap::{Args, Subcommand};
 use hale_api::{AckRequest, AlertView, NotifierTest, NotifierView, NotifyTestRequest};
@@ -133,7 +133,9 @@ async fn list(client: &Client, out: &Out) -> Result<(), CliError> {
 
 pub(super) async fn ack(args: AckArgs, client: &Client, out: &Out) -> Exit {
     let Some(id) = args.id else {
-        return alerts(client, out).await.map(|()| ExitCode::SUCCESS);
+        return super::alerts::list("open", client, out)
+            .await
+            .map(|()| ExitCode::SUCCESS);
     };
     let request = AckRequest {
         resolve: args.resolve,
@@ -150,32 +152,4 @@ pub(super) async fn ack(args: AckArgs, client: &Client, out: &Out) -> Exit {
     let rest = format!("{}{by}: {}", alert.id, alert.title);
     out.done(Style::Good, verb, &rest)?;
     Ok(ExitCode::SUCCESS)
-}
-
-async fn alerts(client: &Client, out: &Out) -> Result<(), CliError> {
-    let alerts: Vec<AlertView> = client.list("/v1/alerts", "alerts").await?;
-    out.value(&alerts)?;
-    if alerts.is_empty() {
-        return out.line("No alert is open.");
-    }
-    let head = [
-        "ALERT", "AGE", "URGENCY", "SEVERITY", "HOSTS", "ACKED BY", "TITLE",
-    ];
-    let mut table = Table::new(head).with_flexible_end();
-    for alert in alerts {
-        let hosts = match &alert.hosts[..] {
-            [host] => host.to_string(),
-            hosts => many(hosts.len() as u64, "host", "hosts"),
-        };
-        table.row([
-            plain(alert.id),
-            plain(age(alert.opened_at)),
-            plain(alert.urgency.as_str()),
-            plain(alert.severity.as_str()),
-            plain(hosts),
-            maybe(alert.acknowledged.map(|ack| ack.by)),
-            plain(alert.title),
-        ]);
-    }
-    table.print(out)
 }

@@ -33,7 +33,7 @@ list!(Tokens, tokens: TokenView, "The join tokens, sorted by expiry time.");
 list!(Windows, windows: Window, "The active maintenance windows, oldest first.");
 list!(Notifiers, notifiers: NotifierView, "The notifiers, sorted by name.");
 list!(NotifierTests, results: NotifierTest, "The result of each notifier's test.");
-list!(Alerts, alerts: AlertView, "The open alerts, oldest first.");
+list!(Alerts, alerts: AlertView, "The alerts, oldest first.");
 list!(Silences, silences: Silence, "The active silences, oldest first.");
 
 /// The response to a liveness check.

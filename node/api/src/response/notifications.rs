@@ -1,7 +1,5 @@
-//! Notifiers, their queues and the open alerts.
+//! Notifiers and their queues.
 
-use hale_model::notify::{Acknowledgment, Alert};
-use hale_model::{HostName, IncidentId, ServiceName, Severity, Timestamp, Urgency};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -32,48 +30,4 @@ pub struct NotifierTest {
     pub ok: bool,
     /// The cause of the failure.
     pub error: Option<String>,
-}
-
-/// One fault, on any number of hosts, of which people were notified.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct AlertView {
-    /// The alert's ID.
-    pub id: String,
-    /// The title of its first incident, or of the latest that reported more harm.
-    pub title: String,
-    /// The highest severity reported.
-    pub severity: Severity,
-    /// The highest urgency reported.
-    #[serde(default)]
-    pub urgency: Urgency,
-    /// The environment.
-    pub environment: String,
-    /// The affected service.
-    pub service: Option<ServiceName>,
-    /// The time when it was opened or reopened.
-    pub opened_at: Timestamp,
-    /// The hosts that have not recovered. Empty once the alert is resolved.
-    pub hosts: Vec<HostName>,
-    /// The incidents of those hosts.
-    pub incidents: Vec<IncidentId>,
-    /// The acknowledgment, if there is one.
-    pub acknowledged: Option<Acknowledgment>,
-}
-
-impl From<&Alert> for AlertView {
-    fn from(alert: &Alert) -> Self {
-        let open = alert.hosts.values().filter(|host| host.is_open);
-        Self {
-            id: alert.id.clone(),
-            title: alert.title.clone(),
-            severity: alert.severity,
-            urgency: alert.urgency(),
-            environment: alert.environment.clone(),
-            service: alert.service.clone(),
-            opened_at: alert.opened_at,
-            hosts: alert.open_hosts().cloned().collect(),
-            incidents: open.filter_map(|host| host.incident.clone()).collect(),
-            acknowledged: alert.acknowledged.clone(),
-        }
-    }
 }

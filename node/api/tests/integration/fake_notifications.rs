@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use hale_api::*;
 use hale_model::Severity;
 use hale_model::history::{DailyDigest, HostHistory};
-use hale_model::notify::{Acknowledgment, Silence};
+use hale_model::notify::{Acknowledgment, AlertRoot, Silence};
 
 fn alert(by: Option<String>) -> AlertView {
     AlertView {
@@ -17,6 +17,26 @@ fn alert(by: Option<String>) -> AlertView {
         environment: "production".into(),
         service: None,
         opened_at: at(),
+        updated_at: at(),
+        resolved_at: None,
+        briefing: Default::default(),
+        root: Some(AlertRoot {
+            key: "key".into(),
+            host: Some(host()),
+            service: None,
+            incident: Some(incident_id()),
+            title: "shop is down".into(),
+        }),
+        members: vec![AlertMember {
+            host: host(),
+            service: None,
+            incident: Some(incident_id()),
+            title: "shop is down".into(),
+            is_dependent: false,
+            joined_at: at(),
+            ended_at: None,
+            requests: vec![],
+        }],
         hosts: vec![host()],
         incidents: vec![incident_id()],
         acknowledged: by.map(|by| Acknowledgment { by, at: at() }),
@@ -66,7 +86,10 @@ impl Notifications for Fake {
     async fn digest(&self) -> Reply<DailyDigest> {
         Ok(DailyDigest::of(&[], at(), at(), vec![host()]))
     }
-    async fn alerts(&self, _: Consistency) -> Reply<Vec<AlertView>> {
+    async fn alert(&self, _: String, _: Consistency) -> Reply<AlertView> {
+        Ok(alert(None))
+    }
+    async fn alerts(&self, _: IncidentFilter, _: Consistency) -> Reply<Vec<AlertView>> {
         Ok(vec![alert(None)])
     }
     async fn acknowledge(&self, _: String, request: AckRequest) -> Reply<AlertView> {
@@ -91,4 +114,28 @@ impl Notifications for Fake {
     async fn end_silence(&self, _: String, _: ByRequest) -> Reply<Silence> {
         Ok(silence())
     }
+}
+
+#[test]
+fn an_alert_merged_from_two_hosts_shows_each_caller_only_their_scope() {
+    let (web, mut other) = (hale_model::HostName::new("web-1").unwrap(), alert(None));
+    other.members[0] = AlertMember {
+        host: web.clone(),
+        title: "nginx on web-1 fails".into(),
+        is_dependent: true,
+        ..other.members[0].clone()
+    };
+    let both = other.merged(alert(None), &host());
+    assert_eq!(both.briefing.affects, ["nginx on web-1 fails"]);
+    let shown = |is_web| {
+        format!(
+            "{:?}",
+            both.clone()
+                .restricted(|h, _| (*h == web) == is_web)
+                .unwrap()
+        )
+    };
+    assert!(!shown(true).contains("shop") && !shown(true).contains(host().as_str()));
+    assert!(shown(false).contains("shop") && !shown(false).contains("web-1"));
+    assert_eq!(both.restricted(|_, _| false), None);
 }

@@ -19,6 +19,8 @@ pub(crate) use hale_notify::ConfigError as NotifyError;
 use super::Dependencies;
 use crate::config::{NotifyConfig, SharedConfig};
 use crate::support::now;
+use hale_consensus::Ledger;
+use hale_consensus::ledger::outbox::Outbox;
 use hale_model::briefing::Briefing;
 use hale_model::history::DailyDigest;
 use hale_model::ledger::{Approval, Note};
@@ -30,7 +32,7 @@ use hale_notify::Engine;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A handle for sending notifications. It does nothing if no notifier is configured.
+/// A handle for sending notifications. Without a notifier, it only keeps the alerts.
 #[derive(Clone)]
 pub(crate) struct Notifier(Arc<Inner>);
 
@@ -186,6 +188,11 @@ impl Notifier {
         };
         let notice = self.notice(NoticeKind::Raised, alert);
         self.0.engine.test(only, &notice).await
+    }
+
+    /// Reads the ledger's alerts together with those that only this node has.
+    pub(crate) fn read_alerts<T>(&self, view: impl FnOnce(&Outbox, &Ledger) -> T) -> T {
+        self.0.engine.read_alerts(view)
     }
 
     /// Returns the queues and the counters.

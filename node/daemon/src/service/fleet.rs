@@ -202,9 +202,12 @@ impl NodeState {
     async fn locate(self: &Arc<Self>, id: &IncidentId) -> (Option<HostName>, Option<IncidentView>) {
         let in_ledger = |ledger: &Ledger| {
             let requested = ledger.approvals().find(|a| a.incident == *id);
-            let mut alerted = ledger.outbox().alerts().flat_map(|alert| &alert.hosts);
-            let alerted = alerted.find(|(_, state)| state.incident.as_ref() == Some(id));
-            (requested.map(|a| a.host.clone())).or(alerted.map(|(host, _)| host.clone()))
+            let alerted = || {
+                let members = ledger.outbox().alert_of(id)?.members();
+                let member = members.iter().find(|m| m.incident.as_ref() == Some(id));
+                member.map(|member| member.host.clone())
+            };
+            requested.map(|a| a.host.clone()).or_else(alerted)
         };
         let known = (self.fleet_cache.host_of(id)).or_else(|| self.consensus.read_stale(in_ledger));
         if known.is_some() {

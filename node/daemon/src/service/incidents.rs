@@ -218,7 +218,12 @@ impl NodeState {
         // A run is skipped as soon as the checks pass, which the fault may still outlast.
         let is_premature =
             status == Some(OutcomeStatus::SelfResolved) && incident.resolved_at.is_none();
-        IncidentRow::of(incident, decision, status.filter(|_| !is_premature))
+        let alert =
+            (self.consensus).read_stale(|l| Some(l.outbox().alert_of(&incident.id)?.id.clone()));
+        IncidentRow {
+            alert,
+            ..IncidentRow::of(incident, decision, status.filter(|_| !is_premature))
+        }
     }
 
     fn outcome(&self, id: &IncidentId) -> Option<Outcome> {

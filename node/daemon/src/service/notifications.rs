@@ -1,13 +1,15 @@
 //! Lists and tests notifiers, acknowledges alerts, and manages silences.
 
 use super::NodeState;
+use super::alerts;
 use super::backend::NodeBackend;
 use crate::support::now;
 use async_trait::async_trait;
 use hale_api::metrics::{Family, Kind};
 use hale_api::{
     AckRequest, AlertView, AlertmanagerMessage, AlertsAccepted, ByRequest, Consistency,
-    Notifications, NotifierTest, NotifierView, NotifyTestRequest, Problem, Reply, SilenceRequest,
+    IncidentFilter, Notifications, NotifierTest, NotifierView, NotifyTestRequest, Problem, Reply,
+    SilenceRequest,
 };
 use hale_consensus::Ledger;
 use hale_model::access::Caller;
@@ -62,22 +64,24 @@ impl Notifications for NodeBackend {
         Ok(self.node.current_digest().await)
     }
 
-    async fn alerts(&self, consistency: Consistency) -> Reply<Vec<AlertView>> {
-        let open = |ledger: &Ledger| {
-            let open = ledger.outbox().alerts().filter(|alert| alert.is_open());
-            open.map(AlertView::from).collect::<Vec<_>>()
-        };
-        let mut alerts = self.node.ledger(consistency, open).await?;
-        alerts.sort_by_key(|alert| alert.opened_at);
-        Ok(alerts)
+    async fn alerts(
+        &self,
+        state: IncidentFilter,
+        consistency: Consistency,
+    ) -> Reply<Vec<AlertView>> {
+        Ok(self.node.list_alerts(state, consistency).await)
+    }
+
+    async fn alert(&self, id: String, consistency: Consistency) -> Reply<AlertView> {
+        self.node.find_alert(&id, consistency).await
     }
 
     async fn acknowledge(&self, id: String, request: AckRequest) -> Reply<AlertView> {
         let caller = self.claiming(&request.by)?;
-        let is_meant = |a: &AlertView| a.id == id || a.incidents.iter().any(|i| i.as_str() == id);
         let missing = || Problem::not_found("open alert", &id, "hale ack");
-        let open = self.alerts(Consistency::Linearizable).await?;
-        let alert = open.into_iter().find(is_meant).ok_or_else(missing)?;
+        let open = |l: &Ledger| l.outbox().lookup(&id).filter(|a| a.is_open()).cloned();
+        let open = self.node.ledger(Consistency::Linearizable, open).await?;
+        let alert = open.ok_or_else(missing)?;
         let action = match request.resolve {
             true => NotificationAction::Resolve,
             false => NotificationAction::Acknowledge,
@@ -87,7 +91,12 @@ impl Notifications for NodeBackend {
             ..entry(&caller, action, &alert.id, alert.title)
         };
         self.node.write_notification(&caller, &entry).await?;
-        let changed = |ledger: &Ledger| ledger.outbox().alert(&alert.id).map(AlertView::from);
+        let changed = |ledger: &Ledger| {
+            ledger
+                .outbox()
+                .alert(&alert.id)
+                .map(|a| alerts::view(a, ledger))
+        };
         let changed = self.node.ledger(Consistency::Linearizable, changed).await?;
         changed.ok_or_else(missing)
     }

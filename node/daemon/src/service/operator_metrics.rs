@@ -93,7 +93,10 @@ fn alerts(ledger: &Ledger) -> Family {
     for severity in [Severity::Info, Severity::Warning, Severity::Critical] {
         for (label, is_acknowledged) in [("false", false), ("true", true)] {
             let alerts = ledger.outbox().alerts().filter(|a| {
-                a.is_open() && a.severity == severity && a.acknowledged.is_some() == is_acknowledged
+                a.is_open()
+                    && a.is_announced()
+                    && a.severity == severity
+                    && a.acknowledged.is_some() == is_acknowledged
             });
             let labels = [("severity", severity.as_str()), ("acknowledged", label)];
             family = family.point(labels, alerts.count() as f64);

@@ -53,10 +53,15 @@ pub(super) fn routes() -> Vec<Route> {
             .body(json::<NotifyTestRequest>())
             .json(notifications::test),
         get("/v1/alerts", "alerts")
-            .about("Lists the open alerts")
+            .about("Lists the alerts; without a quorum, those that the responding hosts know")
+            .needs(Role::Viewer, Reach::Any)
+            .query(&[STATE, CONSISTENCY])
+            .json(notifications::alerts),
+        get("/v1/alerts/{id}", "alert")
+            .about("Returns an alert, given its ID or an incident's")
             .needs(Role::Viewer, Reach::Any)
             .query(READ)
-            .json(notifications::alerts),
+            .json(notifications::alert),
         post("/v1/alerts/{id}/ack", "acknowledge")
             .about("Acknowledges or resolves an alert, given its ID or an incident's")
             .needs(Role::Operator, Reach::Any)
