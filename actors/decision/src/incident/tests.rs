@@ -517,7 +517,7 @@ proptest! {
 }
 
 #[test]
-fn an_incident_of_only_checks_is_recovering_once_they_pass() {
+fn an_incident_is_recovering_while_its_checks_pass_despite_a_deviation() {
     let mut correlator = Correlator::new(Settings::default());
     let down = anomaly("health.up{check=\"web\"}", PG, -9.0);
     let fails = Event {
@@ -538,7 +538,8 @@ fn an_incident_of_only_checks_is_recovering_once_they_pass() {
     // The anomaly persists until the baseline has confirmed the recovery.
     assert!(recovers(1.0, &down, &[]));
     let busy = anomaly("process.cpu_percent", PG, 9.0);
-    assert!(!recovers(1.0, &[down[0].clone(), busy], &[]));
+    assert!(recovers(1.0, &[down[0].clone(), busy], &[]));
+    assert!(!recovers(0.0, &down, &[]));
 }
 
 #[test]
