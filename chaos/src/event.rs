@@ -84,6 +84,18 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "what")]
 pub enum What {
+    /// All hosts get the same fault.
+    SharedFault {
+        /// Their number.
+        hosts: usize,
+        /// Whether the fix helps.
+        is_curable: bool,
+    },
+    /// A run has ended that fault on a host.
+    Cured {
+        /// The host.
+        host: usize,
+    },
     /// The ledger granted a lease.
     Granted {
         /// The fencing token.

@@ -1,6 +1,7 @@
 //! Checks an event log for invariant violations. It shares no code with the system under test.
 
 mod audit;
+mod rollout;
 
 use crate::event::{Happened, What};
 use crate::histories;
@@ -187,6 +188,18 @@ pub enum Violation {
         /// The fencing token.
         fence: Fence,
     },
+    /// A fix ran on a third host before it had helped on any.
+    #[error("at {at_ms} ms a fix that had not helped ran on a third host")]
+    RolloutSpread {
+        /// The time in milliseconds.
+        at_ms: u64,
+    },
+    /// A fix that helps did not reach every host.
+    #[error("a fix that helps never reached {left} hosts")]
+    RolloutStalled {
+        /// The number of hosts that still fail.
+        left: usize,
+    },
     /// A lease was granted during a freeze.
     #[error("at {at_ms} ms fence {fence} was granted while the cluster was frozen")]
     StartedFrozen {
@@ -242,6 +255,7 @@ pub fn judge(log: &[Happened]) -> Vec<Violation> {
     for happened in log {
         judge.observe(happened);
     }
+    judge.violations.extend(rollout::judge(log));
     judge.violations.extend(histories::judge(log));
     judge.violations.extend(audit::judge(log));
     judge.violations
@@ -364,6 +378,8 @@ impl Checker {
                 self.dequeued = place.map(|(place, _)| (execution.clone(), *place));
                 self.queue.retain(|_, (e, _)| e != execution);
             }
+            // See `rollout`.
+            What::SharedFault { .. } | What::Cured { .. } => {}
             // See `histories`.
             What::Asked { .. } | What::Answered { .. } | What::Unanswered { .. } => {}
             // See `audit`.

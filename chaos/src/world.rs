@@ -7,6 +7,7 @@ mod group;
 mod network;
 mod playbooks;
 mod registers;
+mod rollout;
 mod runs;
 
 pub use faults::{Fault, FaultKind};
@@ -70,6 +71,11 @@ impl Default for Scenario {
 #[derive(Debug)]
 enum Due {
     Incident(usize),
+    /// A host measures the fault that all hosts share.
+    Observe {
+        host: usize,
+        polls: u64,
+    },
     /// A task of a host in one boot. It is dropped if the host has crashed since.
     Task {
         host: usize,
@@ -165,18 +171,22 @@ pub struct World {
     log: Vec<Happened>,
     end_ms: u64,
     playbooks: [Playbook; 2],
+    shared_fault: Option<rollout::SharedFault>,
 }
 
 impl World {
     /// Runs the simulation of a seed and returns its events.
     pub fn run(seed: u64, scenario: &Scenario) -> Vec<Happened> {
-        let mut world = Self::new(seed, scenario);
-        while let Some((at, due)) = world.queue.pop_until(world.end_ms + SETTLE_MS + 1) {
-            world.now_ms = at;
-            world.dispatch(due);
+        Self::new(seed, scenario).run_to_end()
+    }
+
+    fn run_to_end(mut self) -> Vec<Happened> {
+        while let Some((at, due)) = self.queue.pop_until(self.end_ms + SETTLE_MS + 1) {
+            self.now_ms = at;
+            self.dispatch(due);
         }
-        world.end();
-        world.log
+        self.end();
+        self.log
     }
 
     /// Returns the fault schedule of a seed, including omitted faults.
@@ -227,6 +237,7 @@ impl World {
             log: Vec::new(),
             end_ms: scenario.duration_ms,
             playbooks: [playbook(true), playbook(false)],
+            shared_fault: None,
             rng,
         };
         world.plan_faults(scenario);
@@ -294,6 +305,7 @@ impl World {
             Due::Incident(host) | Due::Task { host, .. } | Due::Heartbeat { host, .. } => {
                 Some(*host)
             }
+            Due::Observe { host, .. } => Some(*host),
             Due::Operation(planned) => Some(planned.host),
             Due::Message { to, .. } => Some(*to),
             Due::Elect | Due::FaultStart(_) | Due::FaultEnd(_) => None,
@@ -316,6 +328,7 @@ impl World {
             Due::Message { from, to, message } => self.receive(from, to, message),
             Due::Heartbeat { host, term } => self.heartbeat(host, term),
             Due::Operation(planned) => self.operation(planned),
+            Due::Observe { host, polls } => self.observe_fault(host, polls),
             Due::Elect => self.elect(),
             Due::FaultStart(fault) => self.start_fault(fault),
             Due::FaultEnd(fault) => self.end_fault(fault),

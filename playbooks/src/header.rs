@@ -111,6 +111,15 @@ impl From<&Playbook> for Header {
     }
 }
 
+impl Playbook {
+    /// Returns whether its remedy is a restart, and not a repair that ends with one.
+    pub fn is_restart(&self) -> bool {
+        self.remedy == Remedy::GenericRestart
+            || self.tags.iter().any(|tag| tag == "restart")
+            || self.target.is_empty() && self.steps.first().is_some_and(restarts_its_service)
+    }
+}
+
 fn restarts_its_service(step: &Step) -> bool {
     if let Action::SystemdUnit(step) = &step.action {
         return step.operation == UnitOperation::Restart && step.unit.as_str() == "${service.unit}";

@@ -3,7 +3,7 @@
 use crate::error::Error;
 use hale_model::access::Actor;
 use hale_model::execution::Mode;
-use hale_model::ledger::{MAX_BODY_BYTES, Scope};
+use hale_model::ledger::{MAX_BODY_BYTES, RolloutClaim, Scope};
 use hale_model::review::Review;
 use hale_model::{
     ApprovalId, Decision, Digest, ExecutionId, Incident, Plan, PlaybookName, Timestamp,
@@ -20,6 +20,15 @@ use std::collections::BTreeMap;
 pub const MAX_PLAN_BYTES: usize = 64 << 10;
 /// The ledger's size limit for a rationale.
 pub(crate) const MAX_RATIONALE_BYTES: usize = 4096;
+
+/// The part of an intent by which the ledger paces the runs of several hosts.
+#[derive(Debug, Clone, Default)]
+pub struct Pacing {
+    /// The share of the service's hosts that may be changed at once.
+    pub max_hosts_percent: Option<u8>,
+    /// Present if the run waits for the result of the same fix on other hosts.
+    pub rollout: Option<RolloutClaim>,
+}
 
 /// Returns the plan of a run. `params` must be resolved and valid. The plan holds them redacted.
 pub fn of(
@@ -86,7 +95,7 @@ pub fn intent(
     decision: Option<&Decision>,
     mode: &Mode,
     at: Timestamp,
-    max_hosts_percent: Option<u8>,
+    pacing: Option<Pacing>,
     actor: Option<&Actor>,
 ) -> Result<Vec<u8>, Error> {
     let mut body = json!({
@@ -99,7 +108,11 @@ pub fn intent(
         "rationale": decision.map(|d| &d.rationale),
         "steps": steps(&playbook.steps),
     });
-    if let Some(percent) = max_hosts_percent {
+    let pacing = pacing.unwrap_or_default();
+    if let Some(claim) = pacing.rollout {
+        body["rollout"] = json!(claim);
+    }
+    if let Some(percent) = pacing.max_hosts_percent {
         body["max_hosts_percent"] = percent.into();
     }
     if let Some(actor) = actor {

@@ -36,6 +36,9 @@ pub use messages::{
 use serde_json::Value;
 use std::time::Duration;
 
+/// The status of a run while other hosts try its fix.
+pub(crate) const AWAITS_TURN: &str = "waits for its turn";
+
 /// A run's position in its playbook.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Cursor {
@@ -146,6 +149,8 @@ pub struct Run {
     is_resolved: bool,
     is_frozen: bool,
     has_reported_stall: bool,
+    /// Whether the last refusal was for its turn in a rollout.
+    awaits_turn: bool,
     /// Whether the ledger has responded to a request for the lease.
     has_response: bool,
     predecessor: Option<Predecessor>,
@@ -176,6 +181,7 @@ impl Run {
             is_resolved: false,
             is_frozen: false,
             has_reported_stall: false,
+            awaits_turn: false,
             has_response: false,
             predecessor: None,
             recovered: None,
@@ -310,6 +316,9 @@ impl Run {
                 ..
             }
             | State::Over => ("has ended", None),
+            State::Leasing { .. } if self.awaits_turn && !self.has_reported_stall => {
+                (AWAITS_TURN, None)
+            }
             State::Leasing { .. } => ("waits for its lease", None),
             State::Acting {
                 cursor,

@@ -11,6 +11,7 @@ mod maintenance;
 mod policy;
 mod publication;
 mod refusal;
+mod rollout;
 
 pub use archive::Receipt;
 pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
@@ -24,6 +25,7 @@ pub use publication::{
     Publication, PublishedPlaybook,
 };
 pub use refusal::{LedgerError, Refusal};
+pub use rollout::{ROLLOUT_TURN, RolloutClaim, TrialVerdict};
 
 use crate::chain::Entry;
 use crate::crypto::{Digest, NodeId, Signature};

@@ -24,11 +24,13 @@ pub enum Mistake {
     OriginKept,
     /// Entries are pruned because the ledger reports them archived, without reading them back.
     PrunedOnReceipt,
+    /// A run whose lease expired does not count against its rollout.
+    LostTrialForgotten,
 }
 
 impl Mistake {
     /// All injectable bugs.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::AckBeforeSync,
         Self::FenceNotChecked,
         Self::WallClockExpiry,
@@ -39,6 +41,7 @@ impl Mistake {
         Self::LookIgnored,
         Self::OriginKept,
         Self::PrunedOnReceipt,
+        Self::LostTrialForgotten,
     ];
 }
 

@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 enum Kind {
     /// Executions under leases, and the ledger that grants them.
     Runs,
+    /// One fault on all hosts, whose fix helps for even seeds. --incidents and --operations do not apply.
+    Rollout,
     /// Node joins, failures and removals, and voter changes. Each simulation picks its own hosts;
     /// --incidents, --without and --no-shrink do not apply.
     Seats,
@@ -137,6 +139,7 @@ pub(crate) fn run(args: &Sim) -> io::Result<usize> {
     let model = |seed| {
         sim::plant(args.mistake());
         match args.world {
+            Kind::Rollout => World::run_rollout(seed, &args.scenario()),
             Kind::Audit => cosigning::run(seed),
             _ => World::run(seed, &args.scenario()),
         }
@@ -182,6 +185,7 @@ fn simulate<E: Serialize + Send, V: Display + Send>(
     }
     let world = match args.world {
         Kind::Runs => "runs",
+        Kind::Rollout => "rollout",
         Kind::Seats => "seats",
         Kind::Audit => "audit",
     };
@@ -261,6 +265,10 @@ fn show<V: Display>(
     writeln!(out, "seed {seed}, commit {}:", commit())?;
     for violation in violations.iter().take(10) {
         writeln!(out, "  {violation}")?;
+    }
+    if args.world == Kind::Rollout {
+        let replay = args.replay(seed, &args.scenario().without);
+        return writeln!(out, "  replay: {replay} --world rollout");
     }
     if args.world == Kind::Audit {
         let replay = args.replay(seed, &BTreeSet::new());

@@ -221,7 +221,8 @@ impl World {
         let intent = run.intent();
         let (plan, decision) = (&intent.plan, intent.decision.as_ref());
         let (mode, at) = (&intent.mode, intent.started_at);
-        let body = plan::intent(plan, run.playbook(), decision, mode, at, None, None).ok()?;
+        let (service, pacing) = self.rollout_claim().filter(|_| !run.is_successor()).unzip();
+        let body = plan::intent(plan, run.playbook(), decision, mode, at, pacing, None).ok()?;
         Some(Acquire {
             scope: plan.scope.clone(),
             holder: host.key.node_id(),
@@ -229,7 +230,7 @@ impl World {
             execution: plan.execution.clone(),
             plan_digest: plan.digest().ok()?,
             playbook: plan.playbook.clone(),
-            service: None,
+            service,
             approval: None,
             entry: Signed::new(EntryKind::Intent, body, &host.key),
         })

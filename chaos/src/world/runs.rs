@@ -18,7 +18,9 @@ impl World {
             return;
         }
         let entropy = self.rng.bits() as u32;
-        let playbook = self.playbooks[usize::from(self.rng.chance(300))].clone();
+        let playbook = self.playbooks
+            [usize::from(self.rng.chance(300) && self.shared_fault.is_none())]
+        .clone();
         let incident = self.open_incident(host, entropy);
         let wall = self.wall(host);
         let execution = ExecutionId::at(wall, entropy);
@@ -146,7 +148,7 @@ impl World {
                 idempotent,
             });
         }
-        let status = if self.rng.chance(120) {
+        let status = if !self.treat(host, &step.name) && self.rng.chance(120) {
             StepStatus::Failed
         } else {
             StepStatus::Success

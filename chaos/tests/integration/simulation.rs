@@ -32,6 +32,33 @@ fn invariants_hold_for_1_3_and_7_hosts() {
 }
 
 #[test]
+fn a_useless_fix_stops_at_2_of_8_hosts_and_a_useful_one_reaches_all() {
+    for seed in 0..24_u64 {
+        let faults = if seed < 4 { 0 } else { 24 };
+        let log = World::run_rollout(
+            seed,
+            &Scenario {
+                hosts: 8,
+                faults,
+                ..Scenario::default()
+            },
+        );
+        assert_eq!(judge(&log), [], "seed {seed}");
+        let changed = BTreeSet::from_iter(log.iter().filter_map(|happened| match happened.what {
+            What::Acted { host, .. } => Some(host),
+            _ => None,
+        }));
+        if faults == 0 {
+            assert_eq!(
+                changed.len(),
+                if seed.is_multiple_of(2) { 8 } else { 2 },
+                "seed {seed}"
+            );
+        }
+    }
+}
+
+#[test]
 fn invariants_hold_for_regression_seeds() {
     // These seeds were found without key operations. They cover a power loss in a step and again in
     // its rollback, a grant that arrives in a snapshot, and a late response to an earlier report.

@@ -168,7 +168,9 @@ impl From<Refusal> for Problem {
         let (code, next) = match &refusal {
             Refusal::Forbidden(_) => (Code::Forbidden, FORBIDDEN_NEXT),
             Refusal::Conflict(_) => (Code::Refused, "see `hale user ls` and `hale policy ls`"),
-            Refusal::Held { .. } => (Code::Refused, "hale leases"),
+            Refusal::Held { .. } | Refusal::AwaitsTurn | Refusal::RolloutStopped { .. } => {
+                (Code::Refused, "hale leases")
+            }
             Refusal::Frozen { .. } => (Code::Refused, "hale thaw"),
             Refusal::UnknownApproval(_) => (Code::NotFound, "hale approve"),
             Refusal::NotWaiting { .. } | Refusal::PlanChanged { .. } => {

@@ -23,6 +23,7 @@ mod publications;
 mod queue;
 mod record;
 mod recovery;
+pub mod rollout;
 mod roster;
 mod rows;
 mod shared_leases;
@@ -159,6 +160,7 @@ pub fn rules_for(command: &Command) -> u32 {
             what: Sighting::Resolved,
             ..
         } => RULES_WITH_SAFETY,
+        Command::Trial { .. } => RULES_WITH_URGENCY,
         Command::Publish { .. } => RULES_WITH_USERS,
         Command::Editions { .. } | Command::Seen { .. } => RULES_WITH_EDITIONS,
         Command::FleetIncident(_) | Command::PlannedStop { .. } => RULES_WITH_USERS,
@@ -215,6 +217,8 @@ pub struct Ledger {
     /// The nodes that were stopped on purpose.
     stopped: BTreeSet<NodeId>,
     signals: signals::Signals,
+    /// The runs of rollouts.
+    trials: BTreeMap<Fence, rollout::Trial>,
     shared_leases: BTreeMap<Fence, SharedLease>,
     /// Keyed by audit log index.
     recent: BTreeMap<u64, Recent>,
@@ -255,6 +259,9 @@ impl Ledger {
                 .authorize(&command, None)
                 .and_then(|()| self.execute(index, command)),
         };
+        for event in outcome.iter().flat_map(|applied| &applied.news) {
+            self.follow_trials(index, event);
+        }
         outcome.unwrap_or_else(|refusal| Applied::done(Answer::Refused(refusal)))
     }
 
@@ -364,6 +371,11 @@ impl Ledger {
             Command::FleetIncident(incident) => self.record_fleet_incident(incident),
             Command::PlannedStop { node, is_stopped } => self.set_stopped(node, is_stopped),
             Command::Signals { node, change } => self.change_signals(index, node, change),
+            Command::Trial {
+                node,
+                fence,
+                verdict,
+            } => self.judge_trial(index, node, fence, verdict),
             Command::Voters { entry } => self.propose_voters(entry),
             Command::Handover { entry } => self.hand_over(entry),
             Command::Checkpoint { note } => self.publish_checkpoint(note),

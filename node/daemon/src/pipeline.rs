@@ -19,6 +19,7 @@ mod recovery;
 pub(crate) mod relay;
 mod reload;
 mod resolving;
+mod rollout;
 mod routing;
 mod safety;
 mod secrets;
@@ -108,6 +109,7 @@ struct Context {
     checks: check_results::CheckResults,
     known_good: KnownGood,
     senders: senders::Senders,
+    rollouts: rollout::Rollouts,
     safety: safety::Safety,
     inbox: relay::Inbox,
     pending: promotion::PendingUpdates,
@@ -152,6 +154,7 @@ impl Pipeline {
             resolving: resolving::Resolving::default(),
             checks: check_results::CheckResults::default(),
             senders: senders::Senders::default(),
+            rollouts: rollout::Rollouts::default(),
             safety: safety::Safety::default(),
             inbox: relay::Inbox::default(),
             pending: promotion::PendingUpdates::default(),
@@ -179,6 +182,7 @@ impl Pipeline {
             .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
         context.resume_paging().await;
         background.spawn(Arc::clone(&context).page_forever());
+        background.spawn(Arc::clone(&context).observe_trials());
         // A freeze from before the start still applies.
         context.resync();
         background.spawn(Arc::clone(&context).watch_playbooks());

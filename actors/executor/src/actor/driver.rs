@@ -344,11 +344,12 @@ impl Driver {
         let shared = Arc::clone(&self.shared);
         let intent = self.run.intent().clone();
         let playbook = self.run.playbook().clone();
+        let rollout = self.run.rollout_claim();
         self.spawn(async move {
             let plan = &intent.plan;
             let decision = intent.decision.as_ref();
             // Every retry for the same run must produce identical bytes.
-            let limit = shared
+            let max_hosts_percent = shared
                 .config
                 .max_hosts_percent
                 .filter(|_| intent.mode == Mode::Autonomous);
@@ -358,7 +359,10 @@ impl Driver {
                 decision,
                 &intent.mode,
                 intent.started_at,
-                limit,
+                Some(plan::Pacing {
+                    max_hosts_percent,
+                    rollout,
+                }),
                 intent.actor.as_ref(),
             );
             let command = body.and_then(|body| {

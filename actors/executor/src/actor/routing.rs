@@ -197,7 +197,9 @@ impl State {
         let mut runs = self.running.values().filter(|r| r.incident == incident.id);
         let mut requests = self.pending_approvals.values();
         if self.deferred.is_some()
-            || runs.any(|run| run.status().fence.is_some())
+            || runs.any(|run| {
+                run.status().fence.is_some() || run.status().doing == crate::run::AWAITS_TURN
+            })
             || requests.any(|request| request.plan.incident == incident.id)
         {
             return;

@@ -2,7 +2,8 @@
 
 use super::{Cursor, Effect, Holding, LeaseEvent, Point, Run, State, Stopping, Then};
 use crate::journal::{Ended, Phase, Progressed};
-use hale_model::ledger::{Lease, Refusal};
+use hale_model::execution::Mode;
+use hale_model::ledger::{Lease, Refusal, RolloutClaim};
 use hale_model::planted::{self, Mistake};
 use hale_model::{Fence, LogLine, OutcomeStatus, Stage, StepStatus};
 use hale_playbooks::language::Action;
@@ -10,6 +11,22 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 impl Run {
+    /// Returns what makes the run one of a rollout. A manual run is none, and neither is one that
+    /// completes an interrupted run.
+    pub fn rollout_claim(&self) -> Option<RolloutClaim> {
+        let (intent, playbook) = (&self.setup.intent, &self.setup.playbook);
+        let is_paced = intent.decision.is_some()
+            && intent.plan.service.is_some()
+            && !matches!(intent.mode, Mode::Manual { .. })
+            && !self.is_successor();
+        is_paced.then(|| RolloutClaim::of(&intent.incident, playbook.is_restart()))
+    }
+
+    /// Returns whether the run completes one that was interrupted.
+    pub fn is_successor(&self) -> bool {
+        self.predecessor.is_some()
+    }
+
     pub(super) fn on_lease_event(&mut self, lease_event: Option<LeaseEvent>) {
         match lease_event {
             None => {}
@@ -45,8 +62,14 @@ impl Run {
     }
 
     fn refused(&mut self, refusal: Refusal) {
+        self.awaits_turn = refusal == Refusal::AwaitsTurn;
         match &self.state {
             State::Reacquiring { cursor, .. } => self.abandon(&refusal.to_string(), cursor.phase),
+            // Every run ahead of it has a time limit, so this wait needs none.
+            State::Leasing { .. } if self.awaits_turn => {
+                self.state = State::Leasing { since: self.now };
+                self.reconsider();
+            }
             // An earlier request may still result in a grant, which this run would have to close.
             State::Leasing { .. } if !self.lease.is_settled() => {}
             State::Leasing { since } => match refusal {
@@ -55,7 +78,7 @@ impl Run {
                 | Refusal::Queued { .. }
                 | Refusal::LookedAt { .. }
                 | Refusal::BudgetSpent { .. } => self.refused_for_now(*since, &refusal),
-                Refusal::Frozen { .. } => {
+                Refusal::Frozen { .. } | Refusal::RolloutStopped { .. } => {
                     self.conclude(
                         OutcomeStatus::Escalated,
                         format!("nothing was run: {refusal}"),

@@ -20,6 +20,8 @@ pub enum Activity {
     Diagnosing,
     /// It runs a playbook, or is about to.
     Running(PlaybookName),
+    /// It will run a playbook once that has helped on other hosts.
+    AwaitingTurn(PlaybookName),
     /// It cannot act, because the cluster has no quorum.
     NoQuorum,
     /// It leaves the incident to a person, for this reason.
@@ -157,6 +159,7 @@ impl Activity {
     pub fn action(&self) -> String {
         match self {
             Self::Diagnosing => "is still looking for a fix".into(),
+            Self::AwaitingTurn(playbook) => format!("is trying {playbook} on other hosts first"),
             Self::Running(playbook) => format!("is running {playbook}"),
             Self::NoQuorum => "cannot run a fix, because its cluster has no quorum".into(),
             Self::Declined(reason) if reason == NO_FIX => "knows no fix that applies".into(),

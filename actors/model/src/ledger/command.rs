@@ -340,6 +340,15 @@ pub enum Command {
         /// The change.
         change: crate::signal::SignalChange,
     },
+    /// Reports what became of a fault after a run of a rollout. It is not recorded in the audit log.
+    Trial {
+        /// The proposing node.
+        node: NodeId,
+        /// The run's fencing token.
+        fence: Fence,
+        /// The result.
+        verdict: super::TrialVerdict,
+    },
 }
 
 impl Command {
@@ -410,6 +419,7 @@ impl Command {
             | Self::FleetIncident(_)
             | Self::PlannedStop { .. }
             | Self::Signals { .. }
+            | Self::Trial { .. }
             | Self::Look(_)
             | Self::EndLook { .. }
             | Self::ExpireLook { .. } => None,

@@ -152,6 +152,19 @@ pub enum Refusal {
     /// The command conflicts with the users or policies.
     #[error("{0}")]
     Conflict(String),
+    /// The run is part of a rollout, and it is not its turn.
+    #[error("the same fix is being tried on other hosts first")]
+    AwaitsTurn,
+    /// The same fix has failed on other hosts.
+    #[error("{fix} did not help on {hosts}")]
+    RolloutStopped {
+        /// The playbook, or `a restart`.
+        fix: String,
+        /// The hosts on which it failed.
+        hosts: String,
+        /// Whether this is the first run that was refused.
+        is_first: bool,
+    },
 }
 
 /// A failure to get a response from the ledger. The command may or may not have been applied.

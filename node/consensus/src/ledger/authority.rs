@@ -33,6 +33,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::Seen { node, .. }
         | Command::PlannedStop { node, .. }
         | Command::Signals { node, .. }
+| Command::Trial { node, .. }
         | Command::Archived { node, .. }
         | Command::EndLook { node, .. } => return node == from,
         Command::Outbox { node, change } => {

@@ -28,16 +28,31 @@ impl Ledger {
         }
         self.check_approval(&request)?;
         self.check_queue_owner(&request)?;
+        let candidate = self.rollout_candidate(&request);
+        if let Some(stopped) = candidate
+            .as_ref()
+            .and_then(|c| self.stop_rollout(&request, c))
+        {
+            return Ok(stopped);
+        }
         let budgets = self.budgets_of(request.service.as_ref());
         if let Some(blocked) = self.blocked_by_scope(&request) {
             return self.wait(index, request, blocked);
         }
         self.check_grant_limits(&request)?;
         let blocked = self.blocked_by_budgets(&request, &budgets);
-        if let Some(blocked) = blocked.or_else(|| self.blocked_by_breaker(&request)) {
+        let mut blocked = blocked.or_else(|| self.blocked_by_breaker(&request));
+        if let Some(candidate) = &candidate {
+            blocked = self.blocked_by_rollout(candidate, blocked);
+        }
+        if let Some(blocked) = blocked {
             return self.wait(index, request, blocked);
         }
-        Ok(self.grant(index, request, &budgets))
+        let granted = self.grant(index, request, &budgets);
+        if let Some(candidate) = candidate {
+            self.start_trial(index, self.head.last_fence, candidate);
+        }
+        Ok(granted)
     }
 
     fn blocked_by_scope(&self, request: &Acquire) -> Option<Blocked> {

@@ -88,6 +88,8 @@ pub enum Row {
     Stopped(NodeId),
     /// A part of the signals from outside systems.
     Signals(SignalRow),
+    /// A run of a rollout.
+    Trial(Fence),
 }
 
 /// An error in encoding or decoding the ledger's state.
@@ -162,6 +164,7 @@ enum Content {
     FleetIncident(hale_model::ledger::FleetIncident),
     Stopped(NodeId),
     Signals(SignalContent),
+    Trial(Fence, super::rollout::Trial),
 }
 
 impl Ledger {
@@ -227,6 +230,7 @@ impl Ledger {
         names.extend(incidents.map(|i| Row::FleetIncident(i.id.clone())));
         names.extend(self.stopped.iter().map(|n| Row::Stopped(*n)));
         names.extend(self.signals.rows().map(Row::Signals));
+        names.extend(self.trials.keys().copied().map(Row::Trial));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -301,6 +305,7 @@ impl Ledger {
                 (self.fleet_incidents.get(id).cloned()).map(Content::FleetIncident)
             }
             Row::Stopped(node) => self.is_stopped(node).then_some(Content::Stopped(*node)),
+            Row::Trial(f) => self.trials.get(f).map(|t| Content::Trial(*f, t.clone())),
             Row::Signals(row) => self.signals.content(row).map(Content::Signals),
             // Without this row, a binary with older rules can still read the state.
             Row::Cosigning => Some(self.cosigning.clone())
@@ -412,6 +417,9 @@ impl Ledger {
                 Content::FleetIncident(incident) => ledger.fleet_incidents.restore(incident),
                 Content::Stopped(node) => {
                     ledger.stopped.insert(node);
+                }
+                Content::Trial(fence, trial) => {
+                    ledger.trials.insert(fence, trial);
                 }
                 Content::Signals(content) => ledger.signals.load(content),
                 Content::Cosigning(cosigning) => ledger.cosigning = cosigning,

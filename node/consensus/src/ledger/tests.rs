@@ -16,6 +16,7 @@ mod queue;
 mod random;
 mod record;
 mod recovery;
+mod rollout;
 mod roster;
 mod shared_leases;
 mod signals;

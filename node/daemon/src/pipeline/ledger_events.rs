@@ -107,6 +107,7 @@ impl Context {
                 }
             }
             LedgerEvent::Closed { lease, .. } if lease.holder == self.deps.key.node_id() => {
+                self.rollouts.changed.notify_one();
                 self.pending.add_evidence([lease.playbook]);
             }
             LedgerEvent::Signal(host) if host == self.deps.host => {

@@ -138,6 +138,18 @@ impl Notifier {
         self.submit(self.notice(NoticeKind::Delayed, alert)).await;
     }
 
+    /// Notifies that a fix is not tried on further hosts.
+    pub(crate) async fn rollout_stopped(
+        &self,
+        run: &hale_model::ledger::Acquire,
+        fix: &str,
+        hosts: &str,
+    ) {
+        let briefing = wording::rollout_stopped(run, fix, hosts);
+        let alert = self.own_alert(run.service.clone(), &format!("rollout/{fix}"), briefing);
+        self.submit(self.notice(NoticeKind::Update, alert)).await;
+    }
+
     /// Notifies that a problem record was opened.
     pub(crate) async fn note_opened(&self, note: &Note) {
         let briefing = wording::recurring(note, &self.0.host);

@@ -76,6 +76,11 @@ impl Paging {
         is_tracked
     }
 
+    /// Returns a view of each tracked incident that has one.
+    pub(super) fn select<T>(&self, view: impl Fn(&hale_model::Incident) -> Option<T>) -> Vec<T> {
+        lock(&self.pager).incidents().filter_map(view).collect()
+    }
+
     pub(super) fn is_open(&self, id: &IncidentId) -> bool {
         (lock(&self.pager).incidents()).any(|i| i.id == *id && i.resolved_at.is_none())
     }
@@ -181,7 +186,11 @@ fn notice(
     }
     let activity = match (message.doubt, message.content) {
         (Some(doubt), _) => Activity::Closed(doubt),
-        (_, None | Some(Activity::Running(_))) if kind.opens() && !has_quorum => Activity::NoQuorum,
+        (_, None | Some(Activity::Running(_) | Activity::AwaitingTurn(_)))
+            if kind.opens() && !has_quorum =>
+        {
+            Activity::NoQuorum
+        }
         (_, Some(activity)) if kind.opens() => activity.while_failing(),
         (_, content) => content.unwrap_or_default(),
     };

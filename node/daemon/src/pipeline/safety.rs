@@ -4,7 +4,7 @@ use super::{CALL_TIMEOUT, Context, context_port};
 use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_SAFETY;
 use hale_executor::guards;
-use hale_model::ledger::{Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
+use hale_model::ledger::{Acquire, Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
 use hale_model::sync::lock;
 use hale_model::{
     ExecutionId, ExecutionReport, OutcomeStatus, PlaybookName, ServiceName, Timestamp,
@@ -121,19 +121,22 @@ impl Context {
         command: Command,
     ) -> Result<Answer, LedgerError> {
         let run = match &command {
-            Command::Acquire(request) => Some((
-                request.execution.clone(),
-                request.playbook.clone(),
-                request.service.clone(),
-            )),
+            Command::Acquire(request) => Some(request.clone()),
             _ => None,
         };
         let answer = self.deps.consensus.propose(command).await?;
+        if let Some(request) = &run {
+            self.on_lease_response(request, &answer).await;
+        }
         if let Answer::Refused(Refusal::BudgetSpent {
             budget, limit_text, ..
         }) = &answer
-            && let Some((execution, playbook, service)) =
-                run.filter(|_| budget == HOST_SHARE_BREAKER)
+            && let Some(Acquire {
+                execution,
+                playbook,
+                service,
+                ..
+            }) = run.filter(|_| budget == HOST_SHARE_BREAKER)
         {
             let is_new = {
                 let mut notified = lock(&self.safety.notified);

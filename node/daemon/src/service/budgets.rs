@@ -127,6 +127,9 @@ fn wait_view(waiting: &Waiting, position: u64) -> WaitView {
         service: waiting.service.clone(),
         waits_for: match &waiting.waits_for {
             WaitsFor::Scope => "its turn".into(),
+            WaitsFor::Budgets(names) if names[..] == [hale_model::ledger::ROLLOUT_TURN] => {
+                "the result on other hosts".into()
+            }
             WaitsFor::Budgets(names) => format!("budget {}", names.join(", ")),
         },
         position,

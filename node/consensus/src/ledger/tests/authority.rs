@@ -53,13 +53,14 @@ fn allowed_sender(command: &Command) -> (&'static str, Sender) {
         Command::FleetIncident(_) => ("fleet incident", Sender::LeaderOnly),
         Command::PlannedStop { .. } => ("planned stop", Sender::Owner),
         Command::Signals { .. } => ("signals", Sender::Owner),
+        Command::Trial { .. } => ("trial", Sender::Owner),
         Command::Voters { .. } => ("voters", Sender::LeaderOnly),
         Command::Handover { .. } => ("handover", Sender::LeaderOnly),
         Command::Checkpoint { .. } => ("checkpoint", Sender::LeaderOnly),
         Command::Archived { .. } => ("archived", Sender::Owner),
     }
 }
-const VARIANTS: usize = 44;
+const VARIANTS: usize = 45;
 
 /// Returns one command of each kind, from node 0.
 fn all() -> Vec<Command> {
@@ -80,6 +81,11 @@ fn all() -> Vec<Command> {
         Command::PlannedStop {
             node: key(0).node_id(),
             is_stopped: true,
+        },
+        Command::Trial {
+            node: key(0).node_id(),
+            fence: Fence(1),
+            verdict: hale_model::ledger::TrialVerdict::Lost,
         },
         roster::admit(1, 5),
         remove(2, 0),

@@ -1,7 +1,7 @@
 //! The briefings of notices that have no incident at hand.
 
 use hale_model::briefing::{Activity, Briefing, NextStep, headline};
-use hale_model::ledger::Note;
+use hale_model::ledger::{Acquire, Note};
 use hale_model::record::Record;
 use hale_model::{HostName, PlaybookName, ServiceName};
 
@@ -28,6 +28,26 @@ pub(super) fn delayed(
         headline: headline(&title, service, host),
         action: format!("keeps to the limit of {limit}"),
         next: vec![NextStep::new("hale leases", "lists the runs in progress")],
+        ..Briefing::default()
+    }
+}
+
+/// Describes a rollout that has stopped before `run`.
+pub(super) fn rollout_stopped(run: &Acquire, fix: &str, hosts: &str) -> Briefing {
+    let service = run
+        .service
+        .as_ref()
+        .map_or("the service", ServiceName::as_str);
+    Briefing {
+        headline: format!("{service}: {fix} did not help on {hosts}"),
+        action: format!(
+            "stopped the rollout of {} after 2 failures, and leaves the other hosts as they are",
+            run.playbook
+        ),
+        next: vec![NextStep::new(
+            "hale alerts",
+            "shows the cause and the hosts that still fail",
+        )],
         ..Briefing::default()
     }
 }

@@ -1,0 +1,158 @@
+//! One fix on several hosts.
+
+use super::budgets::request;
+use super::*;
+use crate::ledger::rollout::{Health, Observer};
+use hale_model::ledger::TrialVerdict;
+use std::time::Duration;
+
+/// Returns a request to restart `web` for a fault that began at `since`.
+fn restart_for(by: u8, run: u8, since: i64, is_down: bool) -> Acquire {
+    let at = Timestamp::from_secs(since);
+    let body = json!({"run": run, "at": at, "rollout": {"is_restart": true, "is_down": is_down, "since": at}});
+    Acquire {
+        entry: Signed::new(
+            EntryKind::Intent,
+            canonical::to_bytes(&body).unwrap(),
+            &key(by),
+        ),
+        playbook: PlaybookName::new(format!("restart_{run}")).unwrap(),
+        ..request(by, run, Some("web"))
+    }
+}
+
+fn restart(by: u8, run: u8) -> Acquire {
+    restart_for(by, run, 0, false)
+}
+
+fn refused(ledger: &mut Ledger, request: Acquire) -> Refusal {
+    match ledger.apply(20, Command::Acquire(request)).answer {
+        Answer::Refused(refusal) => refusal,
+        other => panic!("not refused: {other:?}"),
+    }
+}
+
+fn run_verified(ledger: &mut Ledger, by: u8, run: u8) -> Fence {
+    let fence = granted(ledger, 20, restart(by, run));
+    done(ledger, 20, close(fence, by, &format!("run {run}")));
+    fence
+}
+
+/// Lets a node observe each state for a number of seconds.
+fn observe(ledger: &mut Ledger, by: u8, course: &[(Health, usize)]) {
+    let mut observer = Observer::default();
+    let states = course
+        .iter()
+        .flat_map(|(health, seconds)| vec![*health; *seconds]);
+    for (second, health) in (0..).zip(states) {
+        for command in observer.poll(
+            Duration::from_secs(second),
+            ledger,
+            key(by).node_id(),
+            |_| health,
+        ) {
+            done(ledger, 20, command);
+        }
+    }
+}
+
+/// Returns a ledger in which the fault persisted on host 0 and returned on host 1.
+fn stopped(mut ledger: Ledger) -> Ledger {
+    run_verified(&mut ledger, 0, 1);
+    observe(&mut ledger, 0, &[(Health::Failing, 40)]);
+    run_verified(&mut ledger, 1, 2);
+    observe(
+        &mut ledger,
+        1,
+        &[(Health::Healthy, 8), (Health::Failing, 1)],
+    );
+    Ledger::decode(&ledger.encode().unwrap()).unwrap()
+}
+
+#[test]
+fn a_fix_widens_once_the_fault_has_stayed_away() {
+    let mut ledger = cluster();
+    run_verified(&mut ledger, 0, 1);
+    observe(&mut ledger, 0, &[(Health::Healthy, 5)]);
+    assert_eq!(refused(&mut ledger, restart(1, 2)), Refusal::AwaitsTurn);
+    observe(&mut ledger, 0, &[(Health::Healthy, 12)]);
+    for by in [1, 2] {
+        run_verified(&mut ledger, by, by + 1);
+    }
+    for by in [1, 2] {
+        observe(&mut ledger, by, &[(Health::Healthy, 1)]);
+    }
+    granted(&mut ledger, 20, restart(2, 4));
+    assert_eq!(
+        refused(&mut ledger, restart(1, 5)),
+        Refusal::AwaitsTurn,
+        "the next fault starts on one host"
+    );
+}
+
+#[test]
+fn two_failures_stop_every_restart_with_one_message_until_the_fault_ends() {
+    let mut ledger = stopped(cluster());
+    for (run, is_first) in [(3, true), (3, true), (4, false)] {
+        let (fix, hosts) = ("a restart".into(), "host-0 and host-1".into());
+        assert_eq!(
+            refused(&mut ledger, restart(2, run)),
+            Refusal::RolloutStopped {
+                fix,
+                hosts,
+                is_first
+            }
+        );
+    }
+    observe(&mut ledger, 0, &[(Health::Healthy, 12)]);
+    granted(&mut ledger, 20, restart(2, 5));
+}
+
+#[test]
+fn a_stop_spares_a_crash_a_later_fault_and_a_manual_run() {
+    for other in [
+        restart_for(2, 3, 0, true),
+        restart_for(2, 3, 7200, false),
+        request(2, 3, Some("web")),
+    ] {
+        granted(&mut stopped(cluster()), 20, other);
+    }
+}
+
+#[test]
+fn only_an_approval_after_the_failures_overrules_a_stop() {
+    let approve = |mut ledger: Ledger, index| {
+        done(
+            &mut ledger,
+            index,
+            Command::AskApproval(approval_request(3, 2)),
+        );
+        done(&mut ledger, index, answer(3, true));
+        ledger
+    };
+    let approved = || Acquire {
+        approval: Some(approval_id(3)),
+        ..restart(2, 3)
+    };
+    let refusal = refused(&mut stopped(approve(cluster(), 10)), approved());
+    assert!(
+        matches!(refusal, Refusal::RolloutStopped { .. }),
+        "{refusal}"
+    );
+    granted(&mut approve(stopped(cluster()), 30), 31, approved());
+}
+
+#[test]
+fn a_lost_first_host_gives_way_and_no_other_can_vouch_for_it() {
+    let mut ledger = cluster();
+    let (node, fence) = (key(1).node_id(), run_verified(&mut ledger, 0, 1));
+    let forged = Command::Trial {
+        node,
+        fence,
+        verdict: TrialVerdict::Helped,
+    };
+    assert_eq!(refusal(&mut ledger, 20, forged), Refusal::StaleFence(fence));
+    observe(&mut ledger, 1, &[(Health::Failing, 60)]);
+    granted(&mut ledger, 20, restart(1, 2));
+    assert_eq!(refused(&mut ledger, restart(2, 3)), Refusal::AwaitsTurn);
+}
