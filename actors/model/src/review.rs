@@ -93,6 +93,21 @@ impl Review {
         }
     }
 
+    /// Returns whether another host's request would do the same, with the same warnings.
+    pub fn has_plan_of(&self, other: &Self) -> bool {
+        let outline = |review: &Self| {
+            let diffs = Vec::from_iter(review.analysis.changes.iter().map(|c| c.diff.clone()));
+            (
+                review.sections(&Briefing::default()),
+                diffs,
+                review.reasons.withdrawal.is_some(),
+            )
+        };
+        (&self.service, &self.requested_by, &self.steps)
+            == (&other.service, &other.requested_by, &other.steps)
+            && outline(self) == outline(other)
+    }
+
     /// Returns the headings of the plan with their lines, without what `briefing` says.
     pub fn sections(&self, briefing: &Briefing) -> Vec<(&'static str, Vec<String>)> {
         let mut warnings = self.reasons.clauses.clone();

@@ -5,6 +5,7 @@
 //! built from it, so they cannot disagree.
 
 mod admission;
+mod alert_answers;
 mod alertmanager;
 pub mod backend;
 mod call;
@@ -28,6 +29,7 @@ mod stream;
 mod throttle;
 mod tls;
 
+pub use alert_answers::{AlertAnswer, AlertAnswerRequest, AlertAnswers, fold_plans};
 pub use alertmanager::{
     AlertmanagerAlert, AlertmanagerMessage, AlertmanagerStatus, AlertsAccepted,
 };

@@ -27,6 +27,8 @@ pub(crate) struct Attempt<'a> {
     pub(crate) thread: Option<&'a str>,
     /// The URL of the message's page in the console.
     pub(crate) link: &'a str,
+    /// The alert's other pending requests that have the plan of this message.
+    pub(crate) equal_requests: &'a [(hale_model::HostName, hale_model::ApprovalId)],
     /// The cluster's ID.
     pub(crate) cluster: u64,
     pub(crate) now: Timestamp,

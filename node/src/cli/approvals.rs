@@ -1,6 +1,8 @@
 //! `hale approve` and `hale deny`: approve or deny a plan. The response is bound to the digest of
 //! the plan that was shown.
 
+mod alert;
+
 use super::client::part;
 use super::out::{Out, Style, ago, until};
 use super::why::Page;
@@ -19,12 +21,14 @@ use std::process::ExitCode;
 Examples:
   hale approve                                      list pending approvals
   hale approve apr_20260212_112604_77c0a1ee
+  hale approve alr_5b1e9d20f3                       every host's plan for an alert
   hale approve apr_... --comment 'checked the replica first'
   hale approve apr_... --plan sha256:...            only if the plan has not changed
 
-Exits with 4 if you lack the role, the plan changed, or the request is no longer pending.")]
+Exits with 4 if you lack the role, the plan changed, or the request is no longer pending.
+For an alert, it exits with 4 if any answer was refused; the others stand.")]
 pub(crate) struct ApproveArgs {
-    /// Approval ID; omit it to list pending approvals
+    /// Approval or alert ID; omit it to list pending approvals
     #[arg(value_name = "APPROVAL")]
     id: Option<String>,
     #[command(flatten)]
@@ -36,7 +40,7 @@ pub(crate) struct ApproveArgs {
 Examples:
   hale deny apr_20260212_112604_77c0a1ee --reason 'a migration is running'")]
 pub(crate) struct DenyArgs {
-    /// Approval ID, from `hale approve`
+    /// Approval ID from `hale approve`, or an alert's ID
     #[arg(value_name = "APPROVAL")]
     id: String,
     #[command(flatten)]
@@ -56,9 +60,9 @@ struct ResponseArgs {
         default_value = ""
     )]
     reason: String,
-    /// Digest of the plan that you reviewed [default: the current plan's digest]
+    /// Digest of the plan that you reviewed; repeat it for an alert [default: the plans shown]
     #[arg(long, value_name = "DIGEST")]
-    plan: Option<Digest>,
+    plan: Vec<Digest>,
 }
 
 pub(super) async fn approve(args: ApproveArgs, client: &Client, out: &Out) -> Exit {
@@ -146,6 +150,15 @@ fn progress(a: &ApprovalView) -> String {
 }
 
 async fn answer(id: &str, word: &str, response: ResponseArgs, client: &Client, out: &Out) -> Exit {
+    if id.starts_with("alr_") {
+        return alert::answer(id, word, response, client, out).await;
+    }
+    if response.plan.len() > 1 {
+        return Err(CliError::Usage {
+            what: format!("cannot {word} {id}: a request has only one plan"),
+            next: "give --plan once".into(),
+        });
+    }
     let by = operator(response.by);
     // Bind the response to the plan shown here, in case it changes before the request arrives.
     let shown = waiting(client)
@@ -157,7 +170,11 @@ async fn answer(id: &str, word: &str, response: ResponseArgs, client: &Client, o
         briefing.next.clear();
         show(approval, &briefing, out)?;
     }
-    let plan_digest = response.plan.or(shown.map(|a| a.plan_digest));
+    let plan_digest = response
+        .plan
+        .first()
+        .copied()
+        .or(shown.map(|a| a.plan_digest));
     let request = AnswerRequest {
         by,
         plan_digest,

@@ -91,6 +91,10 @@ fn filled(path: &str) -> String {
 fn body_for(schema: &str) -> &'static str {
     match schema {
         "AnswerRequest" | "FreezeRequest" | "RemoveRequest" => r#"{"by":"ana","reason":"tested"}"#,
+        "AlertAnswerRequest" => {
+            r#"{"by":"ana","plans":{"apr_20260212_112604_77c0a1ee":
+                "sha256:0000000000000000000000000000000000000000000000000000000000000000"}}"#
+        }
         "StatesRequest" => r#"{"series":["system.load_1m"]}"#,
         "ExcludeRequest" => {
             r#"{"by":"ana","from":"2026-02-12T11:00:00Z","until":"2026-02-12T12:00:00Z"}"#

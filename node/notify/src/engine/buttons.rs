@@ -7,7 +7,9 @@ use crate::http::Failure;
 use crate::notifiers::Notifier;
 use crate::notifiers::slack::Slack;
 use crate::notifiers::slack::socket::{Pressed, Socket};
-use hale_model::notify::Receiver;
+use hale_model::notify::{Message, NoticeKind, Receiver};
+use hale_model::review::Review;
+use hale_model::{ApprovalId, HostName};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -53,6 +55,30 @@ impl<C: Cluster> Engine<C> {
             let random = getrandom::u32().unwrap_or(0);
             wait(&mut reloads, retry_delay(failures, retry_after, random)).await;
         }
+    }
+
+    /// Returns the further requests that a message's buttons answer, if it has buttons.
+    pub(super) fn equal_requests(&self, message: &Message) -> Option<Vec<(HostName, ApprovalId)>> {
+        let NoticeKind::Approval { id, .. } = &message.notice.kind else {
+            return None;
+        };
+        self.slack(&message.receiver)?;
+        let (shown, mut others) = self.cluster.read(|ledger| {
+            let members = ledger.outbox().alert(&message.alert)?.members();
+            let others = ledger
+                .approvals()
+                .filter(|a| a.id != *id && members.iter().any(|m| m.awaits(a)));
+            Some((
+                ledger.approval(id)?.clone(),
+                Vec::from_iter(others.cloned()),
+            ))
+        })?;
+        let review = Review::of(&shown);
+        others.retain(|a| {
+            (&a.playbook, &a.version) == (&shown.playbook, &shown.version)
+                && Review::of(a).has_plan_of(&review)
+        });
+        Some(others.into_iter().map(|a| (a.host, a.id)).collect())
     }
 
     /// Returns a receiver's settings if it has buttons.

@@ -45,6 +45,7 @@ impl<C: Cluster> Engine<C> {
                 overdue_since: None,
             };
             let attempt = Attempt {
+                equal_requests: &[],
                 http: self.http()?,
                 message: &message,
                 thread: thread.as_deref(),

@@ -72,6 +72,7 @@ impl<C: Cluster> Engine<C> {
         let notifier = settings.notifiers.get(&message.receiver);
         let notifier = notifier.ok_or(Failure::temporary("the notifier was removed"))?;
         let attempt = Attempt {
+            equal_requests: &self.equal_requests(message).unwrap_or_default(),
             http: self.http()?,
             message,
             thread: due.thread.as_deref(),

@@ -87,7 +87,12 @@ impl Slack {
     /// Posts a message. A thread's reference is its channel's ID and its `ts`.
     pub(super) async fn send(&self, attempt: &Attempt<'_>) -> Result<Option<String>, Failure> {
         let (http, message) = (attempt.http, attempt.message);
-        let mut body = blocks::render(message, attempt.link, self.has_buttons());
+        let mut body = blocks::render(
+            message,
+            attempt.link,
+            self.has_buttons(),
+            attempt.equal_requests,
+        );
         if let Some((channel, ts)) = attempt.thread.and_then(|t| t.split_once(' ')) {
             let mut reply = body.clone();
             let is_for_all =

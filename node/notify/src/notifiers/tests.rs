@@ -105,7 +105,7 @@ fn slack_gets_host_text_only_where_it_is_not_parsed() {
         fields.chain(items).for_each(check);
     }
     for has_buttons in [true, false] {
-        let body = slack::blocks::render(&hostile_approval(), LINK, has_buttons);
+        let body = slack::blocks::render(&hostile_approval(), LINK, has_buttons, &[]);
         check(&body);
         assert!(body.to_string().contains(LINK));
         assert_eq!(body.to_string().contains("hale_approve"), has_buttons);
@@ -145,4 +145,22 @@ fn the_webhook_signature_matches_the_specification() {
         webhook.sign(id, 1_614_265_330, body),
         "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
     );
+}
+
+#[test]
+fn a_button_answers_exactly_the_requests_whose_hosts_the_message_lists() {
+    let id = |n| hale_model::ApprovalId::at(Default::default(), n);
+    let requests = Vec::from_iter((100..200).map(|n| (format!("web-{n}").parse().unwrap(), id(n))));
+    let body = slack::blocks::render(&hostile_approval(), LINK, true, &requests);
+    let mut blocks = body["blocks"].as_array().unwrap().iter();
+    let value = blocks
+        .find_map(|block| block["elements"][0]["value"].as_str())
+        .unwrap();
+    assert!(value.len() <= 2000 && value.contains(id(100).as_str()));
+    for (host, id) in &requests {
+        assert_eq!(
+            body.to_string().contains(host.as_str()),
+            value.contains(id.as_str())
+        );
+    }
 }

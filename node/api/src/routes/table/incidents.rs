@@ -1,5 +1,6 @@
 //! The routes of hosts, incidents, approvals and playbooks.
 
+use crate::alert_answers::{self, AlertAnswerRequest};
 use crate::handlers as h;
 use crate::request::*;
 use crate::response::untyped::*;
@@ -118,6 +119,16 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Approver, Reach::Any)
             .body(json::<AnswerRequest>())
             .json(|c| h::answer(c, false)),
+        post("/v1/alerts/{id}/approve", "approve_alert")
+            .about("Approves the given plans of an alert, and reports each result")
+            .needs(Role::Approver, Reach::Any)
+            .body(json::<AlertAnswerRequest>())
+            .json(|c| alert_answers::answer(c, true)),
+        post("/v1/alerts/{id}/deny", "deny_alert")
+            .about("Denies the given plans of an alert, and reports each result")
+            .needs(Role::Approver, Reach::Any)
+            .body(json::<AlertAnswerRequest>())
+            .json(|c| alert_answers::answer(c, false)),
         get("/v1/playbooks", "playbooks")
             .about("Lists playbooks by name")
             .needs(Role::Viewer, Reach::Any)

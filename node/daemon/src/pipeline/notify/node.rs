@@ -109,22 +109,40 @@ impl Cluster for Node {
 
     async fn answer(&self, click: Click) -> Result<(String, bool), String> {
         let caller = Caller::vouched(click.actor);
-        let answered = acting::answer(
-            &self.consensus,
-            &self.key,
-            &caller,
-            click.approval,
-            click.is_approval,
-            Some(click.plan_digest),
-            "",
-        );
-        let view = answered.await.map_err(|problem| problem.message)?;
-        let (name, is_pending) = (caller.name(), view.state == ApprovalState::Waiting);
-        let text = match (click.is_approval, is_pending) {
-            (true, true) => format!("Approved by {name}. Another approver is needed."),
-            (true, false) => format!("Approved by {name}."),
-            (false, _) => format!("Denied by {name}."),
-        };
-        Ok((text, is_pending))
+        let (name, has_several) = (caller.name(), !click.others.is_empty());
+        let mut requests = vec![(click.approval, Some(click.plan_digest))];
+        requests.extend(click.others.into_iter().map(|id| (id, None)));
+        let (mut lines, mut errors, mut is_pending) = (vec![], vec![], false);
+        for (id, plan) in requests {
+            let answered = acting::answer(
+                &self.consensus,
+                &self.key,
+                &caller,
+                id.clone(),
+                click.is_approval,
+                plan,
+                "",
+            )
+            .await;
+            let known = self.read(|l| l.approval(&id).map(|a| (a.host.clone(), a.state)));
+            let waits = matches!(known, Some((_, ApprovalState::Waiting)));
+            let host = known
+                .filter(|_| has_several)
+                .map(|(host, _)| format!("{host}: "))
+                .unwrap_or_default();
+            is_pending |= waits;
+            match answered {
+                Err(problem) => errors.push(host + &problem.message),
+                Ok(_) if !click.is_approval => lines.push(format!("{host}Denied by {name}.")),
+                Ok(_) if waits => lines.push(format!(
+                    "{host}Approved by {name}. Another approver is needed."
+                )),
+                Ok(_) => lines.push(format!("{host}Approved by {name}.")),
+            }
+        }
+        match lines.is_empty() {
+            true => Err(errors.join("\n")),
+            false => Ok(([errors, lines].concat().join("\n"), is_pending)),
+        }
     }
 }

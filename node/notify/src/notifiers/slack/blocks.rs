@@ -2,10 +2,13 @@
 
 use crate::text::{self, escaped, truncate};
 use hale_model::notify::{Message, NoticeKind};
+use hale_model::{ApprovalId, HostName};
 use serde_json::{Value, json};
 
 /// Slack's limit for the text of a section.
 const MAX_SECTION_BYTES: usize = 3000;
+/// The further requests whose IDs fit a button's value, and whose hosts fit a section.
+const MAX_EQUAL_REQUESTS: usize = 40;
 pub(super) const APPROVE: &str = "hale_approve";
 pub(super) const DENY: &str = "hale_deny";
 
@@ -14,7 +17,12 @@ pub(super) fn plain(text: &str) -> Value {
 }
 
 /// Returns the arguments of `chat.postMessage`, without the channel.
-pub(in crate::notifiers) fn render(message: &Message, link: &str, has_buttons: bool) -> Value {
+pub(in crate::notifiers) fn render(
+    message: &Message,
+    link: &str,
+    has_buttons: bool,
+    equal_requests: &[(HostName, ApprovalId)],
+) -> Value {
     let notice = &message.notice;
     let (symbol, words) = text::heading(notice);
     let hosts = match message.host_count {
@@ -39,7 +47,17 @@ pub(in crate::notifiers) fn render(message: &Message, link: &str, has_buttons: b
         blocks.push(json!({"type": "rich_text", "elements": [preformatted]}));
     }
     if let (NoticeKind::Approval { id, plan_digest }, true) = (&notice.kind, has_buttons) {
-        let value = json!([message.receiver, id, plan_digest]).to_string();
+        let mut value = json!([message.receiver, id, plan_digest]).to_string();
+        let listed = equal_requests.iter().take(MAX_EQUAL_REQUESTS);
+        let (hosts, ids): (Vec<_>, Vec<_>) = listed.map(|(host, id)| (host.as_str(), id)).unzip();
+        let scope = format!(
+            "The buttons also answer the same plan on {}.",
+            hosts.join(", ")
+        );
+        if !ids.is_empty() && scope.len() <= MAX_SECTION_BYTES {
+            blocks.push(json!({"type": "section", "text": plain(&scope)}));
+            value = json!([message.receiver, id, plan_digest, ids]).to_string();
+        }
         let button = |label, action, style| {
             json!({"type": "button", "text": plain(label), "action_id": action, "style": style,
                 "value": value})

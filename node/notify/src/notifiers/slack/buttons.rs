@@ -18,6 +18,8 @@ pub struct Click {
     pub approval: ApprovalId,
     /// The plan that the message showed.
     pub plan_digest: Digest,
+    /// The requests of other hosts that the message listed. The plan of an ID never changes.
+    pub others: Vec<ApprovalId>,
     /// True to approve, false to deny.
     pub is_approval: bool,
 }
@@ -30,9 +32,19 @@ pub(crate) struct Pressed {
     channel: String,
     approval: ApprovalId,
     plan_digest: Digest,
+    others: Vec<ApprovalId>,
     is_approval: bool,
     message: Value,
 }
+
+/// A button's value. One for a single request has no fourth item.
+#[derive(serde::Deserialize)]
+struct ButtonValue(
+    Receiver,
+    ApprovalId,
+    Digest,
+    #[serde(default)] Vec<ApprovalId>,
+);
 
 impl Pressed {
     pub(super) fn parse(payload: &Value) -> Option<Self> {
@@ -42,7 +54,7 @@ impl Pressed {
             ("block_actions", DENY) => false,
             _ => return None,
         };
-        let (receiver, approval, plan_digest) =
+        let ButtonValue(receiver, approval, plan_digest, others) =
             serde_json::from_str(action["value"].as_str()?).ok()?;
         Some(Self {
             receiver,
@@ -50,6 +62,7 @@ impl Pressed {
             channel: word(&payload["channel"]["id"])?.to_owned(),
             approval,
             plan_digest,
+            others,
             is_approval,
             message: payload["message"].clone(),
         })
@@ -69,6 +82,7 @@ impl Slack {
             actor: Actor::slack(name, id.clone(), user.role),
             approval: pressed.approval.clone(),
             plan_digest: pressed.plan_digest,
+            others: pressed.others.clone(),
             is_approval: pressed.is_approval,
         })
     }
