@@ -28,6 +28,7 @@
 //! | operator responded | Stop running pending probes. |
 //! | a run is approved or holds its lease | Publish nothing until it ends. |
 //! | plan was withheld | Evaluate without it, and with it again on [`Timer::WithheldRetry`]. |
+//! | a dependency fails, or has recovered | Evaluate; a decision has no plan until the service's turn. |
 //! | measured cause differs | Evaluate, also after an escalation, a request or a failed run. |
 
 pub(crate) mod attempts;
@@ -37,6 +38,7 @@ mod delays;
 mod evaluation;
 mod incident_store;
 mod maintenance;
+mod order;
 mod persistence;
 mod post_check;
 mod recheck;
@@ -174,6 +176,8 @@ pub struct Scheduler {
     /// Has an entry only for incidents that wait for something.
     states: BTreeMap<IncidentId, IncidentState>,
     has_index: bool,
+    /// The time of the last collection cycle.
+    observed_at: Timestamp,
     /// Stored incidents that are open but unknown to the correlator. The first cycle closes them.
     lost: Vec<Incident>,
     /// The effects of the event being handled.
@@ -201,6 +205,8 @@ struct IncidentState {
     is_held: bool,
     /// Since when its failed checks have been passing again.
     recovering_since: Option<Instant>,
+    /// Since when the node of a dependency has not responded.
+    silent_since: Option<Instant>,
     /// A re-evaluation waits to see whether the incident resolves.
     is_postponed: bool,
     recheck: Option<Recheck>,
@@ -276,6 +282,7 @@ impl Scheduler {
             store,
             stored_endings: BTreeSet::new(),
             has_index: false,
+            observed_at: Timestamp::default(),
             lost,
             effects: vec![],
         }
@@ -381,6 +388,7 @@ impl Scheduler {
     }
 
     fn on_cycle(&mut self, now: Instant, observed: &Observed) {
+        self.observed_at = observed.at;
         let changes = self.correlate(observed);
         self.track_recoveries(now);
         if !changes.is_empty() {

@@ -87,6 +87,8 @@ pub struct Ports {
     pub checks: Port<ServiceName, Option<Checks>>,
     /// A service's current trace evidence; none if it sends no spans.
     pub traces: Port<ServiceName, Option<TraceEvidence>>,
+    /// Returns what is broken, if a failing dependency explains an incident.
+    pub failing_dependency: Port<hale_model::Incident, Option<String>>,
     /// Counts an unattended run, or returns why the hourly circuit breaker refuses it.
     pub count_run: Port<ExecutionId, Result<(), String>>,
 }
@@ -104,6 +106,7 @@ impl Ports {
             windows: port(|()| async { vec![] }),
             checks: port(|_| async { None }),
             traces: port(|_| async { None }),
+            failing_dependency: port(|_| async { None }),
             count_run: port(|_| async { Ok(()) }),
         }
     }
@@ -189,6 +192,15 @@ impl<'a> Guards<'a> {
             self.await_listener(subject).await?;
         }
         self.apply("the run", "would disrupt work", self.unreadable_in_checks())?;
+        // The dependency's node may have found its fault only after the decision.
+        if is_first
+            && self.is_unattended()
+            && let Some(title) = (self.ports.failing_dependency)(self.intent.incident.clone()).await
+        {
+            return Err(Verdict::Maintenance(format!(
+                "a dependency must recover first ({title})"
+            )));
+        }
         // An operator may have stepped in meanwhile.
         if began.elapsed() >= MAX_READING_AGE {
             self.maintenance(&affected).await?;

@@ -185,6 +185,8 @@ impl Gate {
 
 /// The name of the gate that a maintenance window closes.
 pub const MAINTENANCE_GATE: &str = "maintenance";
+/// The gate that fails while a service waits for the repair of a dependency.
+pub const DEPENDENCY_GATE: &str = "dependency";
 
 /// The name of the gate that fails if the host does not support a playbook that matches the text.
 pub const SUPPORT_GATE: &str = "support";
@@ -268,6 +270,11 @@ pub struct Decision {
 }
 
 impl Decision {
+    /// Returns whether it starts nothing because a dependency must recover first.
+    pub fn awaits_dependency(&self) -> bool {
+        self.gate(DEPENDENCY_GATE).is_some()
+    }
+
     /// Returns the best candidate, if there is one.
     pub fn chosen(&self) -> Option<&Match> {
         self.matches.first()

@@ -76,7 +76,7 @@ impl Scheduler {
     pub(super) fn on_evaluated(
         &mut self,
         now: Instant,
-        decided: Box<Decided>,
+        mut decided: Box<Decided>,
         probes: &RecheckState,
     ) {
         let id = decided.incident.id.clone();
@@ -105,6 +105,7 @@ impl Scheduler {
             self.state(&id).discarded = discarded + 1;
             return self.evaluate(now, &id);
         }
+        self.keep_order(now, &mut decided.decision, probes);
         self.defer_or_publish(now, decided, probes, is_stale);
     }
 
@@ -246,6 +247,7 @@ impl Scheduler {
         }
         let mut others = self.correlator.open().filter(|i| i.id != incident.id);
         let expects_evidence = probes.is_top_candidate_pending
+            || decision.awaits_dependency()
             || incident.urgency < Urgency::Page && (is_transient(incident) || is_filling(incident))
             || others.any(|i| self.store.running(&i.id, decision.at).is_some());
         match expects_evidence {

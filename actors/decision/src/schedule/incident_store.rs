@@ -292,6 +292,12 @@ impl IncidentStore {
         self.0.get(id).is_some_and(|r| r.is_answered)
     }
 
+    pub(super) fn awaits_dependency(&self, id: &IncidentId) -> bool {
+        self.0
+            .get(id)
+            .is_some_and(|r| r.considered.awaits_dependency)
+    }
+
     pub(super) fn is_declined(&self, id: &IncidentId) -> bool {
         self.0.get(id).is_some_and(|r| r.is_declined)
     }

@@ -129,6 +129,14 @@ impl Record {
     /// Returns whether a decision must be reported.
     fn is_new(&self, decided: &Decided) -> bool {
         let (decision, attempts) = (&decided.decision, &self.attempts);
+        // A wait is reported once, and withdraws a request. Its end is reported also without a plan.
+        let was_waiting = self
+            .decisions
+            .last()
+            .is_some_and(Decision::awaits_dependency);
+        if decision.awaits_dependency() || was_waiting && decision.route == Route::Escalate {
+            return was_waiting != decision.awaits_dependency();
+        }
         let was_ineffective = playbook(decision).is_some_and(|p| attempts.ineffective.contains(p));
         let (route, is_untried) = (
             decision.route,

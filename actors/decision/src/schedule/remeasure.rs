@@ -34,6 +34,9 @@ pub(super) struct Considered {
     is_start_used: bool,
     starts: u32,
     differences: u32,
+    /// The service waits for a dependency.
+    #[serde(default)]
+    pub(super) awaits_dependency: bool,
 }
 
 impl Considered {
@@ -90,7 +93,10 @@ pub(super) struct Watch {
 impl Scheduler {
     /// Starts measuring the incidents that show a failing service.
     pub(super) fn start_watches(&mut self, now: Instant) {
-        let failing = self.correlator.open().filter(|i| shows_failure(i));
+        let failing = self
+            .correlator
+            .open()
+            .filter(|i| shows_failure(i) || self.store.awaits_dependency(&i.id));
         let failing: Vec<IncidentId> = failing.map(|i| i.id.clone()).collect();
         for id in failing {
             if self.state(&id).watch.is_none() {
@@ -147,15 +153,15 @@ impl Scheduler {
             return;
         }
         self.correlator.explain(id, measurement);
+        let has_turned = self.has_turn_changed(now, id, measurement);
         let current = fingerprint(measurement);
         let watch = self.state(id).watch.as_mut();
         let is_repeated =
             watch.is_some_and(|w| std::mem::replace(&mut w.previous, current) == current);
         let considered = self.store.considered(id);
-        let Some(difference) = considered.and_then(|c| c.compare(measurement, is_repeated)) else {
-            return;
-        };
-        if self.store.reconsider(id, difference) {
+        let difference = considered.and_then(|c| c.compare(measurement, is_repeated));
+        if difference.is_some_and(|difference| self.store.reconsider(id, difference)) || has_turned
+        {
             // An evaluation in progress still has the earlier attempts, and must be discarded.
             self.state(id).discarded = 0;
             self.evaluate(now, id);

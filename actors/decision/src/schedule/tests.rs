@@ -2,6 +2,7 @@
 //! decision to request approval for playbook `a` at second 6.
 
 mod attention;
+mod order;
 mod recovery;
 mod remeasure;
 mod simulation;
@@ -365,7 +366,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         1 => service().prop_map(Stop),
         2 => (routes, select(vec!["a", "b"])).prop_map(|(route, name)| Verdict(route, name)),
         3 => (service(), select(outcomes)).prop_map(|(service, event)| Send(service, event)),
-        2 => select(vec![remeasure::BLOCKED, remeasure::UNBLOCKED]),
+        2 => select(vec![remeasure::BLOCKED, remeasure::UNBLOCKED, order::database_fails()]),
         6 => (1..12u64).prop_map(Wait),
         1 => select(vec![None, Some("w1"), Some("w2")]).prop_map(Window),
         2 => select(vec![pending(), met(), CheckPasses(true), CheckPasses(false)]),

@@ -45,6 +45,9 @@ impl State {
             return;
         }
         self.note_return(&incident);
+        if decision.awaits_dependency() {
+            return self.await_dependency(*incident, *decision);
+        }
         if decision.is_last_resort() && self.request_of(&incident.id).is_some() {
             return;
         }
@@ -134,6 +137,20 @@ impl State {
             let why = crate::Error::Busy(waiting).to_string();
             self.escalate(incident, decision, why);
         }
+    }
+
+    /// Withdraws Hale's own request for a service whose dependency fails, and records why.
+    fn await_dependency(&mut self, incident: Incident, decision: Decision) {
+        let (id, why) = (incident.id.clone(), Reasons::of(&decision).text());
+        if let Some(request) = self.request_of(&id).cloned()
+            && request.decision.is_some()
+            && request.approval.state == ApprovalState::Waiting
+        {
+            self.withdraw(&request, &why);
+        }
+        self.escalate(incident, decision, why);
+        // A fault that outlasts the dependency's needs an escalation of its own.
+        self.escalated.retain(|known| *known != id);
     }
 
     /// Records the plan that `observe` mode does not run.

@@ -155,6 +155,7 @@ fn any_step() -> impl Strategy<Value = Step> {
         2 => (service(), select(outcomes)).prop_map(|(service, event)| Send(service, event)),
         6 => (1..40u64).prop_map(Wait),
         1 => select(vec![None, Some("w1")]).prop_map(Window),
+        1 => select(vec![order::database_fails(), met()]),
         1 => select(vec![pending(), met(), probes(|p, _| p.is_contradicted = true)]),
         2 => select(vec![Failing(true), Failing(false), Lossy(true), Lossy(false)]),
         3 => select(vec![Slow(true), Slow(false), Finish, Restart, IndexReady]),

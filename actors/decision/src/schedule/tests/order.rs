@@ -1,0 +1,85 @@
+//! A service waits for its dependency.
+
+use super::*;
+use hale_model::Timestamp;
+use hale_model::map::{Root, RootKind};
+use hale_model::measurement::Blame;
+
+const FAILS: Step = Start("web", Check);
+
+fn rooted(kind: RootKind, blame: Blame, is_confirmed: bool) -> Step {
+    probes(|p, a| {
+        p.confirmed = is_confirmed.then_some(a);
+        p.measurement.blame = blame;
+        p.measurement.root = Some(Root {
+            kind,
+            host: None,
+            service: None,
+            incident: None,
+            title: "db is stopped".into(),
+            key: "db".into(),
+        });
+    })
+}
+
+pub(super) fn database_fails() -> Step {
+    rooted(RootKind::Incident, Blame::Unknown, true)
+}
+
+fn database_recovers(second: i64) -> Step {
+    probes(|p, _| {
+        p.measurement.dependency_recovered_at = Some(Timestamp::from_secs(1_770_000_000 + second))
+    })
+}
+
+#[track_caller]
+fn check(steps: &[Step], expected: &str) {
+    let mut log = run(&[steps, &[Until(200)]].concat()).log;
+    log.retain(|line| !line.starts_with("eval@"));
+    assert_eq!(log.join(" "), expected, "{steps:?}");
+}
+
+#[test]
+fn a_dependent_is_repaired_only_if_it_outlasts_its_dependency() {
+    let outage = [database_fails(), FAILS, Until(100), database_recovers(100)];
+    let then = |more: &[Step]| [&outage[..], more].concat();
+    check(&outage, "escalate:a@20 execute:a@116");
+    check(&then(&[Wait(12), Stop("web")]), "escalate:a@20");
+    check(&then(&[Restart, IndexReady]), "escalate:a@20 execute:a@117");
+    check(
+        &then(&[Verdict(Escalate, "a")]),
+        "escalate:a@20 escalate:a@116",
+    );
+}
+
+#[test]
+fn a_fault_that_only_this_incident_can_repair_does_not_wait() {
+    for (kind, blame, is_confirmed, expected) in [
+        (RootKind::Incident, Blame::Own, true, "execute:a@0"),
+        (RootKind::Resource, Blame::Disk(None), true, "execute:a@0"),
+        (RootKind::Outside, Blame::Unknown, true, "execute:a@0"),
+        (RootKind::Outside, Blame::Unknown, false, "escalate:a@20"),
+        (RootKind::HostDown, Blame::Unknown, true, "escalate:a@20"),
+    ] {
+        check(&[rooted(kind, blame, is_confirmed), FAILS], expected);
+    }
+}
+
+#[test]
+fn a_request_gives_way_to_a_root_that_is_found_later() {
+    let steps = [
+        Verdict(Ask, "a"),
+        FAILS,
+        Until(10),
+        database_fails(),
+        Until(100),
+        database_recovers(100),
+    ];
+    check(&steps, "ask:a@6 escalate:a@12 ask:a@116");
+}
+
+#[test]
+fn a_silent_node_delays_a_repair_for_a_limited_time() {
+    let silent = probes(|p, _| p.measurement.is_dependency_silent = true);
+    check(&[silent, FAILS], "escalate:a@20 execute:a@32");
+}
