@@ -1,5 +1,6 @@
 //! Authentication, permissions and hostile input.
 
+mod alerts;
 mod attackers;
 mod bad_input;
 mod login;

@@ -94,7 +94,7 @@ pub fn fold_plans(requests: &[ApprovalView]) -> Vec<Vec<&ApprovalView>> {
 
 pub(crate) async fn answer(c: Call, approve: bool) -> Reply<AlertAnswers> {
     let request: AlertAnswerRequest = c.body()?;
-    let alert = notifications::visible_alert(&c).await?;
+    let alert = notifications::requested_alert(&c).await?;
     let mut results = vec![];
     for (id, digest) in &request.plans {
         let member = alert.members.iter().find(|m| m.requests.contains(id));

@@ -13,6 +13,7 @@ mod ledger_events;
 mod maintenance;
 mod notes;
 mod notify;
+mod order;
 mod paging;
 mod reconfigure;
 mod recovery;

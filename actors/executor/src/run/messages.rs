@@ -162,7 +162,7 @@ pub enum Verdict {
     Clear,
     /// The service finished starting and is healthy.
     Recovered,
-    /// The host or service is in maintenance.
+    /// The host or service is in maintenance, or waits for the repair of a dependency.
     Maintenance(String),
     /// A cause has shown since the decision, which must be made again.
     Outdated(String),

@@ -94,6 +94,7 @@ impl Context {
                 let telemetry = &context.slots.telemetry;
                 telemetry.call(CALL_TIMEOUT, message).await.flatten()
             }),
+            failing_dependency: context_port(self, Self::failing_dependency),
             count_run: context_port(self, |context, run| async move {
                 let limit = context.deps.config.current().breakers.runs_per_hour;
                 context
