@@ -170,6 +170,8 @@ pub enum Message {
     Planned(Box<routing::Planned>),
     /// Internal: returns whether an approval request is still waiting.
     IsPending(ApprovalId, RpcReplyPort<bool>),
+    /// Internal: the units that this request would start are running.
+    Unneeded(ApprovalId),
     /// Internal: the downstream that made this request necessary is no longer at fault.
     ResumeSpared(ApprovalId, Box<Incident>),
 }
@@ -260,6 +262,7 @@ impl Actor for Executor {
             Message::IsPending(id, reply) => {
                 let _ = reply.send(state.pending_approvals.contains_key(&id));
             }
+            Message::Unneeded(id) => state.withdraw_unneeded(&id),
             Message::ResumeSpared(id, incident) => state.resume_spared(&myself, &id, incident),
             Message::ApprovalChanged(approval) => {
                 state.dispatch(&myself, Deferred::Answered(approval)).await;

@@ -38,8 +38,11 @@ impl Attention {
 fn may_close(attention: Option<Attention>, state: Option<&IncidentState>, quiet: &Quiet) -> bool {
     if quiet.doubt == Some(Doubt::OnlyLogged) {
         // Errors that are expected or probably harmless justify a notice, but no escalation.
-        let is_minor =
-            |s: &IncidentState| s.is_held || s.deferred.as_ref().is_some_and(|d| d.is_unconfirmed);
+        let is_minor = |s: &IncidentState| {
+            s.is_held
+                || s.post_check.as_ref().is_some_and(|check| check.was_skipped)
+                || s.deferred.as_ref().is_some_and(|d| d.is_unconfirmed)
+        };
         return attention == Some(Attention::Notified) || state.is_some_and(is_minor);
     }
     attention == Some(Attention::Notified) && quiet.lasted >= POST_SILENCE_DELAY

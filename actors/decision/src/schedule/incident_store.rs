@@ -292,10 +292,11 @@ impl IncidentStore {
         self.0.get(id).is_some_and(|r| r.is_answered)
     }
 
-    pub(super) fn awaits_dependency(&self, id: &IncidentId) -> bool {
+    /// Returns whether an incident waits for a dependency or an approval.
+    pub(super) fn is_waiting(&self, id: &IncidentId) -> bool {
         self.0
             .get(id)
-            .is_some_and(|r| r.considered.awaits_dependency)
+            .is_some_and(|r| r.considered.awaits_dependency || r.attempts.is_requested)
     }
 
     pub(super) fn is_declined(&self, id: &IncidentId) -> bool {

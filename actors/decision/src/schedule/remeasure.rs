@@ -91,12 +91,12 @@ pub(super) struct Watch {
 }
 
 impl Scheduler {
-    /// Starts measuring the incidents that show a failing service.
+    /// Starts measuring the incidents that show a failing service, or whose turn may change.
     pub(super) fn start_watches(&mut self, now: Instant) {
         let failing = self
             .correlator
             .open()
-            .filter(|i| shows_failure(i) || self.store.awaits_dependency(&i.id));
+            .filter(|i| shows_failure(i) || i.service.is_some() && self.store.is_waiting(&i.id));
         let failing: Vec<IncidentId> = failing.map(|i| i.id.clone()).collect();
         for id in failing {
             if self.state(&id).watch.is_none() {

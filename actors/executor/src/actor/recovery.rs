@@ -282,6 +282,7 @@ impl State {
         }
         self.pending_approvals.insert(id, request.clone());
         self.watch_spared(myself, &request);
+        self.watch_units(myself, &request);
         let is_answered = matches!(state, Some(ApprovalState::Denied | ApprovalState::Expired));
         // A manual run without an incident has no signals that could have ended.
         let has_signals =
