@@ -78,10 +78,15 @@ pub(crate) async fn alerts(c: Call) -> Reply<Alerts> {
 }
 
 pub(crate) async fn alert(c: Call) -> Reply<AlertView> {
+    requested_alert(&c).await
+}
+
+/// Returns the alert that the path names, as the caller may see it.
+pub(crate) async fn requested_alert(c: &Call) -> Reply<AlertView> {
     let id: String = c.part("id")?;
     validate_name("alert ID", &id)?;
     let alert = c.backend().alert(id, c.consistency()).await?;
-    visible(&c, alert)
+    visible(c, alert)
 }
 
 /// Returns the part of an alert that is within the caller's scope.
