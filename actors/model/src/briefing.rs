@@ -151,6 +151,17 @@ impl Briefing {
         }
     }
 
+    /// Names the deliberate act that an earlier request found, in place of a vaguer cause.
+    #[must_use]
+    pub fn with_withdrawal(mut self, act: Option<&str>) -> Self {
+        if let Some((cause, act)) = self.cause.first_mut().zip(act)
+            && cause.starts_with(crate::analysis::STOPPED)
+        {
+            act.clone_into(cause);
+        }
+        self.bounded()
+    }
+
     /// Redacts the text, drops repeated lines, and shortens the longest lines until all fit.
     #[must_use]
     pub fn bounded(mut self) -> Self {

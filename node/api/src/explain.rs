@@ -4,6 +4,7 @@
 mod detection;
 mod entry;
 mod incident;
+mod postmortem;
 mod text;
 
 pub use detection::{Seen, changes, flips, seen_at, was_open};
@@ -11,4 +12,5 @@ pub use entry::{entry_summary, entry_time};
 pub use incident::{
     activity, briefing, evidence, is_run, observations, playbook, request_briefing, timeline_row,
 };
+pub use postmortem::{Moment, Postmortem};
 pub use text::{fact_lines, hide_expressions};

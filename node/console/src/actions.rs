@@ -5,9 +5,11 @@ use crate::params::{Params, segment};
 use crate::router::Reply;
 use axum::http::{HeaderValue, Method, header};
 use axum::response::{IntoResponse, Redirect, Response};
-use hale_api::{ApprovalView, Code, Problem, StartedWindow, TrustView};
+use hale_api::{AlertAnswers, ApprovalView, Code, Problem, StartedWindow, TrustView};
+use hale_model::human::many;
 use hale_model::ledger::{ApprovalState, Window};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 type Answered = Result<Reply, Problem>;
 
@@ -15,10 +17,53 @@ fn invalid(message: &str) -> Problem {
     Problem::new(Code::BadRequest, message, "go back and complete the form")
 }
 
+fn chosen_answer(v: &Visit) -> Result<&str, Problem> {
+    let answer = v
+        .params
+        .get("answer")
+        .filter(|word| ["approve", "deny"].contains(word));
+    answer.ok_or_else(|| invalid("the form neither approves nor denies the plan"))
+}
+
+/// Answers the requests that an alert's page showed, and reports each that was refused.
+pub(crate) async fn answer_alert(v: &Visit) -> Answered {
+    let answer = chosen_answer(v)?;
+    let plans: Option<BTreeMap<_, _>> = v
+        .params
+        .text("plans")
+        .split(' ')
+        .map(|plan| plan.split_once('='))
+        .collect();
+    let plans = plans.ok_or_else(|| invalid("the form does not name the plans that were shown"))?;
+    let body = json!({"plans": plans, "reason": v.params.text("comment")});
+    let path = format!("/v1/alerts/{}/{answer}", segment(&v.id));
+    let answers: AlertAnswers = v.send(Method::POST, &path, body).await?;
+    let (mut counts, mut refusals) = (BTreeMap::<&str, u64>::new(), vec![]);
+    for result in answers.results {
+        let outcome = match (result.error, result.state) {
+            (Some(error), _) => {
+                let place = result
+                    .host
+                    .map_or_else(|| result.approval.to_string(), |h| h.to_string());
+                refusals.push(format!("{place}: {}.", error.message));
+                "Failed to answer"
+            }
+            (_, Some(ApprovalState::Waiting)) => "Another approver is needed for",
+            (_, Some(ApprovalState::Denied)) => "Denied",
+            _ => "Approved",
+        };
+        *counts.entry(outcome).or_default() += 1;
+    }
+    let counts = counts
+        .iter()
+        .map(|(outcome, n)| format!("{outcome} {}.", many(*n, "plan", "plans")));
+    Ok(Reply::Done(
+        Vec::from_iter(counts.chain(refusals)).join(" "),
+    ))
+}
+
 pub(crate) async fn answer(v: &Visit) -> Answered {
-    let Some(answer @ ("approve" | "deny")) = v.params.get("answer") else {
-        return Err(invalid("the form neither approves nor denies the plan"));
-    };
+    let answer = chosen_answer(v)?;
     let plan = v.params.get("plan_digest");
     let plan = plan.ok_or_else(|| invalid("the form does not name the plan that was shown"))?;
     let body = json!({"plan_digest": plan, "reason": v.params.text("comment")});

@@ -1,5 +1,6 @@
 //! The pages, one file each, and the request that they render.
 
+pub(crate) mod alerts;
 pub(crate) mod approvals;
 pub(crate) mod audit;
 pub(crate) mod audit_entry;

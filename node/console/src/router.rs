@@ -48,8 +48,10 @@ macro_rules! action {
     };
 }
 
-const PAGES: [(&str, Handler); 18] = [
+const PAGES: [(&str, Handler); 20] = [
     ("/ui/", page!(pages::overview::page)),
+    ("/ui/alerts", page!(pages::alerts::all)),
+    ("/ui/alerts/{id}", action!(pages::alerts::one)),
     ("/ui/incidents", page!(pages::incidents::page)),
     ("/ui/incidents/{id}", page!(pages::incident::page)),
     ("/ui/incidents/{id}/proof", action!(actions::proof)),
@@ -69,7 +71,7 @@ const PAGES: [(&str, Handler); 18] = [
     ("/ui/{*id}", action!(unknown)),
 ];
 
-const FORMS: [(&str, Handler); 9] = [
+const FORMS: [(&str, Handler); 10] = [
     ("/ui/approvals/{id}", action!(actions::answer)),
     ("/ui/maintenance", action!(actions::start_maintenance)),
     (
@@ -79,6 +81,7 @@ const FORMS: [(&str, Handler); 9] = [
     ("/ui/freeze", action!(actions::freeze)),
     ("/ui/thaw", action!(actions::thaw)),
     ("/ui/alerts/{id}/ack", action!(actions::acknowledge)),
+    ("/ui/alerts/{id}/answer", action!(actions::answer_alert)),
     ("/ui/notes/{id}/close", action!(actions::close_note)),
     ("/ui/audit/verify", action!(actions::verify)),
     ("/ui/playbooks/{id}/dry-run", page!(pages::dry_run::page)),

@@ -1,6 +1,7 @@
 //! The parts that pages are made of. `maud` escapes every value, and [`text::inert`] neutralizes
 //! control characters in the finished page.
 
+pub(crate) mod alerts;
 pub(crate) mod approval;
 pub(crate) mod changes;
 pub(crate) mod chart;

@@ -92,9 +92,13 @@ impl Settings {
 
     /// Returns the console's page for a notice. Without a configured URL it is on the sending node,
     /// which is known to be running.
-    pub(crate) fn link(&self, notice: &Notice, own_url: &str) -> String {
+    pub(crate) fn link(&self, notice: &Notice, alert: &str, own_url: &str) -> String {
         let base = self.console_url.as_deref().unwrap_or(own_url);
         match &notice.incident {
+            // The console shows the incident once the alert is forgotten.
+            Some(id) if notice.kind.opens() || notice.closes() => {
+                format!("{base}/ui/alerts/{alert}?incident={id}")
+            }
             Some(id) => format!("{base}/ui/incidents/{id}"),
             None => format!("{base}/ui/"),
         }
@@ -239,9 +243,9 @@ mod tests {
             ),
         ] {
             let settings = Settings::new(&serde_json::from_value(config).unwrap()).unwrap();
-            let link = settings.link(&notice, "http://node:1");
+            let link = settings.link(&notice, "alr_1", "http://node:1");
             assert!(
-                link.starts_with(&format!("{base}/ui/incidents/inc_")),
+                link.starts_with(&format!("{base}/ui/alerts/alr_1?incident=inc_")),
                 "{link}"
             );
         }

@@ -151,7 +151,7 @@ pub(crate) enum ClientCommand {
     Ui(super::ui::UiArgs),
     /// List incidents, or show one with its evidence
     Incidents(incidents::IncidentsArgs),
-    /// Explain what Hale decided about an incident, and why
+    /// Explain an incident or an alert: its cause, what Hale did, and its timeline
     Why(why::WhyArgs),
     /// Explain why Hale did not act on a host
     WhyNot(why_not::WhyNotArgs),

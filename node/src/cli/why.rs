@@ -1,6 +1,7 @@
 //! `hale why`: explains an incident. The briefing comes first, and the sections below it give
 //! the details. No line is wider than 100 columns.
 
+mod alert;
 mod briefing;
 mod sections;
 #[cfg(test)]
@@ -9,8 +10,9 @@ mod tests;
 use super::client::part;
 use super::out::Out;
 use super::{CliError, Client, Exit};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use hale_api::Why;
+use hale_api::explain::{self, Postmortem};
 use std::process::ExitCode;
 
 pub(super) use sections::{Page, evidence_lines};
@@ -20,6 +22,8 @@ pub(super) use sections::{Page, evidence_lines};
 Examples:
   hale why inc_20260212_112600_a8f3b2c1
   hale why inc_20260212_112600_a8f3b2c1 --verbose
+  hale why alr_5b1e9d20f3                      an alert, with one timeline over all its hosts
+  hale why alr_5b1e9d20f3 --format markdown    to paste into a postmortem
 
 The first lines say what is broken, why, what changed, what Hale did and what to do. The diffs,
 further evidence and the timeline follow.
@@ -27,15 +31,35 @@ further evidence and the timeline follow.
 --verbose adds the series, the facts that probes read, the candidate playbooks with their scores,
 the gates and all steps. A gate is a condition for running a playbook without approval.")]
 pub(crate) struct WhyArgs {
-    /// Incident ID, from `hale incidents`
-    #[arg(value_name = "INCIDENT")]
+    /// Incident ID from `hale incidents`, or alert ID from `hale alerts`
+    #[arg(value_name = "ID")]
     id: String,
+    /// Output format, unless --json is set
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Format {
+    Text,
+    Markdown,
 }
 
 pub(super) async fn run(args: WhyArgs, client: &Client, out: &Out) -> Exit {
+    if args.id.starts_with("alr_") {
+        alert::run(&args.id, args.format, client, out).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let why = fetch(&args.id, client).await?;
     out.value(&why)?;
-    print(&why, client, out).await?;
+    match args.format {
+        Format::Text => print(&why, client, out).await?,
+        Format::Markdown => {
+            let view = super::incidents::fetch(&args.id, client).await?;
+            let briefing = explain::briefing(&view, &why.story);
+            out.line(Postmortem::of_incident(&why, briefing).markdown())?;
+        }
+    }
     Ok(ExitCode::SUCCESS)
 }
 

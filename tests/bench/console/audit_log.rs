@@ -77,7 +77,7 @@ fn record(host: &Host, incident: &Incident, fence: Option<Fence>) -> Command {
 }
 
 /// Tries the voters in turn until the leader responds. The ledger recognizes a repeated command.
-async fn propose(host: &Host, voters: &[Peer], commands: &[Command]) -> Vec<Answer> {
+pub(crate) async fn propose(host: &Host, voters: &[Peer], commands: &[Command]) -> Vec<Answer> {
     let request = wire::encode(&(PROPOSE, commands)).unwrap();
     let frame = wire::frame(hale_consensus::REQUEST, host.cluster, &request).unwrap();
     let started = Instant::now();

@@ -2,8 +2,9 @@
 
 use crate::history::History;
 use crate::host::{Host, Invitation};
-use crate::{audit_log, gossip};
+use crate::{audit_log, gossip, outage};
 use hale_harness::{Fleet, Member, SETTLE_TIMEOUT, wait_until};
+use hale_model::ledger::Answer;
 use hale_transport::Peer;
 use serde_json::Value;
 use std::collections::{BTreeSet, VecDeque};
@@ -39,7 +40,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn start(hosts: usize, entries: usize) -> Self {
+    pub(crate) fn start(hosts: usize, entries: usize, has_outage: bool) -> Self {
         let (fleet, simulated) = (real_nodes(), hosts - REAL_HOSTS);
         let peer = |member: &Member| Peer {
             node: status(member)["node"].as_str().unwrap().parse().unwrap(),
@@ -49,11 +50,14 @@ impl Cluster {
             nodes: fleet.members.iter().map(peer).collect(),
             fleet,
             hosts: Vec::new(),
-            history: History::new(simulated, entries),
+            history: History::new(simulated, entries, has_outage),
             runtime: Runtime::new().unwrap(),
         };
         cluster.join(simulated);
         cluster.write_history();
+        if has_outage {
+            cluster.report_outage();
+        }
         wait_until("every host is alive", SETTLE_TIMEOUT, || {
             cluster.revive() == 0
         });
@@ -109,6 +113,25 @@ impl Cluster {
         }
         let took = started.elapsed();
         println!("{count} simulated hosts joined {REAL_HOSTS} real nodes in {took:.0?}.");
+    }
+
+    fn report_outage(&self) {
+        let mut root = None;
+        for (number, host) in self.hosts.iter().enumerate() {
+            let Some(incident) = self.history.open_on(number) else {
+                continue;
+            };
+            let notice = outage::notice(host, &incident, root.as_ref());
+            root.get_or_insert_with(|| notice.clone());
+            let commands = [outage::submit(host, notice)];
+            let answers = self
+                .runtime
+                .block_on(audit_log::propose(host, &self.nodes, &commands));
+            assert!(!matches!(answers[..], [Answer::Refused(_)]), "{answers:?}");
+            if number.is_multiple_of(JOINS_PER_BATCH) {
+                self.revive();
+            }
+        }
     }
 
     fn write_history(&self) {

@@ -87,15 +87,18 @@ pub(crate) struct History {
     pub(crate) turns: usize,
     hosts: usize,
     end: Timestamp,
+    /// Whether the first host's database fails, and with it every second host.
+    has_outage: bool,
 }
 
 impl History {
     /// Returns a history that fills at least `entries` audit entries.
-    pub(crate) fn new(hosts: usize, entries: usize) -> Self {
+    pub(crate) fn new(hosts: usize, entries: usize, has_outage: bool) -> Self {
         let intents = SCENARIOS.iter().filter(|s| s.has_run()).count();
         Self {
             turns: entries.div_ceil(SCENARIOS.len() + intents),
             hosts,
+            has_outage,
             end: now().minus(Duration::from_secs(300)),
         }
     }
@@ -125,15 +128,26 @@ impl History {
         self.turn(0).swap_remove(0).id
     }
 
+    /// Returns a host's open incident.
+    pub(crate) fn open_on(&self, host: usize) -> Option<Incident> {
+        let (interval, scenario) = match self.has_outage {
+            true => (2, host.min(1)),
+            false => (HOSTS_PER_OPEN_INCIDENT, SCENARIOS.len() - 1),
+        };
+        host.is_multiple_of(interval).then(|| Incident {
+            is_open: true,
+            ..Incident::new(
+                self.turns * SCENARIOS.len() + host,
+                host,
+                scenario,
+                self.end,
+            )
+        })
+    }
+
     /// Returns the incidents that a host still has, newest first.
     pub(crate) fn kept_by(&self, host: usize) -> Vec<Incident> {
-        let open = host.is_multiple_of(HOSTS_PER_OPEN_INCIDENT).then(|| {
-            let (number, escalated) = (self.turns * SCENARIOS.len() + host, SCENARIOS.len() - 1);
-            Incident {
-                is_open: true,
-                ..Incident::new(number, host, escalated, self.end)
-            }
-        });
+        let open = self.open_on(host);
         let (turns, forgotten) = ((host..self.turns).step_by(self.hosts), self.forgotten());
         let resolved = (turns.rev()).flat_map(|turn| self.turn(turn).into_iter().rev());
         let kept = resolved.filter(|incident| incident.id != forgotten);

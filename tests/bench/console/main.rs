@@ -14,6 +14,7 @@ mod gossip;
 mod history;
 mod host;
 mod measure;
+mod outage;
 mod responses;
 mod scenarios;
 mod template;
@@ -23,23 +24,26 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
-const USAGE: &str = "usage: tests/bench/console/run [--hosts N] [--entries N] [--hold]";
+const USAGE: &str = "usage: tests/bench/console/run [--hosts N] [--entries N] [--outage] [--hold]";
 /// Interval at which a held cluster revives the hosts that gossip has given up on.
 const REVIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 struct Options {
     hosts: usize,
     entries: usize,
+    has_outage: bool,
     hold: bool,
 }
 
 impl Options {
     fn parse(mut args: impl Iterator<Item = String>) -> Option<Self> {
         let (mut hosts, mut entries, mut hold) = (500, 100_000, false);
+        let mut has_outage = false;
         while let Some(arg) = args.next() {
             match arg.as_str() {
                 "--hosts" => hosts = args.next()?.parse().ok().filter(|n| *n > REAL_HOSTS)?,
                 "--entries" => entries = args.next()?.parse().ok().filter(|n| *n > 0)?,
+                "--outage" => has_outage = true,
                 "--hold" => hold = true,
                 _ => return None,
             }
@@ -47,6 +51,7 @@ impl Options {
         Some(Self {
             hosts,
             entries,
+            has_outage,
             hold,
         })
     }
@@ -57,7 +62,7 @@ fn main() -> ExitCode {
         eprintln!("{USAGE}\n--hosts must be more than {REAL_HOSTS}, and --entries more than 0");
         return ExitCode::from(2);
     };
-    let cluster = Cluster::start(options.hosts, options.entries);
+    let cluster = Cluster::start(options.hosts, options.entries, options.has_outage);
     if options.hold {
         hold(&cluster);
         return ExitCode::SUCCESS;

@@ -4,14 +4,13 @@ mod decision;
 mod evidence;
 pub(super) mod runs;
 
-use super::{Visit, list};
+use super::Visit;
 use crate::params::{Params, segment};
 use crate::view::layout::Page;
 use crate::view::text::{clock, prose, relative, utc, words};
 use crate::view::{self, Tone, approval, badge, banner, incidents, section};
 use hale_api::explain::{self, hide_expressions};
 use hale_api::{AlertView, EntryPage, EntryView, IncidentView, Problem, Why};
-use hale_model::IncidentState;
 use hale_model::briefing::{Briefing, NextStep};
 use hale_model::ledger::EntryKind;
 use maud::{Markup, html};
@@ -22,10 +21,11 @@ const MAX_ENTRIES: usize = 100;
 pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     let path = format!("/v1/incidents/{}", segment(&v.id));
     let (view_path, why_path) = (format!("{path}?consistency=stale"), format!("{path}/why"));
-    let (view, why, alerts, entries) = tokio::join!(
+    let alert_path = format!("/v1/alerts/{}?consistency=stale", segment(&v.id));
+    let (view, why, alert, entries) = tokio::join!(
         v.api.get::<IncidentView>(&view_path),
         v.api.get::<Why>(&why_path),
-        list::<AlertView>(&v.api, "/v1/alerts?consistency=stale"),
+        v.api.get::<AlertView>(&alert_path),
         entries(v),
     );
     let (mut view, why) = (view?, why?);
@@ -37,8 +37,7 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
         .next
         .retain(|step| *step != NextStep::why(&view.incident.id));
     let (incident, known) = (&view.incident, entries.as_deref().unwrap_or_default());
-    let alerts = alerts.unwrap_or_default();
-    let alert = alerts.iter().find(|a| a.incidents.contains(&incident.id));
+    let alert = alert.as_ref().ok();
     let runs = runs::collect(known, &why);
     let charts = evidence::charts(v, &view, &runs).await;
     let body = html! {
@@ -125,20 +124,13 @@ fn summary(
                     }
                 }
             }
-            @if let Some(alert) = alert.filter(|_| incident.state == IncidentState::Open) {
-                dt { "Alert" } dd { (acknowledgment(v, alert)) }
+            @if let Some(alert) = alert {
+                dt { "Alert" } dd {
+                    p { a href=(view::alerts::path(alert)) { (alert.briefing.headline) } }
+                    (view::alerts::meta(v, alert)) (view::alerts::acknowledge_button(v, alert))
+                }
             }
         }
-    }
-}
-
-fn acknowledgment(v: &Visit, alert: &AlertView) -> Markup {
-    html! {
-        @if let Some(ack) = &alert.acknowledged {
-            "Acknowledged by " (ack.by) " " (relative(ack.at, v.now)) "."
-        } @else if v.may("acknowledge") {
-            form method="post" action={ "/ui/alerts/" (alert.id) "/ack" } { (v.form_fields()) button { "Acknowledge" } }
-        } @else { "Not acknowledged." }
     }
 }
 

@@ -1,4 +1,4 @@
-//! `/ui/`: what needs a person now, the health of all hosts, and the last 30 days.
+//! `/ui/`: the alerts, what else needs a person, the health of all hosts, and the last 30 days.
 
 use super::{Visit, list};
 use crate::background::State;
@@ -6,23 +6,30 @@ use crate::params::url;
 use crate::view::approval::{impact_badge, time_left};
 use crate::view::layout::Page;
 use crate::view::text::{prose, relative, seconds, sentence};
-use crate::view::{self, Tone, badge, figure, health, incidents, maintenance, section};
-use hale_api::{Fleet, FleetHost, HostHealth, IncidentRow, Problem};
+use crate::view::{self, Tone, alerts, badge, figure, health, incidents, maintenance, section};
+use hale_api::{AlertView, ApprovalView, Fleet, FleetHost, HostHealth, IncidentRow, Problem};
 use hale_model::human::{count, many};
 use hale_model::ledger::{Note, Window};
 use hale_model::stats::{Figures, Stats};
-use hale_model::{HostName, NodeMode, Severity};
+use hale_model::{HostName, NodeMode, Urgency};
 use maud::{Markup, html};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const STATS_PERIOD: Duration = Duration::from_secs(30 * 86_400);
 /// The number of items of one kind that the page lists.
 const MAX_LISTED: usize = 10;
+/// The number of alerts that are shown with their briefings.
+const MAX_CARDS: usize = 3;
 
 /// Everything that is open, by who is working on it.
 struct Triage<'a> {
+    /// The open alerts. The other fields omit what these contain.
+    alerts: &'a [AlertView],
+    approvals: Vec<&'a ApprovalView>,
+    /// Incidents without urgency.
+    minor: Vec<&'a IncidentRow>,
     /// Incidents without a pending approval that Hale will not fix.
     escalated: Vec<&'a IncidentRow>,
     /// Incidents that Hale is working on or watching, or that maintenance covers.
@@ -35,20 +42,30 @@ struct Triage<'a> {
 }
 
 impl<'a> Triage<'a> {
-    fn new(v: &Visit, fleet: &'a Fleet, windows: &[Window], notes: &'a [Note]) -> Self {
+    fn new(
+        v: &'a Visit,
+        alerts: &'a [AlertView],
+        fleet: &'a Fleet,
+        windows: &[Window],
+        notes: &'a [Note],
+    ) -> Self {
         let is_covered = |host, service| windows.iter().any(|w| w.covers(host, service));
         let mut open = Vec::from_iter(&fleet.incidents);
         open.retain(|row| v.approvals.iter().all(|a| a.incident != row.id));
-        open.sort_by_key(|row| Reverse(row.severity));
+        let alerted = BTreeSet::from_iter(alerts.iter().flat_map(|alert| &alert.incidents));
+        open.retain(|row| !alerted.contains(&row.id));
+        open.sort_by_key(|row| Reverse((row.urgency, row.severity)));
+        let minor = open.split_off(open.partition_point(|row| row.urgency > Urgency::None));
         let (escalated, handled): (Vec<_>, _) = open.into_iter().partition(|row| {
             incidents::is_left_to_operator(row)
-                && row.severity > Severity::Info
+                && row.urgency == Urgency::Page
                 && !is_covered(&row.host, row.service.as_ref())
         });
         let is_unexplained = |view: &&'a FleetHost| {
             matches!(view.health, HostHealth::Down | HostHealth::Unresponsive)
                 && !is_covered(&view.host, None)
                 && escalated.iter().all(|row| row.host != view.host)
+                && alerts.iter().all(|alert| !alert.hosts.contains(&view.host))
         };
         let silent = fleet.hosts.iter().filter(is_unexplained);
         let silent = silent.map(|view| &view.host).collect();
@@ -59,6 +76,13 @@ impl<'a> Triage<'a> {
             }
         }
         Self {
+            alerts,
+            approvals: v
+                .approvals
+                .iter()
+                .filter(|a| !alerted.contains(&a.incident))
+                .collect(),
+            minor,
             escalated,
             handled,
             silent,
@@ -67,28 +91,41 @@ impl<'a> Triage<'a> {
         }
     }
 
-    fn count(&self, v: &Visit) -> usize {
-        let others = usize::from(!self.silent.is_empty()) + self.problems.len() + self.notes.len();
-        v.approvals.len() + self.escalated.len() + others
+    /// Counts what needs a person besides the alerts.
+    fn count(&self) -> usize {
+        self.approvals.len() + self.escalated.len() + usize::from(!self.silent.is_empty())
+    }
+
+    /// Counts what can wait until no alert is open.
+    fn chores(&self) -> usize {
+        self.problems.len() + self.notes.len()
     }
 }
 
 pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
-    let (fleet, windows, notes, stats) = tokio::join!(
+    let (alerts, fleet, windows, notes, stats) = tokio::join!(
+        super::alerts::fetch(v, "open"),
         v.api.get::<Fleet>("/v1/fleet"),
         list::<Window>(&v.api, "/v1/maintenance?consistency=stale"),
         list::<Note>(&v.api, "/v1/notes?consistency=stale"),
         stats(v),
     );
     let (fleet, windows, notes) = (fleet?, windows?, notes?);
-    let triage = Triage::new(v, &fleet, &windows, &notes);
+    let triage = Triage::new(
+        v,
+        alerts.as_deref().unwrap_or_default(),
+        &fleet,
+        &windows,
+        &notes,
+    );
     let is_pending = |view: &&FleetHost| view.health == HostHealth::Pending;
     let pending = fleet.hosts.iter().filter(is_pending).count();
     let silent = fleet.hosts.iter().filter(|h| health::is_silent(h.health));
     let silent = Vec::from_iter(silent.map(|view| &view.host));
     let body = html! {
         (headline(v, &fleet, &triage, pending))
-        @if triage.count(v) > 0 { (section("Needs a person", &attention(v, &triage))) }
+        div #alerts { (view::or_problem(&alerts, |all| alert_list(v, all))) }
+        @if triage.count() > 0 { (section("Needs a person", &attention(v, &triage))) }
         @if !triage.handled.is_empty() {
             (section("Also open", &html! {
                 ul.rows {
@@ -96,6 +133,21 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
                     (more(triage.handled.len(), "/ui/incidents?state=open"))
                 }
             }))
+        }
+        @if !triage.minor.is_empty() {
+            details #minor {
+                summary { (many(triage.minor.len() as u64, "incident", "incidents")) " without urgency" }
+                ul.rows {
+                    (incidents::items(v, triage.minor.iter().copied().take(MAX_LISTED)))
+                    (more(triage.minor.len(), "/ui/incidents?state=open"))
+                }
+            }
+        }
+        @if triage.chores() > 0 {
+            details #chores open[triage.alerts.is_empty()] {
+                summary { (many(triage.chores() as u64, "problem", "problems")) " with nodes or recurring faults" }
+                (chores(&triage))
+            }
         }
         (section("Hosts", &html! { (health::missing(&silent, pending)) (health::grid(&fleet.hosts, &windows)) }))
         div.columns {
@@ -128,7 +180,19 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
     );
     let worst = fleet.hosts.iter().map(|view| view.health).min();
     let is_severe = worst.is_some_and(|health| health <= HostHealth::Critical);
-    let (tone, text) = match triage.count(v) as u64 {
+    let (tone, text) = match (triage.count() + triage.chores()) as u64 {
+        _ if !triage.alerts.is_empty() => (
+            if triage.alerts.iter().any(|a| a.urgency == Urgency::Page) {
+                Tone::Bad
+            } else {
+                Tone::Warn
+            },
+            many(
+                triage.alerts.len() as u64,
+                "alert needs a person",
+                "alerts need a person",
+            ),
+        ),
         items @ 1.. => (
             if is_severe { Tone::Bad } else { Tone::Warn },
             many(items, "item needs a person", "items need a person"),
@@ -143,7 +207,24 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
     html! {
         div #headline .headline.(tone.class()) {
             h1 { (text) }
-            p { (hosts) " · " (open) }
+            p { (hosts) " · " (open) " · " a href="/ui/alerts" { "recent alerts" } }
+        }
+    }
+}
+
+fn alert_list(v: &Visit, all: &[AlertView]) -> Markup {
+    // A notice does not compete with a page for attention.
+    let top = all.first().map(|alert| alert.urgency);
+    let count = all
+        .iter()
+        .take(MAX_CARDS)
+        .filter(|alert| Some(alert.urgency) == top)
+        .count();
+    let (cards, rest) = all.split_at(count);
+    html! {
+        @for alert in cards { (alerts::card(v, alert)) }
+        @if !rest.is_empty() {
+            ul.rows { (alerts::items(v, rest.iter().take(MAX_LISTED))) (more(rest.len(), "/ui/alerts")) }
         }
     }
 }
@@ -151,7 +232,7 @@ fn headline(v: &Visit, fleet: &Fleet, triage: &Triage<'_>, pending: usize) -> Ma
 fn attention(v: &Visit, triage: &Triage<'_>) -> Markup {
     html! {
         ul.rows {
-            @for a in v.approvals.iter().take(MAX_LISTED) {
+            @for a in triage.approvals.iter().take(MAX_LISTED) {
                 li.with-action id=(a.id) {
                     div {
                         p.title {
@@ -167,12 +248,19 @@ fn attention(v: &Visit, triage: &Triage<'_>) -> Markup {
                     a.button.primary href={ "/ui/approvals#" (a.id) } aria-label={ "Review " (a.playbook) " on " (a.host) } { "Review" }
                 }
             }
-            (more(v.approvals.len(), "/ui/approvals"))
+            (more(triage.approvals.len(), "/ui/approvals"))
             (incidents::items(v, triage.escalated.iter().copied().take(MAX_LISTED)))
             (more(triage.escalated.len(), "/ui/incidents?state=open"))
             @if !triage.silent.is_empty() {
                 li { p.title { "No response from " (health::host_list(&triage.silent)) } }
             }
+        }
+    }
+}
+
+fn chores(triage: &Triage<'_>) -> Markup {
+    html! {
+        ul.rows {
             @for (problem, hosts) in triage.problems.iter().take(MAX_LISTED) {
                 li {
                     p.title { (prose(&sentence(problem))) }

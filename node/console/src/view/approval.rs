@@ -3,14 +3,17 @@
 use super::text::relative;
 use super::{Tone, badge, host_link, incident_link, playbook_link, steps};
 use crate::pages::Visit;
-use hale_api::ApprovalView;
 use hale_api::explain::request_briefing;
+use hale_api::{AlertView, ApprovalView, fold_plans};
+use hale_model::Digest;
 use hale_model::human::span;
 use maud::{Markup, html};
 use std::time::Duration;
 
 /// Below this, the remaining time is shown as urgent.
 const URGENT_TIME_LEFT: Duration = Duration::from_secs(300);
+/// The number of requests that one form answers. It keeps the form within its size limit.
+const MAX_ANSWERED: usize = 256;
 
 pub(crate) fn impact_badge(impact: &str) -> Markup {
     match impact {
@@ -37,6 +40,39 @@ pub(crate) fn time_left(v: &Visit, approval: &ApprovalView) -> Markup {
 
 /// Returns the card of a request. Outside its incident's page it also shows the briefing.
 pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
+    let (path, digest) = (format!("/ui/approvals/{}", a.id), a.plan_digest.to_string());
+    let form = form(v, std::slice::from_ref(a), &path, ("plan_digest", &digest));
+    plan(v, &[a], has_incident, &form)
+}
+
+/// Returns the plans of an alert, equal ones folded, and one form that is bound to all of them.
+pub(crate) fn of_alert(v: &Visit, alert: &AlertView, requests: &[ApprovalView]) -> Markup {
+    let (shown, rest) = requests.split_at(requests.len().min(MAX_ANSWERED));
+    let plans =
+        Vec::from_iter(shown.iter().map(|a| format!("{}={}", a.id, a.plan_digest))).join(" ");
+    let path = format!("{}/answer", super::alerts::path(alert));
+    let (groups, none) = (fold_plans(shown), html! {});
+    let form = form(v, shown, &path, ("plans", &plans));
+    // The page already has the briefing and the diffs of the alert's first incident.
+    let lead = alert
+        .members
+        .first()
+        .and_then(|member| member.incident.as_ref());
+    html! {
+        @for group in &groups {
+            @let is_other = group.iter().all(|a| Some(&a.incident) != lead);
+            (plan(v, group, is_other, if groups.len() == 1 { &form } else { &none }))
+        }
+        @if groups.len() > 1 { div.card { (form) } }
+        @if !rest.is_empty() { p.muted { (rest.len()) " more plans appear once these are answered." } }
+    }
+}
+
+/// Shows a plan that is the same in all of these requests.
+fn plan(v: &Visit, equal: &[&ApprovalView], has_incident: bool, form: &Markup) -> Markup {
+    let Some(&a) = equal.first() else {
+        return html! {};
+    };
     let review = &a.review;
     let mut briefing = request_briefing(a);
     // The form takes the place of the commands.
@@ -44,7 +80,8 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
     html! {
         article.card.approval id=(a.id) {
             h2 {
-                "Run " (playbook_link(&a.playbook)) " on " (host_link(&a.host))
+                "Run " (playbook_link(&a.playbook)) " on "
+                @if equal.len() == 1 { (host_link(&a.host)) } @else { (equal.len()) " hosts" }
                 @if let Some(service) = &review.service { " for " (service) } "?"
             }
             p.meta {
@@ -63,6 +100,7 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                 @for warning in review.reasons.clauses.iter().filter(|text| !briefing.mentions(text)) {
                     dt { "Warning" } dd { (warning) }
                 }
+                @if equal.len() > 1 { dt { "Hosts" } dd { @for request in equal { (host_link(&request.host)) " " } } }
                 dt { "Will run" } dd { (steps(&review.steps)) }
                 @if !review.targets.is_empty() {
                     dt { "Targets" } dd { @for line in &review.targets { p.log { (line) } } }
@@ -89,32 +127,37 @@ pub(crate) fn card(v: &Visit, a: &ApprovalView, has_incident: bool) -> Markup {
                 @for line in &review.evidence { p.log { (line) } }
                 @for (name, value) in &review.params { p.log { (name) " = " (value) } }
                 (steps(&review.verification))
-                p.log { (a.plan_digest) }
+                @for request in equal { p.log { (request.host) ": " (request.plan_digest) } }
             }
-            (form(v, a))
+            (form)
         }
     }
 }
 
-fn form(v: &Visit, approval: &ApprovalView) -> Markup {
+/// Returns the form that answers requests. A hidden field names the plans that were shown.
+fn form(v: &Visit, requests: &[ApprovalView], path: &str, (field, plans): (&str, &str)) -> Markup {
     if !v.may("approve") {
         let role = v.me.role;
         return html! { p.muted { "Your role is " (role) ". Only an approver can respond." } };
     }
-    let has_approved = approval.approvals.iter().any(|a| a.name == v.me.name);
+    let has_approved = requests
+        .iter()
+        .all(|r| r.approvals.iter().any(|a| a.name == v.me.name));
+    // With other plans it is another form, so a refresh cannot change what a focused button approves.
+    let id = Digest::of(format!("{path} {plans}").as_bytes()).short();
     // The run would be refused at once, and the approval would be lost.
     let is_frozen = v.status.freeze.frozen;
     html! {
         @if has_approved { p.muted { "You have approved. The plan waits for another approver." } }
         @else if is_frozen { p.muted { "Resume remediation on the overview before you approve." } }
-        form.inline #{ "answer-" (approval.id) } method="post" action={ "/ui/approvals/" (approval.id) } {
+        form.inline #{ "answer-" (id) } method="post" action=(path) {
             (v.form_fields())
-            input type="hidden" name="plan_digest" value=(approval.plan_digest);
+            input type="hidden" name=(field) value=(plans);
             // Enter in the comment activates the first button, and must not approve.
             button hidden disabled {}
             label.wide { "Comment for the audit log" input name="comment" maxlength="500"; }
             div.actions {
-                @if !has_approved && !is_frozen { button.primary #{ "approve-" (approval.id) } name="answer" value="approve" { "Approve" } }
+                @if !has_approved && !is_frozen { button.primary #{ "approve-" (id) } name="answer" value="approve" { "Approve" @if requests.len() > 1 { " all " (requests.len()) } } }
                 button name="answer" value="deny" { "Deny" }
             }
         }

@@ -16,6 +16,9 @@ pub(crate) fn briefing(briefing: &Briefing, analysis: &Analysis, now: Timestamp)
         @for (label, lines) in [("Affects", &briefing.affects), ("Cause", &briefing.cause)] {
             @if !lines.is_empty() { dt { (label) } dd { @for line in lines { p { (line) } } } }
         }
+        @if analysis.changes.is_empty() && !briefing.changes.is_empty() {
+            dt { "Changed" } dd { @for line in &briefing.changes { p { (line) } } }
+        }
         @for change in &analysis.changes {
             dt { "Changed" }
             dd {
@@ -28,7 +31,7 @@ pub(crate) fn briefing(briefing: &Briefing, analysis: &Analysis, now: Timestamp)
         @if analysis.changes_omitted > 0 {
             dt { "Changed" } dd { a href="/ui/changes" { (analysis.changes_omitted) " more" } }
         }
-        dt { "Hale" } dd { strong { (prose(&briefing.action)) } }
+        @if !briefing.action.is_empty() { dt { "Hale" } dd { (prose(&briefing.action)) } }
         @if !briefing.next.is_empty() {
             dt { "Next" } dd { @for step in &briefing.next { p { code { (step.command) } " (" (step.effect) ")" } } }
         }

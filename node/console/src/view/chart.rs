@@ -1,10 +1,10 @@
 //! Draws a series as SVG: its values, the band of its baseline, anomalies, changes and other marks.
 
-use super::text::clock;
+use super::text::{clock, label};
 use crate::client::Client;
 use crate::params::{segment, url};
 use hale_api::{PointView, Problem, SeriesView};
-use hale_model::human::number;
+use hale_model::quantity::{Quantity, Unit};
 use hale_model::{HostName, SeriesKey, Timestamp};
 use maud::{Markup, html};
 use std::time::Duration;
@@ -109,8 +109,8 @@ fn visible(view: &SeriesView, period: Option<(Timestamp, Timestamp)>) -> Vec<Poi
     points.map(cut).collect()
 }
 
-fn readout(point: &PointView) -> String {
-    let [value, low, high] = [point.value, point.low, point.high].map(number);
+fn readout(point: &PointView, unit: Unit) -> String {
+    let [value, low, high] = [point.value, point.low, point.high].map(|value| unit.format(value));
     match low == high {
         true => format!("{value} at {}, normally {low}", clock(point.at)),
         false => format!("{value} at {}, normally {low} to {high}", clock(point.at)),
@@ -123,7 +123,8 @@ pub(crate) fn chart(
     period: Option<(Timestamp, Timestamp)>,
     marks: &[Mark],
 ) -> Markup {
-    let (name, points) = (&view.reading.series, visible(view, period));
+    let Quantity { name, unit } = Quantity::of(&view.reading.series);
+    let (name, points) = (label(&name), visible(view, period));
     let (Some(scale), [_, .., last]) = (Scale::of(&points), &points[..]) else {
         let why = match period {
             Some(_) => "The host no longer has the samples of this period.",
@@ -138,12 +139,12 @@ pub(crate) fn chart(
     changes.retain(|change| (scale.from..=scale.until).contains(&change.at));
     let readouts = points
         .iter()
-        .map(|p| format!("{:.0} {}", scale.x(p.at), readout(p)));
+        .map(|p| format!("{:.0} {}", scale.x(p.at), readout(p, unit)));
     html! {
         figure.chart data-readouts=(readouts.collect::<Vec<_>>().join("|")) {
-            figcaption { strong { (name) } span.readout { (readout(last)) } }
+            figcaption { strong title=(view.reading.series) { (name) } span.readout { (readout(last, unit)) } }
             div.plot {
-                div.y-axis aria-hidden="true" { span { (number(scale.high)) } span { (number(scale.low)) } }
+                div.y-axis aria-hidden="true" { span { (unit.format(scale.high)) } span { (unit.format(scale.low)) } }
                 svg role="img" aria-label={ "Chart of " (name) } viewBox="0 0 1000 1000" preserveAspectRatio="none" {
                     (plot(view, &points, &scale))
                     @for mark in marks.clone() {

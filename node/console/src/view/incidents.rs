@@ -46,12 +46,15 @@ pub(crate) fn state_badge(row: &IncidentRow) -> Markup {
         (_, Severity::Warning) => badge(Tone::Warn, "Warning"),
         (_, Severity::Info) => badge(Tone::Info, "Info"),
     };
-    let urgency = match row.urgency {
+    html! { @if is_open(row) { (urgency_badge(row.urgency)) } (state) }
+}
+
+pub(crate) fn urgency_badge(urgency: Urgency) -> Markup {
+    match urgency {
         Urgency::Page => badge(Tone::Bad, "Page"),
         Urgency::Notice => badge(Tone::Info, "Notice"),
         Urgency::None => badge(Tone::Neutral, "Not urgent"),
-    };
-    html! { @if is_open(row) { (urgency) } (state) }
+    }
 }
 
 /// Returns whether Hale has given up on an open incident, or may not act on it.

@@ -57,14 +57,18 @@ pub(crate) fn words(identifier: &str) -> String {
     )
 }
 
-/// Adds a full stop, and a capital letter unless the text starts with a name such as `db-1`.
-pub(crate) fn sentence(text: &str) -> String {
+/// Adds a capital letter, unless the text starts with a name such as `db-1`.
+pub(crate) fn label(text: &str) -> String {
     let first = text.split(' ').next().unwrap_or_default();
-    let text = match first.chars().all(char::is_alphabetic) {
+    match first.chars().all(char::is_alphabetic) {
         true => capitalized(text),
         false => text.to_owned(),
-    };
-    format!("{}.", text.trim_end().trim_end_matches('.'))
+    }
+}
+
+/// Returns the [`label`] with a full stop.
+pub(crate) fn sentence(text: &str) -> String {
+    format!("{}.", label(text).trim_end().trim_end_matches('.'))
 }
 
 fn capitalized(text: &str) -> String {

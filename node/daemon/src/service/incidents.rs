@@ -147,8 +147,12 @@ impl NodeState {
             Activity::Running(_) | Activity::Requesting(_) if is_blocked => Activity::NoQuorum,
             activity => activity,
         };
+        let act = view
+            .approval
+            .as_ref()
+            .and_then(|a| a.review.reasons.withdrawal.as_deref());
         view.briefing
-            .get_or_insert_with(|| Briefing::of(&view.incident, &activity));
+            .get_or_insert_with(|| Briefing::of(&view.incident, &activity).with_withdrawal(act));
         Ok(view)
     }
 

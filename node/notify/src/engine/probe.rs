@@ -49,7 +49,9 @@ impl<C: Cluster> Engine<C> {
                 http: self.http()?,
                 message: &message,
                 thread: thread.as_deref(),
-                link: &self.settings().link(notice, self.cluster.url()),
+                link: &self
+                    .settings()
+                    .link(notice, &message.alert, self.cluster.url()),
                 cluster: self.cluster.id(),
                 now: self.cluster.now(),
             };

@@ -76,7 +76,7 @@ impl<C: Cluster> Engine<C> {
             http: self.http()?,
             message,
             thread: due.thread.as_deref(),
-            link: &settings.link(&message.notice, self.cluster.url()),
+            link: &settings.link(&message.notice, &message.alert, self.cluster.url()),
             cluster: self.cluster.id(),
             now: self.cluster.now(),
         };

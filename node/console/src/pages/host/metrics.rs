@@ -5,7 +5,7 @@ use crate::params::Params;
 use crate::view::layout::Page;
 use crate::view::{self, cell, chart, forms, maybe, section};
 use hale_api::Problem;
-use hale_model::human::number;
+use hale_model::quantity::Quantity;
 use hale_model::{HostName, Reading};
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -78,18 +78,22 @@ pub(crate) async fn page(v: &Visit) -> Result<Page, Problem> {
     all.retain(|reading| {
         let service = reading.service.as_ref().map(|name| name.as_str());
         (v.params.get("service")).is_none_or(|wanted| service == Some(wanted))
-            && forms::matches(&v.params, &reading.series.to_string())
+            && forms::matches(
+                &v.params,
+                &format!("{} {}", reading.series, Quantity::of(&reading.series).name),
+            )
     });
     all.sort_by_cached_key(by_interest);
     let charted = Vec::from_iter(forms::page_of(&v.params, &all).take(MAX_CHARTS));
     let charts = charts(v, &host, charted.into_iter()).await;
     let row = |r: &Reading| {
         let link = crate::params::url(&path, "search", &r.series);
+        let Quantity { name, unit } = Quantity::of(&r.series);
         [
-            html! { a href=(link) { (r.series) } },
+            html! { a href=(link) title=(r.series) { (view::text::label(&name)) } },
             maybe(r.service.as_ref()),
-            cell(number(r.value)),
-            cell(number(r.baseline.expected)),
+            cell(unit.format(r.value)),
+            cell(unit.format(r.baseline.expected)),
             cell(format!("{:+.1}σ", r.sigma)),
         ]
     };
