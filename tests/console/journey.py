@@ -23,23 +23,26 @@ def another_hosts_incident_arrives_without_a_reload(s):
     s.admin.mark_document()
     s.world.break_shop()
     s.world.log_hostile_errors()
-    s.admin.sees("#needs-a-person", "Needs approval")
+    s.admin.sees("#alerts", "Needs approval")
     s.admin.sees(".tile[href$=web-2]", "Critical")
     s.admin.sees("h1", re.compile("needs? a person"))
     s.admin.sees("#menu", "Approvals 1")
     s.admin.require_same_document()
 
 
-def a_notification_leads_through_the_login_to_the_incident(s):
+def a_notification_leads_through_the_login_to_the_alert(s):
     sent = s.world.services.notifications
     (message,) = wait_for("a notification", lambda: [m for m in sent if m["approval"]])
-    path = f"/ui/incidents/{s.world.incident_of('shop')}"
+    incident = s.world.incident_of("shop")
+    path = f"/ui/alerts/{message['alert']}?incident={incident}"
     require(message["url"] in [s.world.url(path, n) for n in s.world.nodes], message["url"])
     s.ana.page.goto(message["url"])
     s.ana.submit_token(s.world.tokens["ana"])
     s.ana.sees("#summary", "needs approval to run service_restart")
     require_equal("address", s.ana.page.url, message["url"])
     s.ana.log_in("ana")
+    s.ana.open(f"/ui/alerts/alr_0000000000?incident={incident}")
+    require_equal("fallback", s.ana.page.url, s.world.url(f"/ui/incidents/{incident}"))
 
 
 def require_inert(visitor, selector):

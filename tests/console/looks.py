@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 
 from checks import require, require_none
+from playwright.sync_api import expect
 
 AXE = Path(os.environ.get("AXE_SCRIPT", ""))
 DESKTOP, PHONE = {"width": 1280, "height": 800}, {"width": 390, "height": 844}
@@ -36,9 +37,19 @@ def inspect(name, page, screenshots):
     return problems
 
 
+def require_cause_in_view(page):
+    """Requires that the first alert's headline and cause can be read without scrolling."""
+    cause = page.locator(".alert dt:text-is('Cause') + dd p").first
+    for size in (PHONE, DESKTOP):
+        page.set_viewport_size(size)
+        expect(page.locator(".alert h2").first).to_be_in_viewport(ratio=1)
+        expect(cause).to_be_in_viewport(ratio=1)
+
+
 def every_page_opens(s):
     for name, path in {
         "overview": "/ui/",
+        "alerts": "/ui/alerts",
         "incidents": "/ui/incidents",
         "incident": f"/ui/incidents/{s.world.incident_of('shop')}",
         "approvals": "/ui/approvals",

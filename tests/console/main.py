@@ -7,8 +7,10 @@ from pathlib import Path
 
 import access
 import changes
+import fleet
 import journey
 import looks
+import outage
 import sandbox
 import visitor
 from checks import Report
@@ -27,7 +29,7 @@ TESTS = [
     changes.an_edit_is_shown_as_inert_text_without_its_secret,
     changes.filters_and_scopes_apply,
     journey.another_hosts_incident_arrives_without_a_reload,
-    journey.a_notification_leads_through_the_login_to_the_incident,
+    journey.a_notification_leads_through_the_login_to_the_alert,
     changes.the_incident_its_request_and_its_message_show_the_edit,
     access.a_viewer_cannot_approve,
     access.a_scope_hides_other_hosts,
@@ -46,8 +48,19 @@ TESTS = [
     changes.a_dead_host_is_named,
     journey.a_page_says_when_it_is_stale,
     journey.pages_load_only_from_their_node_without_errors,
-    looks.no_page_has_a_serious_violation,
 ]
+OUTAGE_TESTS = [
+    outage.a_database_outage_is_one_alert_with_its_cause_in_view,
+    outage.a_scope_hides_the_other_hosts_of_an_alert,
+    outage.a_resolved_alert_has_a_postmortem,
+    outage.one_approval_answers_the_plans_that_were_shown,
+]
+# Each suite has a cluster of its own.
+SUITES = {
+    "console": (World, TESTS),
+    "outage": (outage.Outage, OUTAGE_TESTS),
+    "fleet": (fleet.Fleet, [fleet.an_outage_of_half_the_fleet_is_one_card]),
+}
 
 
 class Scene:
@@ -81,16 +94,22 @@ class Scene:
 def main():
     parser = argparse.ArgumentParser(prog="tests/console/run")
     parser.add_argument("--screenshots", type=Path, metavar="DIR")
-    screenshots = parser.parse_args().screenshots
+    parser.add_argument("--suite", action="append", choices=SUITES)
+    options = parser.parse_args()
     scratch = sandbox.enter()
     target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[2] / "target")
     binary = sandbox.install(os.environ.get("HALE_BIN") or target / "release/hale", scratch / "bin")
-    world, report = World(binary, scratch / "cluster"), Report()
-    if report.check("console::the_cluster_starts", world.start):
-        with sync_playwright() as playwright:
-            scene = Scene(visitor.launch(playwright), world, screenshots)
-            for test in TESTS:
-                report.check(f"console::{test.__name__}", scene.run, test)
+    report = Report()
+    for name in options.suite or ["console", "outage"]:
+        create, tests = SUITES[name]
+        world = create(binary, scratch / name)
+        if report.check(f"{name}::the_cluster_starts", world.start):
+            with sync_playwright() as playwright:
+                scene = Scene(visitor.launch(playwright), world, options.screenshots)
+                for test in [*tests, looks.no_page_has_a_serious_violation]:
+                    report.check(f"{name}::{test.__name__}", scene.run, test)
+        for node in world.nodes:
+            node.kill()
     return report.finish()
 
 

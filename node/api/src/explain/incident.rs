@@ -184,6 +184,8 @@ pub fn timeline_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
         (_, Some(StepStatus::Skipped)) | (Stage::Checked, Some(StepStatus::Success)) => {
             return None;
         }
+        // The outcome that follows gives the reason.
+        (Stage::Checked, Some(StepStatus::Failed)) => format!("{} failed", field("step")),
         (_, Some(StepStatus::Success)) => {
             let took = Duration::from_millis(event.detail["duration_ms"].as_u64().unwrap_or(0));
             format!("{} succeeded ({})", field("step"), span(took))
