@@ -211,6 +211,7 @@ impl Briefing {
 
     /// Returns whether it already contains a text.
     pub fn mentions(&self, text: &str) -> bool {
+        let text = &line(text, usize::MAX);
         let shown = format!("{}\n{}", self.headline, self.text());
         repeats(&shown, text) || self.cause.iter().any(|cause| quotes(cause, text))
     }
