@@ -27,6 +27,7 @@ mod leases;
 mod login;
 mod maintenance;
 mod manual;
+mod map;
 mod members;
 mod metrics;
 mod note;
@@ -92,6 +93,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Why(args) => why::run(args, &client()?, out).await,
         ClientCommand::WhyNot(args) => why_not::run(args, &client()?, out).await,
         ClientCommand::Changes(args) => changes::run(args, &client()?, out).await,
+        ClientCommand::Map(args) => map::run(args, &client()?, out).await,
         ClientCommand::Facts(args) => facts::run(args, &client()?, out).await,
         ClientCommand::Approve(args) => approvals::approve(args, &client()?, out).await,
         ClientCommand::Deny(args) => approvals::deny(args, &client()?, out).await,

@@ -54,6 +54,7 @@ def every_page_opens(s):
         "incident": f"/ui/incidents/{s.world.incident_of('shop')}",
         "approvals": "/ui/approvals",
         "hosts": "/ui/hosts",
+        "map": "/ui/map",
         "host": "/ui/hosts/web-2",
         "host-metrics": "/ui/hosts/web-2/metrics?service=shop",
         "host-facts": "/ui/hosts/web-2/facts?service=shop",

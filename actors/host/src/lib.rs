@@ -10,6 +10,7 @@ pub mod belonging;
 pub mod clients;
 pub mod command;
 pub mod config_test;
+pub mod connections;
 mod error;
 pub mod facts;
 pub mod files;

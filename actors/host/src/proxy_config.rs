@@ -21,12 +21,38 @@ pub enum Upstream {
 
 /// Returns the upstreams of either proxy, given its main file or the directory that holds it.
 pub fn upstreams(path: &Path) -> BTreeSet<Upstream> {
+    written(path)
+        .iter()
+        .map(|address| parse_upstream(address))
+        .collect()
+}
+
+/// Returns the same upstreams as `host:port` or the path of a socket, without those that have variables.
+pub(crate) fn addresses(path: &Path) -> BTreeSet<String> {
+    let address = |written: String| match written.strip_prefix("unix:") {
+        Some(socket) => socket.split(':').next().map(str::to_owned),
+        None => [written.clone(), format!("{written}:80")]
+            .into_iter()
+            .find(|a| crate::address::split(a).is_some()),
+    };
+    written(path)
+        .into_iter()
+        .filter(|a| !a.contains('$'))
+        .filter_map(address)
+        .collect()
+}
+
+fn written(path: &Path) -> Vec<String> {
+    let with_port = |target: &String| match authority(target) {
+        host if target.starts_with("https://") && !host.contains(':') => format!("{host}:443"),
+        address => address.to_owned(),
+    };
     let inside = ["nginx.conf", "haproxy.cfg"].map(|name| path.join(name));
     let file = inside.iter().find(|file| file.is_file());
     let file = file.map_or(path, PathBuf::as_path);
     match file.to_string_lossy().contains("haproxy") || file.extension() == Some("cfg".as_ref()) {
-        true => haproxy_upstreams(&read(file)),
-        false => nginx_upstreams(file),
+        true => haproxy_servers(&read(file)),
+        false => nginx_targets(file).iter().map(with_port).collect(),
     }
 }
 
@@ -60,6 +86,13 @@ fn parse_upstream(address: &str) -> Upstream {
 
 /// Returns the servers of all backends (HAProxy's configuration manual, 5.2).
 pub fn haproxy_upstreams(text: &str) -> BTreeSet<Upstream> {
+    haproxy_servers(text)
+        .iter()
+        .map(|address| parse_upstream(address))
+        .collect()
+}
+
+fn haproxy_servers(text: &str) -> Vec<String> {
     let lines = text.lines().map(|l| l.split('#').next().unwrap_or(l));
     let servers = lines.filter_map(|line| {
         let mut words = line.split_whitespace();
@@ -68,7 +101,7 @@ pub fn haproxy_upstreams(text: &str) -> BTreeSet<Upstream> {
     });
     let address = |written: &str| {
         let socket = written.starts_with('/').then(|| format!("unix:{written}"));
-        parse_upstream(socket.as_deref().unwrap_or(written))
+        socket.unwrap_or_else(|| written.to_owned())
     };
     servers.map(address).collect()
 }

@@ -29,6 +29,7 @@ pub mod incident;
 pub mod labels;
 pub mod ledger;
 pub mod log_meaning;
+pub mod map;
 pub mod measurement;
 pub mod mode;
 pub mod notify;

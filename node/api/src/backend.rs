@@ -41,6 +41,7 @@ pub trait Backend:
     + AuditBackend
     + FreezeBackend
     + MaintenanceBackend
+    + crate::MapBackend
     + ClusterBackend
     + TokenBackend
     + NoteBackend

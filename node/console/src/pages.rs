@@ -11,6 +11,7 @@ pub(crate) mod host;
 pub(crate) mod hosts;
 pub(crate) mod incident;
 pub(crate) mod incidents;
+pub(crate) mod map;
 pub(crate) mod overview;
 pub(crate) mod playbook;
 pub(crate) mod playbooks;

@@ -57,6 +57,7 @@ const PAGES: [(&str, Handler); 20] = [
     ("/ui/incidents/{id}/proof", action!(actions::proof)),
     ("/ui/approvals", page!(pages::approvals::page)),
     ("/ui/changes", page!(pages::changes::page)),
+    ("/ui/map", page!(pages::map::page)),
     ("/ui/hosts", page!(pages::hosts::page)),
     ("/ui/hosts/{id}", page!(pages::host::page)),
     ("/ui/hosts/{id}/metrics", page!(pages::host::metrics::page)),

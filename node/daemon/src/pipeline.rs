@@ -11,6 +11,7 @@ mod intervention;
 pub(crate) mod known_good;
 mod ledger_events;
 mod maintenance;
+pub(crate) mod map;
 mod notes;
 mod notify;
 mod order;
@@ -93,6 +94,7 @@ pub(crate) struct Pipeline {
     context: Arc<Context>,
     pub(crate) slots: Slots,
     pub(crate) known_good: KnownGood,
+    pub(crate) map: Arc<map::Map>,
     supervisor: ActorRef<supervisor::Restart>,
     /// Background tasks that run alongside the actors.
     background: JoinSet<()>,
@@ -109,6 +111,7 @@ struct Context {
     resolving: resolving::Resolving,
     checks: check_results::CheckResults,
     known_good: KnownGood,
+    map: Arc<map::Map>,
     senders: senders::Senders,
     rollouts: rollout::Rollouts,
     safety: safety::Safety,
@@ -147,6 +150,7 @@ impl Pipeline {
         let known_good = KnownGood::open(&deps);
         let context = Arc::new(Context {
             known_good: known_good.clone(),
+            map: map::Map::open(&deps),
             paging: paging::Paging::load(&deps.data_dir),
             deps,
             slots: slots.clone(),
@@ -178,6 +182,8 @@ impl Pipeline {
         background.spawn(Arc::clone(&context).register_services());
         background.spawn(Arc::clone(&context).report_pending_forever());
         background.spawn(Arc::clone(&context).record_known_good());
+        background.spawn(Arc::clone(&context).sample_connections());
+        background.spawn(Arc::clone(&context.map).maintain());
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
             .await
             .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
@@ -188,6 +194,7 @@ impl Pipeline {
         context.resync();
         background.spawn(Arc::clone(&context).watch_playbooks());
         Ok(Self {
+            map: Arc::clone(&context.map),
             context,
             slots,
             known_good,

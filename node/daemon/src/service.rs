@@ -22,6 +22,7 @@ mod identities;
 mod incidents;
 mod maintenance;
 mod manual_run;
+mod map;
 mod node_metrics;
 mod notes;
 mod notifications;
@@ -76,6 +77,8 @@ pub(crate) struct NodeState {
     pub(crate) notifier: crate::pipeline::Notifier,
     pub(crate) known_good: crate::pipeline::KnownGood,
     pub(crate) history: Arc<crate::pipeline::History>,
+    pub(crate) map: Arc<crate::pipeline::map::Map>,
+    pub(crate) map_cache: map::MapCache,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,
     pub(crate) feed: Feed,

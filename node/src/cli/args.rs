@@ -157,6 +157,8 @@ pub(crate) enum ClientCommand {
     WhyNot(why_not::WhyNotArgs),
     /// List what changed on the services, with redacted diffs
     Changes(super::changes::ChangesArgs),
+    /// Show which services depend on which, across hosts
+    Map(super::map::MapArgs),
     /// Print the facts that playbooks read about this host or a service
     Facts(super::facts::FactsArgs),
     /// Approve a playbook run, or list pending approvals

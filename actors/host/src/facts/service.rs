@@ -81,7 +81,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Service> {
     Ok(Some(service))
 }
 
-pub(super) fn identify(target: &Target) -> Service {
+pub(crate) fn identify(target: &Target) -> Service {
     let unit = target
         .text("unit")
         .map(|unit| unit.rsplit_once('.').map_or(unit, |(stem, _)| stem));

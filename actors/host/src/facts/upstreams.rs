@@ -93,7 +93,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Upstreams> {
     }))
 }
 
-pub(super) fn config_path(target: &Target) -> Option<PathBuf> {
+pub(crate) fn config_path(target: &Target) -> Option<PathBuf> {
     let keys = ["proxy_config", "nginx_conf", "haproxy_conf"];
     let names = target.text("software").zip(target.text("unit"));
     let default = names.and_then(|(software, unit)| products::default_config_file(software, unit));

@@ -24,6 +24,27 @@ pub fn tcp() -> Result<Vec<TcpSocket>, ReadError> {
     Ok(all)
 }
 
+/// Returns the number of open TCP sockets. This costs far less than listing them.
+pub fn tcp_count() -> Result<u64, ReadError> {
+    let v6 = file::text("/proc/net/sockstat6")
+        .optional()?
+        .unwrap_or_default();
+    let text = file::text("/proc/net/sockstat")? + v6.as_str();
+    let rows = text.lines().filter(|line| line.starts_with("TCP"));
+    Ok(rows
+        .filter_map(|row| row.split(' ').nth(2)?.parse::<u64>().ok())
+        .sum())
+}
+
+/// Returns an ID that only the processes in this network namespace of this kernel share.
+pub fn stack_id() -> Result<String, ReadError> {
+    let (boot, namespace) = (
+        file::text("/proc/sys/kernel/random/boot_id")?,
+        file::link("/proc/self/ns/net")?,
+    );
+    Ok(hale_model::Digest::of(format!("{boot} {namespace:?}").as_bytes()).to_string())
+}
+
 /// Returns the listening TCP sockets. The `rx_queue` of each is its backlog.
 pub fn listeners() -> Result<Vec<TcpSocket>, ReadError> {
     let mut all = tcp()?;

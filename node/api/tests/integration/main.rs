@@ -8,6 +8,7 @@ mod cluster;
 mod console;
 mod fake;
 mod fake_identities;
+mod fake_map;
 mod fake_notifications;
 mod fixtures;
 mod forwarded;

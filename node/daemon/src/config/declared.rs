@@ -22,6 +22,19 @@ pub(super) struct DeclaredSensors {
     unit: Option<String>,
 }
 
+fn are_dependencies(list: &Value) -> bool {
+    let is_valid = |text: &str| match text.contains(':') {
+        true => hale_host::address::split(text).is_some(),
+        false => {
+            text.starts_with('/') || text.split('@').all(|name| ServiceName::new(name).is_ok())
+        }
+    };
+    list.as_array().is_some_and(|all| {
+        all.len() <= hale_model::map::MAX_DEPENDENCIES
+            && all.iter().all(|item| item.as_str().is_some_and(is_valid))
+    })
+}
+
 impl DeclaredSensors {
     /// Extracts the facts, and checks the types of all facts that Hale itself interprets.
     pub(super) fn parse(name: &str, facts: &Facts) -> Result<Self, ConfigError> {
@@ -56,6 +69,13 @@ impl DeclaredSensors {
                     r#"must be a list of strings, e.g. ["/usr/sbin/service", "shop", "restart"]"#;
                 return Err(error(command, why));
             }
+        }
+        if facts
+            .get("depends_on")
+            .is_some_and(|list| !are_dependencies(list))
+        {
+            let why = r#"must list up to 32 services or addresses, e.g. ["postgresql@db-1", "pay.example.com:443"]"#;
+            return Err(error("depends_on", why));
         }
         let is_absolute = |path: &Value| path.as_str().is_some_and(|p| p.starts_with('/'));
         let are_paths = |v: &Value| v.as_array().is_some_and(|a| a.iter().all(is_absolute));

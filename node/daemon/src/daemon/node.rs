@@ -154,6 +154,8 @@ impl Node {
             slots: pipeline.slots.clone(),
             notifier: pipeline.notifier(),
             history: Arc::clone(&deps.history),
+            map: Arc::clone(&pipeline.map),
+            map_cache: Default::default(),
             known_good: pipeline.known_good.clone(),
             library: library.clone(),
             cache,
@@ -164,6 +166,7 @@ impl Node {
             started: Instant::now(),
             store_bytes: Box::new(move || store.size()),
         });
+        state.connect_map();
         watch_tasks.spawn(digest::send_daily(Arc::clone(&state)));
         let addr = server.addr();
         if let Some(cluster) = &cluster {

@@ -40,7 +40,7 @@ impl KnownGood {
     }
 
     /// Returns new facts with clients of their own, so that no database connection stays open.
-    fn facts(&self, service: &ServiceName) -> Facts {
+    pub(super) fn facts(&self, service: &ServiceName) -> Facts {
         let (config, mut target) = (self.config.current(), Target::default());
         let own = config.executor.services.get(service);
         target.settings.extend(own.cloned().unwrap_or_default());

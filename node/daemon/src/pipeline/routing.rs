@@ -31,6 +31,7 @@ impl Context {
         consensus.read_stale(|ledger| self.inbox.deliver(ledger, &node, &mut batch));
         self.known_good.mask(&mut batch.events).await;
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
+        self.map.observe(&batch.samples);
         self.senders.observe(batch.at, &batch.samples);
         self.checks.observe(batch.at, &batch.samples);
         let observe = |reply| hale_baseline::actor::Message::Observe(Box::new(batch), reply);

@@ -69,6 +69,14 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Viewer, Reach::Any)
             .query(SEARCH)
             .json(h::search_incidents),
+        get("/v1/map", "service_map")
+            .about("Returns the services with their health and dependencies; needs no quorum")
+            .needs(Role::Viewer, Reach::Any)
+            .json(crate::map::visible),
+        get("/v1/map/local", "host_map")
+            .about("Returns this node's services and addresses, from which the map is assembled")
+            .needs(Role::Viewer, Reach::Cluster)
+            .json(async |c| Ok(c.backend().host_map().await)),
         get("/v1/hosts/{host}/status", "host_status")
             .about("Returns the status of a host's node, as that node knows it")
             .needs(Role::Viewer, Reach::Any)

@@ -1,0 +1,216 @@
+//! Finds where services listen and what they connect to, for the map of services.
+
+use crate::facts::{self, Facts, blocking};
+use crate::proc::net::{self, TcpSocket, TcpState};
+use crate::proc::{self, sockets};
+use crate::{ReadError, proxy_config, systemd};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+/// The limits for one service.
+const MAX_PROCESSES: usize = 64;
+const MAX_DESCRIPTORS: usize = 1024;
+const MAX_ADDRESSES: usize = 64;
+/// Longer than the interval of health checks, which make an idle service use its dependencies.
+const WATCH_DURATION: Duration = Duration::from_millis(2200);
+const WATCH_INTERVAL: Duration = Duration::from_millis(1);
+/// The time that one watch may spend on listing sockets.
+const WATCH_BUDGET: Duration = Duration::from_millis(200);
+
+/// The sockets of one service. Each address is `host:port` or a path.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Connections {
+    /// Its processes.
+    pub pids: Vec<i32>,
+    /// The local port in its settings or checks.
+    pub port: Option<u16>,
+    /// Where it listens.
+    pub listens: BTreeSet<String>,
+    /// What it is connected to.
+    pub peers: BTreeSet<String>,
+    /// What it is configured to forward to.
+    pub upstreams: BTreeSet<String>,
+    /// Whether it is neither a proxy nor a database.
+    pub is_application: bool,
+}
+
+/// Reads the services, in their order. With `watches`, it also waits about 2 s for the TCP connections
+/// that applications open for a single request.
+///
+/// # Errors
+/// If the kernel's tables cannot be read. A process that is not visible adds nothing.
+pub async fn read(services: &[Facts], watches: bool) -> Result<Vec<Connections>, ReadError> {
+    let mut all = vec![];
+    for facts in services {
+        all.push(describe(facts).await?);
+    }
+    if all.iter().all(|service| service.pids.is_empty()) {
+        return Ok(all);
+    }
+    let mut all = blocking(move || sample(&mut all, watches).map(|()| all)).await??;
+    let paths = all
+        .iter()
+        .flat_map(|service| &service.listens)
+        .filter(|a| a.starts_with('/'));
+    let paths = BTreeSet::from_iter(paths.cloned());
+    if all.len() > 1 && !paths.is_empty() {
+        // Only `ss` shows the other end of a Unix socket.
+        match Box::pin(sockets::all(facts::tool::runner())).await {
+            Ok(ends) => add_unix_peers(&mut all, &paths, &ends),
+            Err(error) => tracing::debug!(%error, "cannot list the Unix connections"),
+        }
+    }
+    Ok(all)
+}
+
+async fn describe(facts: &Facts) -> Result<Connections, ReadError> {
+    let target = facts.target();
+    let unit = target.text("unit").filter(|_| systemd::is_booted());
+    let mut pids = match unit.map(str::to_owned) {
+        Some(unit) => blocking(move || proc::in_unit(&unit)).await??,
+        None => facts
+            .service()
+            .await
+            .ok()
+            .flatten()
+            .map(|s| s.pids.clone())
+            .unwrap_or_default(),
+    };
+    pids.truncate(MAX_PROCESSES);
+    let upstreams = match facts::upstreams::config_path(target) {
+        Some(path) => blocking(move || proxy_config::addresses(&path)).await?,
+        None => BTreeSet::new(),
+    };
+    let software = facts::service::identify(target);
+    Ok(Connections {
+        pids,
+        port: facts::port::number(target).await,
+        upstreams,
+        is_application: !software.is_proxy && !software.is_backend,
+        ..Connections::default()
+    })
+}
+
+fn sample(all: &mut [Connections], watches: bool) -> Result<(), ReadError> {
+    let (table, paths) = (net::tcp()?, net::listening_unix_paths()?);
+    for service in all.iter_mut() {
+        let inodes = service.inodes();
+        let bound = inodes
+            .iter()
+            .filter_map(|inode| paths.get(inode))
+            .take(MAX_ADDRESSES / 2);
+        service
+            .listens
+            .extend(bound.map(|path| path.display().to_string()));
+        service.add(&table, &inodes);
+    }
+    let mut applications = Vec::from_iter(
+        all.iter_mut()
+            .filter(|s| s.is_application && !s.pids.is_empty()),
+    );
+    if watches && !applications.is_empty() {
+        watch(&mut applications)?;
+    }
+    Ok(())
+}
+
+/// Lists the sockets whenever their number changes and an application has a new one.
+fn watch(applications: &mut [&mut Connections]) -> Result<(), ReadError> {
+    let (began, mut spent, mut count) = (Instant::now(), Duration::ZERO, net::tcp_count()?);
+    let mut known = BTreeSet::from_iter(applications.iter().flat_map(|a| a.inodes()));
+    while began.elapsed() < WATCH_DURATION && spent < WATCH_BUDGET {
+        if std::mem::replace(&mut count, net::tcp_count()?) == count {
+            #[allow(clippy::disallowed_methods, reason = "this runs on a blocking thread")]
+            std::thread::sleep(WATCH_INTERVAL);
+            continue;
+        }
+        let reading = Instant::now();
+        let before = Vec::from_iter(applications.iter().map(|a| a.inodes()));
+        if before.iter().any(|inodes| !inodes.is_subset(&known)) {
+            let table = net::tcp()?;
+            for (application, mut inodes) in applications.iter_mut().zip(before) {
+                known.extend(&inodes);
+                inodes.extend(application.inodes());
+                application.add(&table, &inodes);
+            }
+        }
+        spent += reading.elapsed();
+    }
+    Ok(())
+}
+
+/// Only the sockets of watched services count, which leaves out the journal and D-Bus.
+fn add_unix_peers(all: &mut [Connections], paths: &BTreeSet<String>, ends: &[sockets::Connection]) {
+    for service in all {
+        let pids = BTreeSet::from_iter(service.pids.iter().copied());
+        let own = BTreeSet::from_iter(
+            ends.iter()
+                .filter(|end| end.is_of(&pids))
+                .map(|end| &end.local),
+        );
+        let servers = ends
+            .iter()
+            .filter(|end| paths.contains(&end.path) && own.contains(&end.peer));
+        service.peers.extend(servers.map(|end| end.path.clone()));
+    }
+}
+
+impl Connections {
+    fn inodes(&self) -> BTreeSet<u64> {
+        let open = self
+            .pids
+            .iter()
+            .filter_map(|pid| proc::of(*pid).first_descriptors(MAX_DESCRIPTORS).ok());
+        open.flatten()
+            .filter_map(|descriptor| descriptor.socket_inode())
+            .collect()
+    }
+
+    fn add(&mut self, table: &[TcpSocket], inodes: &BTreeSet<u64>) {
+        let listeners = table
+            .iter()
+            .filter(|socket| socket.state == TcpState::Listen);
+        let ports = BTreeSet::from_iter(
+            listeners
+                .map(|socket| socket.local_address.port())
+                .chain(self.port),
+        );
+        for socket in table.iter().filter(|socket| inodes.contains(&socket.inode)) {
+            let (set, address) = match socket.state {
+                TcpState::Listen => (&mut self.listens, socket.local_address),
+                _ if ports.contains(&socket.local_address.port()) => continue,
+                _ => (&mut self.peers, socket.remote_address),
+            };
+            if set.len() < MAX_ADDRESSES {
+                set.insert(
+                    SocketAddr::new(address.ip().to_canonical(), address.port()).to_string(),
+                );
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn a_server_is_a_peer_and_a_client_is_not() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = listener.local_addr().unwrap().to_string();
+        let _stream = TcpStream::connect(&server).unwrap();
+        let (_accepted, client) = listener.accept().unwrap();
+        let mut all = [Connections {
+            pids: vec![std::process::id() as i32],
+            ..Connections::default()
+        }];
+        // The kernel may skip a row while other connections change.
+        for _ in 0..3 {
+            sample(&mut all, false).unwrap();
+        }
+        assert!(all[0].listens.contains(&server) && all[0].peers.contains(&server));
+        assert!(!all[0].peers.contains(&client.to_string()));
+    }
+}
