@@ -5,6 +5,7 @@ mod failover;
 mod fleet_views;
 mod join;
 mod leave;
+mod map;
 mod non_members;
 mod partition;
 mod publish;

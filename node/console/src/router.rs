@@ -48,7 +48,7 @@ macro_rules! action {
     };
 }
 
-const PAGES: [(&str, Handler); 20] = [
+const PAGES: [(&str, Handler); 21] = [
     ("/ui/", page!(pages::overview::page)),
     ("/ui/alerts", page!(pages::alerts::all)),
     ("/ui/alerts/{id}", action!(pages::alerts::one)),

@@ -190,7 +190,7 @@ mod tests {
         let mut all = vec![service("db-1", "db", &[])];
         for host in (100..600).map(|n| format!("w{n}")) {
             all.push(service(&host, "shop", &[("db-1", "db"), ("", "pay:443")]));
-            all.push(service(&host, "nginx", &[(&host, "shop")]));
+            all.push(service(&host, "nginx", &[(host.as_str(), "shop")]));
         }
         all[1].health = ServiceHealth::Failing;
         let expected = [
