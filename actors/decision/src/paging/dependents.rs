@@ -1,0 +1,198 @@
+//! Moves incidents into and out of the alerts of their root causes.
+
+use super::root_cause::{Dependent, Failure, Link, Upstream, is_resource};
+use super::tracked::Tracked;
+use super::{Message, Pager, alert_key};
+use hale_model::briefing::headline;
+use hale_model::map::{Root, RootKind};
+use hale_model::measurement::Blame;
+use hale_model::notify::NoticeKind;
+use hale_model::{Digest, IncidentId, ServiceName, SymptomKind, Timestamp, Urgency};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Time in which a dependent may recover by itself after its root, or be repaired.
+const RECOVERY_PERIOD: Duration = Duration::from_secs(20);
+
+/// An incident's relation to the failures of its dependencies.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Grouping {
+    /// The result of the latest measurement that found a fault.
+    pub(super) blame: Option<Blame>,
+    pub(super) link: Option<Link>,
+    pub(super) recovered_at: Option<Timestamp>,
+    is_silent: bool,
+    /// The incident that has joined an alert without a message, and that alert's key.
+    pub(super) joined: Option<(IncidentId, String)>,
+    /// It paged without a root, and so keeps its own alert.
+    pub(super) is_independent: bool,
+}
+
+impl Grouping {
+    /// Returns the link to the root under whose alert it is announced.
+    pub(super) fn shared(&self) -> Option<&Link> {
+        self.link.as_ref().filter(|_| !self.is_independent)
+    }
+
+    /// Returns whether another incident's page probably covers it, so that only its deadline counts.
+    pub(super) fn is_waiting(&self, now: Timestamp) -> bool {
+        self.shared().is_some_and(|link| !link.is_worse)
+            || self.is_silent
+            || self.recovered_at.is_some_and(|at| now.since(at) < RECOVERY_PERIOD)
+    }
+}
+
+/// An open incident whose dependencies must be looked at.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Inquiry {
+    /// The incident.
+    pub incident: IncidentId,
+    /// Its service.
+    pub service: Option<ServiceName>,
+    /// The address of a dependency that was measured as down.
+    pub peer: Option<String>,
+    /// Its root so far.
+    pub root: Option<Root>,
+    /// The part of its deadline that has passed, unless it has paged.
+    pub waited: Option<Duration>,
+}
+
+impl<M: Clone> Pager<M> {
+    /// Returns the incidents with lasting harm, for their dependents.
+    pub fn failures(&self, now: Timestamp) -> Vec<Failure> {
+        let failing = self.incidents.values().filter(|t| t.is_failing());
+        failing.map(|tracked| tracked.failure(now)).collect()
+    }
+
+    /// Returns the incidents for which [`Self::link`] must be called about once per second.
+    pub fn inquiries(&self, now: Timestamp) -> Vec<Inquiry> {
+        let inquiry = |tracked: &Tracked<M>| Inquiry {
+            incident: tracked.incident.id.clone(),
+            service: tracked.incident.service.clone(),
+            peer: match &tracked.grouping.blame {
+                // No other incident would announce an outside address.
+                Some(Blame::Dependency(peer)) if tracked.outage.is_lasting() => peer.clone(),
+                _ => None,
+            },
+            root: tracked.grouping.shared().map(|link| link.root.clone()),
+            waited: tracked.outage.unpaged(now).map(|(_, harm)| now.since(harm.since)).max(),
+        };
+        self.incidents.values().filter(|t| t.may_have_root()).map(inquiry).collect()
+    }
+
+    /// Finds an incident's root, given the state of its dependencies.
+    pub fn link(&mut self, now: Timestamp, id: &IncidentId, upstreams: &[Upstream]) {
+        let local = self.failures(now);
+        let Some(tracked) = self.incidents.get_mut(id).filter(|t| t.may_have_root()) else {
+            return;
+        };
+        let blame = match &tracked.grouping.blame {
+            Some(blame) => blame.clone(),
+            None if tracked.shows(&[SymptomKind::Down, SymptomKind::Limit]) => Blame::Own,
+            None => Blame::Unknown,
+        };
+        let own = tracked.failure(now);
+        let dependent = Dependent { id, own: &own, blame: &blame, link: tracked.grouping.link.as_ref() };
+        let link = dependent.find(&local, upstreams);
+        let (grouping, may_depend) = (&mut tracked.grouping, blame.allows_dependency());
+        grouping.is_silent = link.is_none() && may_depend && upstreams.contains(&Upstream::Silent);
+        if link.is_some() {
+            grouping.recovered_at = None;
+        } else if grouping.link.is_some() && may_depend && !grouping.is_silent {
+            grouping.recovered_at = Some(now);
+            tracked.disturbed_at = Some(now);
+        }
+        let is_left = |old: &Link| link.as_ref().is_none_or(|new| new.root.key != old.root.key);
+        if grouping.shared().is_some_and(is_left) {
+            // The page that it had was about the root.
+            tracked.outage.unpage(now);
+        }
+        grouping.link = link;
+        tracked.copy_root();
+    }
+
+    /// Brings a root's deadline forward to that of a dependent, because its own page says more.
+    pub fn hasten(&mut self, now: Timestamp, root: &IncidentId, waited: Duration) {
+        if let Some(tracked) = self.incidents.get_mut(root).filter(|t| !t.is_paged()) {
+            tracked.key = Some(tracked.signal().to_owned());
+            tracked.outage.hasten(now.minus(waited));
+        }
+    }
+
+    /// Returns whether an incident has no root, and the node of a dependency does not respond.
+    pub fn is_dependency_silent(&self, id: &IncidentId) -> bool {
+        self.incidents.get(id).is_some_and(|t| t.grouping.is_silent)
+    }
+}
+
+impl<M: Clone> Tracked<M> {
+    fn shows(&self, kinds: &[SymptomKind]) -> bool {
+        let mut lasting = self.incident.symptoms.iter().filter(|s| s.ended_at.is_none());
+        lasting.any(|s| s.urgency > Urgency::None && kinds.contains(&s.kind))
+    }
+
+    /// A server with a full disk may pass its checks, and only log that it rejects writes.
+    fn is_failing(&self) -> bool {
+        self.outage.is_lasting() || self.may_have_root() && self.grouping.link.is_some()
+    }
+
+    fn may_have_root(&self) -> bool {
+        let logs_errors = self.incident.urgency < Urgency::Page && self.shows(&[SymptomKind::Logged]);
+        self.ending.is_none() && (self.outage.is_lasting() || logs_errors)
+    }
+
+    pub(super) fn copy_root(&mut self) {
+        self.incident.root = self.grouping.link.as_ref().map(|link| link.root.clone());
+        self.incident.dependency_recovered_at = self.grouping.recovered_at;
+    }
+
+    fn failure(&self, now: Timestamp) -> Failure {
+        use SymptomKind::{Check, Down, Requests};
+        let (incident, link) = (&self.incident, self.grouping.shared());
+        let symptoms = incident.symptoms.iter();
+        let harm = symptoms.filter(|s| s.ended_at.is_none() && s.urgency == Urgency::Page);
+        let own = || Root {
+            kind: RootKind::Incident,
+            host: Some(incident.host.clone()),
+            service: incident.service.clone(),
+            incident: Some(incident.id.clone()),
+            title: headline(&incident.title, incident.service.as_ref(), &incident.host),
+            key: Digest::of(alert_key(incident, self.signal()).as_bytes()).to_string(),
+        };
+        let further = link.into_iter().flat_map(|link| &link.path);
+        Failure {
+            service: incident.service.clone(),
+            root: link.map_or_else(own, |link| link.root.clone()),
+            path: [&incident.id].into_iter().chain(further).cloned().collect(),
+            lasted: now.since(harm.clone().map(|s| s.since).min().unwrap_or(incident.opened_at)),
+            is_down: harm.clone().any(|s| matches!(s.kind, Down | Check | Requests))
+                || matches!(self.grouping.blame, Some(Blame::Disk(_))),
+            is_paged: self.grouping.is_independent,
+            resources: harm.map(|s| &s.key).filter(|key| is_resource(key)).cloned().collect(),
+        }
+    }
+
+    /// Joins the root's alert without a message, so that its first page can list who is affected.
+    pub(super) fn join(&mut self, now: Timestamp) -> Option<Message<M>> {
+        let joined = (self.incident.id.clone(), self.grouping.shared()?.root.key.clone());
+        let is_waiting = self.outage.unpaged(now).any(|(_, harm)| harm.is_lasting());
+        if !is_waiting || self.grouping.joined.as_ref() == Some(&joined) {
+            return None;
+        }
+        self.grouping.joined = Some(joined);
+        Some(Message {
+            urgency: Urgency::Page,
+            is_quiet: true,
+            ..self.message(NoticeKind::Raised, self.activity.clone())
+        })
+    }
+
+    /// Reports the recovery of an incident that has only joined an alert.
+    pub(super) fn leave(&mut self) -> Option<Message<M>> {
+        let is_over = |joined: &mut (IncidentId, String)| joined.0 != self.incident.id || !self.outage.is_lasting();
+        let (id, _) = self.grouping.joined.take_if(is_over)?;
+        let mut message = self.message(NoticeKind::Recovered, self.activity.clone());
+        message.incident.id = id;
+        Some(message)
+    }
+}
