@@ -10,16 +10,23 @@
 //! | harm at the deadline, also if it comes and goes | a page |
 //! | harm that ordinary work explains | nothing before the deadline |
 //! | other harm or a relapse after a page | a page that is marked as worse |
+//! | harm that another failure explains | none of its own, unless it outlasts that failure |
 //! | a fix, a warning, or a request without new harm | a notice |
 //! | the end of an incident | a closing message, if it was announced |
 
+mod dependents;
 mod outage;
+mod root_cause;
 mod rules;
 #[cfg(test)]
 mod tests;
 mod tracked;
 
+pub use dependents::Inquiry;
+pub use root_cause::{Failure, Upstream};
+
 use crate::incident::{Change, Doubt};
+use hale_model::map::Root;
 use hale_model::measurement::Measurement;
 use hale_model::notify::NoticeKind;
 use hale_model::{ApprovalId, Digest, Incident, IncidentId, SymptomKind, Timestamp, Urgency};
@@ -94,7 +101,7 @@ pub enum Effect<M> {
 pub struct Message<M> {
     /// The incident. Its title is that of the symptom which the message is about.
     pub incident: Incident,
-    /// The key of the symptom that was announced first. It identifies the alert.
+    /// The key of the symptom that was announced first; see [`alert_key`].
     pub key: String,
     /// The kind of notice.
     pub kind: NoticeKind,
@@ -104,12 +111,24 @@ pub struct Message<M> {
     pub is_worse: bool,
     /// Whether the deadline leaves no time for grouping.
     pub is_due: bool,
+    /// The root cause whose alert it belongs to.
+    pub root: Option<Root>,
+    /// Whether it only joins that alert, and notifies no receiver.
+    pub is_quiet: bool,
     /// Whether a fix also closes the alert.
     pub resolves: bool,
     /// What Hale did or does, if anything.
     pub content: Option<M>,
     /// Why the incident has ended without a measured recovery, if it has.
     pub doubt: Option<String>,
+}
+
+/// Returns the key under which the same symptom on any host shares an alert.
+pub fn alert_key(incident: &Incident, symptom: &str) -> String {
+    let service = incident.service.as_ref().map_or("", |name| name.as_str());
+    // The ID of an outside alert differs from host to host.
+    let signal = symptom.split('#').next().unwrap_or_default();
+    format!("{}/{service}/{signal}", incident.environment)
 }
 
 /// The paging state of one host. The driver persists it after it has queued the messages.

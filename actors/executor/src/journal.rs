@@ -420,6 +420,8 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         changes: vec![],
         holders: vec![],
         symptoms: vec![],
+        root: None,
+        dependency_recovered_at: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: lease.plan_digest,

@@ -3,6 +3,7 @@
 use crate::change::Change;
 use crate::crypto::Digest;
 use crate::id::{HostName, IncidentId, ServiceName};
+use crate::map::Root;
 use crate::reading::{Anomaly, Severity};
 use crate::series::Event;
 use crate::time::Timestamp;
@@ -84,6 +85,12 @@ pub struct Incident {
     /// Why the service fails, with the error that shows it. Absent if Hale found no cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// The failure of a dependency that explains this one. Absent if there is none or it is uncertain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub root: Option<Root>,
+    /// When that dependency recovered, if this service was still failing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dependency_recovered_at: Option<Timestamp>,
     /// What has changed since the service was last known to be good, and shortly before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Change>,

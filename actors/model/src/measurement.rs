@@ -2,6 +2,8 @@
 
 use crate::change::Change;
 use crate::incident::{Consumer, Incident};
+use crate::map::Root;
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// What the cause of a failure means for a start of the service.
@@ -38,6 +40,30 @@ pub enum Explanation {
     Deliberate,
 }
 
+/// Where the cause of a failure lies.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Blame {
+    /// The service hangs or responds with errors, and names no cause.
+    #[default]
+    Unknown,
+    /// In the service: it crashed or was stopped, or a change broke it.
+    Own,
+    /// In a dependency, with its address if that was measured as down.
+    Dependency(Option<String>),
+    /// In a full or read-only disk, with the path if that was measured on this host.
+    Disk(Option<String>),
+    /// In the host's memory or the service's limit.
+    Memory,
+}
+
+impl Blame {
+    /// Returns whether a failing dependency could explain the failure.
+    pub fn allows_dependency(&self) -> bool {
+        matches!(self, Self::Unknown | Self::Dependency(_) | Self::Disk(None))
+    }
+}
+
 /// The cause, changes and holders of an incident.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Measurement {
@@ -47,6 +73,14 @@ pub struct Measurement {
     pub kind: String,
     /// The ordinary work that explains the failure, if any does.
     pub explanation: Option<Explanation>,
+    /// Where the cause lies.
+    pub blame: Blame,
+    /// The failure that explains this one.
+    pub root: Option<Root>,
+    /// When that failure ended, if the service has outlasted it.
+    pub dependency_recovered_at: Option<Timestamp>,
+    /// There is no root, but the node of a dependency does not respond.
+    pub is_dependency_silent: bool,
     /// The cause with its evidence, if one was found.
     pub cause: Option<String>,
     /// The service's changes, or `None` if they could not be read.
@@ -64,6 +98,8 @@ impl Measurement {
     /// Updates an incident. A recovery or a failed read does not erase what explained the fault.
     pub fn apply_to(&self, incident: &mut Incident) {
         let is_failing = self.is_failing();
+        incident.root.clone_from(&self.root);
+        incident.dependency_recovered_at = self.dependency_recovered_at;
         if is_failing || incident.cause.is_none() {
             incident.cause.clone_from(&self.cause);
         }

@@ -183,6 +183,8 @@ fn incident(host: &HostName, at: Timestamp, number: u32) -> Incident {
         changes: vec![],
         holders: vec![],
         symptoms: vec![],
+        root: None,
+        dependency_recovered_at: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::ZERO,

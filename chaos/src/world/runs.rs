@@ -64,6 +64,8 @@ impl World {
             changes: vec![],
             holders: vec![],
             symptoms: vec![],
+            root: None,
+            dependency_recovered_at: None,
             urgency: hale_model::Urgency::None,
             top_consumers: vec![],
             signature: Digest::ZERO,

@@ -6,6 +6,7 @@ pub mod address_book;
 pub mod backup;
 mod clocks;
 pub(crate) mod delegation;
+mod failures;
 mod gossip;
 pub(crate) mod join;
 mod leaving;
@@ -100,6 +101,8 @@ pub(crate) struct Shared {
     pub(crate) api_runtime: Handle,
     /// Serves forwarded requests. Set once the API has started.
     pub(crate) internal: OnceLock<Internal>,
+    /// Tells dependents what is failing. Set once the pipeline has started.
+    pub(crate) failures: OnceLock<failures::Responder>,
     /// Node-to-node RPCs, carried as actor calls.
     pub(crate) gateway: OnceLock<Gateway>,
     /// Set when this node has left the cluster and must stop.
@@ -273,6 +276,7 @@ impl BoundPort {
             join_slots: Semaphore::new(MAX_CONCURRENT_JOINS),
             api_runtime: Handle::current(),
             internal: OnceLock::new(),
+            failures: OnceLock::new(),
             gateway: OnceLock::new(),
             left: watch::Sender::new(false),
         });

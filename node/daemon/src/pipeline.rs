@@ -190,6 +190,7 @@ impl Pipeline {
         context.resume_paging().await;
         background.spawn(Arc::clone(&context).page_forever());
         background.spawn(Arc::clone(&context).observe_trials());
+        background.spawn(Arc::clone(&context).link_forever());
         // A freeze from before the start still applies.
         context.resync();
         background.spawn(Arc::clone(&context).watch_playbooks());

@@ -227,13 +227,15 @@ impl<C: Cluster> Engine<C> {
         configured.unwrap_or_else(|| self.cluster.predates_urgency())
     }
 
-    /// Returns whether a notice has a receiver, and no silence covers it.
-    pub fn reaches_anyone(&self, notice: &Notice) -> bool {
+    /// Returns the receivers that the routes select for a notice, unless a silence covers it.
+    pub fn reached_by(&self, notice: &Notice) -> Vec<Receiver> {
         let mut notice = notice.clone();
         notice.detail.delivery.every_anomaly = self.every_anomaly();
         let silences = self.cluster.read(|ledger| ledger.silences(notice.at));
-        !self.settings().route(&notice).is_empty()
-            && !silences.iter().any(|s| s.covers(&notice, notice.at))
+        match silences.iter().any(|s| s.covers(&notice, notice.at)) {
+            true => vec![],
+            false => self.settings().route(&notice),
+        }
     }
 
     /// Routes a notice and queues it. Returns false if it could not be written to disk; it is then

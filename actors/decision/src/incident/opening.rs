@@ -179,6 +179,8 @@ impl Correlator {
             changes: vec![],
             holders: vec![],
             symptoms: vec![],
+            root: None,
+            dependency_recovered_at: None,
             urgency: Urgency::None,
             top_consumers: vec![],
             recurrence_30d: self.memory.count_before(&signature, now),

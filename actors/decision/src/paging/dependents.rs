@@ -38,7 +38,9 @@ impl Grouping {
     pub(super) fn is_waiting(&self, now: Timestamp) -> bool {
         self.shared().is_some_and(|link| !link.is_worse)
             || self.is_silent
-            || self.recovered_at.is_some_and(|at| now.since(at) < RECOVERY_PERIOD)
+            || self
+                .recovered_at
+                .is_some_and(|at| now.since(at) < RECOVERY_PERIOD)
     }
 }
 
@@ -75,9 +77,17 @@ impl<M: Clone> Pager<M> {
                 _ => None,
             },
             root: tracked.grouping.shared().map(|link| link.root.clone()),
-            waited: tracked.outage.unpaged(now).map(|(_, harm)| now.since(harm.since)).max(),
+            waited: tracked
+                .outage
+                .unpaged(now)
+                .map(|(_, harm)| now.since(harm.since))
+                .max(),
         };
-        self.incidents.values().filter(|t| t.may_have_root()).map(inquiry).collect()
+        self.incidents
+            .values()
+            .filter(|t| t.may_have_root())
+            .map(inquiry)
+            .collect()
     }
 
     /// Finds an incident's root, given the state of its dependencies.
@@ -92,7 +102,12 @@ impl<M: Clone> Pager<M> {
             None => Blame::Unknown,
         };
         let own = tracked.failure(now);
-        let dependent = Dependent { id, own: &own, blame: &blame, link: tracked.grouping.link.as_ref() };
+        let dependent = Dependent {
+            id,
+            own: &own,
+            blame: &blame,
+            link: tracked.grouping.link.as_ref(),
+        };
         let link = dependent.find(&local, upstreams);
         let (grouping, may_depend) = (&mut tracked.grouping, blame.allows_dependency());
         grouping.is_silent = link.is_none() && may_depend && upstreams.contains(&Upstream::Silent);
@@ -127,7 +142,11 @@ impl<M: Clone> Pager<M> {
 
 impl<M: Clone> Tracked<M> {
     fn shows(&self, kinds: &[SymptomKind]) -> bool {
-        let mut lasting = self.incident.symptoms.iter().filter(|s| s.ended_at.is_none());
+        let mut lasting = self
+            .incident
+            .symptoms
+            .iter()
+            .filter(|s| s.ended_at.is_none());
         lasting.any(|s| s.urgency > Urgency::None && kinds.contains(&s.kind))
     }
 
@@ -136,8 +155,9 @@ impl<M: Clone> Tracked<M> {
         self.outage.is_lasting() || self.may_have_root() && self.grouping.link.is_some()
     }
 
-    fn may_have_root(&self) -> bool {
-        let logs_errors = self.incident.urgency < Urgency::Page && self.shows(&[SymptomKind::Logged]);
+    pub(super) fn may_have_root(&self) -> bool {
+        let logs_errors =
+            self.incident.urgency < Urgency::Page && self.shows(&[SymptomKind::Logged]);
         self.ending.is_none() && (self.outage.is_lasting() || logs_errors)
     }
 
@@ -164,17 +184,31 @@ impl<M: Clone> Tracked<M> {
             service: incident.service.clone(),
             root: link.map_or_else(own, |link| link.root.clone()),
             path: [&incident.id].into_iter().chain(further).cloned().collect(),
-            lasted: now.since(harm.clone().map(|s| s.since).min().unwrap_or(incident.opened_at)),
-            is_down: harm.clone().any(|s| matches!(s.kind, Down | Check | Requests))
+            lasted: now.since(
+                harm.clone()
+                    .map(|s| s.since)
+                    .min()
+                    .unwrap_or(incident.opened_at),
+            ),
+            is_down: harm
+                .clone()
+                .any(|s| matches!(s.kind, Down | Check | Requests))
                 || matches!(self.grouping.blame, Some(Blame::Disk(_))),
             is_paged: self.grouping.is_independent,
-            resources: harm.map(|s| &s.key).filter(|key| is_resource(key)).cloned().collect(),
+            resources: harm
+                .map(|s| &s.key)
+                .filter(|key| is_resource(key))
+                .cloned()
+                .collect(),
         }
     }
 
     /// Joins the root's alert without a message, so that its first page can list who is affected.
     pub(super) fn join(&mut self, now: Timestamp) -> Option<Message<M>> {
-        let joined = (self.incident.id.clone(), self.grouping.shared()?.root.key.clone());
+        let joined = (
+            self.incident.id.clone(),
+            self.grouping.shared()?.root.key.clone(),
+        );
         let is_waiting = self.outage.unpaged(now).any(|(_, harm)| harm.is_lasting());
         if !is_waiting || self.grouping.joined.as_ref() == Some(&joined) {
             return None;
@@ -189,7 +223,9 @@ impl<M: Clone> Tracked<M> {
 
     /// Reports the recovery of an incident that has only joined an alert.
     pub(super) fn leave(&mut self) -> Option<Message<M>> {
-        let is_over = |joined: &mut (IncidentId, String)| joined.0 != self.incident.id || !self.outage.is_lasting();
+        let is_over = |joined: &mut (IncidentId, String)| {
+            joined.0 != self.incident.id || !self.outage.is_lasting()
+        };
         let (id, _) = self.grouping.joined.take_if(is_over)?;
         let mut message = self.message(NoticeKind::Recovered, self.activity.clone());
         message.incident.id = id;

@@ -184,6 +184,20 @@ impl Outage {
         }
     }
 
+    /// Starts the deadline no later than `since`.
+    pub(super) fn hasten(&mut self, since: Timestamp) {
+        for harm in self.0.values_mut() {
+            harm.since = harm.since.min(since.max(harm.seen_at.minus(SENSOR_LAG)));
+        }
+    }
+
+    /// Gives lasting harm a new deadline, because its page no longer covers it.
+    pub(super) fn unpage(&mut self, now: Timestamp) {
+        for harm in self.0.values_mut().filter(|h| h.is_paged && h.is_lasting()) {
+            *harm = Harm::new(harm.kind, now);
+        }
+    }
+
     pub(super) fn mark_fixed(&mut self) {
         self.0.values_mut().for_each(|harm| harm.is_fixed = true);
     }
@@ -218,6 +232,12 @@ impl Outage {
 
     pub(super) fn is_ordinary_work(&self) -> bool {
         (self.0.values()).any(|h| !h.is_paged && h.explanation > Some(Explanation::Recovering))
+    }
+
+    pub(super) fn has_paged(&self) -> bool {
+        self.0
+            .values()
+            .any(|harm| harm.is_paged && harm.is_lasting())
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -39,7 +39,7 @@ pub struct Failure {
 /// A dependency that is not known to work.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Upstream {
-    /// Its node reports this failure.
+    /// Its node reports this failure, of the service or of the host.
     Failing(Failure),
     /// Its host is dead, or it is an outside address that was measured as down.
     Down(Root),
@@ -72,31 +72,49 @@ pub(super) fn is_resource(key: &str) -> bool {
 
 fn mount(key: &str) -> Option<&str> {
     let (class, mount) = key.split_once(':')?;
-    ["disk", "inodes", "mount"].contains(&class).then_some(mount)
+    ["disk", "inodes", "mount"]
+        .contains(&class)
+        .then_some(mount)
 }
 
 impl Dependent<'_> {
     /// Returns the link to the deepest failure, given the others of this host and the dependencies.
     pub(super) fn find(&self, local: &[Failure], upstreams: &[Upstream]) -> Option<Link> {
         let is_other = |failure: &&Failure| failure.path.first() != Some(self.id);
-        let mut scarce = local.iter().filter(is_other).filter(|other| self.lacks(other));
-        if let Some((other, mut link)) = scarce.find_map(|other| Some((other, self.follow(other)?))) {
+        let mut scarce = local
+            .iter()
+            .filter(is_other)
+            .filter(|other| self.lacks(other));
+        if let Some((other, mut link)) = scarce.find_map(|other| Some((other, self.follow(other)?)))
+        {
             link.root.kind = RootKind::Resource;
-            link.is_worse = self.own.is_down && !other.is_down && other.lasted > self.own.lasted + WORSENING_DELAY;
+            link.is_worse = self.own.is_down
+                && !other.is_down
+                && other.lasted > self.own.lasted + WORSENING_DELAY;
             return Some(link);
         }
         if !self.blame.allows_dependency() || !self.own.resources.is_empty() {
             return None;
         }
         let links = upstreams.iter().filter_map(|upstream| match upstream {
-            Upstream::Failing(other) if is_other(&other) && self.suffers_from(other) => self.follow(other),
-            Upstream::Down(root) => Some(Link { root: root.clone(), path: vec![], is_worse: false }),
+            Upstream::Failing(other) if is_other(&other) && self.suffers_from(other) => {
+                self.follow(other)
+            }
+            Upstream::Down(root) => Some(Link {
+                root: root.clone(),
+                path: vec![],
+                is_worse: false,
+            }),
             _ => None,
         });
         // Of two faults, it stays with the one that it has. The other has an alert of its own.
         links.min_by_key(|link| {
             let is_new = self.link.is_none_or(|old| old.root.key != link.root.key);
-            (link.root.kind == RootKind::Outside, is_new, link.root.key.clone())
+            (
+                link.root.kind == RootKind::Outside,
+                is_new,
+                link.root.key.clone(),
+            )
         })
     }
 
@@ -104,7 +122,9 @@ impl Dependent<'_> {
     fn lacks(&self, other: &Failure) -> bool {
         let is_needed = |key: &String| match self.blame {
             _ if self.own.resources.contains(key) => true,
-            Blame::Disk(path) => mount(key).is_some_and(|mount| path.iter().all(|p| Path::new(p).starts_with(mount))),
+            Blame::Disk(path) => {
+                mount(key).is_some_and(|mount| path.iter().all(|p| Path::new(p).starts_with(mount)))
+            }
             Blame::Memory => key == "memory:host",
             _ => false,
         };
@@ -113,9 +133,18 @@ impl Dependent<'_> {
     }
 
     fn suffers_from(&self, other: &Failure) -> bool {
+        if other.service.is_none() {
+            // The dependency passes its checks, but rejects requests for lack of space.
+            return matches!(self.blame, Blame::Disk(None) | Blame::Dependency(None))
+                && other.resources.iter().any(|key| mount(key).is_some());
+        }
         let is_blamed = *self.blame != Blame::Unknown;
-        let is_linked = self.link.is_some_and(|link| link.path.first() == other.path.first());
-        is_blamed || other.is_down && (is_linked || self.own.lasted <= other.lasted.saturating_add(MAX_HEAD_START))
+        let is_linked = self
+            .link
+            .is_some_and(|link| link.path.first() == other.path.first());
+        is_blamed
+            || other.is_down
+                && (is_linked || self.own.lasted <= other.lasted.saturating_add(MAX_HEAD_START))
     }
 
     fn follow(&self, other: &Failure) -> Option<Link> {
@@ -129,7 +158,11 @@ impl Dependent<'_> {
         if root.kind == RootKind::Resource {
             root.kind = RootKind::Incident;
         }
-        (other.path.len() < MAX_PATH).then(|| Link { root, path: other.path.clone(), is_worse: false })
+        (other.path.len() < MAX_PATH).then(|| Link {
+            root,
+            path: other.path.clone(),
+            is_worse: false,
+        })
     }
 }
 
@@ -160,7 +193,12 @@ mod tests {
     }
 
     fn find(own: &Failure, blame: &Blame, link: Option<&Link>, other: Failure) -> Option<Link> {
-        let dependent = Dependent { id: &own.path[0], own, blame, link };
+        let dependent = Dependent {
+            id: &own.path[0],
+            own,
+            blame,
+            link,
+        };
         match other.service {
             Some(_) => dependent.find(&[], &[Upstream::Failing(other)]),
             None => dependent.find(&[other], &[]),
@@ -176,7 +214,10 @@ mod tests {
             (Blame::Unknown, 12, false, false),
             (Blame::Dependency(None), 45, false, true),
         ] {
-            let other = Failure { is_down, ..failure(1, 10) };
+            let other = Failure {
+                is_down,
+                ..failure(1, 10)
+            };
             let link = find(&failure(0, lasted), &blame, None, other);
             assert_eq!(link.is_some(), expected, "{blame:?} {lasted} {is_down}");
         }
@@ -184,8 +225,17 @@ mod tests {
 
     #[test]
     fn a_full_disk_explains_only_a_service_that_writes_to_it() {
-        for (path, lasted, expected) in [("/data/wal", 20, Some(false)), ("/data/wal", 900, Some(true)), ("/database", 20, None)] {
-            let disk = Failure { service: None, is_down: false, resources: vec!["disk:/data".into()], ..failure(1, lasted) };
+        for (path, lasted, expected) in [
+            ("/data/wal", 20, Some(false)),
+            ("/data/wal", 900, Some(true)),
+            ("/database", 20, None),
+        ] {
+            let disk = Failure {
+                service: None,
+                is_down: false,
+                resources: vec!["disk:/data".into()],
+                ..failure(1, lasted)
+            };
             let link = find(&failure(0, 5), &Blame::Disk(Some(path.into())), None, disk);
             assert_eq!(link.map(|link| link.is_worse), expected);
         }
@@ -203,7 +253,12 @@ mod tests {
                         other.root = link.root;
                         other.path.extend(link.path);
                     }
-                    find(&failure(n as i64, 5), &Blame::Unknown, links[n].as_ref(), other)
+                    find(
+                        &failure(n as i64, 5),
+                        &Blame::Unknown,
+                        links[n].as_ref(),
+                        other,
+                    )
                 }));
             }
             assert_eq!(links.remove(0), None);

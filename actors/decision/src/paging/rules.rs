@@ -17,6 +17,8 @@ const ELECTION_PERIOD: Duration = Duration::from_secs(15);
 const AFTERMATH_PERIOD: Duration = Duration::from_secs(125);
 /// How long a closing message waits for the outcome of a run.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a dependent lets its root page first when both are due.
+const ROOT_PRECEDENCE: Duration = Duration::from_millis(1000);
 
 const ESCALATED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Escalated);
 const ABORTED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Aborted);
@@ -37,11 +39,17 @@ impl<M: Clone> Tracked<M> {
         is_held: bool,
     ) -> Vec<Message<M>> {
         self.observe(now);
-        let mut messages = vec![];
+        if self.outage.is_empty() && self.ending.is_none() && !self.may_have_root() {
+            // The next outage may have another cause.
+            (self.grouping.link, self.grouping.blame) = (None, None);
+            self.copy_root();
+        }
+        let mut messages = Vec::from_iter(self.leave());
         if is_held {
             self.outage.postpone(now);
             (self.warnings.values_mut().flatten()).for_each(|since| *since = now);
         } else {
+            messages.extend(self.join(now));
             messages.extend(self.page(now, settings));
             messages.extend(self.announce_downstream());
         }
@@ -61,12 +69,15 @@ impl<M: Clone> Tracked<M> {
         self.need.as_ref().filter(is_settled)
     }
 
-    fn is_paged(&self) -> bool {
+    pub(super) fn is_paged(&self) -> bool {
         self.alert.iter().any(|a| a.urgency == Urgency::Page)
     }
 
     /// Returns whether waiting for the deadline is pointless.
     fn needs_person(&self, now: Timestamp, harm: &Harm, settings: &Settings) -> bool {
+        if self.grouping.is_waiting(now) {
+            return false;
+        }
         let need = self.settled_need(now);
         if need.is_some_and(|n| !n.is_sent && (n.is_failed_run() || settings.every_anomaly)) {
             return true;
@@ -90,14 +101,22 @@ impl<M: Clone> Tracked<M> {
         let unpaged = Vec::from_iter(self.outage.unpaged(now));
         let since = unpaged.iter().map(|(_, harm)| harm.since).min()?;
         let is_urgent = |harm: &Harm| harm.is_lasting() && self.needs_person(now, harm, settings);
-        if !settings.is_due(now, since) && !unpaged.iter().any(|(_, harm)| is_urgent(harm)) {
+        let link = self.grouping.shared().cloned();
+        let due_since = link.as_ref().map_or(since, |_| since.plus(ROOT_PRECEDENCE));
+        if !settings.is_due(now, due_since) && !unpaged.iter().any(|(_, harm)| is_urgent(harm)) {
             return None;
         }
         let mut symptoms = self.incident.symptoms.iter();
         let about = symptoms.find(|s| unpaged.iter().any(|(key, _)| **key == s.key));
         let about = about.cloned();
+        let is_worse = match &link {
+            Some(link) => link.is_worse || self.outage.has_paged(),
+            None => self.was_announced,
+        };
+        self.grouping.is_independent = link.is_none();
         self.outage.mark_paged(now);
         Some(Message {
+            is_worse,
             is_due: settings.is_due(now.plus(settings.page_delay), since),
             ..self.announce(Urgency::Page, about.as_ref())
         })
@@ -107,7 +126,7 @@ impl<M: Clone> Tracked<M> {
         let need = self.settled_need(now).filter(|need| !need.is_sent);
         if need.is_some_and(Need::is_failed_run) {
             // The person who has the page may rely on the run.
-            let is_worse = self.is_paged() && self.outage.is_lasting();
+            let is_worse = self.grouping.is_independent && self.outage.is_lasting();
             let urgency = if is_worse {
                 Urgency::Page
             } else {
@@ -130,9 +149,11 @@ impl<M: Clone> Tracked<M> {
         (warning.is_some() || is_new).then(|| self.announce(Urgency::Notice, warning.as_ref()))
     }
 
+    /// Returns whether log lines and requests only echo an outage, its own or that of its root.
     fn is_aftermath(&self, now: Timestamp) -> bool {
         let at = self.disturbed_at.max(self.fixed_at);
-        !self.outage.is_lasting() && at.is_some_and(|at| now.since(at) < AFTERMATH_PERIOD)
+        self.grouping.shared().is_some() && self.may_have_root()
+            || !self.outage.is_lasting() && at.is_some_and(|at| now.since(at) < AFTERMATH_PERIOD)
     }
 
     /// Returns whether a request or an outcome deserves a notice of its own.
@@ -176,7 +197,7 @@ impl<M: Clone> Tracked<M> {
     /// Opens or updates the alert. `about` is the new symptom, if there is one.
     fn announce(&mut self, urgency: Urgency, about: Option<&Symptom>) -> Message<M> {
         let (is_open, has_ended) = (self.alert.is_some(), self.ending.is_some());
-        let is_worse = self.key.is_some() && about.is_some();
+        let is_worse = self.was_announced && about.is_some();
         let need = self.need.as_mut().filter(|need| {
             let is_obsolete = has_ended && need.is_request()
                 || about.is_some() && need.report.kind == NoticeKind::Update;
@@ -205,6 +226,7 @@ impl<M: Clone> Tracked<M> {
         }
         self.key = Some(message.key.clone());
         if kind.opens() {
+            (self.was_announced, self.grouping.joined) = (true, None);
             self.alert = Some(OpenAlert {
                 incident: self.incident.id.clone(),
                 urgency: if self.is_paged() {
@@ -262,7 +284,9 @@ impl<M: Clone> Tracked<M> {
 
     /// Sends the failing downstream if its spans have arrived after the alert.
     fn announce_downstream(&mut self) -> Option<Message<M>> {
-        let downstream = self.downstream().filter(|_| self.ending.is_none())?;
+        let downstream = self
+            .downstream()
+            .filter(|_| self.ending.is_none() && self.grouping.shared().is_none())?;
         let before = self.alert.as_mut()?.downstream.replace(downstream.clone());
         (before != Some(downstream))
             .then(|| self.message(NoticeKind::Update, self.activity.clone()))
@@ -322,17 +346,27 @@ impl<M: Clone> Tracked<M> {
             (message.incident.id, message.urgency) = (alert.incident, alert.urgency);
             message.incident.title = alert.title;
         }
-        self.is_adopted = false;
+        (self.is_adopted, self.grouping.is_independent) = (false, false);
         self.outage.forget_paged();
         message
     }
 
-    fn message(&self, kind: NoticeKind, content: Option<M>) -> Message<M> {
+    /// Returns the key of the symptom that identifies its alert.
+    pub(super) fn signal(&self) -> &str {
         let lead = lead(&self.incident).map(|symptom| &symptom.key);
-        let key = self.key.as_ref().or(lead).unwrap_or(&self.incident.title);
+        self.key.as_ref().or(lead).unwrap_or(&self.incident.title)
+    }
+
+    pub(super) fn message(&self, kind: NoticeKind, content: Option<M>) -> Message<M> {
+        let link = self
+            .grouping
+            .shared()
+            .filter(|_| kind.opens() && !self.outage.is_empty());
         Message {
             incident: self.incident.clone(),
-            key: key.clone(),
+            key: self.signal().to_owned(),
+            root: link.map(|link| link.root.clone()),
+            is_quiet: false,
             kind,
             urgency: Urgency::Notice,
             is_worse: false,

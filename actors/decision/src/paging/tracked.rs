@@ -1,5 +1,6 @@
 //! What the policy knows of one incident, and what it has sent.
 
+use super::dependents::Grouping;
 use super::outage::Outage;
 use super::{Event, Report};
 use hale_model::measurement::{Explanation, Measurement};
@@ -40,6 +41,9 @@ pub(super) struct Tracked<M> {
     pub(super) fixed_at: Option<Timestamp>,
     report_ids: Vec<Digest>,
     pub(super) key: Option<String>,
+    /// A message has opened an alert, so a further symptom is worse.
+    pub(super) was_announced: bool,
+    pub(super) grouping: Grouping,
     pub(super) alert: Option<OpenAlert>,
     /// It opened before this state existed, so it may have an alert.
     pub(super) is_adopted: bool,
@@ -109,6 +113,8 @@ impl<M: Clone> Tracked<M> {
             fixed_at: None,
             report_ids: vec![],
             key: None,
+            was_announced: false,
+            grouping: Grouping::default(),
             alert: None,
             is_adopted,
         }
@@ -119,6 +125,8 @@ impl<M: Clone> Tracked<M> {
         Self {
             outage: self.outage,
             key: self.key,
+            was_announced: self.was_announced,
+            grouping: self.grouping,
             alert: self.alert,
             ..Self::new(&self.incident, false)
         }
@@ -130,6 +138,7 @@ impl<M: Clone> Tracked<M> {
         if is_known && incident.cause.is_none() {
             self.incident.cause = before.cause;
         }
+        self.copy_root();
         // A new incident is measured by its evaluation. Later harm may get none.
         self.needs_measurement |= self.observe(now) && is_known;
     }
@@ -173,6 +182,10 @@ impl<M: Clone> Tracked<M> {
 
     fn on_measured(&mut self, now: Timestamp, measurement: &Measurement) {
         measurement.apply_to(&mut self.incident);
+        self.copy_root();
+        if measurement.is_failing() {
+            self.grouping.blame = Some(measurement.blame.clone());
+        }
         // Hale's own restart looks like an operator's.
         let has_acted = self.is_running || self.fix.is_some();
         let found = match measurement.explanation {

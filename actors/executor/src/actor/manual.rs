@@ -257,6 +257,8 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         changes: vec![],
         holders: vec![],
         symptoms: vec![],
+        root: None,
+        dependency_recovered_at: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(playbook.name.as_str().as_bytes()),

@@ -8,7 +8,7 @@ use crate::facts::Cache;
 use crate::plan;
 use hale_host::facts::cause::{Cause, Kind};
 use hale_host::facts::{Facts, Read};
-use hale_model::measurement::{Condition, Measurement};
+use hale_model::measurement::{Blame, Condition, Measurement};
 use hale_model::{Consumer, Incident, IncidentId, redact};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
@@ -100,8 +100,13 @@ async fn read(facts: &Facts, incident: &Incident) -> Measurement {
         }
         None => None,
     };
+    let is_tied = changes
+        .iter()
+        .flatten()
+        .any(|change| change.evidence.is_some());
     Measurement {
         explanation,
+        blame: cause.map(|cause| blame(cause, is_tied)).unwrap_or_default(),
         condition: cause.map(condition).unwrap_or_default(),
         kind: cause
             .map(|cause| format!("{:?}", cause.kind))
@@ -109,6 +114,7 @@ async fn read(facts: &Facts, incident: &Incident) -> Measurement {
         cause: cause.and_then(describe),
         changes,
         holders,
+        ..Measurement::default()
     }
 }
 
@@ -148,6 +154,23 @@ fn condition(cause: &Cause) -> Condition {
             Condition::Blocked
         }
         _ => Condition::Failing,
+    }
+}
+
+/// `is_tied` says whether evidence ties a change of the service to the failure.
+fn blame(cause: &Cause, is_tied: bool) -> Blame {
+    let measured = |value: &Option<String>| value.clone().filter(|_| cause.is_confirmed);
+    match cause.kind {
+        _ if is_tied => Blame::Own,
+        Kind::DependencyDown => Blame::Dependency(measured(&cause.peer)),
+        Kind::DiskFull | Kind::ReadOnlyFilesystem => Blame::Disk(measured(&cause.path)),
+        Kind::OutOfMemory if cause.is_confirmed => Blame::Memory,
+        // A client logs the errors of its server.
+        Kind::QueryRejected | Kind::ResourceLimit | Kind::OutOfMemory => Blame::Dependency(None),
+        Kind::None | Kind::Starting | Kind::Hung | Kind::Erroring | Kind::Busy | Kind::Unknown => {
+            Blame::Unknown
+        }
+        _ => Blame::Own,
     }
 }
 

@@ -103,6 +103,8 @@ pub(crate) fn incident() -> Incident {
         changes: vec![],
         holders: vec![],
         symptoms: vec![],
+        root: None,
+        dependency_recovered_at: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![Consumer {
             resource: "disk".into(),

@@ -1,7 +1,7 @@
 //! Dispatches incoming streams from peers by the kind of their first frame.
 
 use super::gossip::EXCHANGE;
-use super::{Shared, clocks, join, remote};
+use super::{Shared, clocks, failures, join, remote};
 use hale_model::wire;
 use hale_transport::{Lane, Stream};
 use std::sync::{Arc, Weak};
@@ -48,6 +48,11 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
         }
         clocks::CLOCK => {
             if let Some(frame) = shared.clock_frame() {
+                respond(&mut stream, &frame).await;
+            }
+        }
+        failures::FAILURES => {
+            if let Some(frame) = shared.failures_frame(frame.payload()) {
                 respond(&mut stream, &frame).await;
             }
         }

@@ -13,7 +13,6 @@ mod tests;
 mod wording;
 
 pub(crate) use alert::Alert;
-pub(super) use alert::key;
 pub(crate) use hale_notify::ConfigError as NotifyError;
 
 use super::Dependencies;
@@ -24,7 +23,7 @@ use hale_consensus::ledger::outbox::Outbox;
 use hale_model::briefing::Briefing;
 use hale_model::history::DailyDigest;
 use hale_model::ledger::{Approval, Note};
-use hale_model::notify::{Notice, NoticeKind};
+use hale_model::notify::{Notice, NoticeKind, Receiver};
 use hale_model::record::Record;
 use hale_model::review::Review;
 use hale_model::{HostName, OutcomeStatus, PlaybookName, ServiceName, Severity, Urgency};
@@ -72,9 +71,20 @@ impl Notifier {
         self.0.engine.every_anomaly()
     }
 
+    /// Returns the receivers that a notice would reach.
+    pub(super) fn reached_by(&self, notice: &Notice) -> Vec<Receiver> {
+        self.0.engine.reached_by(notice)
+    }
+
     /// Queues a notice. Every notice passes through here. Returns whether it is on disk.
     pub(super) async fn submit(&self, notice: Notice) -> bool {
-        if notice.kind != NoticeKind::Recovered && self.0.engine.reaches_anyone(&notice) {
+        // The page of a root in the cluster is counted there.
+        let is_shared =
+            notice.detail.is_quiet || notice.detail.root.iter().any(|root| root.host.is_some());
+        if notice.kind != NoticeKind::Recovered
+            && !is_shared
+            && !self.reached_by(&notice).is_empty()
+        {
             self.0.history.announced(&notice);
         }
         self.0.engine.submit(notice).await
@@ -224,7 +234,7 @@ impl Notifier {
 
     fn own_alert(&self, service: Option<ServiceName>, signal: &str, briefing: Briefing) -> Alert {
         Alert {
-            key: key(&self.0.environment, service.as_ref(), signal),
+            key: alert::key(&self.0.environment, service.as_ref(), signal),
             severity: Severity::Warning,
             host: self.0.host.clone(),
             service,

@@ -1,6 +1,7 @@
 //! Drives [`hale_decision::paging`]. It runs beside the actors and waits for none of them, nor for
 //! the ledger, so that nothing that is stuck can delay a page.
 
+mod roots;
 #[cfg(test)]
 mod tests;
 
@@ -10,12 +11,12 @@ use crate::storage::data_dir::write_private;
 use crate::support::now;
 use hale_decision::actor as decision;
 use hale_decision::incident::Change;
-use hale_decision::paging::{Effect, Event, Message, Pager, Settings};
+use hale_decision::paging::{Effect, Event, Message, Pager, Settings, alert_key};
 use hale_model::briefing::Activity;
 use hale_model::ledger::Approval;
-use hale_model::notify::{Notice, NoticeKind};
+use hale_model::notify::{AlertRoot, Notice, NoticeKind};
 use hale_model::sync::lock;
-use hale_model::{IncidentId, Timestamp, Urgency};
+use hale_model::{Incident, IncidentId, Timestamp, Urgency};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -37,6 +38,8 @@ pub(super) struct Paging {
     path: PathBuf,
     is_unsaved: AtomicBool,
     changed: Notify,
+    relink: Notify,
+    roots: roots::Roots,
     /// Held from a poll until its messages are queued, so that no save can mark them as sent earlier.
     sending: tokio::sync::Mutex<()>,
 }
@@ -57,6 +60,8 @@ impl Paging {
             path,
             is_unsaved: AtomicBool::new(false),
             changed: Notify::new(),
+            relink: Notify::new(),
+            roots: roots::Roots::default(),
             sending: tokio::sync::Mutex::default(),
         }
     }
@@ -65,6 +70,7 @@ impl Paging {
         lock(&self.pager).on_change(now(), change);
         self.is_unsaved.store(true, Ordering::SeqCst);
         self.changed.notify_one();
+        self.relink.notify_one();
     }
 
     /// Returns false if the incident is not tracked.
@@ -146,8 +152,18 @@ impl Context {
             let window = tokio::time::timeout_at(until, window).await.ok().flatten();
             held.extend(window.map(|_| service));
         }
+        let windows: Vec<_> = self.read_stale(|l| l.windows(now()).cloned().collect());
+        let is_held = |incident: &Incident| {
+            let root = incident
+                .root
+                .as_ref()
+                .and_then(|root| Some((root.host.as_ref()?, root.service.as_ref())));
+            held.contains(&incident.service)
+                || root
+                    .is_some_and(|(host, service)| windows.iter().any(|w| w.covers(host, service)))
+        };
         let _sending = paging.sending.lock().await;
-        let effects = lock(&paging.pager).poll(now(), &settings, |i| held.contains(&i.service));
+        let effects = lock(&paging.pager).poll(now(), &settings, is_held);
         for effect in effects {
             match effect {
                 Effect::Send(message) => {
@@ -157,7 +173,16 @@ impl Context {
                         }
                         _ => None,
                     };
-                    let notice = notice(*message, approval.as_ref(), has_quorum, now());
+                    let mut notice = notice(*message, approval.as_ref(), has_quorum, now());
+                    if notice.is_page() && !notice.detail.is_quiet {
+                        notice.detail.is_quiet =
+                            !has_quorum && self.is_paged_by_root(&notice).await;
+                        if let Some(id) = notice.incident.clone() {
+                            paging
+                                .roots
+                                .record_page(id, self.notifier.reached_by(&notice));
+                        }
+                    }
                     self.notifier.submit(notice).await;
                     paging.is_unsaved.store(true, Ordering::SeqCst);
                 }
@@ -199,11 +224,17 @@ fn notice(
         alert = alert.with_plan(approval);
     }
     let environment = &incident.environment;
-    // The ID of an outside alert differs from host to host.
-    let signal = message.key.split('#').next().unwrap_or_default();
-    alert.key = super::notify::key(environment, incident.service.as_ref(), signal);
+    alert.key = alert_key(&incident, &message.key);
     let mut notice = alert.into_notice(kind, environment, at);
     let detail = &mut notice.detail;
+    detail.is_quiet = message.is_quiet;
+    detail.root = message.root.map(|root| AlertRoot {
+        key: root.key,
+        host: root.host,
+        service: root.service,
+        incident: root.incident,
+        title: root.title,
+    });
     (detail.urgency, detail.is_due) = (message.urgency, message.is_due);
     (detail.is_worse, detail.resolves) = (message.is_worse, message.resolves);
     if let Some(symptom) = incident.symptoms.first().filter(|_| message.is_worse) {

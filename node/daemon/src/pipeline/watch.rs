@@ -35,6 +35,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_SUMMARY_BYTES: usize = 512;
 /// Precedes the ID in a status line about an incident.
 pub(crate) const INCIDENT_REFERENCE: &str = "; see `hale why ";
+/// The notification key of dead hosts, which their dependents share.
+pub(super) const HOST_DOWN_KEY: &str = "fleet/host_down";
 /// The file with the incidents that this node tracks by itself.
 const INCIDENTS_FILE: &str = "cluster-incidents.json";
 
@@ -195,6 +197,21 @@ impl FleetWatch {
         let mut alert = Alert::of(&incident, &Activity::Diagnosing);
         alert.briefing = wording::briefing(stored, &incident);
         self.deps.history.observe(&incident);
+        if let FleetFault::HostDown(host) = &stored.fault
+            && stored.is_open()
+        {
+            let services = self.deps.consensus.read_stale(|l| {
+                let nodes = l.roster().filter(|(_, name)| *name == host);
+                Vec::from_iter(
+                    nodes
+                        .flat_map(|(node, _)| l.services(node))
+                        .map(ToString::to_string),
+                )
+            });
+            if !services.is_empty() {
+                alert.briefing.headline += &format!(", with {}", services.join(", "));
+            }
+        }
         // An outside signal is grouped by its own name, as on a member.
         if !matches!(stored.fault, FleetFault::Undelivered(_)) {
             alert.key = key(&stored.fault).to_owned();
@@ -262,6 +279,8 @@ impl FleetWatch {
             changes: vec![],
             holders: vec![],
             symptoms: vec![],
+            root: None,
+            dependency_recovered_at: None,
             urgency: match severity {
                 Severity::Critical => hale_model::Urgency::Page,
                 _ => hale_model::Urgency::Notice,
@@ -276,7 +295,7 @@ impl FleetWatch {
 /// Returns the notification key, which joins the same fault on several hosts into one page.
 fn key(fault: &FleetFault) -> &'static str {
     match fault {
-        FleetFault::HostDown(_) => "fleet/host_down",
+        FleetFault::HostDown(_) => HOST_DOWN_KEY,
         FleetFault::QuorumLost => "fleet/quorum",
         FleetFault::DiskFull => "fleet/disk_full",
         FleetFault::ClockSkew => "fleet/clock_skew",

@@ -140,7 +140,9 @@ impl Context {
             let measured = hale_decision::paging::Event::Measured(Box::new(measurement));
             self.paging.on(&id, measured);
         }
-        response.unwrap_or_default()
+        let mut measurement = response.unwrap_or_default();
+        self.add_root(&id, &mut measurement).await;
+        measurement
     }
 
     async fn consumers(self: Arc<Self>, request: ConsumersAsked) -> Vec<hale_model::Consumer> {

@@ -179,6 +179,8 @@ mod tests {
             changes: vec![],
             holders: vec![],
             symptoms: vec![],
+            root: None,
+            dependency_recovered_at: None,
             urgency: hale_model::Urgency::None,
             top_consumers: vec![],
             signature: Digest::ZERO,

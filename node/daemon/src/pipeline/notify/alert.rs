@@ -119,7 +119,7 @@ impl Alert {
     }
 }
 
-pub(crate) fn key(environment: &str, service: Option<&ServiceName>, signal: &str) -> String {
+pub(super) fn key(environment: &str, service: Option<&ServiceName>, signal: &str) -> String {
     let service = service.map_or("", ServiceName::as_str);
     format!("{environment}/{service}/{signal}")
 }

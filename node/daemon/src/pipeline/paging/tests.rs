@@ -1,6 +1,7 @@
 //! The whole path on a virtual clock: signals, the scheduler, the policy, the outboxes and delivery.
 //! The executor and the engine's choice of outbox are modeled. A failure names its seed.
 
+mod hosts;
 mod node;
 
 use hale_model::{Digest, Urgency};
@@ -32,6 +33,8 @@ enum Fault {
     Flapping,
     LongStop,
     ShortStops,
+    /// It fails with its dependency, and names no cause.
+    Dependent,
 }
 
 /// What becomes of a service's evaluations.
@@ -142,7 +145,12 @@ fn every_outage_pages_by_the_deadline_and_ordinary_work_sends_nothing() {
     let mut covered = std::collections::BTreeSet::new();
     for seed in 0..150_u64 {
         let mut random = Random(Digest::of(&seed.to_be_bytes()));
-        let mut node = Node::new(SERVICES.map(|service| Story::new(service, &mut random)));
+        let mut node = Node::new(
+            "web-1",
+            SERVICES
+                .map(|service| Story::new(service, &mut random))
+                .into(),
+        );
         for second in 0..END {
             match random.within(0..80) {
                 0 => node.restart(),

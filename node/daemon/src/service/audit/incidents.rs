@@ -248,6 +248,8 @@ fn bare(
             changes: vec![],
             holders: vec![],
             symptoms: vec![],
+            root: None,
+            dependency_recovered_at: None,
             urgency: hale_model::Urgency::None,
             top_consumers: Vec::new(),
             signature: Digest::ZERO,

@@ -6,7 +6,7 @@ use hale_consensus::ledger::outbox::Outbox;
 use hale_decision::paging::{self, Pager, Report, Settings};
 use hale_decision::schedule::{Decided, Effect, Event, Scheduler, Timer};
 use hale_model::briefing::Activity;
-use hale_model::measurement::{Condition, Explanation, Measurement};
+use hale_model::measurement::{Blame, Condition, Explanation, Measurement};
 use hale_model::notify::{Delivered, Notice, NoticeKind, Receiver};
 use hale_model::{
     Confidence, Digest, EventKind, EventSource, Incident, IncidentId, Level, Observed,
@@ -23,7 +23,8 @@ const SETTINGS: Settings = Settings {
 };
 
 pub(super) struct Node {
-    pub(super) stories: [Story; 3],
+    pub(super) stories: Vec<Story>,
+    host: &'static str,
     pub(super) has_quorum: bool,
     pub(super) delivered: Vec<(u64, Notice)>,
     origin: Instant,
@@ -31,18 +32,19 @@ pub(super) struct Node {
     scheduler: Scheduler,
     disk: BTreeMap<String, Vec<u8>>,
     timers: Vec<(u64, IncidentId, Timer)>,
-    pager: Pager<Activity>,
-    ledger: Outbox,
+    pub(super) pager: Pager<Activity>,
+    pub(super) ledger: Outbox,
     local: Outbox,
     /// Recoveries that the ledger has missed.
     recoveries: Vec<Notice>,
 }
 
 impl Node {
-    pub(super) fn new(stories: [Story; 3]) -> Self {
+    pub(super) fn new(host: &'static str, stories: Vec<Story>) -> Self {
         let (origin, disk) = (Instant::now(), BTreeMap::new());
         let mut node = Self {
             stories,
+            host,
             has_quorum: true,
             delivered: vec![],
             origin,
@@ -95,7 +97,7 @@ impl Node {
         self.origin + Duration::from_secs(self.second)
     }
 
-    fn at(&self) -> Timestamp {
+    pub(super) fn at(&self) -> Timestamp {
         Timestamp::from_secs(1_770_000_000).plus(Duration::from_secs(self.second))
     }
 
@@ -136,7 +138,7 @@ impl Node {
         Observed {
             is_extra: false,
             at: self.at(),
-            host: "web-1".parse().unwrap(),
+            host: self.host.parse().unwrap(),
             anomalies: vec![],
             cleared: vec![],
             values: vec![],
@@ -188,6 +190,11 @@ impl Node {
         let found = Box::new(Measurement {
             condition,
             explanation,
+            blame: if story.fault == Fault::Dependent {
+                Blame::Unknown
+            } else {
+                Blame::Own
+            },
             ..Measurement::default()
         });
         let event = paging::Event::Measured(found.clone());
