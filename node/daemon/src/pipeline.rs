@@ -64,6 +64,8 @@ pub(crate) struct Dependencies {
     pub(crate) host: HostName,
     pub(crate) key: Keypair,
     pub(crate) consensus: Arc<Consensus>,
+    /// The other nodes, unless this one is standalone.
+    pub(crate) cluster: Option<Arc<crate::cluster::Shared>>,
     pub(crate) store: HostStore,
     pub(crate) history: Arc<History>,
     pub(crate) library: SharedLibrary,

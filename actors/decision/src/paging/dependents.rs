@@ -121,6 +121,14 @@ impl<M: Clone> Pager<M> {
         if grouping.shared().is_some_and(is_left) {
             // The page that it had was about the root.
             tracked.outage.unpage(now);
+            // So was the reason for which Hale did nothing.
+            if tracked
+                .need
+                .take_if(|need| !need.is_request() && !need.is_failed_run())
+                .is_some()
+            {
+                tracked.activity = None;
+            }
         }
         grouping.link = link;
         tracked.copy_root();

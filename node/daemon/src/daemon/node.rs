@@ -122,6 +122,7 @@ impl Node {
             host: host.clone(),
             key: key.clone(),
             consensus: Arc::clone(&consensus),
+            cluster: cluster.as_ref().map(|c| Arc::clone(&c.shared)),
             store: store.clone(),
             history: pipeline::History::open(host.clone(), store.clone()),
             library: library.clone(),

@@ -7,7 +7,7 @@ use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_URGENCY;
 use hale_decision::paging::{Failure, Inquiry, Upstream};
 use hale_host::health::{Attempt, Probe};
-use hale_model::map::{Root, RootKind, Target};
+use hale_model::map::{Root, RootKind, Source, Target};
 use hale_model::measurement::Measurement;
 use hale_model::notify::{Notice, Receiver};
 use hale_model::sync::lock;
@@ -171,6 +171,9 @@ impl Context {
         );
         let mut upstreams = vec![];
         if let Some(peer) = inquiry.peer {
+            if let Some(service) = &inquiry.service {
+                self.map.add(service, &peer, Source::Measured);
+            }
             let target = match edges.iter().find(|(address, _)| *address == peer) {
                 Some((_, target)) => Some(target.clone()),
                 None => timeout(ADDRESS_TIMEOUT, self.map.resolve(&peer)).await.ok(),
