@@ -1,8 +1,10 @@
 //! The map of services: which service on which host depends on what.
 
 mod fold;
+mod root;
 
 pub use fold::Group;
+pub use root::{Root, RootKind};
 
 use crate::{HostName, ServiceName};
 use schemars::JsonSchema;
