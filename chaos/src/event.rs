@@ -3,6 +3,7 @@
 use hale_model::ledger::{Disposition, Scope};
 use hale_model::{Digest, ExecutionId, Fence};
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// A timestamped event.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -262,6 +263,31 @@ pub enum What {
         host: usize,
         /// The number of entries deleted.
         entries: u64,
+    },
+    /// A host now measures these outages. None count while its node does not run, or across a step of its clock.
+    Failing {
+        /// The host.
+        host: usize,
+        /// The services whose checks fail.
+        services: BTreeSet<String>,
+    },
+    /// The receiver got a page.
+    Paged {
+        /// The host that sent it.
+        host: usize,
+        /// The service.
+        service: String,
+        /// The alert's ID.
+        alert: String,
+    },
+    /// The receiver got the message that closes a page.
+    PageResolved {
+        /// The host that sent it.
+        host: usize,
+        /// The service.
+        service: String,
+        /// The alert's ID.
+        alert: String,
     },
     /// A step of the simulation failed in a way that no fault explains.
     Failed {

@@ -1,6 +1,7 @@
 //! Checks an event log for invariant violations. It shares no code with the system under test.
 
 mod audit;
+mod paging;
 mod rollout;
 
 use crate::event::{Happened, What};
@@ -21,6 +22,18 @@ pub enum Violation {
         earlier: Fence,
         /// The new lease.
         later: Fence,
+    },
+    /// An outage did not reach a person within the deadline.
+    #[error(
+        "{service} failed on host {host} from {since_ms} ms, and no page was open by the deadline"
+    )]
+    NotPaged {
+        /// When the outage was first measured.
+        since_ms: u64,
+        /// The host.
+        host: usize,
+        /// The service.
+        service: String,
     },
     /// A fencing token did not increase.
     #[error("at {at_ms} ms fence {later} was granted after fence {earlier}")]
@@ -258,6 +271,7 @@ pub fn judge(log: &[Happened]) -> Vec<Violation> {
     judge.violations.extend(rollout::judge(log));
     judge.violations.extend(histories::judge(log));
     judge.violations.extend(audit::judge(log));
+    judge.violations.extend(paging::judge(log));
     judge.violations
 }
 
@@ -382,6 +396,8 @@ impl Checker {
             What::SharedFault { .. } | What::Cured { .. } => {}
             // See `histories`.
             What::Asked { .. } | What::Answered { .. } | What::Unanswered { .. } => {}
+            // See `paging`.
+            What::Failing { .. } | What::Paged { .. } | What::PageResolved { .. } => {}
             // See `audit`.
             What::Logged { .. } | What::Cosigned { .. } => {}
             What::Archived { .. } | What::Pruned { .. } | What::Failed { .. } => {}

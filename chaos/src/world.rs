@@ -5,6 +5,7 @@ mod clients;
 mod faults;
 mod group;
 mod network;
+mod paging;
 mod playbooks;
 mod registers;
 mod rollout;
@@ -97,6 +98,8 @@ enum Due {
     Operation(Planned),
     /// An election is held if there is no working leader.
     Elect,
+    /// The hosts run their checks and their notification engines.
+    PagingTick,
     FaultStart(usize),
     FaultEnd(usize),
 }
@@ -171,6 +174,7 @@ pub struct World {
     log: Vec<Happened>,
     end_ms: u64,
     playbooks: [Playbook; 2],
+    paging: Option<paging::Paging>,
     shared_fault: Option<rollout::SharedFault>,
 }
 
@@ -237,6 +241,7 @@ impl World {
             log: Vec::new(),
             end_ms: scenario.duration_ms,
             playbooks: [playbook(true), playbook(false)],
+            paging: None,
             shared_fault: None,
             rng,
         };
@@ -308,7 +313,7 @@ impl World {
             Due::Observe { host, .. } => Some(*host),
             Due::Operation(planned) => Some(planned.host),
             Due::Message { to, .. } => Some(*to),
-            Due::Elect | Due::FaultStart(_) | Due::FaultEnd(_) => None,
+            Due::Elect | Due::PagingTick | Due::FaultStart(_) | Due::FaultEnd(_) => None,
         };
         if let Some(host) = target.filter(|h| self.hosts[*h].stopped) {
             self.hosts[host].deferred.push_back(due);
@@ -329,6 +334,7 @@ impl World {
             Due::Heartbeat { host, term } => self.heartbeat(host, term),
             Due::Operation(planned) => self.operation(planned),
             Due::Observe { host, polls } => self.observe_fault(host, polls),
+            Due::PagingTick => self.tick_paging(),
             Due::Elect => self.elect(),
             Due::FaultStart(fault) => self.start_fault(fault),
             Due::FaultEnd(fault) => self.end_fault(fault),

@@ -26,11 +26,13 @@ pub enum Mistake {
     PrunedOnReceipt,
     /// A run whose lease expired does not count against its rollout.
     LostTrialForgotten,
+    /// A notice whose proposal timed out is taken for committed, so its node does not send it.
+    UnconfirmedPageDropped,
 }
 
 impl Mistake {
     /// All injectable bugs.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::AckBeforeSync,
         Self::FenceNotChecked,
         Self::WallClockExpiry,
@@ -42,6 +44,7 @@ impl Mistake {
         Self::OriginKept,
         Self::PrunedOnReceipt,
         Self::LostTrialForgotten,
+        Self::UnconfirmedPageDropped,
     ];
 }
 

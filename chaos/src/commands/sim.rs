@@ -18,6 +18,8 @@ enum Kind {
     Runs,
     /// One fault on all hosts, whose fix helps for even seeds. --incidents and --operations do not apply.
     Rollout,
+    /// Outages that must page within the deadline. --operations does not apply.
+    Paging,
     /// Node joins, failures and removals, and voter changes. Each simulation picks its own hosts;
     /// --incidents, --without and --no-shrink do not apply.
     Seats,
@@ -140,6 +142,7 @@ pub(crate) fn run(args: &Sim) -> io::Result<usize> {
         sim::plant(args.mistake());
         match args.world {
             Kind::Rollout => World::run_rollout(seed, &args.scenario()),
+            Kind::Paging => World::run_paging(seed, &args.scenario()),
             Kind::Audit => cosigning::run(seed),
             _ => World::run(seed, &args.scenario()),
         }
@@ -186,6 +189,7 @@ fn simulate<E: Serialize + Send, V: Display + Send>(
     let world = match args.world {
         Kind::Runs => "runs",
         Kind::Rollout => "rollout",
+        Kind::Paging => "paging",
         Kind::Seats => "seats",
         Kind::Audit => "audit",
     };
@@ -269,6 +273,10 @@ fn show<V: Display>(
     if args.world == Kind::Rollout {
         let replay = args.replay(seed, &args.scenario().without);
         return writeln!(out, "  replay: {replay} --world rollout");
+    }
+    if args.world == Kind::Paging {
+        let replay = args.replay(seed, &args.scenario().without);
+        return writeln!(out, "  replay: {replay} --world paging");
     }
     if args.world == Kind::Audit {
         let replay = args.replay(seed, &BTreeSet::new());

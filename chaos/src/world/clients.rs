@@ -29,6 +29,8 @@ pub(super) enum Request {
     Write,
     /// A client reads this key.
     Read(usize),
+    /// A proposal or a read of the notification engine, with its ID there.
+    Engine(u64),
 }
 
 impl World {
@@ -90,6 +92,9 @@ impl World {
         let Some(request) = self.hosts[host].requests.remove(&ask) else {
             return;
         };
+        if let Request::Engine(id) = request {
+            return self.answer_engine(host, id, 0, answer);
+        }
         let is_logged = !matches!(request, Request::Untracked | Request::Record(_));
         let Some(answer) = answer else {
             if is_logged {
@@ -114,7 +119,7 @@ impl World {
                 self.recorded(host, &execution, Some(fence), answer)
             }
             Request::Record(execution) => self.recorded(host, &execution, None, answer),
-            Request::Untracked | Request::Write | Request::Read(_) => {}
+            Request::Untracked | Request::Write | Request::Read(_) | Request::Engine(_) => {}
         }
     }
 

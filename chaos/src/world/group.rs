@@ -180,12 +180,12 @@ impl World {
         self.hosts.len() / 2 + 1
     }
 
-    fn is_running(&self, host: usize) -> bool {
+    pub(super) fn is_running(&self, host: usize) -> bool {
         self.hosts[host].up && !self.hosts[host].stopped
     }
 
     /// Returns the hosts that have a two-way connection to `host`, including itself.
-    fn reachable_from(&self, host: usize) -> Vec<usize> {
+    pub(super) fn reachable_from(&self, host: usize) -> Vec<usize> {
         let is_connected = |other: &usize| {
             self.is_running(*other) && self.can_send(host, *other) && self.can_send(*other, host)
         };

@@ -10,7 +10,7 @@ use super::network::Message;
 use super::{Due, Scenario, World};
 use crate::event::{Operation, Outcome, What};
 use hale_model::ServiceName;
-use hale_model::ledger::{Budget, BudgetLimit, Command, EntryKind, Signed};
+use hale_model::ledger::{Answer, Budget, BudgetLimit, Command, EntryKind, Signed};
 use hale_model::planted::{self, Mistake};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -176,9 +176,15 @@ impl World {
 
     /// Handles the leader's response with a read index.
     pub(super) fn read_at(&mut self, host: usize, ask: u64, index: usize) {
-        if let Some(Request::Read(key)) = self.hosts[host].requests.remove(&ask) {
-            self.hosts[host].reads.push(Read { ask, key, index });
-            self.complete_reads(host);
+        match self.hosts[host].requests.remove(&ask) {
+            Some(Request::Read(key)) => {
+                self.hosts[host].reads.push(Read { ask, key, index });
+                self.complete_reads(host);
+            }
+            Some(Request::Engine(id)) => {
+                self.answer_engine(host, id, index, Some(Answer::Done { entry: None }))
+            }
+            _ => {}
         }
     }
 

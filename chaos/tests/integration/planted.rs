@@ -21,6 +21,7 @@ fn every_planted_bug_is_found() {
         let model = |seed| match mistake {
             Mistake::OriginKept | Mistake::PrunedOnReceipt => cosigning::run(seed),
             Mistake::LostTrialForgotten => World::run_rollout(seed, &scenario),
+            Mistake::UnconfirmedPageDropped => World::run_paging(seed, &scenario),
             _ => World::run(seed, &scenario),
         };
         let result = sim::simulate(1..SEEDS + 1, &model, Some(mistake), |simulation| {

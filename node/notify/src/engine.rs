@@ -25,6 +25,7 @@ use hale_consensus::ledger::{RULES_WITH_URGENCY, RULES_WITH_USERS};
 use hale_model::Timestamp;
 use hale_model::ledger::{Answer, LedgerError};
 use hale_model::notify::{Delivered, Message, Notice, NoticeKind, OutboxChange, Receiver};
+use hale_model::port::Later;
 use hale_model::sync::lock;
 use local::Local;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,21 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Returns the wall-clock time.
     fn now(&self) -> Timestamp;
+
+    /// Returns the monotonic time.
+    fn instant(&self) -> Instant {
+        Instant::now()
+    }
+
+    /// Waits on the monotonic clock.
+    fn sleep(&self, duration: Duration) -> impl Future<Output = ()> + Send {
+        tokio::time::sleep(duration)
+    }
+
+    /// Returns true if it takes a message in the place of its receiver, as a simulation does.
+    fn intercept(&self, _message: &Message) -> bool {
+        false
+    }
 
     /// Returns whether a release without urgency created this node's data.
     fn predates_urgency(&self) -> bool {
@@ -167,11 +183,6 @@ enum Task {
     Buttons(Receiver),
 }
 
-/// Waits for a change, for at most `limit`.
-async fn wait<T>(changes: &mut watch::Receiver<T>, limit: Duration) {
-    tokio::time::timeout(limit, changes.changed()).await.ok();
-}
-
 impl<C: Cluster> Engine<C> {
     /// Starts the tasks. `saved` is what [`Cluster::save`] last wrote, if anything.
     ///
@@ -182,11 +193,29 @@ impl<C: Cluster> Engine<C> {
         config: &NotifyConfig,
         saved: Option<&[u8]>,
     ) -> Result<Arc<Self>, ConfigError> {
+        let engine = Self::new(cluster, config, saved)?;
+        lock(&engine.tasks).extend([
+            (Task::Forward, tokio::spawn(Arc::clone(&engine).forward())),
+            (Task::Report, tokio::spawn(Arc::clone(&engine).report())),
+        ]);
+        engine.start_senders();
+        Ok(engine)
+    }
+
+    /// Like [`Self::start`], but leaves it to the caller to poll the tasks of [`Self::work`].
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid.
+    pub fn new(
+        cluster: C,
+        config: &NotifyConfig,
+        saved: Option<&[u8]>,
+    ) -> Result<Arc<Self>, ConfigError> {
         let local = saved.map(Local::decode).unwrap_or_default();
         let state = State {
             fallback_at: local
                 .has_new_page()
-                .then(|| Instant::now() + PAGE_LEDGER_TIMEOUT),
+                .then(|| cluster.instant() + PAGE_LEDGER_TIMEOUT),
             local,
             ..State::default()
         };
@@ -201,12 +230,19 @@ impl<C: Cluster> Engine<C> {
             tasks: Mutex::default(),
         });
         engine.apply(config);
-        lock(&engine.tasks).extend([
-            (Task::Forward, tokio::spawn(Arc::clone(&engine).forward())),
-            (Task::Report, tokio::spawn(Arc::clone(&engine).report())),
-        ]);
-        engine.start_senders();
         Ok(engine)
+    }
+
+    /// Returns the tasks that forward and deliver notices, in a fixed order.
+    pub fn work(self: &Arc<Self>) -> Vec<Later<()>> {
+        let mut work: Vec<Later<()>> = vec![
+            Box::pin(Arc::clone(self).forward()),
+            Box::pin(Arc::clone(self).report()),
+        ];
+        for receiver in self.settings().notifiers.keys() {
+            work.push(Box::pin(Arc::clone(self).send_to(receiver.clone())));
+        }
+        work
     }
 
     /// Replaces the configuration, and retries failed messages at once.
@@ -320,7 +356,7 @@ impl<C: Cluster> Engine<C> {
         };
         let idle = async {
             while !is_idle() {
-                wait(&mut changes, POLL_INTERVAL).await;
+                self.wait(&mut changes, POLL_INTERVAL).await;
             }
         };
         tokio::time::timeout(limit, idle).await.ok();
@@ -342,7 +378,7 @@ impl<C: Cluster> Engine<C> {
                 true => DUE_LEDGER_TIMEOUT,
                 false => PAGE_LEDGER_TIMEOUT,
             };
-            let at = Instant::now() + timeout;
+            let at = self.cluster.instant() + timeout;
             state.fallback_at = Some(state.fallback_at.map_or(at, |other| other.min(at)));
         }
         for notice in std::iter::once(notice).chain(recovery) {
@@ -384,6 +420,15 @@ impl<C: Cluster> Engine<C> {
                 let listen = || tokio::spawn(Arc::clone(self).listen_to(receiver.clone()));
                 (tasks.entry(Task::Buttons(receiver.clone()))).or_insert_with(listen);
             }
+        }
+    }
+
+    /// Waits for a change, for at most `limit`.
+    async fn wait<T>(&self, changes: &mut watch::Receiver<T>, limit: Duration) {
+        tokio::select! {
+            biased;
+            _ = changes.changed() => {}
+            () = self.cluster.sleep(limit) => {}
         }
     }
 

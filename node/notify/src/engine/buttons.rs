@@ -2,7 +2,7 @@
 //! sockets, and the ledger accepts a Slack user's answer only from the leader.
 
 use super::schedule::retry_delay;
-use super::{Cluster, Engine, POLL_INTERVAL, wait};
+use super::{Cluster, Engine, POLL_INTERVAL};
 use crate::http::Failure;
 use crate::notifiers::Notifier;
 use crate::notifiers::slack::Slack;
@@ -26,12 +26,12 @@ impl<C: Cluster> Engine<C> {
         let wanted = || (self.slack(&receiver)).filter(|_| self.cluster.is_leader());
         loop {
             let Some(slack) = wanted() else {
-                wait(&mut reloads, POLL_INTERVAL).await;
+                self.wait(&mut reloads, POLL_INTERVAL).await;
                 continue;
             };
             let outdated = async {
                 while wanted().as_ref() == Some(&slack) {
-                    wait(&mut reloads, POLL_INTERVAL).await;
+                    self.wait(&mut reloads, POLL_INTERVAL).await;
                 }
             };
             let opened = Instant::now();
@@ -53,7 +53,8 @@ impl<C: Cluster> Engine<C> {
             }
             let retry_after = ended.err().and_then(|failure| failure.retry_after);
             let random = getrandom::u32().unwrap_or(0);
-            wait(&mut reloads, retry_delay(failures, retry_after, random)).await;
+            self.wait(&mut reloads, retry_delay(failures, retry_after, random))
+                .await;
         }
     }
 

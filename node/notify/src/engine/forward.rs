@@ -1,9 +1,10 @@
 //! Moves this node's notices to the ledger, or to the local outbox while the ledger is unavailable.
 //! Only this task changes the local alerts, which keeps the order of a host's notices.
 
-use super::{Cluster, Engine, POLL_INTERVAL, lock, wait};
+use super::{Cluster, Engine, POLL_INTERVAL, lock};
 use hale_model::ledger::Answer;
 use hale_model::notify::{Notice, NoticeKind, OutboxChange};
+use hale_model::planted::{self, Mistake};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ const RESUBMIT_INTERVAL: Duration = Duration::from_secs(10);
 impl<C: Cluster> Engine<C> {
     pub(super) async fn forward(self: Arc<Self>) {
         let mut changes = self.changed.subscribe();
-        let mut resubmitted = Instant::now();
+        let mut resubmitted = self.cluster.instant();
         loop {
             let next = lock(&self.state).local.next().cloned();
             let is_changed = match next {
@@ -28,7 +29,7 @@ impl<C: Cluster> Engine<C> {
                 self.wake();
                 self.save().await;
             } else {
-                wait(&mut changes, self.poll_interval()).await;
+                self.wait(&mut changes, self.poll_interval()).await;
             }
         }
     }
@@ -47,6 +48,9 @@ impl<C: Cluster> Engine<C> {
                     self.keep_next();
                 }
                 Some(_) => drop(lock(&self.state).local.pop()),
+                None if planted::is(Mistake::UnconfirmedPageDropped) => {
+                    drop(lock(&self.state).local.pop())
+                }
                 None => {
                     tracing::warn!(
                         "the ledger is unavailable; sending notifications from this node"
@@ -85,14 +89,15 @@ impl<C: Cluster> Engine<C> {
         loop {
             let at = lock(&self.state).fallback_at;
             let left = at.map_or(POLL_INTERVAL, |at| {
-                at.saturating_duration_since(Instant::now())
+                at.saturating_duration_since(self.cluster.instant())
             });
             if left.is_zero() {
                 return None;
             }
             tokio::select! {
+                biased;
                 result = &mut work => return Some(result),
-                () = wait(&mut changes, left) => {}
+                () = self.wait(&mut changes, left) => {}
             }
         }
     }
@@ -158,10 +163,12 @@ impl<C: Cluster> Engine<C> {
                 && lock(&self.state).local.outbox.remove_alert(&id).is_some();
         }
         // Any node may report the recovery of a withheld alert, so the ledger must hold it.
-        if !is_withholding || resubmitted.elapsed() < RESUBMIT_INTERVAL {
+        if !is_withholding
+            || self.cluster.instant().duration_since(*resubmitted) < RESUBMIT_INTERVAL
+        {
             return false;
         }
-        *resubmitted = Instant::now();
+        *resubmitted = self.cluster.instant();
         self.cluster.refresh().await
             && (lock(&self.state).local).resubmit_withheld(self.cluster.now())
     }

@@ -1,6 +1,6 @@
 //! Reports to the ledger what this node can send and has sent. The leader also sweeps the outbox.
 
-use super::{Cluster, Engine, Finished, POLL_INTERVAL, State, lock, wait};
+use super::{Cluster, Engine, Finished, POLL_INTERVAL, State, lock};
 use hale_model::notify::{Delivered, OutboxChange};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,8 +17,11 @@ impl<C: Cluster> Engine<C> {
             let known = self.cluster.read(|ledger| ledger.receivers(&me).cloned());
             let is_registered = known.unwrap_or_default() == own;
             // This node's copy can lag behind its proposals, so these are repeated only slowly.
-            if self.has_shared_outbox() && maintained.is_none_or(|t| t.elapsed() >= POLL_INTERVAL) {
-                maintained = Some(Instant::now());
+            if self.has_shared_outbox()
+                && maintained
+                    .is_none_or(|t| self.cluster.instant().duration_since(t) >= POLL_INTERVAL)
+            {
+                maintained = Some(self.cluster.instant());
                 if !is_registered {
                     let register = OutboxChange::Receivers(own);
                     self.cluster.propose(register).await.ok();
@@ -32,7 +35,7 @@ impl<C: Cluster> Engine<C> {
                 true => self.poll_interval(),
                 false => POLL_INTERVAL,
             };
-            wait(&mut changes, interval).await;
+            self.wait(&mut changes, interval).await;
         }
     }
 

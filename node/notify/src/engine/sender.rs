@@ -3,12 +3,12 @@
 use super::queue::Lane;
 use super::schedule::{MAX_RETRY_AFTER, retry_delay};
 use super::turn::{Due, Memory};
-use super::{Cluster, Engine, Finished, State, lock, wait};
+use super::{Cluster, Engine, Finished, State, lock};
 use crate::http::Failure;
 use crate::notifiers::Attempt;
 use hale_model::notify::{Delivered, Message, Receiver};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The pause after a failed page, which limits the load on a failing receiver.
 const PAGE_FAILURE_DELAY: Duration = Duration::from_millis(250);
@@ -49,7 +49,7 @@ impl<C: Cluster> Engine<C> {
                 memory.shared.retry_now();
             }
             let Some(due) = self.next_due(receiver, &mut memory).await else {
-                wait(&mut changes, self.poll_interval()).await;
+                self.wait(&mut changes, self.poll_interval()).await;
                 continue;
             };
             let Some(in_flight) = InFlight::begin(&self.state, &due) else {
@@ -62,13 +62,16 @@ impl<C: Cluster> Engine<C> {
             drop(in_flight);
             self.wake();
             if let Err(pause) = ended {
-                wait(&mut reloads.clone(), pause).await;
+                self.wait(&mut reloads.clone(), pause).await;
             }
         }
     }
 
     async fn attempt(&self, due: &Due) -> Result<Option<String>, Failure> {
         let (settings, message) = (self.settings(), &due.message);
+        if self.cluster.intercept(message) {
+            return Ok(None);
+        }
         let notifier = settings.notifiers.get(&message.receiver);
         let notifier = notifier.ok_or(Failure::temporary("the notifier was removed"))?;
         let attempt = Attempt {
@@ -128,7 +131,7 @@ impl<C: Cluster> Engine<C> {
             true => &mut memory.local,
             false => &mut memory.shared,
         };
-        queue.count_failure(message.seq, is_refused, Instant::now() + delay);
+        queue.count_failure(message.seq, is_refused, self.cluster.instant() + delay);
         memory.failures = memory.failures.saturating_add(1);
         Err(match memory.lane {
             Lane::Pages => {

@@ -120,13 +120,12 @@ impl<C: Cluster> Engine<C> {
         if ready.is_empty() || !(ready.iter().any(|r| r.leads_to_own_page) || may_be_elected()) {
             return None;
         }
-        let refresh = Box::pin(tokio::time::timeout(
-            REFRESH_TIMEOUT,
-            self.cluster.refresh(),
-        ));
+        let refresh = Box::pin(self.cluster.refresh());
         memory.is_current = true;
         let has_quorum = tokio::select! {
-            refreshed = refresh => refreshed == Ok(true),
+            biased;
+            refreshed = refresh => refreshed,
+            () = self.cluster.sleep(REFRESH_TIMEOUT) => false,
             _ = memory.paged.changed() => return None,
         };
         self.shared_due(self.choose(receiver, memory, has_quorum)?)
@@ -136,7 +135,7 @@ impl<C: Cluster> Engine<C> {
         let state = lock(&self.state);
         let outbox = &state.local.outbox;
         let own = outbox.messages().filter(|m| m.receiver == *receiver);
-        let ready = (memory.local).ready(own, memory.me, Duration::ZERO, Instant::now());
+        let ready = (memory.local).ready(own, memory.me, Duration::ZERO, self.cluster.instant());
         let is_free = |ready: &Ready| !state.in_flight.contains(&(true, ready.seq));
         let ready = ready.into_iter().find(is_free)?;
         self.cluster.read(|l| Due::new(outbox, l, ready, true))
@@ -144,7 +143,7 @@ impl<C: Cluster> Engine<C> {
 
     /// Returns the next message of the cluster's outbox that is this node's to send.
     fn choose(&self, receiver: &Receiver, memory: &mut Memory, has_quorum: bool) -> Option<Ready> {
-        let (ready, now) = (self.ready_shared(receiver, memory), Instant::now());
+        let (ready, now) = (self.ready_shared(receiver, memory), self.cluster.instant());
         let is_elected = self.is_sender(receiver, has_quorum);
         (memory.shared).set_elected(&ready, (is_elected && has_quorum).then_some(now));
         memory.unconfirmed_since = (!has_quorum).then_some(memory.unconfirmed_since.unwrap_or(now));
@@ -184,7 +183,7 @@ impl<C: Cluster> Engine<C> {
                     && !state.finished.contains_key(&m.seq)
                     && Some(m.notice.id) != unplaced
             });
-            (memory.shared).ready(waiting, memory.me, group_wait, Instant::now())
+            (memory.shared).ready(waiting, memory.me, group_wait, self.cluster.instant())
         });
         ready.retain(|next| !state.in_flight.contains(&(false, next.seq)));
         ready
