@@ -8,6 +8,7 @@ mod leave;
 mod map;
 mod non_members;
 mod partition;
+mod peers;
 mod publish;
 mod recover;
 mod restarts;

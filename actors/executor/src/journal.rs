@@ -419,6 +419,7 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         cause: None,
         changes: vec![],
         holders: vec![],
+        peers: vec![],
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,

@@ -8,6 +8,7 @@ mod diff;
 mod layout;
 mod mask;
 mod places;
+mod profile;
 mod recorder;
 mod revert;
 pub mod role;
@@ -22,6 +23,7 @@ mod versions;
 mod watch;
 
 pub use mask::Mask;
+pub use profile::{Peers, Profile, Profiler};
 pub use recorder::{Recorder, Verdict};
 pub use revert::{Goal, Revert};
 pub use snapshot::{

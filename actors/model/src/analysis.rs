@@ -2,6 +2,7 @@
 
 use crate::change::{Change, State};
 use crate::human::{truncate, utc};
+use crate::peers::PeerDifference;
 use crate::{Decision, Incident, redact};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,9 @@ pub struct Analysis {
     /// The number of further changes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub changes_omitted: usize,
+    /// Up to 10 differences from the same service on healthy hosts, most telling first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<PeerDifference>,
     /// Why guards required approval for the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guard_reasons: Vec<String>,
@@ -55,6 +59,7 @@ impl Analysis {
         Self {
             cause: incident.cause.as_deref().map(line),
             holders: holders.take(MAX_ITEMS).collect(),
+            peers: incident.peers.clone(),
             guard_reasons: reasons.map(line).take(MAX_ITEMS).collect(),
             ..Self::of_changes(&incident.changes)
         }

@@ -42,6 +42,9 @@ pub struct Briefing {
     pub cause: Vec<String>,
     /// What changed before, most relevant first.
     pub changes: Vec<String>,
+    /// How the service differs from the same service on healthy hosts. Absent if Hale found nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<String>,
     /// What Hale did or does, as a sentence without its subject "Hale".
     pub action: String,
     /// What to do, best first.
@@ -145,6 +148,7 @@ impl Briefing {
             headline,
             cause: fault::cause(analysis, activity.withdrawal(), &action),
             changes: fault::changes(analysis),
+            peers: fault::peers(analysis),
             action,
             next: activity.next(),
             ..Self::default()
@@ -178,7 +182,12 @@ impl Briefing {
         let mut shown = format!("{}\n{}", self.headline, self.action);
         let mut room = MAX_TEXT_BYTES - shown.len();
         let mut lines = Vec::new();
-        for row in [&mut self.cause, &mut self.changes, &mut self.affects] {
+        for row in [
+            &mut self.cause,
+            &mut self.changes,
+            &mut self.peers,
+            &mut self.affects,
+        ] {
             row.truncate(MAX_LINES_PER_ROW);
             row.retain_mut(|text| {
                 *text = line(text, MAX_TEXT_BYTES);
@@ -203,6 +212,7 @@ impl Briefing {
             ("Affects", self.affects.as_slice()),
             ("Cause", self.cause.as_slice()),
             ("Changed", self.changes.as_slice()),
+            ("Peers", self.peers.as_slice()),
             ("Hale", std::slice::from_ref(&self.action)),
         ];
         rows.into_iter()

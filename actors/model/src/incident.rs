@@ -4,6 +4,7 @@ use crate::change::Change;
 use crate::crypto::Digest;
 use crate::id::{HostName, IncidentId, ServiceName};
 use crate::map::Root;
+use crate::peers::PeerDifference;
 use crate::reading::{Anomaly, Severity};
 use crate::series::Event;
 use crate::time::Timestamp;
@@ -97,6 +98,9 @@ pub struct Incident {
     /// The units, jobs or clients that hold an exhausted resource, each named `KIND:NAME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holders: Vec<Consumer>,
+    /// Up to 10 differences from the same service on healthy hosts, most telling first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<PeerDifference>,
     /// Example traces and the failing downstream. Absent unless the service sends traces that show
     /// failed or slow requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]

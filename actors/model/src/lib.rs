@@ -34,6 +34,7 @@ pub mod measurement;
 pub mod mode;
 pub mod notify;
 pub mod pattern;
+pub mod peers;
 pub mod planted;
 pub mod port;
 pub mod products;

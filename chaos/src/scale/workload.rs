@@ -182,6 +182,7 @@ fn incident(host: &HostName, at: Timestamp, number: u32) -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        peers: vec![],
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,

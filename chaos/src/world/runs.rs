@@ -63,6 +63,7 @@ impl World {
             cause: None,
             changes: vec![],
             holders: vec![],
+            peers: vec![],
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,

@@ -12,6 +12,7 @@ pub(crate) mod join;
 mod leaving;
 mod maintenance;
 pub(crate) mod members;
+mod profiles;
 mod raft_transport;
 pub(crate) mod remote;
 mod serving;
@@ -105,6 +106,8 @@ pub(crate) struct Shared {
     pub(crate) failures: OnceLock<failures::Responder>,
     /// Node-to-node RPCs, carried as actor calls.
     pub(crate) gateway: OnceLock<Gateway>,
+    /// Describes healthy services to their peers. Set once the pipeline has started.
+    pub(crate) profiles: OnceLock<profiles::Responder>,
     /// Set when this node has left the cluster and must stop.
     pub(crate) left: watch::Sender<bool>,
 }
@@ -278,6 +281,7 @@ impl BoundPort {
             internal: OnceLock::new(),
             failures: OnceLock::new(),
             gateway: OnceLock::new(),
+            profiles: OnceLock::new(),
             left: watch::Sender::new(false),
         });
         let (endpoint, weak) = (self.network.endpoint.clone(), Arc::downgrade(&shared));

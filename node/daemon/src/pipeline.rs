@@ -16,6 +16,7 @@ mod notes;
 mod notify;
 mod order;
 mod paging;
+mod peers;
 mod reconfigure;
 mod recovery;
 pub(crate) mod relay;
@@ -190,6 +191,7 @@ impl Pipeline {
             .await
             .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
         context.resume_paging().await;
+        context.serve_profiles();
         background.spawn(Arc::clone(&context).page_forever());
         background.spawn(Arc::clone(&context).observe_trials());
         background.spawn(Arc::clone(&context).link_forever());

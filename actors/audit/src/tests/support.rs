@@ -89,6 +89,7 @@ fn incident() -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        peers: vec![],
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,

@@ -178,6 +178,7 @@ impl Correlator {
             cause: None,
             changes: vec![],
             holders: vec![],
+            peers: vec![],
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,

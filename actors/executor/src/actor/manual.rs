@@ -256,6 +256,7 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         cause: None,
         changes: vec![],
         holders: vec![],
+        peers: vec![],
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,

@@ -398,6 +398,7 @@ pub(crate) fn incident(n: u32) -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        peers: vec![],
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,

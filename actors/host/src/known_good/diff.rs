@@ -92,7 +92,7 @@ pub(super) fn names(old: &str, new: &str) -> String {
 }
 
 /// Returns the lines of each variable. A line within a value may look like an assignment.
-fn variables(text: &str) -> BTreeMap<&str, Vec<&str>> {
+pub(super) fn variables(text: &str) -> BTreeMap<&str, Vec<&str>> {
     let (mut all, mut current) = (BTreeMap::<_, Vec<_>>::new(), None);
     for (line, masked) in text.lines().zip(mask::lines(text)) {
         let line = line.trim().trim_start_matches("export ");

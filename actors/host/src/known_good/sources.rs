@@ -4,10 +4,10 @@
 //! A process can forge its command line, environment and name, so what they lead to is read with
 //! the rights of its account.
 
-use super::Purpose;
 use super::layout::{self, is_in};
 use super::places::Candidate;
 use super::running::Running;
+use super::{Purpose, Snapshot};
 use crate::Properties;
 use crate::belonging::account_of;
 use crate::facts::Target;
@@ -22,6 +22,8 @@ use std::path::{Path, PathBuf};
 
 const MAX_SOURCES: usize = 256;
 const MAX_WORDS: usize = 512;
+/// The account `nobody`, which stands in for one that is unknown.
+const UNPRIVILEGED_USER: u32 = 65_534;
 const UNIT_DIRS: &str = "/etc/systemd/system /etc/systemd/system.control /run/systemd/system \
     /run/systemd/system.control /usr/lib/systemd/system";
 const INTERPRETERS: &str = "python node nodejs ruby perl php sh bash dash lua exec";
@@ -94,12 +96,35 @@ pub(super) fn find(target: &Target, running: &Running) -> Found {
         found.add_unit(unit);
     }
     let account = running.main().and_then(|main| author(main.pid));
-    found.add_settings(target, &account.unwrap_or_default());
+    found.add_settings(target, &account.clone().unwrap_or_default());
     for process in running.main().into_iter().chain(&running.server) {
         found.add_process(process.pid, running.unit.is_some());
     }
-    found.add_conventions(target, running);
+    if let Some(account) = account {
+        found.add_conventions(target, running, account);
+    }
     found.add_open_files(running);
+    found
+}
+
+/// Like [`find`], for a service without a process. Its snapshot or its unit names the program.
+pub(super) fn find_stopped(target: &Target, running: &Running, old: Option<&Snapshot>) -> Found {
+    let mut found = find(target, running);
+    if let Some(old) = old {
+        for source in &old.sources.list {
+            found
+                .sources
+                .add(&source.path, source.role, &source.named_by);
+        }
+        found.sources.written.clone_from(&old.sources.written);
+        found.program.clone_from(&old.program);
+    } else {
+        let first = found.sources.list.iter().find(|s| s.role == Role::Program);
+        let program =
+            first.and_then(|s| path::resolve_for(&s.named_by, &s.path, Last::Follow).ok());
+        found.program = program.map(|program| program.path());
+        found.add_conventions(target, running, Control::of_user(UNPRIVILEGED_USER));
+    }
     found
 }
 
@@ -326,10 +351,7 @@ impl Found {
     }
 
     /// Adds a product's default files, or else those that are named after the service.
-    fn add_conventions(&mut self, target: &Target, running: &Running) {
-        let Some(account) = running.main().and_then(|main| author(main.pid)) else {
-            return;
-        };
+    fn add_conventions(&mut self, target: &Target, running: &Running, account: Control) {
         let stem = running.property("Id").trim_end_matches(".service");
         let stem = stem.split('@').next().unwrap_or_default();
         let (root, program) = (Control::default(), self.program.clone().unwrap_or_default());

@@ -1,5 +1,6 @@
 //! Captures of real files, for a service whose starts and reloads the tests declare.
 
+mod peers;
 mod recording;
 mod reverts;
 mod storage;
@@ -31,7 +32,7 @@ fn later() -> Option<Timestamp> {
 
 impl Host {
     fn new() -> Self {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = tempfile::TempDir::with_prefix("host-").unwrap();
         let store = Store::open(directory.path().join("store"));
         let host = Self { directory, store };
         host.write("etc/shop.conf", "port 80\ninclude d/*.conf\n");
@@ -59,17 +60,21 @@ impl Host {
         self.store.latest(&shop()).unwrap().unwrap_or_default()
     }
 
-    /// Records the service as healthy.
-    fn record(&self, start: Option<Timestamp>, reload: Option<Timestamp>) {
+    fn target(&self) -> Target {
         let settings = json!({
             "config_paths": [self.path("etc/shop.conf"), self.path("etc/shop.env")],
             "release_link": self.path("current"),
             "log_dir": self.path("logs"),
         });
-        let target = Target {
+        Target {
             settings: settings.as_object().unwrap().clone(),
             ..Target::default()
-        };
+        }
+    }
+
+    /// Records the service as healthy.
+    fn record(&self, start: Option<Timestamp>, reload: Option<Timestamp>) {
+        let target = self.target();
         let (old, running) = (self.latest(), Running::default());
         let mut capture = Capture::read(&self.store, &shop(), &target, &running, &old).unwrap();
         let inherited = capture.differences.iter().map(|d| d.0.clone()).collect();

@@ -157,6 +157,16 @@ pub(super) fn changes(analysis: &Analysis) -> Vec<String> {
     lines
 }
 
+pub(super) fn peers(analysis: &Analysis) -> Vec<String> {
+    let (listed, rest) = analysis
+        .peers
+        .split_at(analysis.peers.len().min(MAX_CHANGES));
+    let mut lines = Vec::from_iter(listed.iter().map(|found| found.summary.clone()));
+    let rest = Vec::from_iter(rest.iter().map(|found| found.subject.as_str()));
+    lines.extend((!rest.is_empty()).then(|| format!("also different: {}", rest.join(", "))));
+    lines
+}
+
 /// Returns the command that shows the log of a failing unit, if its name needs no quotes.
 pub(super) fn unit_log(incident: &Incident) -> Option<NextStep> {
     let unit = incident

@@ -162,6 +162,7 @@ fn briefing(alert: &AlertView, lead: Option<&Why>) -> Briefing {
     {
         briefing.cause.clone_from(&own.cause);
         briefing.changes.clone_from(&own.changes);
+        briefing.peers.clone_from(&own.peers);
     }
     let itself = format!("hale why {}", alert.id);
     briefing.next.retain(|step| step.command != itself);

@@ -102,6 +102,7 @@ pub(crate) fn incident() -> Incident {
         cause: None,
         changes: vec![],
         holders: vec![],
+        peers: vec![],
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,

@@ -31,6 +31,7 @@ pub(crate) fn briefing(briefing: &Briefing, analysis: &Analysis, now: Timestamp)
         @if analysis.changes_omitted > 0 {
             dt { "Changed" } dd { a href="/ui/changes" { (analysis.changes_omitted) " more" } }
         }
+        @if !briefing.peers.is_empty() { dt { "Peers" } dd { @for line in &briefing.peers { p { (line) } } } }
         @if !briefing.action.is_empty() { dt { "Hale" } dd { (prose(&briefing.action)) } }
         @if !briefing.next.is_empty() {
             dt { "Next" } dd { @for step in &briefing.next { p { code { (step.command) } " (" (step.effect) ")" } } }

@@ -1,7 +1,7 @@
 //! Dispatches incoming streams from peers by the kind of their first frame.
 
 use super::gossip::EXCHANGE;
-use super::{Shared, clocks, failures, join, remote};
+use super::{Shared, clocks, failures, join, profiles, remote};
 use hale_model::wire;
 use hale_transport::{Lane, Stream};
 use std::sync::{Arc, Weak};
@@ -63,6 +63,11 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
                     remote::serve(&shared, internal, stream, frame.kind(), frame.payload()).await;
                 }
             });
+        }
+        profiles::PROFILE => {
+            if let Some(frame) = shared.profile_frame(from, frame.payload()).await {
+                respond(&mut stream, &frame).await;
+            }
         }
         hale_gateway::FRAME_KIND => {
             if let Some(gateway) = shared.gateway.get() {

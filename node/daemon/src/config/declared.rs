@@ -46,7 +46,11 @@ impl DeclaredSensors {
             Some(_) => Err(error(fact, "must be a quoted string")),
         };
         text("software")?;
-        for switch in ["keep_running", hale_executor::guards::AUTO_REVERT] {
+        for switch in [
+            "keep_running",
+            "compare_with_peers",
+            hale_executor::guards::AUTO_REVERT,
+        ] {
             if facts.get(switch).is_some_and(|v| !v.is_boolean()) {
                 return Err(error(switch, "must be true or false, without quotes"));
             }

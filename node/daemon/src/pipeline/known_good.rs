@@ -1,5 +1,6 @@
 //! Runs a recorder of snapshots for each service, and lists the services' changes.
 
+use super::peers::Comparisons;
 use super::secrets::Secrets;
 use super::{Context, Dependencies};
 use crate::config::SharedConfig;
@@ -28,6 +29,7 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone)]
 pub(crate) struct KnownGood {
     pub(super) store: Store,
+    pub(crate) peers: Arc<Comparisons>,
     config: SharedConfig,
 }
 
@@ -35,6 +37,7 @@ impl KnownGood {
     pub(super) fn open(deps: &Dependencies) -> Self {
         Self {
             store: Store::open(deps.data_dir.join(DIRECTORY)),
+            peers: Arc::default(),
             config: deps.config.clone(),
         }
     }

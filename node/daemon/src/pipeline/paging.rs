@@ -16,7 +16,7 @@ use hale_model::briefing::Activity;
 use hale_model::ledger::Approval;
 use hale_model::notify::{AlertRoot, Notice, NoticeKind};
 use hale_model::sync::lock;
-use hale_model::{Incident, IncidentId, Timestamp, Urgency};
+use hale_model::{Incident, IncidentId, ServiceName, Timestamp, Urgency};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -95,6 +95,21 @@ impl Paging {
         lock(&self.pager).is_ordinary_work(id)
     }
 
+    /// Returns the open incidents of services that need attention, each with its current urgency.
+    pub(super) fn failing_services(&self) -> Vec<(IncidentId, ServiceName, Urgency)> {
+        let pager = lock(&self.pager);
+        let open = pager.incidents().filter(|i| i.resolved_at.is_none());
+        let failing = open.filter_map(|incident| {
+            let lasting = incident.symptoms.iter().filter(|s| s.ended_at.is_none());
+            let urgency = lasting
+                .map(|s| s.urgency)
+                .max()
+                .filter(|u| *u > Urgency::None)?;
+            Some((incident.id.clone(), incident.service.clone()?, urgency))
+        });
+        failing.collect()
+    }
+
     /// Writes the state if it has changed.
     pub(super) async fn save(&self) {
         let _sending = self.sending.lock().await;
@@ -123,6 +138,7 @@ impl Context {
     pub(super) async fn page_forever(self: Arc<Self>) {
         tokio::time::sleep(STARTUP_DELAY).await;
         loop {
+            self.compare_with_peers();
             self.send_due().await;
             self.paging.save().await;
             let is_idle = lock(&self.paging.pager).incidents().next().is_none();
@@ -166,7 +182,8 @@ impl Context {
         let effects = lock(&paging.pager).poll(now(), &settings, is_held);
         for effect in effects {
             match effect {
-                Effect::Send(message) => {
+                Effect::Send(mut message) => {
+                    self.known_good.peers.annotate(&mut message.incident);
                     let approval = match &message.kind {
                         NoticeKind::Approval { id, .. } => {
                             self.read_stale(|l| l.approval(id).cloned())

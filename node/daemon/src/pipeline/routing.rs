@@ -140,9 +140,10 @@ impl Context {
             return self.report_held(&decided);
         }
         let Decided {
-            incident,
+            mut incident,
             mut decision,
         } = decided;
+        self.known_good.peers.annotate(&mut incident);
         let changed_at = self.changed_at.lock().await;
         self.limit_to_level(&incident, &mut decision, &changed_at);
         self.page_decision(&decision);
@@ -196,6 +197,9 @@ impl Context {
 
     pub(super) async fn on_finished(self: Arc<Self>, mut finished: Finished) -> Result<(), String> {
         self.excuse_late_approval(&mut finished).await;
+        self.known_good
+            .peers
+            .annotate(&mut finished.report.incident);
         self.known_good.mask_output(&mut finished).await;
         self.page_outcome(&finished.report).await;
         let evidence = self.evidence_from(&finished.report).await;

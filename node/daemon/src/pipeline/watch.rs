@@ -278,6 +278,7 @@ impl FleetWatch {
             cause: None,
             changes: vec![],
             holders: vec![],
+            peers: vec![],
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,

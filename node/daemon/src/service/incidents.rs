@@ -208,7 +208,10 @@ impl NodeState {
             })
             .await;
         match found.ok_or_else(|| timed_out("decision actor"))? {
-            Some(why) => Ok((why.incident, why.decisions)),
+            Some(mut why) => {
+                self.known_good.peers.annotate(&mut why.incident);
+                Ok((why.incident, why.decisions))
+            }
             None => Err(Problem::not_found(
                 "incident",
                 id,

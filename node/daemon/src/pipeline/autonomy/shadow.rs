@@ -178,6 +178,7 @@ mod tests {
             cause: None,
             changes: vec![],
             holders: vec![],
+            peers: vec![],
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,

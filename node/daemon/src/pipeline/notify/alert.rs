@@ -86,6 +86,7 @@ impl Alert {
         if kind == NoticeKind::Recovered {
             self.briefing.cause.clear();
             self.briefing.changes.clear();
+            self.briefing.peers.clear();
         }
         let briefing = self.briefing.bounded();
         let short = |text: &str| truncate(text, MAX_LABEL_BYTES);

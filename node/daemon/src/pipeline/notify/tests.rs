@@ -63,6 +63,7 @@ fn explained(text: &str, count: usize, padding: &str) -> Alert {
         holders: vec![padded("cron holds 90 % of the memory"); count],
         changes: vec![serde_json::from_value(change).unwrap(); count],
         changes_omitted: 0,
+        peers: vec![],
         guard_reasons: vec![],
     };
     Alert {

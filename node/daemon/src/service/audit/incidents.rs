@@ -182,6 +182,7 @@ fn from_record(entry: &Entry) -> Option<IncidentView> {
         traces: context.traces,
         cause: context.analysis.cause,
         changes: context.analysis.changes,
+        peers: context.analysis.peers,
         recurrence_30d: context.recurrence_30d,
         ..view.incident
     };
@@ -247,6 +248,7 @@ fn bare(
             cause: None,
             changes: vec![],
             holders: vec![],
+            peers: vec![],
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,

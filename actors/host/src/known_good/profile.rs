@@ -1,0 +1,118 @@
+//! A service's state in the form in which hosts compare it: names, versions and keyed digests.
+
+mod contrast;
+mod items;
+
+pub use contrast::Peers;
+
+use super::running::{Running, identity};
+use super::scan::Scan;
+use super::{Snapshot, Store, own_snapshot, service_of, sources, versions};
+use crate::facts::{Facts, blocking};
+use crate::{ReadError, path, proc};
+use hale_model::peers::{Kind, PeerDifference};
+use hale_model::{Digest, HostName, ServiceName};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// Stands for the host's own name in a path.
+const HOST: &str = "{host}";
+
+/// The part of a service's state that may leave its host.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Profile {
+    versions: BTreeMap<Kind, BTreeMap<String, String>>,
+    /// By path, with release directories replaced by the links that lead to them.
+    files: BTreeMap<String, Item>,
+}
+
+/// A file. What could not be read, or was not loaded, is `None`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Item {
+    kind: Kind,
+    content: Option<Digest>,
+    /// Stands in for the content of a large or binary file.
+    size: Option<Digest>,
+    variables: Option<BTreeMap<String, Digest>>,
+}
+
+/// Creates one host's profiles for one comparison. It has no `Debug`, because it holds the key.
+#[derive(Clone)]
+pub struct Profiler {
+    /// This host.
+    pub host: HostName,
+    /// The key of the digests.
+    pub key: [u8; 32],
+}
+
+impl Profiler {
+    /// Returns the profile of the latest snapshot, unless the process that loaded it has ended.
+    /// This blocks.
+    pub fn known_good(&self, store: &Store, service: &ServiceName) -> Option<Profile> {
+        let snapshot = store.latest(service).ok()??;
+        let runs = |known: (i32, u64)| {
+            let found = proc::of(known.0).stat();
+            found.is_ok_and(|process| process.is_running() && identity(&process) == known)
+        };
+        (snapshot.process.is_none_or(runs)).then(|| self.of_stored(store, service, &snapshot))
+    }
+
+    fn of_stored(&self, store: &Store, service: &ServiceName, snapshot: &Snapshot) -> Profile {
+        self.profile(snapshot, |path: &Path| {
+            let bytes = store
+                .content(service, &snapshot.files.get(path)?.content?)
+                .ok()?;
+            Some(String::from_utf8_lossy(&bytes).into_owned())
+        })
+    }
+
+    /// Reads the service as it is now, and returns how it differs from healthy hosts. It needs
+    /// neither a snapshot nor a process.
+    ///
+    /// # Errors
+    /// If the state of the service cannot be read.
+    pub async fn compare(
+        self,
+        facts: &Facts,
+        peers: Peers,
+    ) -> Result<Vec<PeerDifference>, ReadError> {
+        let old = own_snapshot(facts).ok().flatten().map(|(_, old)| old);
+        let running = Box::pin(Running::read(facts, None)).await?;
+        let image = Box::pin(versions::image(facts, &running)).await;
+        let (target, known) = (facts.target().clone(), old.clone());
+        let mut scan = blocking(move || {
+            let found = match running.main() {
+                Some(_) => sources::find(&target, &running),
+                None => sources::find_stopped(&target, &running, known.as_deref()),
+            };
+            let mut scan = Scan::of(&found.sources);
+            scan.state.program = found.program;
+            scan
+        })
+        .await?;
+        scan.state.image = image;
+        scan.state.package = Box::pin(package(&scan.state, old.as_deref())).await;
+        let (store, service) = (facts.clients.known_good.clone(), service_of(facts));
+        blocking(move || {
+            let own = self.profile(&scan.state, |path: &Path| scan.text(path));
+            let past = service
+                .zip(old)
+                .map(|(name, old)| self.of_stored(&store, &name, &old));
+            // Another host chose this path, so nothing but its existence is read.
+            let is_missing =
+                |name: &str| path::metadata(name).is_err_and(|e| e.kind() == ErrorKind::NotFound);
+            peers.contrast(&self.host, &own, past.as_ref(), &is_missing)
+        })
+        .await
+    }
+}
+
+async fn package(state: &Snapshot, old: Option<&Snapshot>) -> Option<String> {
+    let program = state.program.as_ref()?;
+    match old.filter(|old| old.program == state.program && state.has_same_file(old, program)) {
+        Some(old) => old.package.clone(),
+        None => versions::package(program).await,
+    }
+}
