@@ -4,7 +4,7 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How soon a person must be told. Severity, in contrast, says how unusual a reading is.
+/// How soon a person must be notified. Severity, in contrast, says how unusual a reading is.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -54,6 +54,7 @@ pub enum SymptomKind {
 
 /// One thing that is wrong in an incident.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "IncidentSymptom")]
 pub struct Symptom {
     /// Identifies the check, unit, series or alert. It is the same on every host, up to the `#` that
     /// distinguishes alerts of one name.

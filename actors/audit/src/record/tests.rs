@@ -96,7 +96,8 @@ fn the_record_of_a_remediated_incident_has_the_expected_fields() {
               "service": "postgresql"
             },
             "title": "connections used up on postgresql",
-            "top_consumers": []
+            "top_consumers": [],
+            "urgency": "none"
           },
           "incident_id": "inc_20260212_112600_a8f3b2c1",
           "outcome": {
