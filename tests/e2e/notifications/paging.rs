@@ -264,7 +264,7 @@ fn a_logged_fault_that_returns_after_its_fix_is_escalated() {
     let webhook = Webhook::start();
     let scene = logging_scene(&webhook, "", |playbook| playbook);
     log_errors(&scene);
-    webhook.nth(1, "Resolved", WAIT_TIMEOUT);
+    webhook.nth(1, "Fix applied", WAIT_TIMEOUT);
     webhook.await_beats(30);
     assert_eq!(webhook.with("POST /page").len(), 1);
     log_errors(&scene);
