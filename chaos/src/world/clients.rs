@@ -9,7 +9,8 @@ use hale_executor::journal::{self, JournalRecord};
 use hale_executor::plan;
 use hale_executor::run::Event;
 use hale_model::ledger::{
-    Acquire, Answer, Command, EntryKind, Lease, LedgerError, Look, Refusal, Scope, Signed, WaitsFor,
+    Acquire, Answer, Command, EntryKind, Lease, LedgerError, Look, ROLLOUT_TURN, Refusal, Scope,
+    Signed, WaitsFor,
 };
 use hale_model::{ExecutionId, Fence};
 use serde_json::json;
@@ -298,6 +299,10 @@ impl World {
                 place: waiting.place,
                 scope: match waiting.waits_for {
                     WaitsFor::Scope => Some(waiting.scope.clone()),
+                    // A run that waits for its rollout holds no place in a budget's queue.
+                    WaitsFor::Budgets(ref names) if names[..] == [ROLLOUT_TURN] => {
+                        Some(waiting.scope.clone())
+                    }
                     WaitsFor::Budgets(_) => None,
                 },
             }),
