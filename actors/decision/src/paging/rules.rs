@@ -252,14 +252,25 @@ impl<M: Clone> Tracked<M> {
     /// Announces a fix, which is also the closing message.
     fn announce_fix(&mut self) -> Option<Message<M>> {
         let fix = self.fix.take()?;
-        let resolves = self.alert.is_some() || self.is_adopted;
-        Some(Message {
+        // The fix of an outage does not resolve the warning that its incident was announced for.
+        let symptoms = &self.incident.symptoms;
+        let is_outlasted = symptoms.iter().any(Symptom::is_measured_harm)
+            && symptoms
+                .iter()
+                .any(|s| s.kind == SymptomKind::Alert && s.ended_at.is_none());
+        let warning = self
+            .alert
+            .take_if(|alert| is_outlasted && alert.urgency < Urgency::Page);
+        let resolves = warning.is_none() && (self.alert.is_some() || self.is_adopted);
+        let message = Message {
             kind: fix.kind,
             urgency: Urgency::Notice,
             resolves,
             content: Some(fix.content),
             ..self.recovered()
-        })
+        };
+        self.alert = warning;
+        Some(message)
     }
 
     /// Makes a symptom the subject of a message.

@@ -255,6 +255,23 @@ fn a_warning_is_one_notice_and_neither_hides_nor_prolongs_an_outage() {
 }
 
 #[test]
+fn the_fix_of_an_outage_leaves_an_earlier_warning_open() {
+    let warning = Show("licence", Alert, Urgency::Notice);
+    check(
+        &[
+            (0, warning),
+            (6, ESCALATE),
+            (40, FAIL),
+            (41, Run),
+            (44, PASS),
+            (45, FIX),
+            (200, Resolve),
+        ],
+        "notice:escalated@8 notice:success@45 notice:recovered@200",
+    );
+}
+
+#[test]
 fn a_deviation_is_sent_only_with_a_request_or_every_anomaly() {
     let load = (0, Show("load", Deviation, Urgency::None));
     check(&[load, (6, ESCALATE), (90, Lose)], "");
