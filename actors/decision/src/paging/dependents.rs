@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Time in which a dependent may recover by itself after its root, or be repaired.
-const RECOVERY_PERIOD: Duration = Duration::from_secs(20);
+const RECOVERY_PERIOD: Duration = Duration::from_secs(30);
 
 /// An incident's relation to the failures of its dependencies.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

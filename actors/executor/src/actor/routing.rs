@@ -150,7 +150,7 @@ impl State {
         }
         self.escalate(incident, decision, why);
         // A fault that outlasts the dependency's needs an escalation of its own.
-        self.escalated.retain(|known| *known != id);
+        self.escalated.retain(|(known, _)| *known != id);
     }
 
     /// Records the plan that `observe` mode does not run.
