@@ -61,8 +61,8 @@ pub enum Event {
     },
     /// The voter set changed.
     Group {
-        /// The voters, from both configurations during joint consensus.
-        voters: BTreeSet<NodeId>,
+        /// The voters of each configuration. There are two during joint consensus.
+        configs: Vec<BTreeSet<NodeId>>,
         /// This node, whether it votes or not.
         me: NodeId,
     },
@@ -117,6 +117,8 @@ enum Phase {
 pub struct Campaign {
     settings: Settings,
     rng: SplitMix,
+    configs: Vec<BTreeSet<NodeId>>,
+    /// The union of the configurations.
     voters: BTreeSet<NodeId>,
     me: Option<NodeId>,
     eligible: bool,
@@ -131,6 +133,7 @@ impl Campaign {
         let mut this = Self {
             settings,
             rng: SplitMix(seed),
+            configs: vec![],
             voters: BTreeSet::new(),
             me: None,
             eligible: true,
@@ -156,7 +159,7 @@ impl Campaign {
                 from,
                 granted,
             } => self.count_pre_vote(round, from, granted),
-            Event::Group { voters, me } => self.set_voters(now, voters, me),
+            Event::Group { configs, me } => self.set_voters(now, configs, me),
             Event::TakeOver => self.take_over(now),
             Event::Able(eligible) => {
                 let is_new = eligible && !self.eligible;
@@ -202,6 +205,15 @@ impl Campaign {
         self.me.is_some_and(|me| self.voters.iter().eq([&me]))
     }
 
+    /// Returns whether these voters and this node are a majority of each configuration, as an
+    /// election requires. With less, nodes that cannot win would keep raising the term above that
+    /// of the node that can.
+    fn is_quorum(&self, granted: &BTreeSet<NodeId>) -> bool {
+        let agrees = |voter: &&NodeId| granted.contains(voter) || Some(**voter) == self.me;
+        let mut configs = self.configs.iter();
+        configs.all(|voters| voters.iter().filter(agrees).count() > voters.len() / 2)
+    }
+
     fn record_contact(&mut self, now: Duration) {
         self.last_contact = now;
         match &mut self.phase {
@@ -231,10 +243,12 @@ impl Campaign {
         }
     }
 
-    fn set_voters(&mut self, now: Duration, voters: BTreeSet<NodeId>, me: NodeId) {
-        if self.voters == voters && self.me == Some(me) {
+    fn set_voters(&mut self, now: Duration, configs: Vec<BTreeSet<NodeId>>, me: NodeId) {
+        if self.configs == configs && self.me == Some(me) {
             return;
         }
+        let voters: BTreeSet<NodeId> = configs.iter().flatten().copied().collect();
+        self.configs = configs;
         if let Phase::PreVoting { granted, .. } = &mut self.phase {
             granted.retain(|from| voters.contains(from));
         }
@@ -286,8 +300,7 @@ impl Campaign {
             return vec![];
         }
         if let Phase::PreVoting { until, granted } = &self.phase {
-            // This node counts towards the majority.
-            if granted.len() + 1 > self.voters.len() / 2 {
+            if self.is_quorum(granted) {
                 return self.elect(now);
             }
             if *until <= now {

@@ -53,7 +53,7 @@ async fn drive(ctx: &Arc<Context>, running: &Running) {
     take_over.mark_unchanged();
     let (send, mut responses) = mpsc::channel::<PreVoted>(MAX_QUEUED_RESPONSES);
     let (mut known_contact, mut leads, mut eligible) = (None, None, None);
-    let (mut voters, mut takes_over) = (BTreeSet::new(), false);
+    let (mut configs, mut takes_over) = (Vec::<BTreeSet<NodeId>>::new(), false);
     let mut idle = ctx.client.idle.watch();
     let idle_timeout = crate::idle::HEARTBEAT_INTERVAL + timeouts.election_max;
     loop {
@@ -74,16 +74,16 @@ async fn drive(ctx: &Arc<Context>, running: &Running) {
                 });
             }
             let membership = m.membership_config.membership();
-            let now_voters: BTreeSet<NodeId> = membership
-                .voter_ids()
-                .filter_map(|id| membership.get_node(&id).map(|p| p.node))
+            let node = |id: &u64| membership.get_node(id).map(|peer| peer.node);
+            let joint = membership.get_joint_config().iter();
+            let now_configs: Vec<BTreeSet<NodeId>> = joint
+                .map(|ids| ids.iter().filter_map(node).collect())
                 .collect();
-            if now_voters != voters {
-                voters.clone_from(&now_voters);
-                let me = ctx.me.node;
+            if now_configs != configs {
+                configs.clone_from(&now_configs);
                 events.push(Event::Group {
-                    voters: now_voters,
-                    me,
+                    configs: now_configs,
+                    me: ctx.me.node,
                 });
             }
         }
@@ -113,7 +113,7 @@ async fn drive(ctx: &Arc<Context>, running: &Running) {
         }
         let max_wait = match leads == Some(false) {
             true if is_idle => idle_timeout.saturating_sub(ctx.role.silence()),
-            true if voters.contains(&ctx.me.node) => POLL_INTERVAL,
+            true if configs.iter().any(|voters| voters.contains(&ctx.me.node)) => POLL_INTERVAL,
             _ => IDLE_POLL_INTERVAL,
         };
         let wait = campaign.next_due().map_or(max_wait, |due| {

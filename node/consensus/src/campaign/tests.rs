@@ -15,7 +15,7 @@ fn node(i: usize) -> NodeId {
 
 fn group(voters: usize, me: usize) -> Event {
     Event::Group {
-        voters: (0..voters).map(node).collect(),
+        configs: vec![(0..voters).map(node).collect()],
         me: node(me),
     }
 }
@@ -67,6 +67,22 @@ fn a_sole_voter_campaigns_immediately_and_retries() {
     c.on(ms(1), Event::Able(false));
     assert!(c.on(ms(3), group(1, 0)).is_empty());
     assert_eq!(c.on(ms(5), Event::Able(true)), [Effect::Elect]);
+}
+
+#[test]
+fn a_pre_vote_needs_a_majority_of_both_joint_configurations() {
+    for (old, new, too_few) in [(1, 3, vec![1]), (3, 5, vec![2, 3])] {
+        let mut c = Campaign::new(Settings::default(), 7);
+        let configs = vec![(0..old).map(node).collect(), (0..new).map(node).collect()];
+        let me = node(new - 1);
+        c.on(ms(0), Event::Group { configs, me });
+        let (at, effects) = next(&mut c);
+        let round = round(&effects);
+        for from in too_few {
+            assert!(c.on(at, granted(round, from)).is_empty());
+        }
+        assert_eq!(c.on(at, granted(round, 0)), [Effect::Elect]);
+    }
 }
 
 #[test]
