@@ -130,7 +130,10 @@ impl History {
     /// Notes a notice that was queued for a receiver.
     pub(super) fn announced(&self, notice: &Notice) {
         let Some(id) = &notice.incident else { return };
-        let is_page = notice.is_page();
+        // The page of a root in the cluster is counted there.
+        let is_shared =
+            notice.detail.is_quiet || notice.detail.root.iter().any(|root| root.host.is_some());
+        let is_page = notice.is_page() && !is_shared;
         self.change(id, |summary| {
             summary.is_announced = true;
             // Other messages about an open alert do not page again.

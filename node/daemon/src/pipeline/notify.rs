@@ -78,11 +78,8 @@ impl Notifier {
 
     /// Queues a notice. Every notice passes through here. Returns whether it is on disk.
     pub(super) async fn submit(&self, notice: Notice) -> bool {
-        // The page of a root in the cluster is counted there.
-        let is_shared =
-            notice.detail.is_quiet || notice.detail.root.iter().any(|root| root.host.is_some());
         if notice.kind != NoticeKind::Recovered
-            && !is_shared
+            && (!notice.detail.is_quiet || notice.detail.root.is_some())
             && !self.reached_by(&notice).is_empty()
         {
             self.0.history.announced(&notice);
