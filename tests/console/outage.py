@@ -38,6 +38,10 @@ class Outage(World):
         self.config.write_text("unix_socket_directories = ''\nshared_buffers = 16MB\n")
         self.pg_ctl("start")
         database = f"""
+[[telemetry.health]]
+service = "postgresql"
+tcp = "127.0.0.1:{DATABASE_PORT}"
+
 [services.postgresql]
 port = {DATABASE_PORT}
 log_path = "{directory}/pg.log"

@@ -12,5 +12,5 @@ pub use entry::{entry_summary, entry_time};
 pub use incident::{
     activity, briefing, evidence, is_run, observations, playbook, request_briefing, timeline_row,
 };
-pub use postmortem::{Moment, Postmortem};
+pub use postmortem::{Moment, Postmortem, alert_briefing};
 pub use text::{fact_lines, hide_expressions};

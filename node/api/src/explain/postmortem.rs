@@ -47,21 +47,7 @@ impl Moment {
 
     /// Names the service and the hosts.
     pub fn place(&self) -> String {
-        let named = Vec::from_iter(
-            self.hosts
-                .iter()
-                .take(MAX_NAMED_HOSTS)
-                .map(HostName::as_str),
-        );
-        let hosts = match self.hosts.len() - named.len() {
-            _ if named.is_empty() => "alert".to_owned(),
-            0 => named.join(", "),
-            more => format!("{} and {more} more", named.join(", ")),
-        };
-        match &self.service {
-            Some(service) => format!("{service} on {hosts}"),
-            None => hosts,
-        }
+        place(self.service.as_ref(), &self.hosts)
     }
 }
 
@@ -154,9 +140,42 @@ impl Postmortem {
     }
 }
 
+/// Returns an alert's briefing, whose headline names one host, with all hosts that have that fault.
+pub fn alert_briefing(alert: &AlertView) -> Briefing {
+    let is_listed =
+        |m: &&AlertMember| !m.is_dependent && (m.ended_at.is_none() || alert.resolved_at.is_some());
+    let hosts = BTreeSet::from_iter(
+        alert
+            .members
+            .iter()
+            .filter(is_listed)
+            .map(|m| m.host.clone()),
+    );
+    let mut briefing = alert.briefing.clone();
+    if hosts.len() > 1 {
+        briefing
+            .affects
+            .insert(0, place(alert.service.as_ref(), &hosts));
+    }
+    briefing
+}
+
+fn place(service: Option<&ServiceName>, hosts: &BTreeSet<HostName>) -> String {
+    let named = Vec::from_iter(hosts.iter().take(MAX_NAMED_HOSTS).map(HostName::as_str));
+    let hosts = match hosts.len() - named.len() {
+        _ if named.is_empty() => "alert".to_owned(),
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    };
+    match service {
+        Some(service) => format!("{service} on {hosts}"),
+        None => hosts,
+    }
+}
+
 /// Returns an alert's briefing. Its closing message omits the cause, which the incident still has.
 fn briefing(alert: &AlertView, lead: Option<&Why>) -> Briefing {
-    let mut briefing = alert.briefing.clone();
+    let mut briefing = alert_briefing(alert);
     if let Some(own) = lead.and_then(|why| why.briefing.as_ref())
         && (briefing.cause.is_empty() || alert.resolved_at.is_some() && !own.cause.is_empty())
     {

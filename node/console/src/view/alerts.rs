@@ -52,7 +52,7 @@ pub(crate) fn acknowledge_button(v: &Visit, alert: &AlertView) -> Markup {
 
 /// Shows an alert with its briefing.
 pub(crate) fn card(v: &Visit, alert: &AlertView) -> Markup {
-    let mut briefing = alert.briefing.clone();
+    let mut briefing = hale_api::explain::alert_briefing(alert);
     briefing.next.truncate(1);
     let (requests, count) = (alert.requests().count(), alert.members.len());
     html! {
