@@ -25,7 +25,7 @@ def wait_for(what, poll, timeout=TIMEOUT):
     while not (result := poll()):
         if time.monotonic() > until:
             raise TimeoutError(f"timed out after {timeout} s waiting until {what}")
-        time.sleep(0.5)
+        time.sleep(1)
     return result
 
 
@@ -122,7 +122,13 @@ class Host:
         return ended.stdout
 
     def wait_until(self, script):
-        wait_for(f"`{script}` succeeds on {self.name}", lambda: not self.attempt(script).returncode)
+        """Repeats a shell script until it succeeds, and returns its output."""
+
+        def success():
+            ended = self.attempt(script)
+            return ended.returncode == 0 and ended
+
+        return wait_for(f"`{script}` succeeds on {self.name}", success).stdout
 
     def write(self, path, text):
         self.run(f"install -D --mode=644 /dev/stdin {path}", text)

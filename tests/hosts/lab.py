@@ -110,7 +110,8 @@ class Lab(contextlib.ExitStack):
 
     def runs(self, host):
         """Returns the cluster's audit records of runs that started a step, as a host has them."""
-        entries = map(json.loads, host.run("hale audit export -").splitlines())
+        # The export fails during an election.
+        entries = map(json.loads, host.wait_until("hale audit export -").splitlines())
         records = [json.loads(entry["body"]) for entry in entries if entry.get("kind") == "record"]
         return [r for r in records if any(s["status"] != "skipped" for s in r["execution_log"])]
 
