@@ -79,6 +79,8 @@ pub enum Event<M> {
     Running(M),
     /// A run has ended without anything to report.
     Idle(M),
+    /// An operator approved the request, so its run is about to start.
+    Approved(M),
     /// An operator denied the request.
     Denied(M),
     /// Approval was requested, or there is an outcome.

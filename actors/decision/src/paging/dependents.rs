@@ -130,6 +130,15 @@ impl<M: Clone> Pager<M> {
                 tracked.activity = None;
             }
         }
+        let has_paged = |link: &Option<Link>| link.iter().any(|link| link.is_paged);
+        if let Some((_, key)) = &mut grouping.joined
+            && has_paged(&link)
+            && !has_paged(&grouping.link)
+            && tracked.was_announced
+        {
+            // The outbox keeps it in its former alert until the new one has paged, so it joins again.
+            key.clear();
+        }
         grouping.link = link;
         tracked.copy_root();
     }
@@ -202,7 +211,7 @@ impl<M: Clone> Tracked<M> {
                 .clone()
                 .any(|s| matches!(s.kind, Down | Check | Requests))
                 || matches!(self.grouping.blame, Some(Blame::Disk(_))),
-            is_paged: self.grouping.is_independent,
+            is_paged: link.map_or(self.grouping.is_independent, |link| link.is_paged),
             resources: harm
                 .map(|s| &s.key)
                 .filter(|key| is_resource(key))

@@ -187,7 +187,7 @@ impl Outage {
     /// Starts the deadline no later than `since`.
     pub(super) fn hasten(&mut self, since: Timestamp) {
         for harm in self.0.values_mut() {
-            harm.since = harm.since.min(since.max(harm.seen_at.minus(SENSOR_LAG)));
+            harm.since = harm.since.min(since);
         }
     }
 

@@ -31,6 +31,7 @@ pub struct Failure {
     pub(super) lasted: Duration,
     /// It fails its clients, and is not merely near a limit.
     pub(super) is_down: bool,
+    /// Its root has paged.
     pub(super) is_paged: bool,
     /// The keys of its symptoms that are about a resource of the host.
     pub(super) resources: Vec<String>,
@@ -53,6 +54,8 @@ pub(super) struct Link {
     pub(super) root: Root,
     /// The incidents on the way, without the dependent.
     pub(super) path: Vec<IncidentId>,
+    /// The root has paged.
+    pub(super) is_paged: bool,
     /// The root's page does not cover the dependent's harm.
     pub(super) is_worse: bool,
 }
@@ -103,6 +106,7 @@ impl Dependent<'_> {
             Upstream::Down(root) => Some(Link {
                 root: root.clone(),
                 path: vec![],
+                is_paged: false,
                 is_worse: false,
             }),
             _ => None,
@@ -161,6 +165,7 @@ impl Dependent<'_> {
         (other.path.len() < MAX_PATH).then(|| Link {
             root,
             path: other.path.clone(),
+            is_paged: other.is_paged,
             is_worse: false,
         })
     }

@@ -14,6 +14,7 @@ enum Step {
     Request,
     Withdraw,
     Run,
+    Guard,
     Outcome(OutcomeStatus),
     Resolve,
     Lose,
@@ -78,6 +79,7 @@ fn event(step: Step, now: Timestamp) -> Option<Event<u8>> {
     let id: ApprovalId = "apr_77c0a1ee".parse().unwrap();
     let kind = match step {
         Run => return Some(Event::Running(0)),
+        Guard => return Some(Event::Idle(0)),
         Withdraw => return Some(Event::Withdrawn(id, 0)),
         Request => NoticeKind::Approval {
             id,
@@ -189,6 +191,16 @@ fn a_lost_quorum_pages_early_and_an_election_does_not() {
     );
     check(
         &[(0, FAIL), (0, STOP), (1, Quorum(false))],
+        "page:escalated@57",
+    );
+}
+
+#[test]
+fn a_request_stands_if_a_guard_stops_a_later_run() {
+    let steps = [(0, STOP), (0, FAIL), (6, Request), (30, Run), (33, Guard)];
+    check(&steps, "page:approval_required@57");
+    check(
+        &[&steps[..], &[(31, Withdraw)]].concat(),
         "page:escalated@57",
     );
 }

@@ -35,6 +35,8 @@ pub(super) struct Tracked<M> {
     pub(super) blocked_since: Option<Timestamp>,
     /// Why Hale needs a person.
     pub(super) need: Option<Need<M>>,
+    /// A request from before the current run. It stands if a guard stops that run.
+    suspended: Option<Need<M>>,
     /// A successful run that has not been announced.
     pub(super) fix: Option<Report<M>>,
     /// When a run succeeded, unless a person has been needed since.
@@ -109,6 +111,7 @@ impl<M: Clone> Tracked<M> {
             is_running: false,
             blocked_since: None,
             need: None,
+            suspended: None,
             fix: None,
             fixed_at: None,
             report_ids: vec![],
@@ -171,10 +174,26 @@ impl<M: Clone> Tracked<M> {
     pub(super) fn on(&mut self, now: Timestamp, event: Event<M>) {
         match event {
             Event::Measured(measurement) => self.on_measured(now, &measurement),
-            Event::Running(activity) => self.set_activity(activity, true),
+            Event::Running(activity) => {
+                let request = self.need.take_if(|need| need.is_request());
+                self.suspended = request.or(self.suspended.take());
+                self.set_activity(activity, true);
+            }
+            Event::Approved(activity) => {
+                self.suspended = None;
+                self.set_activity(activity, true);
+            }
             // The request that continues a run may be reported before the end of that run.
             Event::Idle(_) if self.need.is_some() => {}
-            Event::Idle(activity) | Event::Denied(activity) => self.set_activity(activity, false),
+            Event::Idle(activity) => {
+                self.need = self.suspended.take();
+                let request = self.need.as_ref().map(|need| need.report.content.clone());
+                (self.activity, self.is_running) = (request.or(Some(activity)), false);
+            }
+            Event::Denied(activity) => {
+                self.suspended = None;
+                self.set_activity(activity, false);
+            }
             Event::Reported(report) => self.on_report(now, report),
             Event::Withdrawn(id, content) => self.on_withdrawn(now, &id, content),
         }
@@ -209,6 +228,7 @@ impl<M: Clone> Tracked<M> {
         if self.report_ids.contains(&report.id) {
             return;
         }
+        self.suspended = None;
         self.report_ids.insert(0, report.id);
         self.report_ids.truncate(MAX_REPORT_IDS);
         if matches!(report.kind, NoticeKind::Fixed { .. }) {
@@ -243,6 +263,7 @@ impl<M: Clone> Tracked<M> {
             NoticeKind::Approval { id, .. } => id == withdrawn,
             _ => false,
         };
+        self.suspended.take_if(is_withdrawn);
         let Some(need) = self.need.take_if(is_withdrawn) else {
             return;
         };

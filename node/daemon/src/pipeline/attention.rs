@@ -93,7 +93,7 @@ impl Context {
                 has_acted: false,
                 content: Activity::of_approval(approval),
             }),
-            ApprovalState::Approved => Event::Running(Activity::Running(playbook)),
+            ApprovalState::Approved => Event::Approved(Activity::Running(playbook)),
             ApprovalState::Superseded => Event::Withdrawn(id, Activity::Withdrawn(playbook)),
             _ => return,
         };
