@@ -75,6 +75,8 @@ pub enum Message {
     Reconfigure(Box<TelemetryConfig>, RpcReplyPort<()>),
     /// Starts a quick collection cycle now, and delivers its batch even if it has no events.
     Collect,
+    /// Like [`Self::Collect`], and also reads the databases, because one of their clients fails.
+    CheckDatabases,
     /// Samples faster for an incident that has opened or changed, with its anomalous series. `None`
     /// says that it has ended.
     Follow(IncidentId, Option<Vec<SeriesKey>>),
@@ -112,6 +114,7 @@ pub(crate) struct Shared {
     pub(crate) stats: Mutex<Stats>,
     pub(crate) evidence: Arc<Evidence>,
     pub(crate) collect_now: Notify,
+    pub(crate) check_databases: Notify,
     /// Notified when a source has something to read.
     pub(crate) wake: Arc<Notify>,
     pub(crate) followed: Mutex<followed::Followed>,
@@ -176,6 +179,7 @@ impl Actor for Telemetry {
                 .reloads
                 .try_send((config, reply))
                 .map_err(|_| "the sensors do not accept a new configuration")?,
+            Message::CheckDatabases => shared.check_databases.notify_one(),
             Message::Collect => shared.collect_now.notify_one(),
             Message::Follow(incident, series) => {
                 lock(&shared.followed).set(incident, series);
@@ -245,6 +249,7 @@ fn share(config: &TelemetryConfig) -> Result<Shared, Error> {
         stats: Mutex::new(Stats::default()),
         evidence: Arc::new(Evidence::default()),
         collect_now: Notify::new(),
+        check_databases: Notify::new(),
         wake: Arc::default(),
         followed: Mutex::default(),
     })

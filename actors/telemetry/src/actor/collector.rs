@@ -101,6 +101,13 @@ impl Slot {
         self.info.schedule == Schedule::Polled
     }
 
+    fn is_database(&self) -> bool {
+        let metrics = ["database.up", "mysql.connections_total", "redis.up"];
+        self.samples
+            .iter()
+            .any(|s| metrics.contains(&s.series.metric.as_str()))
+    }
+
     fn is_quick(&self) -> bool {
         self.info.schedule != Schedule::Regular
     }
@@ -277,6 +284,12 @@ impl Collector {
                     self.run_cycle(Cycle::Quick).await;
                 }
                 () = self.shared.collect_now.notified() => self.run_cycle(Cycle::Requested).await,
+                () = self.shared.check_databases.notified() => {
+                    for slot in &mut self.slots {
+                        slot.is_unconfirmed |= slot.is_database();
+                    }
+                    self.run_cycle(Cycle::Requested).await;
+                }
                 Some(done) = self.running.join_next_with_id(), if !self.running.is_empty() => {
                     let mut late = Gathered::default();
                     self.gather(done, &mut late);

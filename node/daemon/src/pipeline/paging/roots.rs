@@ -144,7 +144,9 @@ impl Context {
         let mut collected_at = lock(&roots.collected_at);
         if request.is_searching && collected_at.is_none_or(|at| at.elapsed() >= COLLECT_INTERVAL) {
             *collected_at = Some(Instant::now());
-            self.slots.telemetry.send(hale_telemetry::Message::Collect);
+            self.slots
+                .telemetry
+                .send(hale_telemetry::Message::CheckDatabases);
         }
         let mut pager = lock(&self.paging.pager);
         for (root, waited) in &request.waiting {
