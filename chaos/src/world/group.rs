@@ -116,6 +116,16 @@ impl Replica {
         self.restore();
     }
 
+    pub(super) fn take_snapshot(&mut self) {
+        if let Ok(state) = self.ledger.encode() {
+            self.snapshot = Some(Snapshot {
+                applied: self.applied,
+                entries: self.chain.len(),
+                state,
+            });
+        }
+    }
+
     /// Restores the ledger from the latest snapshot.
     fn restore(&mut self) {
         let usable = self.snapshot.take().filter(|s| s.applied <= self.log.len());
@@ -549,14 +559,8 @@ impl World {
                 self.on_ledger_event(host, ledger_event);
             }
             let replica = &mut self.hosts[host].replica;
-            if replica.applied.is_multiple_of(SNAPSHOT_INTERVAL)
-                && let Ok(state) = replica.ledger.encode()
-            {
-                replica.snapshot = Some(Snapshot {
-                    applied: replica.applied,
-                    entries: replica.chain.len(),
-                    state,
-                });
+            if replica.applied.is_multiple_of(SNAPSHOT_INTERVAL) {
+                replica.take_snapshot();
             }
             if let Some((to, ask)) = replica.proposals.remove(&(position + 1)) {
                 let answer = Some(applied.answer);

@@ -68,6 +68,10 @@ impl World {
             ..scenario.clone()
         };
         let mut world = Self::new(seed, &without_runs);
+        // A node that restarts without a quorum still knows its cluster's rules.
+        for host in &mut world.hosts {
+            host.replica.take_snapshot();
+        }
         let mut nodes = Vec::from_iter(world.hosts.iter().map(|_| Node::default()));
         for _ in 0..scenario.incidents {
             // Some services fail more than once, and most on several hosts.
