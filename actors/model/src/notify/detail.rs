@@ -43,6 +43,9 @@ pub struct Delivery {
     pub reporter: Option<NodeId>,
     /// The reporting node's `notify.every_anomaly`.
     pub every_anomaly: bool,
+    /// Whether the reporting node has resolved an alert of its own with this recovery.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_sent: bool,
     /// The [`AlertDetail::pager_keys`] that a message triggers, acknowledges or resolves.
     pub pager_keys: BTreeSet<String>,
 }
@@ -65,6 +68,9 @@ pub struct AlertDetail {
     pub closing: Option<Box<Notice>>,
     /// The IDs under which nodes announced it without the ledger.
     pub aliases: BTreeSet<String>,
+    /// Whether another outbox has held the same fault, and so may have resolved its key in PagerDuty.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_split: bool,
     /// The receivers that got a message with the urgency `page`.
     pub woken: BTreeSet<Receiver>,
     /// The latest rises, oldest first.

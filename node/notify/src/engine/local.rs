@@ -165,6 +165,7 @@ impl Local {
         }
         if is_shared && notice.closes() {
             let mut recovery = recovery_of(&notice);
+            recovery.detail.delivery.was_sent = own.is_some() && notice.has_detail();
             recovery.detail.delivery.pager_keys =
                 own.map(|alert| alert.detail.pager_keys).unwrap_or_default();
             match self.recoveries.len() < MAX_NOTICES {

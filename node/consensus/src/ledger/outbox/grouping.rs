@@ -34,6 +34,9 @@ impl Outbox {
         notice.detail.is_quiet &= notice.detail.root.is_some();
         if notice.closes() {
             let informed = self.recover(&notice);
+            if notice.detail.delivery.was_sent {
+                self.mark_split(&notice.key);
+            }
             if notice.kind == NoticeKind::Recovered {
                 return;
             }
@@ -95,6 +98,9 @@ impl Outbox {
                 Verdict::Group => self.group(&alert, &notice, receiver),
                 Verdict::Skip => {}
             }
+        }
+        if triggers_again(&alert, &notice) && notice.receivers.iter().any(Receiver::is_pager) {
+            alert.detail.was_split = false;
         }
         add_host(&mut alert, &notice);
         rises::record(&mut alert, &notice, rise);
@@ -225,7 +231,9 @@ fn verdict_for(
     receiver: &Receiver,
 ) -> Verdict {
     use OutcomeStatus::{Escalated, Expired, WouldHaveRun};
-    if rises::wakes(alert, notice, rise, receiver) {
+    if rises::wakes(alert, notice, rise, receiver)
+        || receiver.is_pager() && triggers_again(alert, notice)
+    {
         return Verdict::Wake;
     }
     let is_triggered =
@@ -271,6 +279,15 @@ fn verdict_for(
         true => Verdict::Group,
         false => Verdict::Send,
     }
+}
+
+/// Returns whether a further outage cannot rely on the alert in PagerDuty, which ignores the trigger if
+/// that is still open.
+fn triggers_again(alert: &Alert, notice: &Notice) -> bool {
+    alert.detail.was_split
+        && notice.is_page()
+        && members::causes(alert).next().is_some()
+        && members::open(alert, notice).is_none()
 }
 
 pub(super) fn is_within_window(a: Timestamp, b: Timestamp) -> bool {

@@ -15,13 +15,15 @@ impl Outbox {
     }
 
     /// Merges an open alert of another outbox into this one. It queues nothing.
-    pub fn adopt(&mut self, other: Alert) {
+    pub fn adopt(&mut self, mut other: Alert) {
+        other.detail.was_split = other.has_detail();
         let same = self.alerts().find(|a| a.is_open() && a.key == other.key);
         let same = same.or_else(|| self.alert_for(other.detail.root.as_ref()?));
         let Some(mut alert) = same.cloned() else {
             return self.put_alert(other);
         };
         rises::merge(&mut alert, &other);
+        alert.detail.was_split |= other.detail.was_split;
         if !alert.detail.members.is_empty() {
             for member in other.members().iter().filter(|m| m.is_open()) {
                 members::put(&mut alert, member.clone());
@@ -41,6 +43,17 @@ impl Outbox {
         }
         alert.severity = alert.severity.max(other.severity);
         self.put_alert(alert);
+    }
+
+    /// Notes that another outbox has resolved a fault that may still be open here.
+    pub(super) fn mark_split(&mut self, key: &str) {
+        let same = self
+            .alerts()
+            .find(|a| a.is_open() && a.has_detail() && a.key == key);
+        if let Some(mut alert) = same.cloned() {
+            alert.detail.was_split = true;
+            self.put_alert(alert);
+        }
     }
 
     /// Gives a receiver's messages and alerts to the one that replaces it.

@@ -76,6 +76,21 @@ fn each_harm_pages_once_for_fifty_hosts_and_recovery_resolves_every_key() {
 }
 
 #[test]
+fn an_outage_triggers_again_if_another_outbox_may_have_resolved_the_key() {
+    let (mut local, mut shared) = (Outbox::default(), Outbox::default());
+    keys(&mut local, page(0, 0));
+    keys(&mut shared, page(1, 0));
+    keys(&mut shared, minor(NoticeKind::Recovered, 1, 1));
+    shared.adopt(local.alerts().next().unwrap().clone());
+    assert_eq!(keys(&mut shared, page(2, 2)), Some(BTreeSet::new()));
+    assert_eq!(keys(&mut shared, page(3, 3)), None);
+    let mut recovery = minor(NoticeKind::Recovered, 4, 4);
+    recovery.detail.delivery.was_sent = true;
+    keys(&mut shared, recovery);
+    assert_eq!(keys(&mut shared, page(5, 5)), Some(BTreeSet::new()));
+}
+
+#[test]
 fn a_relapse_pages_within_the_window_and_ends_the_acknowledgment() {
     let mut outbox = Outbox::default();
     for notice in [page(0, 0), page(1, 0), minor(NoticeKind::Recovered, 1, 1)] {
