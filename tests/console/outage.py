@@ -30,7 +30,10 @@ class Outage(World):
     """db-1 runs PostgreSQL, and web-1 and web-2 each run a shop that needs it."""
 
     def __init__(self, binary, directory):
-        self.directory, self.tokens = sandbox.hand_over(directory), {}
+        # Gives the screenshots short paths. Only the sandbox's mount namespace sees this.
+        subprocess.check_call(["mount", "-n", "--bind", sandbox.hand_over(directory), "/srv"])
+        directory = Path("/srv")
+        self.directory, self.tokens = directory, {}
         self.hale = Hale(binary, directory)
         self.programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
         self.pg_ctl("init", "--options=--no-sync")
@@ -90,8 +93,9 @@ def a_database_outage_is_one_alert_with_its_cause_in_view(s):
     world.config.write_text(world.config.read_text().replace("16MB", "16 gigs"))
     world.pg_ctl("restart", check=False)
     s.ana.sees(".alert h2", "postgresql on db-1")
-    for text in ["shop on web-1 and web-2", "shared_buffers", "postgresql.conf changed"]:
+    for text in ["shop on web-1 and web-2", "configuration is invalid", "postgresql.conf changed"]:
         s.ana.sees(".alert dl", text)
+    s.ana.sees(".alert", "Review the plan")
     s.ana.sees("h1", "1 alert needs a person")
     expect(page.locator("#needs-a-person")).to_have_count(0)
     looks.require_cause_in_view(page)
@@ -109,7 +113,7 @@ def a_scope_hides_the_other_hosts_of_an_alert(s):
     for path in ["/ui/", "/ui/alerts", f"/ui/alerts/{alert['id']}"]:
         wes.open(path)
         wes.sees("main", "shop on web-1")
-        for hidden in ["web-2", "shared_buffers"]:
+        for hidden in ["web-2", "postgresql.conf"]:
             require(hidden not in wes.page.content(), f"{path} shows {hidden}")
 
 

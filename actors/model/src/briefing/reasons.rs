@@ -119,9 +119,7 @@ fn level(gate: &Gate, decision: &Decision) -> String {
         _ if is(LEVEL_BY_PLAYBOOK) => "this fix never runs unattended".into(),
         _ if is(LEVEL_BY_RULE) => format!("a rule in the configuration restricts {name}"),
         _ if is(LEVEL_BY_ASK_MODE) => LEVEL_BY_ASK_MODE.into(),
-        _ if is(LEVEL_BY_SAFE_MODE) => {
-            "the node is in `safe` mode and this is no routine fix".into()
-        }
+        _ if is(LEVEL_BY_SAFE_MODE) => "this is not a routine fix".into(),
         _ => format!("{name} is not trusted to run unattended here"),
     }
 }
