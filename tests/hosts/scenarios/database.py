@@ -22,6 +22,8 @@ def database_stopped(lab):
     stopped_at = lab.step("OUTAGE: stop the database")
     lab.db.run("systemctl stop postgresql@15-main")
     page = expect_one_cause(lab, stopped_at)
+    for text in ["postgresql on db-1 is stopped", "hale approve"]:
+        lab.expect(text in str(page.body), f"the page does not say `{text}`")
 
     host = lab.web[1]
     lab.step(f"nginx crashes on {host.name}")

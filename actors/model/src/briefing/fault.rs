@@ -46,7 +46,18 @@ fn statement(incident: &Incident) -> &str {
     short.unwrap_or(&incident.title)
 }
 
+/// Returns the service if its title's check fails only because it is stopped. A unit's own symptom
+/// comes later, or never if the unit is not enabled.
+fn stopped(incident: &Incident) -> Option<&ServiceName> {
+    let is_check = |s: &Symptom| s.kind == SymptomKind::Check && s.text == statement(incident);
+    let is_stopped = incident.cause.as_ref()?.starts_with(STOPPED);
+    (incident.service.as_ref()).filter(|_| is_stopped && incident.symptoms.iter().any(is_check))
+}
+
 pub(super) fn headline_of(incident: &Incident) -> String {
+    if let Some(service) = stopped(incident) {
+        return format!("{service} on {} is stopped", incident.host);
+    }
     let (title, service) = (statement(incident), incident.service.as_ref());
     // A sender's text stays as it was written.
     let is_quoted = |s: &Symptom| s.kind == SymptomKind::Alert && s.text == title;
@@ -85,7 +96,8 @@ pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) ->
             && (is_explained || s.kind == SymptomKind::Deviation)
     };
     let mut symptoms = Vec::from_iter(incident.symptoms.iter().filter(|s| !is_minor(s)));
-    symptoms.retain(|s| s.text != statement(incident) && !repeats(&shown, &s.text));
+    let is_headline = |s: &Symptom| s.text == statement(incident) && stopped(incident).is_none();
+    symptoms.retain(|s| !is_headline(s) && !repeats(&shown, &s.text));
     symptoms.retain(|s| !is_current || s.ended_at.is_none() || s.kind == SymptomKind::Logged);
     // After a recovery, the headline stands for what Hale measured.
     symptoms.retain(|s| !rest.is_over || s.kind == SymptomKind::Alert);

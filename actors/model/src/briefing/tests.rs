@@ -96,6 +96,15 @@ fn an_outage_is_not_dated_from_the_warning_that_it_joined() {
 }
 
 #[test]
+fn a_stop_is_the_headline_of_the_check_that_it_fails() {
+    let mut incident = incident(&[(SymptomKind::Check, "port 81 refuses")]);
+    incident.cause = Some(STOPPED.into());
+    let briefing = Briefing::of(&incident, &Activity::Diagnosing);
+    assert_eq!(briefing.headline, "shop on web-1 is stopped");
+    assert_eq!(briefing.affects, ["port 81 refuses (since 00:01:00 UTC)"]);
+}
+
+#[test]
 fn reasons_have_no_scores_and_never_name_a_poor_match() {
     let text = |route, failed: &[(&str, &str)]| Reasons::of(&decision(route, failed)).text();
     let doubts = [("confidence_to_execute", "0.8"), ("runner_up", "0.1")];
