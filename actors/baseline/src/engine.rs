@@ -31,6 +31,9 @@ use std::time::Duration;
 
 /// The number of samples that must be learned before any is scored.
 pub const LEAST_SAMPLES: u64 = 5;
+/// A disk that was below the first percentage and reaches the second needs no history to be a fault.
+const FILLED_UP_PERCENT: (f64, f64) = (85.0, 90.0);
+const CRITICAL_SIGMA: f64 = 5.0;
 /// The upper limit of sigma.
 pub const MAX_SIGMA: f64 = 1000.0;
 /// Samples at this distance, the warning threshold, are withheld from learning.
@@ -174,12 +177,18 @@ struct Properties {
     harm: Harm,
     /// The smallest significant change.
     grain: f64,
+    /// It is the percentage of a file system's space or inodes that is used.
+    is_disk_usage: bool,
 }
 
 impl Properties {
     fn of(sample: &Sample) -> Self {
         let usable = |b: &Bounds| b.min.is_finite() && b.max.is_finite() && b.max > b.min;
         Self {
+            is_disk_usage: matches!(
+                sample.series.metric.as_str(),
+                "system.disk_usage_percent" | "system.disk_inodes_percent"
+            ),
             kind: sample.kind,
             bounds: sample.bounds.filter(usable),
             harm: sample.harm,
@@ -350,8 +359,20 @@ impl Baseline {
         };
         let raw = distance(d.abs(), reach, normal.unit);
         let damping = self.learning.damping(d >= 0.0);
-        let size = (raw * damping).min(MAX_SIGMA);
-        let sigma = if starting { 0.0 } else { size.copysign(d) };
+        // Among the first samples, a full disk would be learned as normal and never be reported.
+        let has_filled_up = starting
+            && properties.is_disk_usage
+            && normal.expected < FILLED_UP_PERCENT.0
+            && value >= FILLED_UP_PERCENT.1;
+        let size = match has_filled_up {
+            true => CRITICAL_SIGMA,
+            false => (raw * damping).min(MAX_SIGMA),
+        };
+        let sigma = if starting && !has_filled_up {
+            0.0
+        } else {
+            size.copysign(d)
+        };
         // Choose the spread so that `value = expected + sigma * spread`.
         let spread = if size > 1e-9 && d != 0.0 {
             d.abs() / size

@@ -403,3 +403,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_disk_that_fills_up_among_the_first_samples_is_critical_and_is_not_learned() {
+    for (metric, first, sigma) in [
+        ("system.disk_usage_percent", 40.0, CRITICAL_SIGMA),
+        ("system.disk_usage_percent", 95.0, 0.0),
+        ("system.cpu_percent", 40.0, 0.0),
+    ] {
+        let mut series = TestSeries::new(Sample::percent(SeriesKey::new(metric), 0.0), 30_000);
+        let measured = series.learn([first, 96.0]).feed(96.0).unwrap();
+        assert_eq!((measured.sigma, measured.held_back), (sigma, sigma > 0.0));
+    }
+}
