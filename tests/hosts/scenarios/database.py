@@ -7,6 +7,8 @@ from lab import each
 from traffic import status
 
 SCANS = "/srv/archive/scans.dat"
+# Also takes the space that Hale releases from its own reserve, for 10 min at most.
+ARCHIVE = f"for _ in $(seq 3000); do head --bytes=3G /dev/zero >>{SCANS} 2>&-; sleep 0.2; done"
 # Makes PostgreSQL use up its WAL segments, as a few hours of orders would.
 WRITE_UNTIL_IT_FAILS = """
     for _ in {1..50}; do
@@ -47,15 +49,17 @@ def database_disk_full(lab):
     """One page names the database and the file that fills its disk, which Hale leaves alone."""
     lab.start()
     filled_at = lab.step("OUTAGE: an archive fills the database's disk")
-    lab.db.run(f"mkdir /srv/archive; ! head --bytes=3G /dev/zero >{SCANS}")
-    size = lab.db.run(f"stat --format=%s {SCANS}")
+    lab.db.write("/srv/archive/run", ARCHIVE)
+    lab.db.run("systemd-run --unit=archive sh /srv/archive/run")
+    lab.db.wait_until("(( $(df --output=avail / | tail -1) < 1024 ))")
+    size = int(lab.db.run(f"stat --format=%s {SCANS}"))
     lab.db.run(WRITE_UNTIL_IT_FAILS)
     page = expect_one_cause(lab, filled_at)
     lab.expect(SCANS in str(page.body), "the page does not say what fills the disk")
-    lab.expect(lab.db.run(f"stat --format=%s {SCANS}") == size, "the archive was changed")
+    lab.expect(int(lab.db.run(f"stat --format=%s {SCANS}")) >= size, "the archive lost data")
 
     lab.step("remove the archive")
-    lab.db.run(f"rm {SCANS}")
+    lab.db.run(f"systemctl stop archive; rm {SCANS}")
     expect_recovery(lab, page)
 
 

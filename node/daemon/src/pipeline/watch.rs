@@ -3,6 +3,7 @@
 //! These incidents bypass the five actors, because no playbook treats them and they must be reported
 //! while the ledger is unavailable. `policy` decides; this module performs its effects.
 
+mod disk;
 mod heartbeat;
 mod policy;
 mod undelivered;
@@ -10,7 +11,7 @@ mod view;
 mod wording;
 
 use super::notify::{Alert, Notifier};
-use super::{Dependencies, Pipeline};
+use super::{Context, Dependencies, Pipeline};
 use crate::audit::AuditLog;
 use crate::cluster;
 use crate::storage::data_dir::write_private;
@@ -23,7 +24,7 @@ use hale_model::{
     OutcomeStatus, Severity,
 };
 use policy::{Effect, Policy};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -46,6 +47,7 @@ pub(crate) struct FleetWatch {
     cluster: Option<Arc<cluster::Shared>>,
     audit: Arc<AuditLog>,
     notifier: Notifier,
+    context: Weak<Context>,
     own: Mutex<FleetIncidents>,
     clock_offsets: Mutex<Vec<Option<i64>>>,
 }
@@ -71,6 +73,7 @@ impl FleetWatch {
             cluster,
             audit,
             notifier: pipeline.notifier.clone(),
+            context: Arc::downgrade(&pipeline.context),
             own: Mutex::new(own.unwrap_or_default()),
             clock_offsets: Mutex::default(),
         });
@@ -140,9 +143,11 @@ impl FleetWatch {
 
     async fn run(self: Arc<Self>) {
         let (mut policy, node) = (Policy::new(Instant::now()), self.deps.consensus.node());
+        let mut is_disk_full = false;
         loop {
             let change = self.deps.consensus.next_change();
-            let view = self.view();
+            let mut view = self.view();
+            is_disk_full = self.defer_to_disk_incident(&mut view, is_disk_full);
             for effect in policy.on(Instant::now(), now(), &view) {
                 match effect {
                     Effect::Notify(incident) => self.notify(&incident).await,

@@ -18,7 +18,7 @@ const RECOVERY_DELAY: Duration = Duration::from_secs(5);
 /// Time after the quorum returns in which no host counts as down, because gossip is catching up.
 const QUORUM_SETTLE_DELAY: Duration = Duration::from_secs(10);
 /// A disk with less free space is full. Releasing one part of the ballast stays below this.
-const MIN_FREE_BYTES: u64 = 96 << 20;
+pub(super) const MIN_FREE_BYTES: u64 = 96 << 20;
 /// A full disk has recovered with this much free space, which exceeds the whole ballast.
 const RECOVERED_FREE_BYTES: u64 = 160 << 20;
 /// The largest tolerated difference between two clocks.
@@ -41,7 +41,7 @@ pub(super) struct View {
     pub(super) is_in_maintenance: bool,
     /// The members, including this node, in the same order on every node.
     pub(super) members: Vec<Member>,
-    /// The free space under the data directory.
+    /// The free space under the data directory, unless it is unknown or another incident covers it.
     pub(super) free_bytes: Option<u64>,
     /// For each voter, the milliseconds by which this node's clock is ahead of the voter's.
     pub(super) clock_offsets: Vec<Option<i64>>,
