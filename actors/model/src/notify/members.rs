@@ -110,6 +110,14 @@ impl Alert {
         NextStep::new(format!("hale approve {}", self.id), effect)
     }
 
+    /// Returns whether its requests are best answered by its ID. The other hosts of a shared fault
+    /// may ask a moment after the first, and send no message of their own.
+    pub fn is_answered_together(&self, requests: usize) -> bool {
+        let members = self.detail.members.iter();
+        let failing = members.filter(|m| m.is_open() && !m.is_dependent);
+        requests > 1 || requests == 1 && failing.count() > 1
+    }
+
     /// Adds what one host cannot know to its briefing: the dependents, and one command for several
     /// waiting requests.
     pub fn complete(&self, mut briefing: Briefing, requests: usize) -> Briefing {
@@ -151,7 +159,7 @@ impl Alert {
         }
         lines.append(&mut briefing.affects);
         briefing.affects = lines;
-        if requests > 1 {
+        if self.is_answered_together(requests) {
             let deny = NextStep::new(format!("hale deny {}", self.id), "denies them");
             briefing.next = vec![self.approve_step(requests), deny];
         }

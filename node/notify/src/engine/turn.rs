@@ -96,7 +96,7 @@ fn completed(mut message: Message, alert: Option<&Alert>, ledger: &Ledger) -> Me
         } else {
             0
         };
-        if requests > 1 || alert.detail.root.is_some() {
+        if alert.is_answered_together(requests) || alert.detail.root.is_some() {
             *briefing = alert.complete(briefing.clone(), requests);
             notice.text = briefing.text();
             notice.next = Vec::from_iter(briefing.next.iter().map(NextStep::quoted)).join("\n");
