@@ -80,10 +80,15 @@ impl Evaluation {
         // The cause may quote a log that no sensor follows.
         let mut logged = query.clone();
         logged.logs.extend(measurement.cause.clone());
-        let restore = match self.nominated(query, &measurement, &[Basis::Change]).await {
-            Some(restore) if selection.is_final_restore(&restore, &logged) => {
-                return Ok((measurement, restore));
-            }
+        let restore = self.nominated(query, &measurement, &[Basis::Change]).await;
+        let is_plan = restore
+            .as_ref()
+            .is_some_and(|r| selection.is_nominated_plan(r));
+        let is_final = is_plan
+            && found.is_none()
+            && !self.may_confirm(selection.specific_repairs(&logged)).await;
+        let restore = match restore {
+            Some(restore) if is_final => return Ok((measurement, restore)),
             other => other,
         };
         let mut choice = match found {
@@ -98,6 +103,22 @@ impl Evaluation {
             choice = selection.nominated_or_matched(nominated, choice);
         }
         Ok((measurement, choice))
+    }
+
+    /// Returns whether the probes of one of these entries support it. That is cheaper than a search.
+    async fn may_confirm(&self, entries: Vec<usize>) -> bool {
+        if entries.is_empty() {
+            return false;
+        }
+        let (findings, _) = self.probe_all(entries).await;
+        findings.values().any(|findings| {
+            let has = |result: bool| {
+                findings
+                    .iter()
+                    .any(|f| f.is_strong && f.found == Some(result))
+            };
+            has(true) && !has(false)
+        })
     }
 
     fn selection(&self) -> Selection<'_> {

@@ -104,10 +104,16 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Returns whether a restore may be reported, and no search by text could find a repair instead.
-    pub(crate) fn is_final_restore(self, restore: &Choice, query: &Query) -> bool {
+    /// Returns whether the probes of a nominated playbook allow it, and its plan may be reported.
+    pub(crate) fn is_nominated_plan(self, choice: &Choice) -> bool {
+        choice.is_nominated() && self.is_usable(choice)
+    }
+
+    /// Returns the entries that could precede a restore.
+    pub(crate) fn specific_repairs(self, query: &Query) -> Vec<usize> {
         let is_rival = |e: &Entry| !self.attempts.includes(&e.name) && is_specific_repair(e, query);
-        restore.is_nominated() && self.is_usable(restore) && !self.entries.iter().any(is_rival)
+        let rivals = self.entries.iter().enumerate().filter(|(_, e)| is_rival(e));
+        rivals.map(|(at, _)| at).collect()
     }
 
     /// Returns whether a match is a specific repair that its strong probes confirm. It precedes a
