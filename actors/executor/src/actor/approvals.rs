@@ -215,6 +215,7 @@ pub(super) fn build_request(
             .reasons
             .add("an approval policy applies to manual runs here");
     }
+    review.reasons.has_hazard = !hazards.is_empty();
     for reason in hazards.iter().map(|gate| &gate.value).chain(&renewal) {
         review
             .reasons

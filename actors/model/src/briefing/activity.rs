@@ -91,10 +91,16 @@ impl Activity {
 
     /// Returns the activity of a pending request, given its review.
     pub fn of_review(id: &ApprovalId, playbook: &PlaybookName, review: &Review) -> Self {
+        let effect = effect(review).unwrap_or_else(|| format!("runs {playbook}"));
+        let condition = match (review.reasons.has_hazard, &review.failing_check) {
+            (true, _) => "only once you have ruled out that risk: ",
+            (false, Some(_)) => "only once the plan's failing check passes: ",
+            (false, None) => "",
+        };
         Self::Requesting(Request {
             id: Some(id.clone()),
             playbook: playbook.clone(),
-            effect: effect(review).unwrap_or_else(|| format!("runs {playbook}")),
+            effect: format!("{condition}{effect}"),
             reasons: review.reasons.clone(),
         })
     }

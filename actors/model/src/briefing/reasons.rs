@@ -26,6 +26,8 @@ pub struct Reasons {
     pub withdrawal: Option<String>,
     /// The other reasons, guards' objections first.
     pub clauses: Vec<String>,
+    /// Whether one of them warns that the plan could lose data.
+    pub has_hazard: bool,
 }
 
 impl Reasons {
@@ -34,6 +36,7 @@ impl Reasons {
         let mut failed = Vec::from_iter(decision.gates.iter().filter(|gate| !gate.passed));
         let mut reasons = Self {
             withdrawal: None,
+            has_hazard: false,
             clauses: decision.remarks.clone(),
         };
         if decision.is_held() {

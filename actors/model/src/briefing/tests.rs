@@ -105,6 +105,18 @@ fn a_stop_is_the_headline_of_the_check_that_it_fails() {
 }
 
 #[test]
+fn a_hazard_qualifies_the_command_that_approves() {
+    let mut review = Review::default();
+    review.reasons.has_hazard = true;
+    let (id, playbook) = ("apr_1".parse().unwrap(), "restart".parse().unwrap());
+    let next = Activity::of_review(&id, &playbook, &review).next();
+    assert_eq!(
+        next[0].effect,
+        "only once you have ruled out that risk: runs restart"
+    );
+}
+
+#[test]
 fn reasons_have_no_scores_and_never_name_a_poor_match() {
     let text = |route, failed: &[(&str, &str)]| Reasons::of(&decision(route, failed)).text();
     let doubts = [("confidence_to_execute", "0.8"), ("runner_up", "0.1")];

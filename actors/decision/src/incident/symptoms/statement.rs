@@ -80,6 +80,7 @@ fn unit(event: &Event) -> String {
     let how = match (field(event, "result"), event.fields.get("exit_status")) {
         (Some("exit-code"), Some(status)) => format!("exit status {status}"),
         (Some("signal" | "core-dump"), Some(signal)) => format!("killed by signal {signal}"),
+        (Some("exit-code"), None) => "a command of its unit failed".to_owned(),
         (Some("oom-kill"), _) => "out of memory".to_owned(),
         (Some("start-limit-hit"), _) => "it was started too often".to_owned(),
         (result, _) => format!("systemd reports {}", result.unwrap_or("a failure")),
