@@ -30,6 +30,8 @@ const MAX_SYMPTOMS: usize = 64;
 /// Limit on those of them that have no urgency.
 const MAX_MINOR_SYMPTOMS: usize = 8;
 const MAX_TEXT_BYTES: usize = 512;
+/// A failing check keeps its error for this long, or the restart that fixes it would rename the fault.
+const RESTATE_DELAY: Duration = Duration::from_secs(5);
 /// An outage this long after the end of another is a new one, and not its relapse.
 const NEW_OUTAGE_DELAY: Duration = Duration::from_secs(60);
 
@@ -60,10 +62,15 @@ struct Tracked {
     symptom: Symptom,
     end: End,
     seen_at: Timestamp,
+    /// When a check last failed with the symptom's text.
+    #[serde(default)]
+    stated_at: Option<Timestamp>,
 }
 
 impl Tracker {
     pub(super) fn record(&mut self, now: Timestamp, sign: Sign) {
+        let words: Vec<&str> = sign.text.split_whitespace().collect();
+        let text = human::truncate(&words.join(" "), MAX_TEXT_BYTES);
         let mut since = now;
         if let Some(known) = self.tracked.get_mut(&sign.key) {
             let (lasts, urgency) = (known.symptom.ended_at.is_none(), known.symptom.urgency);
@@ -72,14 +79,15 @@ impl Tracker {
                 return;
             }
             known.seen_at = now;
-            if lasts && sign.is_weak && sign.urgency == urgency {
+            let is_recent = |at: Timestamp| at <= now && now.since(at) < RESTATE_DELAY;
+            let is_held = text != known.symptom.text && known.stated_at.is_some_and(is_recent);
+            if lasts && (sign.is_weak || is_held) && sign.urgency == urgency {
                 return;
             }
             if lasts {
                 since = known.symptom.since.min(now);
             }
         }
-        let words: Vec<&str> = sign.text.split_whitespace().collect();
         let symptom = Symptom {
             key: sign.key.clone(),
             kind: sign.kind,
@@ -89,10 +97,11 @@ impl Tracker {
             },
             since,
             ended_at: None,
-            text: human::truncate(&words.join(" "), MAX_TEXT_BYTES),
+            text,
         };
         let tracked = Tracked {
             symptom,
+            stated_at: matches!(sign.end, End::Passes(_)).then_some(now),
             end: sign.end,
             seen_at: now,
         };
@@ -121,6 +130,7 @@ impl Tracker {
             symptom,
             end,
             seen_at,
+            ..
         } in self.tracked.values_mut()
         {
             let is_unseen = *end == End::Silence || !seen.contains(&symptom.key);

@@ -80,14 +80,22 @@ fn incident(cycles: impl IntoIterator<Item = Observed>) -> Incident {
 }
 
 #[test]
-fn a_check_that_returns_to_an_earlier_error_updates_the_title() {
+fn the_title_follows_the_error_of_a_check_unless_that_is_momentary() {
     let refused = event(
         EventKind::HealthCheckFailed,
         EventSource::Health,
         "shop-http",
     );
-    let mut correlator = play([cycle(0, &[], &[failing_check()]), cycle(1, &[], &[refused])]);
-    let observed = cycle(2, &[], &[failing_check()]);
+    let refused = [refused];
+    let refused_at = |second| {
+        [
+            cycle(0, &[], &[failing_check()]),
+            cycle(second, &[], &refused),
+        ]
+    };
+    assert_eq!(incident(refused_at(1)).title, FAILING);
+    let mut correlator = play(refused_at(6));
+    let observed = cycle(12, &[], &[failing_check()]);
     let changes = correlator.on_guarded(observed.at, &observed, |_, _| false);
     assert!(matches!(&changes[..], [Change::Updated(i)] if i.title == FAILING));
 }
