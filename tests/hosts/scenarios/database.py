@@ -48,10 +48,11 @@ def database_host_dies(lab):
 def database_disk_full(lab):
     """One page names the database and the file that fills its disk, which Hale leaves alone."""
     lab.start()
-    filled_at = lab.step("OUTAGE: an archive fills the database's disk")
+    lab.step("an archive fills the database's disk")
     lab.db.write("/srv/archive/run", ARCHIVE)
     lab.db.run("systemd-run --unit=archive sh /srv/archive/run")
     lab.db.wait_until("(( $(df --output=avail / | tail -1) < 1024 ))")
+    filled_at = lab.step("OUTAGE: the disk is full")
     size = int(lab.db.run(f"stat --format=%s {SCANS}"))
     lab.db.run(WRITE_UNTIL_IT_FAILS)
     page = expect_one_cause(lab, filled_at)
