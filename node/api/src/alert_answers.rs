@@ -21,6 +21,7 @@ pub struct AlertAnswerRequest {
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
     /// The digest of each plan that the operator reviewed, by approval ID. No other is answered.
+    #[schemars(with = "BTreeMap<String, Digest>")]
     #[schemars(extend("minProperties" = 1, "maxProperties" = MAX_PLANS))]
     pub plans: BTreeMap<ApprovalId, Digest>,
     /// A comment, for the audit log.
