@@ -50,8 +50,14 @@ impl Evaluation {
             let focused = describe::without_standing_warnings(&self.incident);
             Query::from(&*describe::by_software(&focused, &self.software))
         };
-        let (measurement, choice) = Box::pin(self.choose(&query)).await?;
-        let offer = Box::pin(self.last_resort(&choice)).await;
+        let (mut measurement, mut choice) = Box::pin(self.choose(&query)).await?;
+        let mut offer = Box::pin(self.last_resort(&choice)).await;
+        if offer.is_some()
+            && let Some(found) = Box::pin(self.late_restore(&query)).await
+        {
+            (measurement, choice) = found;
+            offer = None;
+        }
         let (mut decision, mut probes) = (offer.unwrap_or(choice.decision), choice.probes);
         self.selection().explain_withheld(&mut decision);
         decision.took_us = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -103,6 +109,21 @@ impl Evaluation {
             choice = selection.nominated_or_matched(nominated, choice);
         }
         Ok((measurement, choice))
+    }
+
+    /// Looks for a restore once more before a restart is offered. A service that was starting at the
+    /// first measurement may have failed during the search, and so tied the fault to a change.
+    async fn late_restore(&mut self, query: &Query) -> Option<(Measurement, Choice)> {
+        if self.incident.changes.is_empty() {
+            return None;
+        }
+        let measurement = measure(self.attempts.annotate(&self.incident), &self.ports).await;
+        measurement.apply_to(&mut self.incident);
+        let restore = self
+            .nominated(query, &measurement, &[Basis::Change])
+            .await?;
+        let is_plan = self.selection().is_nominated_plan(&restore);
+        is_plan.then_some((measurement, restore))
     }
 
     /// Returns whether the probes of one of these entries support it. That is cheaper than a search.
