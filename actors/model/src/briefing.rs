@@ -26,7 +26,7 @@ const MAX_HEADLINE_BYTES: usize = 600;
 const MAX_ACTION_BYTES: usize = 900;
 const MAX_LINES_PER_ROW: usize = 8;
 /// A shorter text, such as `permission denied`, does not identify an error.
-const MIN_QUOTE_BYTES: usize = 40;
+const MIN_QUOTE_BYTES: usize = 32;
 const MAX_NEXT_STEPS: usize = 3;
 const MAX_COMMAND_BYTES: usize = 300;
 const MAX_EFFECT_BYTES: usize = 200;

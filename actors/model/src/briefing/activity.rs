@@ -264,7 +264,7 @@ impl Ending {
             Status::WouldHaveRun => format!("would have run {run}, but is in `observe` mode"),
             Status::SelfResolved => "changed nothing, because the checks passed again".into(),
             Status::Escalated if self.playbook.is_some() => {
-                format!("did not complete {run}: {reason}")
+                format!("could not fix it with {run}: {reason}")
             }
             Status::Escalated => Activity::Declined(reason.to_owned()).action(),
         }
@@ -287,7 +287,7 @@ fn effect(review: &Review) -> Option<String> {
     let is_imperative = !verb.ends_with('s') || verb.ends_with("ss");
     let auxiliary = if is_imperative { "will " } else { "" };
     let targets = match review.targets.as_slice() {
-        [only] => format!(": {only}"),
+        [only] if only.starts_with('/') || only.starts_with("unit ") => format!(": {only}"),
         _ => String::new(),
     };
     Some(format!(
