@@ -111,7 +111,7 @@ fn distinct_pages(incidents: &[IncidentSummary]) -> Vec<(Timestamp, &IncidentSum
         let opener = openers
             .get(page.key.as_str())
             .filter(|opener| opener.id != incident.id);
-        if !opener.is_some_and(|opener| opener.ended_at.is_none_or(|end| page.at < end)) {
+        if opener.is_none_or(|opener| opener.ended_at.is_some_and(|end| end <= page.at)) {
             openers.insert(&page.key, incident);
             distinct.push((page.at, incident));
         }
