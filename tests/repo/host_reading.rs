@@ -58,6 +58,7 @@ const DIRECT_FILE_ACCESS: &[&str] = &[
     "node/daemon/src/cluster/",
     "node/daemon/src/daemon/standalone.rs",
     "node/daemon/src/pipeline/notify/node.rs",
+    "node/daemon/src/pipeline/paging.rs",
     "node/daemon/src/pipeline/safety.rs",
     "node/daemon/src/storage/",
 ];

@@ -7,11 +7,11 @@ pub use fold::Group;
 pub use root::{Root, RootKind};
 
 use crate::{HostName, ServiceName};
+use core::net::IpAddr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::IpAddr;
 
 /// The most dependencies of one service.
 pub const MAX_DEPENDENCIES: usize = 32;
