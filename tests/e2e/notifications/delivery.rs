@@ -366,7 +366,7 @@ fn notifiers_are_tested_and_an_unattended_fix_is_a_routed_change_event() {
 #[test]
 fn a_page_that_pagerduty_refuses_shows_why_and_is_sent_with_the_corrected_key() {
     let (receivers, keys) = (Receivers::start(), Scratch::new());
-    let file = keys.write("key", &format!("wrong-{SECRET}"));
+    let file = keys.write("key", format!("wrong-{SECRET}"));
     let config = receivers.config().replace(
         &format!("\"key-{SECRET}\""),
         &format!("{{ file = {file:?} }}"),
@@ -382,7 +382,7 @@ fn a_page_that_pagerduty_refuses_shows_why_and_is_sent_with_the_corrected_key() 
         });
         assert!(!shown.contains(SECRET), "{shown}");
     }
-    keys.write("key", &format!("key-{SECRET}"));
+    keys.write("key", format!("key-{SECRET}"));
     scene.node.kill9();
     scene.node.start_again();
     wait_for("the page is sent", WAIT_TIMEOUT, || {
