@@ -4,7 +4,7 @@
 use super::grouping::is_within_window;
 use super::{MAX_RISES, MAX_SENT, members};
 use hale_model::notify::{Alert, AlertHost, Notice, NoticeKind, Receiver, Rise};
-use hale_model::{Digest, Urgency};
+use hale_model::{Digest, Timestamp, Urgency};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ const ID_BYTES: usize = 8;
 const LATE_DEPENDENT_DELAY: Duration = Duration::from_secs(300);
 /// The same once the alert is acknowledged.
 const ACKNOWLEDGED_DEPENDENT_DELAY: Duration = Duration::from_secs(90);
+/// A host that is reported dead this long after a page did not die together with the others.
+const LATE_ROOT_DELAY: Duration = Duration::from_secs(5);
 
 /// Returns the rise that a notice starts or joins, if it reports one.
 pub(super) fn of(alert: &Alert, notice: &Notice) -> Option<Rise> {
@@ -78,7 +80,24 @@ fn is_late(alert: &Alert, notice: &Notice) -> bool {
         .rises
         .last()
         .map_or(alert.opened_at, |rise| rise.at);
-    member.is_none_or(|member| member.is_quiet) && joined_at.since(paged_at) >= delay
+    member.is_none_or(|member| member.is_quiet)
+        && (joined_at.since(paged_at) >= delay || has_later_root(alert, notice, paged_at))
+}
+
+/// Returns whether a dependent's root joined the alert of another host after its page. Dead hosts
+/// share one alert, so that page said nothing about this outage.
+fn has_later_root(alert: &Alert, notice: &Notice, paged_at: Timestamp) -> bool {
+    let root = notice
+        .detail
+        .root
+        .as_ref()
+        .filter(|root| root.incident.is_none());
+    root.and_then(|root| root.host.as_ref())
+        .is_some_and(|host| {
+            members::causes(alert).any(|m| m.host != *host && m.joined_at <= paged_at)
+                && members::causes(alert)
+                    .any(|m| m.host == *host && m.joined_at.since(paged_at) >= LATE_ROOT_DELAY)
+        })
 }
 
 /// Returns whether a receiver must get a notice, whatever it has been sent before.

@@ -140,3 +140,26 @@ fn a_dependent_that_paged_without_the_ledger_joins_and_its_id_still_works() {
     let next = alert.complete(Briefing::default(), 2).next;
     assert_eq!(next[0].command, format!("hale approve {}", alert.id));
 }
+
+#[test]
+fn a_dead_host_does_not_hide_the_dependents_of_one_that_dies_later() {
+    let dead = |host, second| Notice {
+        key: "host down".into(),
+        title: format!("host-{host} is down"),
+        ..page(NoticeKind::Raised, host, second)
+    };
+    for (second, pages) in [(1, 1), (20, 2), (200, 2)] {
+        let db = dead(8, second);
+        let shop = |host| {
+            let mut shop = dependent(host, second + 30);
+            let root = shop.detail.root.as_mut().unwrap();
+            (root.key, root.host, root.incident) = (db.key.clone(), Some(db.host.clone()), None);
+            shop
+        };
+        let notices = [dead(7, 0), db.clone(), shop(1), shop(2)];
+        assert_eq!(
+            sent(&mut Outbox::default(), PAGER, notices),
+            ["page: host-7 is down", "page: host-8 is down"][..pages]
+        );
+    }
+}
