@@ -33,6 +33,16 @@ diagnose:
     condition: params.repeat
     timeout: 7s
     reason: Hale has undone this change before. Correct it at its source, such as configuration management.
+  - name: is_not_only_data
+    type: condition
+    when: >-
+      has(facts.restore) && has(facts.restore.doubt) && facts.service.is_backend &&
+      facts.cause.kind == 'permission_denied'
+    condition: >-
+      facts.restore.actions.exists(action,
+      !action.contains(service.?data_dir.orValue('/var/lib/' + service.?software.orValue(service.name)) + '/'))
+    timeout: 7s
+    reason: The error names no file, so `data_files_owner_repair` examines the whole data directory.
 
 pre_execution_checks:
   - { use: may_restore, with: { repeat: "${params.repeat}" } }
