@@ -219,9 +219,10 @@ fn survive_an_outage(outage: Duration) {
     shops.alert_on(0);
     shops.wait_until_delivered();
     assert_eq!(shops.pages().last().unwrap(), "resolve");
+    // The approved fix is the one closing message.
     let recovered = shops
         .receivers
-        .accepted(POST_MESSAGE, "Recovered on 3 hosts");
+        .accepted(POST_MESSAGE, "Resolved on 3 hosts");
     assert_eq!((recovered.len(), &recovered[0]["thread_ts"]), (1, root));
     for member in &shops.fleet.members {
         assert!(!member.log().contains(SECRET));
