@@ -133,7 +133,7 @@ pub struct Correlator {
 struct Open {
     incident: Incident,
     subject: Subject,
-    #[serde(default)]
+    #[serde(default = "Tracker::inherited")]
     tracker: Tracker,
     /// How its symptoms changed in the last cycle.
     #[serde(skip)]

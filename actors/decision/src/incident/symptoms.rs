@@ -55,6 +55,9 @@ pub(super) struct Tracker {
     tracked: BTreeMap<String, Tracked>,
     #[serde(skip)]
     growth: BTreeMap<String, Growth>,
+    /// An earlier release stored the incident, and no harm has been measured since.
+    #[serde(default)]
+    is_inherited: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -68,6 +71,14 @@ struct Tracked {
 }
 
 impl Tracker {
+    /// Returns the tracker of an incident that was stored without symptoms.
+    pub(super) fn inherited() -> Self {
+        Self {
+            is_inherited: true,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn record(&mut self, now: Timestamp, sign: Sign) {
         let words: Vec<&str> = sign.text.split_whitespace().collect();
         let text = human::truncate(&words.join(" "), MAX_TEXT_BYTES);
@@ -178,6 +189,10 @@ impl Open {
             &mut self.incident,
         );
         self.development = development(now, &incident.symptoms, &symptoms);
+        // Its stored decisions may already be about this outage, so they must be kept.
+        if self.development >= Development::Harm && std::mem::take(&mut self.tracker.is_inherited) {
+            self.development = Development::Harm;
+        }
         incident.urgency = symptoms
             .iter()
             .map(|s| s.urgency)
