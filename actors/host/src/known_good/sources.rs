@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 
 const MAX_SOURCES: usize = 256;
 const MAX_WORDS: usize = 512;
-/// The account `nobody`, which stands in for one that is unknown.
+/// The account `nobody`, used in place of an unknown account.
 const UNPRIVILEGED_USER: u32 = 65_534;
 const UNIT_DIRS: &str = "/etc/systemd/system /etc/systemd/system.control /run/systemd/system \
     /run/systemd/system.control /usr/lib/systemd/system";
