@@ -258,7 +258,12 @@ impl Run {
 
     /// Returns the deadline for the next [`Event::Tick`], or `None` if no timer is set.
     pub fn next_wake(&self) -> Option<Duration> {
-        let own = match &self.state {
+        let lease = self.lease.next_wake().filter(|_| !self.is_over());
+        self.state_deadline().into_iter().chain(lease).min()
+    }
+
+    fn state_deadline(&self) -> Option<Duration> {
+        match &self.state {
             State::New | State::Over | State::Writing { .. } => None,
             State::Leasing { since } => {
                 Some(*since + self.setup.limits.queue_wait).filter(|_| !self.has_reported_stall)
@@ -269,10 +274,7 @@ impl Run {
             State::Guarding { since, .. } => Some(*since + guarding::GUARD_TIMEOUT),
             State::Pausing { until, .. } => Some(*until),
             State::Reacquiring { since, .. } => Some(*since + self.setup.limits.regain_wait),
-        };
-        let is_over = matches!(self.state, State::Over);
-        let lease = self.lease.next_wake().filter(|_| !is_over);
-        own.into_iter().chain(lease).min()
+        }
     }
 
     /// Returns whether the run has ended. Further events have no effect.
@@ -402,6 +404,10 @@ impl Run {
 
     fn poll_timers(&mut self) {
         self.poll_state_timer();
+        // A timeout can lead to a state whose own deadline has already passed.
+        while self.state_deadline().is_some_and(|due| due <= self.now) {
+            self.poll_state_timer();
+        }
         if matches!(self.state, State::Over) {
             return;
         }

@@ -289,6 +289,20 @@ fn an_unobserved_hold_period_restarts() {
 }
 
 #[test]
+fn an_overdue_poll_starts_with_the_timeout_that_delayed_it() {
+    let mut playbook = samples::playbook();
+    playbook.verification[0].hold = Duration::from_secs(5);
+    let mut stuck = samples::check("stuck");
+    (stuck.fail_action, stuck.retries) = (FailAction::Warn, 0);
+    playbook.verification.push(stuck);
+    let mut w = run(playbook);
+    w.until(|w| attempts(w, "stuck") == 1);
+    // The action ignores its stop and its kill, so only a timer ends it.
+    w.advance(Duration::from_secs(20));
+    assert_eq!(attempts(&w, "healthy"), 2);
+}
+
+#[test]
 fn retrying_one_verification_restarts_the_other_hold_periods() {
     let mut playbook = samples::playbook();
     let mut second = playbook.verification[0].clone();
