@@ -1,6 +1,7 @@
 //! Forming a cluster, and its behavior when nodes or links fail.
 
 mod changes;
+mod distance;
 mod failover;
 mod fleet_views;
 mod join;

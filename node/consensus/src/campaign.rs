@@ -2,7 +2,7 @@
 //! leader's lease has expired and a majority has granted a pre-vote (Ongaro's thesis, §9.6), so a
 //! node that returns from a partition does not disrupt the leader.
 //!
-//! It replaces openraft's election timer (`enable_elect(false)`). The lease is openraft's
+//! It replaces openraft's election timer (`enable_elect(false)`). The lease is at least openraft's
 //! `election_timeout_max`, during which followers grant no vote.
 
 use hale_model::NodeId;
@@ -19,8 +19,7 @@ const MAX_HANDOVER_ATTEMPTS: u32 = 5;
 /// Election timing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
-    /// The time after leader contact in which no election starts; openraft's
-    /// `election_timeout_max`.
+    /// The time after leader contact in which no election starts.
     pub lease: Duration,
     /// The maximum random delay after the lease, which avoids split votes.
     pub spread: Duration,
@@ -145,6 +144,11 @@ impl Campaign {
         };
         this.await_leader();
         this
+    }
+
+    /// Replaces the settings. Timers that are running keep their deadlines.
+    pub fn adjust(&mut self, settings: Settings) {
+        self.settings = settings;
     }
 
     /// Handles an event and returns the effects that are due.

@@ -13,13 +13,13 @@ use tokio::runtime::Handle;
 /// heartbeats, and `network` limits the time of a replication request.
 const OPENRAFT_TICK_MS: u64 = 1200;
 
-/// Raft and client timeouts.
+/// Raft and client timeouts, for a LAN. A node stretches them by the measured latency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeouts {
-    /// The timeout of a replication request. A leader sends heartbeats at 1.5 times this.
+    /// The interval of a leader's heartbeats.
     pub heartbeat: Duration,
-    /// The timeout of a vote request.
-    pub election_min: Duration,
+    /// The time within which a healthy member responds to a request.
+    pub request: Duration,
     /// The leader's lease: no vote is granted for this long after leader contact.
     pub election_max: Duration,
     /// The maximum random delay between the lease's end and a pre-vote.
@@ -32,18 +32,12 @@ pub struct Timeouts {
     pub idle_after: Duration,
 }
 
-impl Timeouts {
-    pub(crate) fn heartbeat_interval(&self) -> Duration {
-        self.heartbeat * 3 / 2
-    }
-}
-
 impl Default for Timeouts {
     fn default() -> Self {
         let ms = Duration::from_millis;
         Self {
-            heartbeat: ms(100),
-            election_min: ms(250),
+            heartbeat: ms(150),
+            request: ms(100),
             election_max: ms(400),
             spread: ms(150),
             write: ms(5_000),
@@ -107,8 +101,9 @@ impl Config {
         let t = &self.timeouts;
         let config = openraft::Config {
             cluster_name: format!("{:016x}", self.cluster),
-            heartbeat_interval: ms(t.heartbeat),
-            election_timeout_min: ms(t.election_min),
+            // Only the last of these three takes effect, as the lease. Validation orders them.
+            heartbeat_interval: ms(t.election_max) / 4,
+            election_timeout_min: ms(t.election_max) / 2,
             election_timeout_max: ms(t.election_max),
             // `campaign` starts elections instead, after a pre-vote.
             enable_elect: false,

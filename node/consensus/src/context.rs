@@ -208,7 +208,7 @@ impl Context {
             let network = Network {
                 client: self.client.clone(),
                 syncs: log.syncs().clone(),
-                append_timeout: self.config.timeouts.heartbeat,
+                timeouts: self.config.timeouts,
             };
             let me = self.me.node.raft_id();
             let raft = Raft::new(me, config, network, log.clone(), machine.clone())

@@ -1,6 +1,7 @@
 //! Drives [`crate::campaign`]: reports leader contact, sends pre-votes and triggers elections.
 
 use crate::campaign::{Campaign, Effect, Event, Settings};
+use crate::config::Timeouts;
 use crate::context::{Context, Running};
 use crate::network::{Reply, Request};
 use crate::types::LogId;
@@ -40,14 +41,8 @@ pub(crate) async fn run(ctx: Arc<Context>) {
 /// Runs until this Raft instance stops.
 async fn drive(ctx: &Arc<Context>, running: &Running) {
     let started = Instant::now();
-    let timeouts = &ctx.config.timeouts;
-    let settings = Settings {
-        lease: timeouts.election_max,
-        spread: timeouts.spread,
-        retry: timeouts.spread,
-    };
     let seed = (crate::clock::jitter() * 1e9) as u64 ^ ctx.me.node.raft_id();
-    let mut campaign = Campaign::new(settings, seed);
+    let mut campaign = Campaign::new(settings(&ctx.timeouts()), seed);
     let mut server = running.raft.server_metrics();
     let mut take_over = ctx.role.take_over.subscribe();
     take_over.mark_unchanged();
@@ -55,8 +50,10 @@ async fn drive(ctx: &Arc<Context>, running: &Running) {
     let (mut known_contact, mut leads, mut eligible) = (None, None, None);
     let (mut configs, mut takes_over) = (Vec::<BTreeSet<NodeId>>::new(), false);
     let mut idle = ctx.client.idle.watch();
-    let idle_timeout = crate::idle::HEARTBEAT_INTERVAL + timeouts.election_max;
     loop {
+        let timeouts = ctx.timeouts();
+        campaign.adjust(settings(&timeouts));
+        let idle_timeout = crate::idle::HEARTBEAT_INTERVAL + timeouts.election_max;
         if leads == Some(false) && ctx.role.silence() >= idle_timeout {
             ctx.wake();
         }
@@ -134,6 +131,14 @@ async fn drive(ctx: &Arc<Context>, running: &Running) {
     }
 }
 
+fn settings(timeouts: &Timeouts) -> Settings {
+    Settings {
+        lease: timeouts.election_max,
+        spread: timeouts.spread,
+        retry: timeouts.spread,
+    }
+}
+
 async fn perform(
     ctx: &Arc<Context>,
     running: &Running,
@@ -156,7 +161,7 @@ async fn perform(
                 };
                 let (ctx, responses) = (Arc::clone(ctx), responses.clone());
                 tokio::spawn(async move {
-                    let timeout = ctx.config.timeouts.election_max;
+                    let timeout = ctx.timeouts().election_max;
                     let request = Request::PreVote(last);
                     let reply = ctx.client.ask(&peer, &request, timeout).await;
                     if let Ok(Reply::PreVoted(granted)) = reply {
@@ -173,7 +178,7 @@ impl Context {
     /// Returns whether to grant a pre-vote to a node whose log ends at `last`. This node must not
     /// lead, have leader contact within the lease, or have a newer log (Raft §5.4.1, §9.6).
     pub(crate) fn would_vote(&self, running: &Running, last: Option<LogId>) -> bool {
-        let lease = self.config.timeouts.election_max;
+        let lease = self.timeouts().election_max;
         // A leader without a quorum does not count.
         let leads = self.leads() && self.age().is_some_and(|age| age < lease);
         // The successor needs no pre-votes, and no other voter should overtake it.

@@ -150,7 +150,7 @@ async fn hand_over(
     }
     ctx.role.begin_handover();
     ctx.role.is_silent.store(true, Ordering::Relaxed);
-    let timeout = ctx.config.timeouts.forward;
+    let timeout = ctx.timeouts().forward;
     let reply = ctx.client.ask(successor, &Request::TakeOver, timeout).await;
     if !matches!(reply, Ok(Reply::Taken)) {
         return Err(HandoverError::NotElected(successor.node));

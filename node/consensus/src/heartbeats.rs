@@ -1,15 +1,50 @@
 //! The leader's heartbeat timer. It replaces openraft's, which also wakes nodes that do not lead
 //! and cannot slow down while the group is [idle](crate::idle).
+//!
+//! openraft has one request in flight per member, so its heartbeats queue behind a slow append. Such
+//! a member gets separate heartbeats, which keeps distance and slow disks from causing elections.
 
 use crate::context::{Context, Running};
 use crate::idle;
 use crate::network::{Reply, Request};
-use crate::types::LogId;
+use crate::types::{LogId, Vote};
+use hale_model::NodeId;
 use hale_model::sync::lock;
 use openraft::ServerState;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
+
+/// The appends in progress, by member and start, with the vote that each carries. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Appends(Arc<Mutex<BTreeMap<(NodeId, Instant), Vote>>>);
+
+/// Lists an append as in progress until it is dropped.
+pub(crate) struct AppendGuard(Appends, (NodeId, Instant));
+
+impl Appends {
+    pub(crate) fn begin(&self, member: NodeId, vote: Vote) -> AppendGuard {
+        let key = (member, Instant::now());
+        lock(&self.0).insert(key, vote);
+        AppendGuard(self.clone(), key)
+    }
+
+    /// Returns the members with an append that is older than `age`.
+    fn overdue(&self, age: Duration) -> BTreeMap<NodeId, Vote> {
+        let appends = lock(&self.0);
+        let overdue = appends.iter().filter(|((_, at), _)| at.elapsed() >= age);
+        overdue.map(|((node, _), vote)| (*node, *vote)).collect()
+    }
+}
+
+impl Drop for AppendGuard {
+    fn drop(&mut self) {
+        lock(&self.0.0).remove(&self.1);
+    }
+}
 
 /// Sends heartbeats whenever this node leads other members. Returns when this Raft instance stops.
 pub(crate) async fn send(ctx: &Context, running: &Running) {
@@ -30,7 +65,7 @@ pub(crate) async fn send(ctx: &Context, running: &Running) {
             }
             continue;
         }
-        tokio::time::sleep(timeouts.heartbeat_interval()).await;
+        tokio::time::sleep(timeouts.heartbeat).await;
         let last = running.log.last();
         if std::mem::replace(&mut written, last) != last {
             active_at = Instant::now();
@@ -47,15 +82,46 @@ pub(crate) async fn send(ctx: &Context, running: &Running) {
         {
             return;
         }
+        if !is_silent {
+            overtake_slow_appends(ctx, running);
+        }
+    }
+}
+
+/// Sends an append without entries or a commit index to each member whose append is overdue. It
+/// changes nothing in the member's log.
+fn overtake_slow_appends(ctx: &Context, running: &Running) {
+    let overdue = ctx.client.appends.overdue(ctx.config.timeouts.request);
+    if overdue.is_empty() {
+        return;
+    }
+    let (group, timeout) = (running.group(), ctx.timeouts().election_max);
+    for member in group.members() {
+        let Some(vote) = overdue.get(&member.node).copied() else {
+            continue;
+        };
+        let (client, member) = (ctx.client.clone(), member.clone());
+        tokio::spawn(async move {
+            let request = Request::Append(AppendEntriesRequest {
+                vote,
+                prev_log_id: None,
+                entries: vec![],
+                leader_commit: None,
+            });
+            let reply = client.ask(&member, &request, timeout).await;
+            if matches!(reply, Ok(Reply::Append(AppendEntriesResponse::Success))) {
+                lock(&client.acks).insert(member.node, Instant::now());
+            }
+        });
     }
 }
 
 /// Sends idle heartbeats until there is Raft traffic or a wake-up. Returns false if it ends because
 /// the group cannot be idle.
 async fn stay_idle(ctx: &Context, running: &Running, last: LogId) -> bool {
-    let (idle, timeouts) = (&ctx.client.idle, &ctx.config.timeouts);
+    let idle = &ctx.client.idle;
     // A member that rejects the first one must get a normal heartbeat before its lease ends.
-    let mut timeout = timeouts.heartbeat;
+    let mut timeout = ctx.timeouts().request;
     let mut state = idle.watch();
     while ctx.leads() && !ctx.role.stepping_down.load(Ordering::Relaxed) {
         let next = tokio::time::Instant::now() + idle::HEARTBEAT_INTERVAL;
@@ -87,7 +153,7 @@ async fn stay_idle(ctx: &Context, running: &Running, last: LogId) -> bool {
             _ = state.wait_for(|is_idle| !is_idle) => return true,
             is_accepted = round => if !is_accepted { break },
         }
-        timeout = timeouts.election_max;
+        timeout = ctx.timeouts().election_max;
     }
     ctx.wake();
     false

@@ -88,7 +88,7 @@ impl Context {
         *lock(&idle.0.woken_at) = Some(Instant::now());
         idle.leave();
         for voter in self.other_voters() {
-            let (client, timeout) = (self.client.clone(), self.config.timeouts.election_max);
+            let (client, timeout) = (self.client.clone(), self.timeouts().election_max);
             // A voter that misses this is woken by a heartbeat or a pre-vote.
             tokio::spawn(async move {
                 let request = Request::Wake;
@@ -101,12 +101,12 @@ impl Context {
     /// Returns when the leader's lease on a woken node began: one heartbeat before the wake-up.
     pub(crate) fn woken_lease_start(&self) -> Option<Instant> {
         let woken_at = self.client.idle.woken_at()?;
-        woken_at.checked_sub(self.config.timeouts.heartbeat_interval())
+        woken_at.checked_sub(self.config.timeouts.heartbeat)
     }
 
     /// Returns whether the leader counts as present although no recent heartbeat shows it.
     pub(crate) fn has_idle_lease(&self) -> bool {
-        let lease = self.config.timeouts.election_max;
+        let lease = self.timeouts().election_max;
         self.client.idle.is_idle()
             || (self.woken_lease_start()).is_some_and(|at| at.elapsed() < lease)
     }
@@ -158,7 +158,7 @@ impl Context {
         }
         *called_at = Some(Instant::now());
         let voters: Vec<Peer> = self.other_voters().filter(|p| p.node != *leader).collect();
-        let (client, timeout) = (self.client.clone(), self.config.timeouts.heartbeat);
+        let (client, timeout) = (self.client.clone(), self.timeouts().request);
         tokio::spawn(async move {
             for voter in &voters {
                 let called = client.ask(voter, &Request::Wake, timeout);
@@ -169,7 +169,7 @@ impl Context {
         });
     }
 
-    fn other_voters(&self) -> impl Iterator<Item = Peer> {
+    pub(crate) fn other_voters(&self) -> impl Iterator<Item = Peer> {
         let voters = self.group().voters.into_iter();
         voters.filter(|p| p.node != self.me.node)
     }

@@ -28,6 +28,7 @@ pub mod fuzz;
 mod handover;
 mod heartbeats;
 mod idle;
+mod latency;
 pub mod ledger;
 mod membership_hints;
 mod metrics;
@@ -38,6 +39,7 @@ mod recent;
 pub mod recovery;
 mod removals;
 mod role;
+mod runtime;
 mod segments;
 mod serve;
 mod store;
@@ -50,6 +52,7 @@ pub use chain_store::ChainStore;
 pub use config::{Config, Timeouts};
 pub use handover::HandoverError;
 pub use idle::MAX_IDLE_SILENCE;
+pub use latency::{Latency, MAX_LATENCY};
 pub use ledger::{Ledger, LedgerEvent, StateError, Tip, may_forward};
 pub use metrics::Metrics;
 pub use mirror::Copy;
@@ -163,6 +166,7 @@ impl Consensus {
             cluster: config.cluster,
             transport,
             acks: Acks::default(),
+            appends: heartbeats::Appends::default(),
             idle: idle::Idle::default(),
         };
         let mirror = Mirror::open(&config.dir)?;
@@ -296,7 +300,7 @@ impl Consensus {
     /// next heartbeat is missed. Waits for at most one election.
     pub async fn check_idle_leader(&self) {
         if self.is_idle() || !self.is_raft_member() && self.ctx.has_leader() {
-            let election = self.ctx.config.timeouts.election_max * 2;
+            let election = self.ctx.timeouts().election_max * 2;
             let _ = timeout(election, self.confirm()).await;
         }
     }
@@ -436,7 +440,7 @@ impl Consensus {
                     None => {}
                 },
             }
-            let delay = ctx.config.timeouts.heartbeat / 4;
+            let delay = ctx.config.timeouts.request / 4;
             tokio::time::sleep(delay + delay.mul_f64(clock::jitter())).await;
         }
     }
@@ -444,7 +448,7 @@ impl Consensus {
     async fn request_read_index(&self) -> Option<u64> {
         let ctx = &self.ctx;
         let leader = ctx.leader().filter(|l| l.node != ctx.me.node)?;
-        let timeout = ctx.config.timeouts.forward;
+        let timeout = ctx.timeouts().forward;
         let reply = ctx.call_leader(&leader, &Request::ReadIndex, timeout);
         match reply.await? {
             Ok(Reply::ReadIndex(index)) => Some(index.unwrap_or(0)),

@@ -1,6 +1,7 @@
 //! Consensus metrics for `/metrics` and `hale status`.
 
 use crate::context::Context;
+use crate::latency::Latency;
 use crate::store::log::SyncTimes;
 use crate::types::Peer;
 use hale_model::NodeId;
@@ -52,6 +53,8 @@ pub struct Metrics {
     pub restarts: u64,
     /// The number of peer messages rejected as unauthorized.
     pub refused: u64,
+    /// The latency that the timeouts follow.
+    pub latency: Latency,
     /// The Raft log's sync latency.
     pub log_syncs: SyncTimes,
     /// Bytes of the log on disk.
@@ -87,6 +90,7 @@ pub(crate) fn of(ctx: &Context) -> Metrics {
     (out.voters, out.learners) = (group.voters, group.learners);
     out.is_raft_member = ctx.is_raft_member();
     out.applied = ctx.applied();
+    out.latency = ctx.latency();
     let running = match ctx.running() {
         Ok(running) => running,
         Err(e) => {

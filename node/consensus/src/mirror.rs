@@ -529,7 +529,7 @@ async fn track_membership(ctx: &Context) {
     }
     let others = own.members().filter(|p| p.node != ctx.me.node);
     for member in others {
-        let timeout = ctx.config.timeouts.election_max;
+        let timeout = ctx.timeouts().election_max;
         let query = ctx.client.ask(member, &Request::Group, timeout);
         if let Ok(Reply::Group(group)) = query.await {
             ctx.mirror.learn(group);

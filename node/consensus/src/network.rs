@@ -1,8 +1,11 @@
 //! Raft RPCs: their messages, framing and validation. A [`PeerTransport`] carries the bytes.
 
 use crate::checkpoints::CosignRequest;
+use crate::config::Timeouts;
 use crate::handover::DISK_STALL_TIMEOUT;
+use crate::heartbeats::Appends;
 use crate::idle::Idle;
+use crate::latency::Latency;
 use crate::store::syncs::Syncs;
 use crate::types::{Batch, Group, LogId, Peer, Types};
 use crate::voter_filter::is_plausible_term;
@@ -34,6 +37,8 @@ const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(2);
 /// A peer is assumed to still follow for this long after a response. This is well below the
 /// heartbeat interval.
 const MAX_ACK_AGE: Duration = Duration::from_millis(20);
+/// The timeout of a request that the peer writes to its disk, whose speed is not known here.
+const DURABLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The time by which a transport may exceed its timeout.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
 /// The frame kind of a consensus request.
@@ -63,6 +68,11 @@ pub trait PeerTransport: Send + Sync + 'static {
     /// Returns the nodes that gossip reports as alive, as a hint. `None` means that there is no
     /// gossip, which disables the voter planner.
     fn alive(&self) -> Option<Vec<Alive>> {
+        None
+    }
+
+    /// Returns the smoothed round trip to a node, if a connection to it is open.
+    fn round_trip(&self, _node: &NodeId) -> Option<Duration> {
         None
     }
 }
@@ -258,6 +268,7 @@ pub(crate) struct RpcClient {
     pub(crate) cluster: u64,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) acks: Acks,
+    pub(crate) appends: Appends,
     pub(crate) idle: Idle,
 }
 
@@ -289,7 +300,7 @@ pub(crate) struct Network {
     pub(crate) client: RpcClient,
     /// The syncs of the local log.
     pub(crate) syncs: Syncs,
-    pub(crate) append_timeout: Duration,
+    pub(crate) timeouts: Timeouts,
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -299,7 +310,7 @@ impl RaftNetworkFactory<Types> for Network {
         Connection {
             client: self.client.clone(),
             syncs: self.syncs.clone(),
-            append_timeout: self.append_timeout,
+            timeouts: self.timeouts,
             target,
             peer: node.clone(),
             last_append: None,
@@ -311,7 +322,7 @@ impl RaftNetworkFactory<Types> for Network {
 pub(crate) struct Connection {
     client: RpcClient,
     syncs: Syncs,
-    append_timeout: Duration,
+    timeouts: Timeouts,
     target: u64,
     peer: Peer,
     /// The time of the last successful append, and the commit index that it carried.
@@ -324,9 +335,9 @@ impl Connection {
     async fn ask<E: std::error::Error>(
         &self,
         request: Request,
-        option: &RPCOption,
+        timeout: Duration,
     ) -> Result<Reply, RpcError<E>> {
-        let reply = self.client.ask(&self.peer, &request, option.hard_ttl());
+        let reply = self.client.ask(&self.peer, &request, timeout);
         reply.await.map_err(|e| match e {
             // openraft retries a network error immediately, without backoff.
             RpcFailure::Transport(TransportError::TimedOut) => {
@@ -336,10 +347,19 @@ impl Connection {
         })
     }
 
+    fn heartbeat_timeout(&self) -> Duration {
+        let node = self.peer.node;
+        let latency = Latency {
+            round_trip: (self.client.transport.round_trip(&node)).map(|time| (node, time)),
+            sync: self.syncs.usual_duration(),
+        };
+        self.timeouts.stretched(latency).election_max
+    }
+
     async fn append(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        timeout: Duration,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
         if self.can_piggyback(&rpc).await {
             return Ok(AppendEntriesResponse::Success);
@@ -353,7 +373,7 @@ impl Connection {
         }
         // Never announce a commit index that is not durable locally.
         self.wait_until_durable(rpc.leader_commit).await?;
-        let reply = match self.ask(Request::Append(rpc), &option).await? {
+        let reply = match self.ask(Request::Append(rpc), timeout).await? {
             Reply::Append(AppendEntriesResponse::HigherVote(vote))
                 if !is_plausible_term(term, &vote) =>
             {
@@ -416,9 +436,12 @@ impl RaftNetwork<Types> for Connection {
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
         self.client.idle.leave();
-        // openraft derives its own timeout from its tick, which is much longer than a heartbeat.
-        let timeout = self.append_timeout;
-        let appended = tokio::time::timeout(timeout, self.append(rpc, RPCOption::new(timeout)));
+        let _in_progress = self.client.appends.begin(self.peer.node, rpc.vote);
+        let timeout = match rpc.entries.is_empty() {
+            true => self.heartbeat_timeout(),
+            false => DURABLE_TIMEOUT,
+        };
+        let appended = tokio::time::timeout(timeout, self.append(rpc, timeout));
         let timed_out = |_| RPCError::Network(NetworkError::new(&TransportError::TimedOut));
         appended.await.map_err(timed_out)?
     }
@@ -429,7 +452,7 @@ impl RaftNetwork<Types> for Connection {
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, RpcError<InstallSnapshotError>> {
         let term = rpc.vote.leader_id.term;
-        match self.ask(Request::Snapshot(rpc), &option).await? {
+        match self.ask(Request::Snapshot(rpc), option.hard_ttl()).await? {
             Reply::Snapshot(Ok(reply)) if is_plausible_term(term, &reply.vote) => Ok(reply),
             Reply::Snapshot(Err(e)) => {
                 let error = RaftError::APIError(e);
@@ -442,10 +465,10 @@ impl RaftNetwork<Types> for Connection {
     async fn vote(
         &mut self,
         rpc: VoteRequest<u64>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<u64>, RpcError> {
         let term = rpc.vote.leader_id.term;
-        match self.ask(Request::Vote(rpc), &option).await? {
+        match self.ask(Request::Vote(rpc), DURABLE_TIMEOUT).await? {
             Reply::Vote(reply) if is_plausible_term(term, &reply.vote) => Ok(reply),
             _ => Err(unexpected()),
         }

@@ -320,7 +320,7 @@ async fn forward(ctx: &Context, batch: &Batch, deadline: Instant) -> Forwarded {
     let request = Request::Propose(allowed);
     let timeout = deadline
         .saturating_duration_since(Instant::now())
-        .min(ctx.config.timeouts.forward);
+        .min(ctx.timeouts().forward);
     let Some(answer) = ctx.call_leader(&leader, &request, timeout).await else {
         return Forwarded::Lost;
     };

@@ -183,7 +183,7 @@ impl Context {
 
     /// Returns whether a leader's lease holds on this node.
     pub(crate) fn has_leader_lease(&self) -> bool {
-        self.has_idle_lease() || self.role.silence() < self.config.timeouts.election_max
+        self.has_idle_lease() || self.role.silence() < self.timeouts().election_max
     }
 
     /// Returns the best known membership.

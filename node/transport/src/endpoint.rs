@@ -166,6 +166,12 @@ impl Endpoint {
         newest.map(|l| l.remote_addr())
     }
 
+    /// Returns the smoothed round trip of the newest open connection to a node (RFC 9002 §5.3).
+    pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        let newest = self.0.newest(node, Lane::Main);
+        newest.map(|l| l.connection.rtt())
+    }
+
     /// Sends one frame on a new stream and waits for the response.
     ///
     /// # Errors

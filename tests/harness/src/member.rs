@@ -36,6 +36,8 @@ pub struct Member {
     pub http: SocketAddr,
     /// The cluster address.
     pub udp: SocketAddr,
+    /// The address at which other nodes reach it, if that is not `udp`.
+    pub advertise: Option<SocketAddr>,
     /// Additional environment variables.
     pub env: Vec<(String, String)>,
     /// The configuration after `[node]` and `[cluster]`.
@@ -59,6 +61,7 @@ impl Member {
             start,
             http: SocketAddr::new(loopback, free_port()),
             udp: SocketAddr::new(loopback, free_port()),
+            advertise: None,
             env: vec![],
             sections: sections.to_owned(),
             data: dir.join(format!("{host}-data")),
@@ -85,7 +88,7 @@ impl Member {
 
     /// Returns the address that other nodes use as a seed.
     pub fn seed(&self) -> String {
-        self.udp.to_string()
+        self.advertise.unwrap_or(self.udp).to_string()
     }
 
     fn write_config(&self) -> PathBuf {
@@ -107,10 +110,12 @@ impl Member {
             [] => String::new(),
             names => format!("aliases = {names:?}\n"),
         };
+        let advertise =
+            (self.advertise).map_or(String::new(), |a| format!("advertise = \"{a}\"\n"));
         let text = format!(
             "[node]\n{aliases}host = {host:?}\nenvironment = \"test\"\ndata_dir = {data:?}\n\
-             listen = \"{http}\"\n\n[cluster]\nbind = \"{udp}\"\njoin_timeout = \"{join_timeout}\"\n\n\
-             {sections}\n{quiet}",
+             listen = \"{http}\"\n\n[cluster]\nbind = \"{udp}\"\njoin_timeout = \"{join_timeout}\"\n\
+             {advertise}\n{sections}\n{quiet}",
         );
         fs::write(&path, text).unwrap();
         path

@@ -217,6 +217,7 @@ fn outside(dir: &Path, others: &[(u8, Behavior)]) -> Context {
         cluster: CLUSTER,
         transport: Arc::new(MockTransport(others.collect())),
         acks: Acks::default(),
+        appends: Default::default(),
         idle: crate::idle::Idle::default(),
     };
     let host = HostName::new("host-10").unwrap();

@@ -5,11 +5,15 @@
 //! is durable locally.
 
 use hale_model::sync::lock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
+
+/// The number of syncs that tell the disk's speed, and for how long they do.
+const RECENT_SYNCS: usize = 5;
+const RECENT_PERIOD: Duration = Duration::from_secs(60);
 
 /// The syncs of one log. Clones share them.
 #[derive(Clone, Default)]
@@ -25,6 +29,8 @@ struct State {
     last: u64,
     /// The start time and first entry index of each pending sync.
     pending: BTreeMap<u64, (Instant, u64)>,
+    /// The end and the duration of the latest syncs.
+    recent: VecDeque<(Instant, Duration)>,
     /// The first failure, after which the disk's contents are unknown.
     failed: Option<(io::ErrorKind, String)>,
 }
@@ -51,6 +57,18 @@ impl Syncs {
         let state = lock(&self.state);
         let oldest = state.pending.first_key_value();
         oldest.map(|(_, (at, _))| at.elapsed())
+    }
+
+    /// Returns the median duration of the latest syncs. One or two slow ones do not count.
+    pub(crate) fn usual_duration(&self) -> Duration {
+        let mut durations = [Duration::ZERO; RECENT_SYNCS];
+        for (slot, (ended, duration)) in durations.iter_mut().zip(&lock(&self.state).recent) {
+            if ended.elapsed() < RECENT_PERIOD {
+                *slot = *duration;
+            }
+        }
+        durations.sort_unstable();
+        durations[RECENT_SYNCS / 2]
     }
 
     /// Waits until all entries up to this index are durable.
@@ -95,7 +113,10 @@ impl Syncs {
 
     fn complete(&self, number: u64, failed: Option<(io::ErrorKind, String)>) {
         let mut state = lock(&self.state);
-        state.pending.remove(&number);
+        if let Some((started, _)) = state.pending.remove(&number) {
+            state.recent.push_front((Instant::now(), started.elapsed()));
+            state.recent.truncate(RECENT_SYNCS);
+        }
         if state.failed.is_none() {
             state.failed = failed;
         }
@@ -175,6 +196,19 @@ mod tests {
         // Truncating and rewriting the tail lowers the newest index.
         let _again = syncs.begin(3, Some(3));
         assert!(!syncs.written_beyond(5, SHORT_WAIT).await);
+    }
+
+    #[test]
+    fn a_disk_is_slow_only_if_most_of_its_recent_syncs_are() {
+        let (syncs, slow) = (Syncs::default(), Duration::from_secs(2));
+        for expected in [Duration::ZERO, Duration::ZERO, slow] {
+            lock(&syncs.state).recent.push_front((Instant::now(), slow));
+            assert_eq!(syncs.usual_duration(), expected);
+        }
+        for index in 1..=3 {
+            syncs.begin(index, Some(index)).done(&Ok(()));
+        }
+        assert!(syncs.usual_duration() < slow);
     }
 
     #[tokio::test]

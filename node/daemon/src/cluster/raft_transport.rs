@@ -71,4 +71,8 @@ impl PeerTransport for PeerNetwork {
     fn alive(&self) -> Option<Vec<Alive>> {
         Some(self.members.alive(&self.endpoint.node()))
     }
+
+    fn round_trip(&self, node: &NodeId) -> Option<Duration> {
+        self.endpoint.round_trip(*node)
+    }
 }

@@ -4,10 +4,10 @@ use super::NodeState;
 use crate::support::now;
 use hale_api::{AccessWarning, Consistency, HostView, Readiness, Reply, Status};
 use hale_baseline::actor::Message;
-use hale_consensus::Ledger;
+use hale_consensus::{Latency, Ledger, MAX_LATENCY};
 use hale_model::access::LocalTokenScope;
 use hale_model::ledger::ApprovalState;
-use hale_model::{Digest, Incident, IncidentState};
+use hale_model::{Digest, Incident, IncidentState, NodeId};
 use std::time::Duration;
 
 /// Explains why a node is in `auto` mode although no mode is configured.
@@ -69,6 +69,17 @@ impl NodeState {
         }
     }
 
+    fn latency_problems(&self) -> Vec<String> {
+        let host_of = |node: &NodeId| {
+            let host = self.consensus.read_stale(|l| {
+                let member = l.roster().find(|(member, _)| *member == node);
+                member.map(|(_, host)| host.to_string())
+            });
+            host.unwrap_or_else(|| node.short())
+        };
+        latency_problems(self.consensus.metrics().latency, host_of)
+    }
+
     /// Returns the signals that wait for an incident. Readiness reports an actor that is down.
     pub(super) async fn backlog(&self) -> hale_decision::incident::Backlog {
         let query = hale_decision::actor::Message::Backlog;
@@ -108,6 +119,7 @@ impl NodeState {
         let waiting = waiting.map(|problem| format!("{problem}; see `hale incidents`"));
         let problems = [
             readiness.reasons,
+            self.latency_problems(),
             self.fleet_watch.problems(),
             self.audit_problems(),
             Vec::from_iter(waiting),
@@ -173,6 +185,29 @@ impl NodeState {
     }
 }
 
+/// Names a network or a disk that is slower than Raft's timeouts can follow.
+fn latency_problems(latency: Latency, host_of: impl Fn(&NodeId) -> String) -> Vec<String> {
+    let limit = format!(
+        "above {} s, writes can time out and the leader can be lost",
+        MAX_LATENCY.as_secs()
+    );
+    let distant = latency.round_trip.filter(|(_, time)| *time > MAX_LATENCY);
+    let network = distant.map(|(voter, time)| {
+        format!(
+            "the network latency to the voter {} is high: a round trip takes {:.1} s; {limit}",
+            host_of(&voter),
+            time.as_secs_f64()
+        )
+    });
+    let disk = (latency.sync > MAX_LATENCY).then(|| {
+        format!(
+            "the disk of the data directory is slow: a sync of the Raft log takes {:.1} s; {limit}",
+            latency.sync.as_secs_f64()
+        )
+    });
+    network.into_iter().chain(disk).collect()
+}
+
 /// Returns a warning unless every local token is confined to its own host.
 fn access_warning(ledger: &Ledger) -> Option<AccessWarning> {
     Some(match ledger.local_token_scope() {
@@ -200,4 +235,24 @@ fn count_open(incidents: &[Incident]) -> usize {
         .iter()
         .filter(|i| i.state == IncidentState::Open)
         .count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_latency_beyond_the_limit_is_a_problem() {
+        let problems = |round_trip, sync| {
+            let voter = hale_model::Keypair::from_seed(&[1; 32]).node_id();
+            let latency = Latency {
+                round_trip: Some((voter, Duration::from_millis(round_trip))),
+                sync: Duration::from_millis(sync),
+            };
+            latency_problems(latency, |_| "db-2".into()).join("\n")
+        };
+        assert_eq!(problems(300, 300), "");
+        assert!(problems(1400, 5).contains("voter db-2 is high: a round trip takes 1.4 s"));
+        assert!(problems(1, 2500).contains("slow: a sync of the Raft log takes 2.5 s"));
+    }
 }

@@ -81,7 +81,6 @@ pub struct Cluster {
 /// Returns timeouts with a long lease, so that a busy machine does not cause an election.
 pub fn test_timeouts() -> Timeouts {
     Timeouts {
-        election_min: Duration::from_millis(800),
         election_max: Duration::from_millis(1200),
         write: Duration::from_secs(60),
         ..Timeouts::default()
