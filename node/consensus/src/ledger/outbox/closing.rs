@@ -1,12 +1,13 @@
 //! Acknowledges and resolves alerts, at the receivers at which they were opened.
 
 use super::dependents::about_cause;
-use super::grouping::message;
+use super::grouping::{message, new};
 use super::{MAX_NAMED_HOSTS, Outbox, members, rises};
 use hale_model::notify::{
-    Acknowledgment, Alert, Delivery, Detail, Message, Notice, NoticeKind, Receiver,
+    Acknowledgment, Alert, AlertDetail, Delivery, Detail, Member, Message, Notice, NoticeKind,
+    Receiver,
 };
-use hale_model::{Digest, HostName, Timestamp};
+use hale_model::{Digest, HostName, Severity, Timestamp, Urgency};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Outbox {
@@ -77,6 +78,7 @@ impl Outbox {
         rises::add_pager_keys(&mut alert, &notice.detail.delivery.pager_keys);
         let is_cause = members::open(&alert, notice).is_some_and(|m| !m.is_dependent);
         members::end(&mut alert, notice.at, |m| members::is_subject(m, notice));
+        self.split_off_warnings(&mut alert, notice);
         let is_held = is_cause && !(notice.detail.delivery.every_anomaly && alert.is_open());
         if is_held && (notice.kind != NoticeKind::Recovered || alert.detail.closing.is_none()) {
             alert.detail.closing = Some(Box::new(notice.clone()));
@@ -98,6 +100,37 @@ impl Outbox {
         closing.id = notice.id;
         self.conclude(alert, closing, notice.at);
         informed
+    }
+
+    /// Moves the open members to a new alert if none of them has paged. A warning that several hosts
+    /// share can last for days, and must neither keep a page open nor absorb the next one.
+    fn split_off_warnings(&mut self, alert: &mut Alert, notice: &Notice) {
+        let is_warning = |member: &Member| {
+            let host = alert.hosts.get(&member.host);
+            !member.is_dependent && host.is_some_and(|host| !host.detail.has_paged)
+        };
+        let open = || alert.detail.members.iter().filter(|m| m.is_open());
+        let is_page = alert.detail.urgency == Urgency::Page;
+        let Some(first) = open().next().filter(|_| is_page && open().all(is_warning)) else {
+            return;
+        };
+        let mut rest = Alert {
+            key: alert.key.clone(),
+            title: first.title.clone(),
+            severity: Severity::Warning,
+            opened_at: first.joined_at,
+            detail: AlertDetail {
+                urgency: Urgency::Notice,
+                lead: first.incident.clone(),
+                members: open().cloned().collect(),
+                ..AlertDetail::default()
+            },
+            ..new(notice)
+        };
+        alert.detail.members.retain(|member| !member.is_open());
+        let hosts = std::mem::take(&mut alert.hosts).into_iter();
+        (rest.hosts, alert.hosts) = hosts.partition(|(_, host)| host.is_open);
+        self.put_alert(rest);
     }
 
     /// Sends the closing message of an alert whose members have all ended.

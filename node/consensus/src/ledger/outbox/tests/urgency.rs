@@ -159,3 +159,21 @@ fn an_alert_that_was_left_open_does_not_hide_the_next_outage() {
     assert_eq!(keys(&mut outbox, later(minor(ESCALATED, 0, 9))), None);
     assert_eq!(keys(&mut outbox, later(page(0, 10))).unwrap().len(), 1);
 }
+
+#[test]
+fn a_warning_on_another_host_neither_keeps_a_page_open_nor_absorbs_the_next() {
+    let mut outbox = Outbox::default();
+    for host in 0..3 {
+        assert_eq!(keys(&mut outbox, minor(ESCALATED, host, 0)), None);
+    }
+    for host in 0..2 {
+        let second = 10 + i64::from(host) * 10;
+        assert!(keys(&mut outbox, worse(host, second, "check")).is_some());
+        outbox.submit(minor(NoticeKind::Recovered, host, second + 5), &[]);
+        assert_eq!(deliver(&mut outbox, PAGER), ["recovered×1"]);
+    }
+    let open = Vec::from_iter(outbox.alerts().filter(|alert| alert.is_open()));
+    assert!(matches!(open[..], [alert] if alert.urgency() == Urgency::Notice));
+    assert_eq!(keys(&mut outbox, minor(NoticeKind::Recovered, 2, 60)), None);
+    assert!(outbox.alerts().all(|alert| !alert.is_open()));
+}
