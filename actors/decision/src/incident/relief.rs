@@ -11,6 +11,8 @@ const STABLE_PERIOD: Duration = Duration::from_secs(5);
 const STABLE_PERIOD_AFTER_CRASH: Duration = Duration::from_secs(15);
 /// Harm that returns within this time is flapping, and must be absent for twice its longest pause.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// A resource that is still used more than usual must stay below its threshold for this long.
+const HOVER_PERIOD: Duration = Duration::from_secs(60);
 /// An incident that is still open this long after its harm has another reason to be.
 const SETTLING_PERIOD: Duration = Duration::from_secs(60);
 
@@ -95,7 +97,8 @@ impl Open {
             return relief.record_harm(now);
         }
         // A resource that hovers around its threshold has not recovered.
-        let hovers = harm().any(|s| s.kind == SymptomKind::Limit)
+        let is_recent = |s: &Symptom| s.ended_at.is_some_and(|at| now.since(at) < HOVER_PERIOD);
+        let hovers = harm().any(|s| s.kind == SymptomKind::Limit && is_recent(s))
             && relief.verified_at.is_none()
             && self.recovery.has_elevated_usage();
         if harm().next().is_none() || self.fails || hovers || self.recovery.may_be_at_limit() {

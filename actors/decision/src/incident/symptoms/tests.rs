@@ -138,6 +138,18 @@ fn series_page_for_harm_and_never_for_load() {
 }
 
 #[test]
+fn a_disk_that_is_freed_in_part_recovers_once_it_stays_below_its_threshold() {
+    let is_open_after = |seconds: i64, freed_to: f64| {
+        let usage = |second| if second < 10 { 95.0 } else { freed_to };
+        let correlator = play((0..10 + seconds).map(|s| measured(s, &[(DISK, usage(s))])));
+        correlator.open().any(|incident| incident.urgency == Page)
+    };
+    assert!(is_open_after(50, 75.0));
+    assert!(!is_open_after(80, 75.0));
+    assert!(is_open_after(300, 89.0));
+}
+
+#[test]
 fn a_forecast_pages_only_if_the_growth_goes_on() {
     let filled = |seconds: i64, rate: f64| {
         incident((0..200).map(|s| measured(s, &[(DISK, 30.0 + rate * s.min(seconds) as f64)])))
