@@ -14,6 +14,8 @@ const STABLE_PERIOD: Duration = Duration::from_secs(10);
 const ONSET_PERIOD: Duration = Duration::from_secs(10);
 /// Sensors of different kinds detect one fault within this time of each other.
 const SENSOR_LAG: Duration = Duration::from_secs(30);
+/// A unit that goes down within this time of its failing check, or of being down, is the same fault.
+const COLLAPSE_PERIOD: Duration = Duration::from_secs(300);
 /// The pauses of a flapping check differ by about this much.
 const PAUSE_TOLERANCE: Duration = Duration::from_secs(2);
 /// Harm that has returned this often is flapping.
@@ -34,6 +36,8 @@ pub(super) struct Harm {
     /// The cause has been measured since it last appeared.
     pub(super) is_measured: bool,
     ended_at: Option<Timestamp>,
+    /// When the unit was last down during this harm.
+    down_at: Option<Timestamp>,
     returns: u32,
     longest_pause: Duration,
     is_fixed: bool,
@@ -49,6 +53,7 @@ impl Harm {
             explanation: None,
             is_measured: false,
             ended_at: None,
+            down_at: None,
             returns: 0,
             longest_pause: Duration::ZERO,
             is_fixed: false,
@@ -90,7 +95,9 @@ impl Harm {
         use SymptomKind::{Alert, Check, Down, Requests};
         match (self.kind, kind) {
             (Alert, _) | (_, Alert) => false,
-            (Down, Check | Requests) | (Check, Down | Requests) => true,
+            (Down, Check | Requests) | (Check, Requests) => true,
+            // The check may be a minor one that has failed for days.
+            (Check, Down) => since.since(self.down_at.unwrap_or(self.since)) <= COLLAPSE_PERIOD,
             (Check, Check) if !is_same_sensor => since.since(self.since) <= SENSOR_LAG,
             _ => since.since(self.since) <= ONSET_PERIOD,
         }
@@ -125,7 +132,9 @@ impl Outage {
             }
             has_appeared = true;
         }
+        let is_down = lasting.iter().any(|s| s.kind == SymptomKind::Down);
         for (key, harm) in &mut self.0 {
+            harm.down_at = is_down.then_some(now).or(harm.down_at);
             // The clock may have been set back.
             (harm.since, harm.seen_at) = (harm.since.min(now), harm.seen_at.min(now));
             if lasting.iter().all(|symptom| symptom.key != *key) {
@@ -160,7 +169,12 @@ impl Outage {
 
     /// Records the result of a measurement. `is_failing` says whether it found a fault.
     pub(super) fn explain(&mut self, found: Option<Explanation>, is_failing: bool) {
+        // The person who has the page for a check may stop the service to repair it.
+        let is_repair = found == Some(Explanation::Deliberate)
+            && (self.0.values())
+                .any(|h| h.kind == SymptomKind::Check && h.is_paged && h.is_lasting());
         for harm in self.0.values_mut() {
+            harm.is_paged |= is_repair && harm.kind == SymptomKind::Down;
             harm.is_measured = true;
             harm.explanation = match found {
                 _ if !is_explicable(harm.kind) => None,

@@ -114,7 +114,7 @@ fn check(steps: &[(i64, Step)], expected: &str) {
         ..Measurement::default()
     };
     let (mut pager, mut is_held, mut log) = (Pager::<u8>::default(), false, vec![]);
-    for second in 0..300 {
+    for second in 0..900 {
         let now = Timestamp::from_secs(second);
         for (_, step) in steps.iter().filter(|(at, _)| *at == second) {
             match *step {
@@ -248,6 +248,19 @@ fn more_harm_pages_again_and_other_symptoms_of_the_outage_do_not() {
         " page:escalated!@14",
     );
     after(&[(20, PASS), (40, FAIL)], " page:escalated!@45");
+}
+
+#[test]
+fn a_crash_long_after_a_failing_check_pages_again_and_a_stop_does_not() {
+    let down = Show("unit", Down, Urgency::Page);
+    let after = |more: &[(i64, Step)], expected: &str| {
+        let steps = [&[(0, FAIL), (6, ESCALATE)], more].concat();
+        check(&steps, &format!("page:escalated@8{expected}"));
+    };
+    after(&[(400, down)], " page:escalated!@405");
+    after(&[(400, STOP), (400, down)], "");
+    let crash_loop = (0..8).flat_map(|n| [(20 + n * 100, down), (40 + n * 100, End("unit"))]);
+    after(&Vec::from_iter(crash_loop), "");
 }
 
 #[test]
