@@ -28,7 +28,7 @@ pub enum Condition {
 pub enum Explanation {
     /// It runs, and passes its health check if it has one.
     Passing,
-    /// It ended without an error, or systemd is restarting it after a crash.
+    /// It ended without an error, or a supervisor may be restarting it after a crash.
     Recovering,
     /// A dependency is unavailable, and may only be restarting.
     Dependency,

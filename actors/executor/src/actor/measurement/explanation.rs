@@ -52,7 +52,8 @@ fn classify(
         Kind::Stopped | Kind::Maintenance => Explanation::Deliberate,
         Kind::DependencyDown => Explanation::Dependency,
         _ if may_be_starting && is_restarted => Explanation::Deliberate,
-        Kind::Starting if unit.is_none_or(|unit| unit.restarts == 0) => Explanation::Starting,
+        // Without a unit, a start cannot be distinguished from a supervisor's restart after a crash.
+        Kind::Starting if unit.is_some_and(|unit| unit.restarts == 0) => Explanation::Starting,
         Kind::Starting => Explanation::Recovering,
         Kind::None => Explanation::Passing,
         _ if is_deploying && !has_crashed => Explanation::Deploy,
@@ -93,5 +94,7 @@ mod tests {
             let found = classify(kind, Some(&unit), is_deploying, Duration::from_secs(20));
             assert_eq!(found, expected, "{kind:?} {unit:?}");
         }
+        let without_unit = classify(Kind::Starting, None, false, Duration::from_secs(20));
+        assert_eq!(without_unit, Some(Recovering));
     }
 }
