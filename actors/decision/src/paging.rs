@@ -157,6 +157,7 @@ impl<M: Clone> Pager<M> {
         let ending = |doubt: Option<&Doubt>| Ending {
             at: now,
             doubt: doubt.map(Doubt::to_string),
+            is_log_quiet: doubt == Some(&Doubt::OnlyLogged),
             hides_harm: tracked.outage.is_lasting()
                 && doubt.is_some_and(|doubt| *doubt != Doubt::OnlyLogged),
         };

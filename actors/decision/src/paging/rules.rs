@@ -321,6 +321,13 @@ impl<M: Clone> Tracked<M> {
         if is_settling {
             return None;
         }
+        // Nothing more can be measured for errors that have stopped.
+        if ending.is_log_quiet && self.alert.iter().any(|a| a.urgency < Urgency::Page) {
+            return Some(Message {
+                doubt: Some(doubt),
+                ..self.recovered()
+            });
+        }
         let hides_harm = std::mem::take(&mut ending.hides_harm) && !self.is_paged();
         let expects_more = |alert: OpenAlert| {
             let was_warning = [ESCALATED, NoticeKind::Raised].contains(&alert.kind);

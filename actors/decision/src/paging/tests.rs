@@ -18,6 +18,7 @@ enum Step {
     Outcome(OutcomeStatus),
     Resolve,
     Lose,
+    Quiet,
     Window(bool),
     EveryAnomaly,
     Quorum(bool),
@@ -64,12 +65,13 @@ fn change(step: Step, now: Timestamp, incident: &mut Incident) -> Option<Change>
                 .find(|s| s.key == key)?
                 .ended_at = Some(now)
         }
-        Resolve | Lose => incident.resolved_at = Some(now),
+        Resolve | Lose | Quiet => incident.resolved_at = Some(now),
         _ => return None,
     }
     Some(match step {
         Resolve => Change::Resolved(incident.clone()),
         Lose => Change::Closed(incident.clone(), Doubt::StateLost),
+        Quiet => Change::Closed(incident.clone(), Doubt::OnlyLogged),
         _ if incident.opened_at == now => Change::Opened(incident.clone()),
         _ => Change::Updated(incident.clone()),
     })
@@ -277,6 +279,16 @@ fn a_warning_is_one_notice_and_neither_hides_nor_prolongs_an_outage() {
         ],
         "notice:escalated@8 page:escalated!@45 page:recovered@90",
     );
+}
+
+#[test]
+fn logged_errors_that_stop_are_closed_if_they_were_announced() {
+    let logged = (0, Show("log", Logged, Urgency::Notice));
+    check(
+        &[logged, (6, ESCALATE), (90, Quiet)],
+        "notice:escalated@8 notice:recovered@90",
+    );
+    check(&[logged, (90, Quiet)], "");
 }
 
 #[test]

@@ -55,6 +55,9 @@ pub(super) struct Tracked<M> {
 pub(super) struct Ending {
     pub(super) at: Timestamp,
     pub(super) doubt: Option<String>,
+    /// Only log lines showed the fault, and they have stopped.
+    #[serde(default)]
+    pub(super) is_log_quiet: bool,
     /// Harm lasted until it could no longer be measured.
     pub(super) hides_harm: bool,
 }
