@@ -31,8 +31,8 @@ Examples:
   hale maintenance run --reason 'security updates' -- apt-get -y upgrade
 
 The window lasts as long as the command, which runs without a shell and receives this process's
-signals. If this process is killed, the window expires within 60 s. Hale then handles whatever is
-still broken.
+signals; in a terminal, SIGINT and SIGQUIT come only from the keyboard. If this process is killed,
+the window expires within 60 s. Hale then handles whatever is still broken.
 
 The exit code is the command's, 128+N after signal N, 126 if it cannot be run, and 127 if it does
 not exist. If no window can be started, the command does not run, unless --best-effort is given.")]
