@@ -23,7 +23,7 @@ mod tests;
 mod tracked;
 
 pub use dependents::Inquiry;
-pub use root_cause::{Failure, Upstream};
+pub use root_cause::{Failure, Upstream, Upstreams};
 
 use crate::incident::{Change, Doubt};
 use hale_model::map::Root;

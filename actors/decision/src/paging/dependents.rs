@@ -1,6 +1,6 @@
 //! Moves incidents into and out of the alerts of their root causes.
 
-use super::root_cause::{Dependent, Failure, Link, Upstream, is_resource};
+use super::root_cause::{Dependent, Failure, Link, Upstream, Upstreams, is_resource};
 use super::tracked::Tracked;
 use super::{Message, Pager, alert_key};
 use hale_model::briefing::headline;
@@ -22,6 +22,9 @@ pub(super) struct Grouping {
     pub(super) link: Option<Link>,
     pub(super) recovered_at: Option<Timestamp>,
     is_silent: bool,
+    /// A dependency counts it among its own causes.
+    #[serde(default)]
+    is_in_cycle: bool,
     /// The incident that has joined an alert without a message, and that alert's key.
     pub(super) joined: Option<(IncidentId, String)>,
     /// It paged without a root, and so keeps its own alert.
@@ -91,7 +94,7 @@ impl<M: Clone> Pager<M> {
     }
 
     /// Finds an incident's root, given the state of its dependencies.
-    pub fn link(&mut self, now: Timestamp, id: &IncidentId, upstreams: &[Upstream]) {
+    pub fn link(&mut self, now: Timestamp, id: &IncidentId, upstreams: &Upstreams) {
         let local = self.failures(now);
         let Some(tracked) = self.incidents.get_mut(id).filter(|t| t.may_have_root()) else {
             return;
@@ -110,7 +113,9 @@ impl<M: Clone> Pager<M> {
         };
         let link = dependent.find(&local, upstreams);
         let (grouping, may_depend) = (&mut tracked.grouping, blame.allows_dependency());
-        grouping.is_silent = link.is_none() && may_depend && upstreams.contains(&Upstream::Silent);
+        grouping.is_silent =
+            link.is_none() && may_depend && upstreams.all().any(|u| *u == Upstream::Silent);
+        grouping.is_in_cycle = may_depend && upstreams.lead_back_to(id);
         if link.is_some() {
             grouping.recovered_at = None;
         } else if grouping.link.is_some() && may_depend && !grouping.is_silent {
@@ -212,6 +217,7 @@ impl<M: Clone> Tracked<M> {
                 .any(|s| matches!(s.kind, Down | Check | Requests))
                 || matches!(self.grouping.blame, Some(Blame::Disk(_))),
             is_paged: link.map_or(self.grouping.is_independent, |link| link.is_paged),
+            is_in_cycle: link.map_or(self.grouping.is_in_cycle, |link| link.is_in_cycle),
             resources: harm
                 .map(|s| &s.key)
                 .filter(|key| is_resource(key))

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// A dependent may detect a fault this much earlier than its dependency does.
 const MAX_HEAD_START: Duration = Duration::from_secs(20);
+/// A service that has worked for this long without a dependency does not need it.
+const MAX_LAG: Duration = Duration::from_secs(90);
 /// An outage this long after a resource became scarce is more harm, and pages again.
 const WORSENING_DELAY: Duration = Duration::from_secs(60);
 /// Limit on the incidents between a dependent and its root.
@@ -35,6 +37,9 @@ pub struct Failure {
     pub(super) is_paged: bool,
     /// The keys of its symptoms that are about a resource of the host.
     pub(super) resources: Vec<String>,
+    /// Its root has no root only because that would close a cycle.
+    #[serde(default)]
+    pub(super) is_in_cycle: bool,
 }
 
 /// A dependency that is not known to work.
@@ -42,10 +47,33 @@ pub struct Failure {
 pub enum Upstream {
     /// Its node reports this failure, of the service or of the host.
     Failing(Failure),
-    /// Its host is dead, or it is an outside address that was measured as down.
-    Down(Root),
+    /// Its host is dead, or it is an outside address that was measured as down. With the time for
+    /// which that has been known.
+    Down(Root, Duration),
     /// Its node does not respond.
     Silent,
+}
+
+/// What is wrong with a service's dependencies.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Upstreams {
+    /// The one whose address the service was measured to miss.
+    pub named: Vec<Upstream>,
+    /// All others.
+    pub others: Vec<Upstream>,
+}
+
+impl Upstreams {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Upstream> {
+        self.named.iter().chain(&self.others)
+    }
+
+    /// Returns whether one of them counts an incident among its own causes.
+    pub(super) fn lead_back_to(&self, id: &IncidentId) -> bool {
+        self.all().any(|upstream| {
+            matches!(upstream, Upstream::Failing(other) if other.path.iter().skip(1).any(|i| i == id))
+        })
+    }
 }
 
 /// An incident's way to its root.
@@ -58,6 +86,9 @@ pub(super) struct Link {
     pub(super) is_paged: bool,
     /// The root's page does not cover the dependent's harm.
     pub(super) is_worse: bool,
+    /// See [`Failure::is_in_cycle`].
+    #[serde(default)]
+    pub(super) is_in_cycle: bool,
 }
 
 /// An incident whose root is sought.
@@ -82,7 +113,7 @@ fn mount(key: &str) -> Option<&str> {
 
 impl Dependent<'_> {
     /// Returns the link to the deepest failure, given the others of this host and the dependencies.
-    pub(super) fn find(&self, local: &[Failure], upstreams: &[Upstream]) -> Option<Link> {
+    pub(super) fn find(&self, local: &[Failure], upstreams: &Upstreams) -> Option<Link> {
         let is_other = |failure: &&Failure| failure.path.first() != Some(self.id);
         let mut scarce = local
             .iter()
@@ -99,27 +130,48 @@ impl Dependent<'_> {
         if !self.blame.allows_dependency() || !self.own.resources.is_empty() {
             return None;
         }
-        let links = upstreams.iter().filter_map(|upstream| match upstream {
-            Upstream::Failing(other) if is_other(&other) && self.suffers_from(other) => {
-                self.follow(other)
-            }
-            Upstream::Down(root) => Some(Link {
-                root: root.clone(),
-                path: vec![],
-                is_paged: false,
-                is_worse: false,
-            }),
-            _ => None,
-        });
+        // Errors that name no address may be about any dependency.
+        let is_any_blamed = matches!(self.blame, Blame::Dependency(None) | Blame::Disk(None));
+        let named = upstreams.named.iter().map(|upstream| (upstream, true));
+        let others = upstreams
+            .others
+            .iter()
+            .map(|upstream| (upstream, is_any_blamed));
+        let links = named
+            .chain(others)
+            .filter_map(|(upstream, is_blamed)| match upstream {
+                Upstream::Failing(other)
+                    if is_other(&other) && self.suffers_from(other, is_blamed) =>
+                {
+                    self.follow(other)
+                }
+                Upstream::Down(root, lasted) => {
+                    let is_linked = self.link.is_some_and(|link| link.root == *root);
+                    (is_blamed || is_linked || self.began_soon_after(*lasted)).then(|| Link {
+                        root: root.clone(),
+                        path: vec![],
+                        is_paged: false,
+                        is_worse: false,
+                        is_in_cycle: false,
+                    })
+                }
+                _ => None,
+            });
         // Of two faults, it stays with the one that it has. The other has an alert of its own.
         links.min_by_key(|link| {
             let is_new = self.link.is_none_or(|old| old.root.key != link.root.key);
             (
+                link.is_in_cycle,
                 link.root.kind == RootKind::Outside,
                 is_new,
                 link.root.key.clone(),
             )
         })
+    }
+
+    /// Returns whether it did not work for long during a failure that has lasted this long.
+    fn began_soon_after(&self, lasted: Duration) -> bool {
+        lasted <= self.own.lasted.saturating_add(MAX_LAG)
     }
 
     /// Returns whether it fails for lack of the resource that another incident is about.
@@ -136,19 +188,18 @@ impl Dependent<'_> {
         (self.own.service.is_some() || other.is_paged) && other.resources.iter().any(is_needed)
     }
 
-    fn suffers_from(&self, other: &Failure) -> bool {
+    fn suffers_from(&self, other: &Failure, is_blamed: bool) -> bool {
         if other.service.is_none() {
             // The dependency passes its checks, but rejects requests for lack of space.
             return matches!(self.blame, Blame::Disk(None) | Blame::Dependency(None))
                 && other.resources.iter().any(|key| mount(key).is_some());
         }
-        let is_blamed = *self.blame != Blame::Unknown;
         let is_linked = self
             .link
             .is_some_and(|link| link.path.first() == other.path.first());
-        is_blamed
-            || other.is_down
-                && (is_linked || self.own.lasted <= other.lasted.saturating_add(MAX_HEAD_START))
+        let is_simultaneous = self.own.lasted <= other.lasted.saturating_add(MAX_HEAD_START)
+            && self.began_soon_after(other.lasted);
+        is_blamed || other.is_down && (is_linked || is_simultaneous)
     }
 
     fn follow(&self, other: &Failure) -> Option<Link> {
@@ -167,107 +218,10 @@ impl Dependent<'_> {
             path: other.path.clone(),
             is_paged: other.is_paged,
             is_worse: false,
+            is_in_cycle: other.is_in_cycle,
         })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use hale_model::Timestamp;
-
-    fn failure(n: i64, lasted: u64) -> Failure {
-        let id = IncidentId::at(Timestamp::from_secs(n), 0);
-        let root = Root {
-            kind: RootKind::Incident,
-            host: None,
-            service: None,
-            incident: Some(id.clone()),
-            title: String::new(),
-            key: n.to_string(),
-        };
-        Failure {
-            service: "shop".parse().ok(),
-            root,
-            path: vec![id],
-            lasted: Duration::from_secs(lasted),
-            is_down: true,
-            is_paged: false,
-            resources: vec![],
-        }
-    }
-
-    fn find(own: &Failure, blame: &Blame, link: Option<&Link>, other: Failure) -> Option<Link> {
-        let dependent = Dependent {
-            id: &own.path[0],
-            own,
-            blame,
-            link,
-        };
-        match other.service {
-            Some(_) => dependent.find(&[], &[Upstream::Failing(other)]),
-            None => dependent.find(&[other], &[]),
-        }
-    }
-
-    #[test]
-    fn a_dependent_with_a_cause_of_its_own_has_no_root() {
-        for (blame, lasted, is_down, expected) in [
-            (Blame::Unknown, 12, true, true),
-            (Blame::Own, 12, true, false),
-            (Blame::Unknown, 45, true, false),
-            (Blame::Unknown, 12, false, false),
-            (Blame::Dependency(None), 45, false, true),
-        ] {
-            let other = Failure {
-                is_down,
-                ..failure(1, 10)
-            };
-            let link = find(&failure(0, lasted), &blame, None, other);
-            assert_eq!(link.is_some(), expected, "{blame:?} {lasted} {is_down}");
-        }
-    }
-
-    #[test]
-    fn a_full_disk_explains_only_a_service_that_writes_to_it() {
-        for (path, lasted, expected) in [
-            ("/data/wal", 20, Some(false)),
-            ("/data/wal", 900, Some(true)),
-            ("/database", 20, None),
-        ] {
-            let disk = Failure {
-                service: None,
-                is_down: false,
-                resources: vec!["disk:/data".into()],
-                ..failure(1, lasted)
-            };
-            let link = find(&failure(0, 5), &Blame::Disk(Some(path.into())), None, disk);
-            assert_eq!(link.map(|link| link.is_worse), expected);
-        }
-    }
-
-    #[test]
-    fn a_cycle_settles_on_its_oldest_incident() {
-        for size in 2..6 {
-            let mut links: Vec<Option<Link>> = vec![None; size];
-            for _ in 0..20 {
-                links = Vec::from_iter((0..size).map(|n| {
-                    let next = (n + 1) % size;
-                    let mut other = failure(next as i64, 5);
-                    if let Some(link) = links[next].clone() {
-                        other.root = link.root;
-                        other.path.extend(link.path);
-                    }
-                    find(
-                        &failure(n as i64, 5),
-                        &Blame::Unknown,
-                        links[n].as_ref(),
-                        other,
-                    )
-                }));
-            }
-            assert_eq!(links.remove(0), None);
-            assert!(links.into_iter().all(|link| link.unwrap().root.key == "0"));
-        }
-    }
-}
+mod tests;

@@ -104,9 +104,17 @@ async fn read(facts: &Facts, incident: &Incident) -> Measurement {
         .iter()
         .flatten()
         .any(|change| change.evidence.is_some());
+    let is_paused = match cause {
+        Some(cause) if cause.kind == Kind::Hung => {
+            (known(facts.service()).await.flatten()).is_some_and(|service| service.is_suspended)
+        }
+        _ => false,
+    };
     Measurement {
         explanation,
-        blame: cause.map(|cause| blame(cause, is_tied)).unwrap_or_default(),
+        blame: cause
+            .map(|cause| blame(cause, is_tied || is_paused))
+            .unwrap_or_default(),
         condition: cause.map(condition).unwrap_or_default(),
         kind: cause
             .map(|cause| format!("{:?}", cause.kind))
@@ -157,14 +165,15 @@ fn condition(cause: &Cause) -> Condition {
     }
 }
 
-/// `is_tied` says whether evidence ties a change of the service to the failure.
-fn blame(cause: &Cause, is_tied: bool) -> Blame {
+/// `is_own` is set if the service is paused, or evidence ties one of its changes to the failure.
+fn blame(cause: &Cause, is_own: bool) -> Blame {
     let measured = |value: &Option<String>| value.clone().filter(|_| cause.is_confirmed);
     match cause.kind {
-        _ if is_tied => Blame::Own,
+        _ if is_own => Blame::Own,
         Kind::DependencyDown => Blame::Dependency(measured(&cause.peer)),
         Kind::DiskFull | Kind::ReadOnlyFilesystem => Blame::Disk(measured(&cause.path)),
         Kind::OutOfMemory if cause.is_confirmed => Blame::Memory,
+        Kind::ResourceLimit if cause.is_confirmed => Blame::Own,
         // A client logs the errors of its server.
         Kind::QueryRejected | Kind::ResourceLimit | Kind::OutOfMemory => Blame::Dependency(None),
         Kind::None | Kind::Starting | Kind::Hung | Kind::Erroring | Kind::Busy | Kind::Unknown => {
@@ -189,6 +198,18 @@ fn describe(cause: &Cause) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_is_blamed_on_a_dependency_only_if_it_was_not_measured_here() {
+        for (is_confirmed, expected) in [(true, Blame::Own), (false, Blame::Dependency(None))] {
+            let cause = Cause {
+                kind: Kind::ResourceLimit,
+                is_confirmed,
+                ..Cause::default()
+            };
+            assert_eq!(blame(&cause, false), expected);
+        }
+    }
 
     #[test]
     fn a_cause_is_described_with_its_redacted_evidence() {

@@ -7,13 +7,18 @@ use hale_model::{HostName, NodeId, sync};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{RwLock, RwLockReadGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// How long the time of a member's failure is remembered.
+const LOSS_RETENTION: Duration = Duration::from_secs(3600);
 
 #[derive(Default)]
 struct View {
     members: Vec<Member>,
     /// When each live member was first seen alive.
     since: BTreeMap<NodeId, Instant>,
+    /// When each member that was seen alive has failed.
+    lost_at: BTreeMap<NodeId, Instant>,
     counts: Counts,
 }
 
@@ -37,9 +42,18 @@ impl Members {
                 (node, view.since.get(&node).copied().unwrap_or(now))
             })
             .collect();
+        let View { since, lost_at, .. } = &mut *view;
+        let lost = since.keys().filter(|node| !alive.contains_key(node));
+        lost_at.extend(lost.map(|node| (*node, now)));
+        lost_at.retain(|node, at| !alive.contains_key(node) && now - *at < LOSS_RETENTION);
         view.since = alive;
         view.members = members;
         view.counts = counts;
+    }
+
+    /// Returns for how long a node has been down, if this node saw it fail within the last hour.
+    pub(crate) fn lost_for(&self, node: &NodeId) -> Option<Duration> {
+        self.read().lost_at.get(node).map(Instant::elapsed)
     }
 
     /// Returns a node's last known address.

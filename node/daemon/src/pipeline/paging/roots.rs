@@ -5,7 +5,7 @@ use crate::pipeline::Context;
 use crate::pipeline::watch::HOST_DOWN_KEY;
 use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_URGENCY;
-use hale_decision::paging::{Failure, Inquiry, Upstream};
+use hale_decision::paging::{Failure, Inquiry, Upstream, Upstreams};
 use hale_host::health::{Attempt, Probe};
 use hale_model::map::{Root, RootKind, Source, Target};
 use hale_model::measurement::Measurement;
@@ -171,7 +171,7 @@ impl Context {
                 .take(MAX_DEPENDENCIES)
                 .map(|d| (d.address, d.target)),
         );
-        let mut upstreams = vec![];
+        let (mut named, mut named_edge) = (vec![], None);
         if let Some(peer) = inquiry.peer {
             if let Some(service) = &inquiry.service {
                 self.map.add(service, &peer, Source::Measured);
@@ -181,15 +181,20 @@ impl Context {
                 None => timeout(ADDRESS_TIMEOUT, self.map.resolve(&peer)).await.ok(),
             };
             if matches!(target, Some(Target::Outside | Target::Host(_))) {
-                upstreams.extend(self.outside(&peer).map(Upstream::Down));
+                named.extend(
+                    self.outside(&peer)
+                        .map(|root| Upstream::Down(root, Duration::ZERO)),
+                );
             }
             edges.retain(|(address, _)| *address != peer);
-            edges.extend(target.map(|target| (peer, target)));
+            named_edge = target.map(|target| (peer, target));
         }
-        let tasks = edges
-            .into_iter()
-            .map(|(address, target)| Arc::clone(&self).examine(address, target));
-        upstreams.extend(JoinSet::from_iter(tasks).join_all().await.concat());
+        let examine = |(address, target)| Arc::clone(&self).examine(address, target);
+        let named_task = JoinSet::from_iter(named_edge.map(examine));
+        let other_tasks = JoinSet::from_iter(edges.into_iter().map(examine));
+        named.extend(named_task.join_all().await.concat());
+        let others = other_tasks.join_all().await.concat();
+        let upstreams = Upstreams { named, others };
         lock(&self.paging.pager).link(now(), &inquiry.incident, &upstreams);
         // A root that is further away must learn of the deadline too.
         let root = inquiry
@@ -234,7 +239,11 @@ impl Context {
         {
             return vec![];
         }
-        vec![Upstream::Down(dead_host(host, service))]
+        let lasted = peer.and_then(|(cluster, node)| cluster.members.lost_for(&node));
+        vec![Upstream::Down(
+            dead_host(host, service),
+            lasted.unwrap_or(Duration::MAX),
+        )]
     }
 
     fn node_on(&self, host: &HostName) -> Option<NodeId> {

@@ -3,7 +3,7 @@
 use super::node::Node;
 use super::{DEADLINE, END, Fault, Random, Response, Story};
 use hale_consensus::ledger::outbox::Outbox;
-use hale_decision::paging::Upstream;
+use hale_decision::paging::{Upstream, Upstreams};
 use hale_model::Digest;
 use std::ops::Range;
 
@@ -23,7 +23,10 @@ fn story(service: &'static str, fault: Fault, response: Response, during: Range<
 fn link(nodes: &mut [Node], n: usize) {
     let at = nodes[n].at();
     let failures = nodes[n - 1].pager.failures(at).into_iter();
-    let upstreams = Vec::from_iter(failures.map(Upstream::Failing));
+    let upstreams = Upstreams {
+        named: vec![],
+        others: failures.map(Upstream::Failing).collect(),
+    };
     for inquiry in nodes[n].pager.inquiries(at) {
         nodes[n].pager.link(at, &inquiry.incident, &upstreams);
         if let Some((root, waited)) = inquiry.root.and_then(|r| r.incident).zip(inquiry.waited) {
