@@ -269,7 +269,7 @@ impl Ledger {
         }
         match (trial.map(|trial| trial.state), verdict) {
             (Some(State::Verified), Helped) => self.settle(fence, Some(State::Helped)),
-            (Some(State::Verified), Persists | Lost) => {
+            (Some(State::Verified), Persists | Lost) | (Some(State::Helped), Persists) => {
                 self.settle(fence, Some(State::Failed(index)))
             }
             (Some(State::Helped | State::Failed(_)), Obsolete) => self.settle(fence, None),

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 /// A fault must stay away for this long.
 const SOAK_PERIOD: Duration = Duration::from_secs(10);
+/// While its rollout lasts, a fault that returns within this time turns a success into a failure.
+const RELAPSE_PERIOD: Duration = Duration::from_secs(60);
 /// A fault must be gone this long after its run. It exceeds the default collection interval.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(35);
 /// Another host must have given its verdict after this time.
@@ -81,6 +83,9 @@ impl Observer {
                     }
                     None => (age >= RECOVERY_TIMEOUT).then_some(Persists),
                 },
+                State::Helped if health == Health::Failing && age < RELAPSE_PERIOD => {
+                    Some(Persists)
+                }
                 State::Helped => {
                     (health == Health::Failing || !ledger.is_rolling_out(key)).then_some(Obsolete)
                 }

@@ -109,6 +109,24 @@ fn two_failures_stop_every_restart_with_one_message_until_the_fault_ends() {
 }
 
 #[test]
+fn a_relapse_during_the_rollout_turns_a_success_into_a_failure() {
+    let mut ledger = cluster();
+    run_verified(&mut ledger, 0, 1);
+    assert_eq!(refused(&mut ledger, restart(2, 3)), Refusal::AwaitsTurn);
+    observe(&mut ledger, 0, &[(Health::Healthy, 12)]);
+    run_verified(&mut ledger, 1, 2);
+    observe(&mut ledger, 1, &[(Health::Healthy, 3)]);
+    for by in [0, 1] {
+        observe(&mut ledger, by, &[(Health::Failing, 1)]);
+    }
+    let refusal = refused(&mut ledger, restart(2, 3));
+    assert!(
+        matches!(refusal, Refusal::RolloutStopped { .. }),
+        "{refusal}"
+    );
+}
+
+#[test]
 fn a_stop_spares_a_crash_a_later_fault_and_a_manual_run() {
     for other in [
         restart_for(2, 3, 0, true),
