@@ -26,7 +26,8 @@ Examples:
   hale approve apr_... --plan sha256:...            only if the plan has not changed
 
 Exits with 4 if you lack the role, the plan changed, or the request is no longer pending.
-For an alert, it exits with 4 if any answer was refused; the others stand.")]
+For an alert, it exits with 4 if any answer was refused; the others stand. If its plans differ,
+a terminal asks for confirmation, unless --plan names them.")]
 pub(crate) struct ApproveArgs {
     /// Approval or alert ID; omit it to list pending approvals
     #[arg(value_name = "APPROVAL")]

@@ -171,7 +171,7 @@ fn api_error(problem: Problem) -> CliError {
 }
 
 /// Asks for confirmation on the terminal.
-fn confirm(question: &str) -> Result<bool, CliError> {
+pub(super) fn confirm(question: &str) -> Result<bool, CliError> {
     let failed = |source| CliError::file("read", "standard input", source);
     if !io::stdin().is_terminal() {
         return Err(CliError::usage(

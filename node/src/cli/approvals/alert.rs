@@ -2,6 +2,7 @@
 
 use super::{ResponseArgs, show, waiting};
 use crate::cli::client::part;
+use crate::cli::members::confirm;
 use crate::cli::out::{Out, Style};
 use crate::cli::{CliError, Client, Exit, operator};
 use hale_api::explain::request_briefing;
@@ -9,6 +10,7 @@ use hale_api::{
     AlertAnswer, AlertAnswerRequest, AlertAnswers, AlertView, ApprovalView, Problem, fold_plans,
 };
 use hale_model::ledger::ApprovalState;
+use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 const EXIT_REFUSED: u8 = 4;
@@ -37,9 +39,16 @@ pub(super) async fn answer(
         let error = Problem::refused(message, format!("hale why {id}")).into();
         return Err(CliError::Api { status: 409, error });
     }
-    fold_plans(&shown)
-        .iter()
-        .try_for_each(|group| show_group(group, out))?;
+    let groups = fold_plans(&shown);
+    groups.iter().try_for_each(|group| show_group(group, out))?;
+    // The page showed only one of the plans.
+    let is_unseen = word == "approve" && groups.len() > 1 && reviewed.is_empty();
+    let is_interactive = io::stdin().is_terminal() && out.shows_progress();
+    let question = format!("Approve these {} different plans?", groups.len());
+    if is_unseen && is_interactive && !confirm(&question)? {
+        out.line("Nothing was approved.")?;
+        return Ok(ExitCode::FAILURE);
+    }
     let request = AlertAnswerRequest {
         by: operator(response.by),
         plans: shown
