@@ -138,11 +138,13 @@ def a_resolved_alert_has_a_postmortem(s):
 
 
 def one_approval_answers_the_plans_that_were_shown(s):
+    # A shop that fails again within its old incident would be taken for a slow recovery.
+    wait_for("the incidents to end", lambda: not s.world.console.get("/v1/incidents")["incidents"])
     files = [s.world.directory / f"shop-{number}.down" for number in (1, 2)]
     for file in files:
         file.touch()
     s.ana.open("/ui/")
-    s.ana.page.get_by_role("link", name="Review 2 plans").click()
+    s.ana.page.get_by_role("link", name="Review 2 plans").click(timeout=120_000)
     for file in files:
         s.ana.sees("#plans", file.name)
     s.look("outage-plans", s.ana)

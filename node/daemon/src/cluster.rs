@@ -102,7 +102,7 @@ pub(crate) struct Shared {
     pub(crate) api_runtime: Handle,
     /// Serves forwarded requests. Set once the API has started.
     pub(crate) internal: OnceLock<Internal>,
-    /// Tells dependents what is failing. Set once the pipeline has started.
+    /// Reports failures to dependents. Set once the pipeline has started.
     pub(crate) failures: OnceLock<failures::Responder>,
     /// Node-to-node RPCs, carried as actor calls.
     pub(crate) gateway: OnceLock<Gateway>,

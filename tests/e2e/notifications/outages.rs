@@ -31,7 +31,7 @@ impl OnCall {
 
     fn config(&self) -> String {
         format!(
-            "[notify]\ndeadline = '10s'\ngroup_wait = '100ms'\nevery_anomaly = false\n\
+            "[notify]\ndeadline = '10s'\ngroup_wait = '100ms'\nevery_anomaly = false\ndigest = false\n\
              [notify.webhook.oncall]\nurl = '{}'\nsecret = 'unverified'\n",
             self.url
         )

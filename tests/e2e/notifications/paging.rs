@@ -38,7 +38,7 @@ impl Webhook {
     fn config(&self) -> String {
         let url = &self.url;
         format!(
-            "[notify]\nwebhook_url = \"{url}/page\"\n\
+            "[notify]\ndigest = false\nwebhook_url = \"{url}/page\"\n\
              [heartbeat]\nurl = \"{url}/beat\"\ninterval = \"1s\"\n"
         )
     }

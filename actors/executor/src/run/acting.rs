@@ -258,7 +258,7 @@ impl Run {
                 }
             }
             _ if result.must_escalate => {
-                // The name of a check that the playbook does not contain would tell a person nothing.
+                // The name of a check that the playbook does not contain would mean nothing to an operator.
                 let why = match line.step.starts_with("default:") {
                     true => line.message.clone(),
                     false => format!("`{}`: {}", line.step, line.message),

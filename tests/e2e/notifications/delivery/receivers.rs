@@ -62,6 +62,7 @@ impl Receivers {
 [notify]
 webhook_url = "{url}/text/{SECRET}"
 group_wait = "500ms"
+digest = false
 [notify.webhook.main]
 url = "{url}/hook"
 secret = "{SECRET}"

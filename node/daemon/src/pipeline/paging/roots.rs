@@ -49,7 +49,7 @@ struct Response {
     paged: BTreeMap<IncidentId, Vec<Receiver>>,
 }
 
-/// What this node has learned from others, and what it tells them.
+/// What this node has learned from others, and what it reports to them.
 #[derive(Default)]
 pub(super) struct Roots {
     responses: Mutex<BTreeMap<HostName, (Instant, Arc<Response>)>>,
