@@ -91,6 +91,11 @@ fn unit(event: &Event) -> String {
         (EventKind::UnitDown, Some("exited")) => format!("{name} has exited with status 0"),
         (EventKind::UnitDown, Some("stopping")) => format!("{name} is stuck stopping"),
         (EventKind::UnitDown, _) => format!("{name} is stopped"),
+        // systemd resets the result when it starts the unit again.
+        _ if field(event, "result") == Some("success") => match is_looping {
+            true => format!("{name} keeps crashing"),
+            false => format!("{name} has failed"),
+        },
         _ if is_looping => format!("{name} keeps crashing: {how}"),
         _ => format!("{name} has failed: {how}"),
     }

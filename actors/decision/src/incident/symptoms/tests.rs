@@ -101,6 +101,21 @@ fn the_title_follows_the_error_of_a_check_unless_that_is_momentary() {
 }
 
 #[test]
+fn a_failed_unit_is_not_described_by_the_result_of_its_next_start() {
+    for (result, title) in [
+        ("watchdog", "shop has failed: systemd reports watchdog"),
+        ("success", "shop has failed"),
+    ] {
+        let failed = event(EventKind::UnitFailed, EventSource::Unit, "shop.service");
+        let failed = [failed.with("result", result)];
+        assert_eq!(
+            super::of_event(&failed[0], &cycle(0, &[], &failed)).text,
+            title
+        );
+    }
+}
+
+#[test]
 fn series_page_for_harm_and_never_for_load() {
     let (errors, served) = (r#"http_total{code="503"}"#, r#"http_total{code="200"}"#);
     let slow = ("health.latency_seconds", 2.0);
@@ -139,14 +154,15 @@ fn series_page_for_harm_and_never_for_load() {
 
 #[test]
 fn a_disk_that_is_freed_in_part_recovers_once_it_stays_below_its_threshold() {
-    let is_open_after = |seconds: i64, freed_to: f64| {
+    let has_recovered = |seconds: i64, freed_to: f64| {
         let usage = |second| if second < 10 { 95.0 } else { freed_to };
         let correlator = play((0..10 + seconds).map(|s| measured(s, &[(DISK, usage(s))])));
-        correlator.open().any(|incident| incident.urgency == Page)
+        let incident = correlator.open().next().unwrap();
+        correlator.recovered_at(&incident.id).is_some()
     };
-    assert!(is_open_after(50, 75.0));
-    assert!(!is_open_after(80, 75.0));
-    assert!(is_open_after(300, 89.0));
+    assert!(!has_recovered(50, 75.0));
+    assert!(has_recovered(80, 75.0));
+    assert!(!has_recovered(300, 89.0));
 }
 
 #[test]
