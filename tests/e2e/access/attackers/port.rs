@@ -3,10 +3,25 @@
 use super::fleet::Fleet;
 use super::forged::{RESPONSE_TIMEOUT, endpoint, key};
 use super::{FLOOD, HANDSHAKE, runtime};
+use hale_harness::{WAIT_TIMEOUT, wait_until};
 use hale_transport::Lane;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+/// Half of the default receive buffer of a socket.
+const MAX_UNREAD_BYTES: u64 = 100 << 10;
+
+/// Returns the size of a UDP socket's receive queue.
+fn unread_bytes(socket: SocketAddr) -> u64 {
+    let table = std::fs::read_to_string("/proc/net/udp").unwrap();
+    let port = format!(":{:04X}", socket.port());
+    let mut rows = table.lines().map(|l| Vec::from_iter(l.split_whitespace()));
+    // A row can be missed while other sockets come and go.
+    let row = rows.find(|row| row[1].ends_with(&port));
+    let queue = row.and_then(|row| u64::from_str_radix(row[4].split_once(':')?.1, 16).ok());
+    queue.unwrap_or(u64::MAX)
+}
 
 /// A deterministic pseudorandom generator (Knuth's MMIX).
 struct Noise(u64);
@@ -172,8 +187,11 @@ fn packet_floods_do_not_disrupt_the_cluster() {
                 .collect();
             for (n, (socket, packet)) in sockets.iter().zip(&initials).enumerate() {
                 let _ = socket.send_to(packet, ports[0]);
+                // A packet that the kernel drops is never counted.
                 if n % 8 == 0 {
-                    std::thread::park_timeout(Duration::from_millis(2));
+                    wait_until("the node reads its socket", WAIT_TIMEOUT, || {
+                        unread_bytes(ports[0]) < MAX_UNREAD_BYTES
+                    });
                 }
             }
         },
