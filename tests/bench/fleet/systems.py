@@ -1,0 +1,162 @@
+"""What differs between Hale and serf: commands, log lines and metrics."""
+
+import http.client
+import json
+import re
+import subprocess
+from abc import ABC, abstractmethod
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import machine
+
+REQUEST_TIMEOUT = 10
+
+
+class Node:
+    def __init__(self, home: Path, port: int, api_port: int) -> None:
+        self.name, self.home, self.log = home.name, home, home.with_suffix(".log")
+        self.address, self.api = f"127.0.0.1:{port}", f"127.0.0.1:{api_port}"
+        self.process: subprocess.Popen[bytes]
+        self.started = 0.0
+        self.log_offset = 0
+        self.has_joined = False
+        # The names of the other live nodes that this node considers alive.
+        self.sees: set[str] = set()
+
+    def new_lines(self) -> Iterator[str]:
+        """Yields the complete lines that the node has logged since the last call."""
+        if self.log.stat().st_size > self.log_offset:
+            with open(self.log, "rb") as log:
+                log.seek(self.log_offset)
+                lines, newline, _ = log.read().rpartition(b"\n")
+            self.log_offset += len(lines) + len(newline)
+            yield from lines.decode(errors="replace").splitlines()
+
+
+class System(ABC):
+    name: str
+    # These match a log line about another member, and capture its name or address.
+    up: re.Pattern[str]
+    down: re.Pattern[str]
+    # The time from the last change of membership until the system is idle.
+    settle_seconds: int
+    has_leader = False
+
+    def __init__(self, binary: Path) -> None:
+        self.binary = str(binary)
+
+    @abstractmethod
+    def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
+        """Starts a node that joins through the seed, or else founds the cluster."""
+
+    @abstractmethod
+    def admit(self, seed: Node, count: int) -> bool:
+        """Prepares the cluster for more nodes. Returns false if it is not ready yet."""
+
+    @abstractmethod
+    def remove(self, dead: Node, through: Node) -> bool:
+        """Removes a dead member, as an operator would. Returns whether that succeeded."""
+
+    def metrics(self, node: Node) -> dict[str, float]:
+        """Returns a node's metrics, or none if it has none or does not respond."""
+        return {}
+
+    def write(self, node: Node) -> bool:
+        """Returns whether a write through this node was committed."""
+        return False
+
+    def command(self, node: Node, *words: str) -> bool:
+        log = node.home.parent / "commands.log"
+        process = machine.start(node.home, log, [self.binary, *words], {})
+        try:
+            return process.wait(3 * REQUEST_TIMEOUT) == 0
+        except subprocess.TimeoutExpired:
+            return False
+        finally:
+            process.kill()
+            process.wait()
+
+
+class Serf(System):
+    name = "serf"
+    up = re.compile(r"serf: EventMemberJoin: (\S+)")
+    down = re.compile(r"serf: EventMember(?:Failed|Leave): (\S+)")
+    settle_seconds = 20
+
+    def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
+        argv = [self.binary, "agent", f"-node={node.name}", f"-bind={node.address}"]
+        argv += [f"-rpc-addr={node.api}", *([f"-join={seed.address}"] if seed else [])]
+        return machine.start(node.home, node.log, argv, {})
+
+    def admit(self, seed: Node, count: int) -> bool:
+        return self.command(seed, "info", f"-rpc-addr={seed.api}")
+
+    def remove(self, dead: Node, through: Node) -> bool:
+        return self.command(through, "force-leave", f"-rpc-addr={through.api}", dead.name)
+
+
+class Hale(System):
+    name = "hale"
+    up = re.compile(r"member is up\b.* addr=(\S+)")
+    down = re.compile(r"member is down\b.* addr=(\S+)")
+    # Gossip slows down 60 s after the last change of membership has spread.
+    settle_seconds = 80
+    has_leader = True
+    join_token = ""
+
+    def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
+        if not (data := node.home / "data").exists():
+            # Empty files take the place of the ballast, which would be 50 GB for 500 nodes.
+            machine.directory(data)
+            (data / "ballast").touch()
+            (data / "ballast.last").touch()
+        flags = ["--data-dir", str(data), "--host", node.name, "--bind", node.address]
+        flags += ["--listen", node.api, "--mode", "observe"]
+        env = {"HALE_DISCOVER": "false"}
+        if seed:
+            env["HALE_JOIN_TOKEN"] = self.join_token
+        elif not self.command(node, "init", *flags):
+            output = (node.home.parent / "commands.log").read_text().strip()
+            raise machine.Stopped(f"`hale init` failed: {output}")
+        words = ["join", seed.address] if seed else ["node"]
+        return machine.start(node.home, node.log, [self.binary, *words, *flags], env)
+
+    def admit(self, seed: Node, count: int) -> bool:
+        response = request(seed, "/v1/tokens", {"uses": count})
+        if response:
+            self.join_token = json.loads(response)["token"]
+        return bool(response)
+
+    def remove(self, dead: Node, through: Node) -> bool:
+        return self.command(through, "remove", dead.name, "--yes", "--data-dir", "data")
+
+    def metrics(self, node: Node) -> dict[str, float]:
+        lines = (request(node, "/metrics") or "").splitlines()
+        samples = (line.rsplit(" ", 1) for line in lines if line.startswith("hale_"))
+        return {name: float(value) for name, value in samples}
+
+    def write(self, node: Node) -> bool:
+        return request(node, "/v1/budgets", {"name": "benchmark", "at_most": 1}) is not None
+
+
+def request(node: Node, path: str, body: dict[str, Any] | None = None) -> str | None:
+    """Calls Hale's API, and returns the response if it is a success."""
+    connection = http.client.HTTPConnection(node.api, timeout=REQUEST_TIMEOUT)
+    try:
+        token = (node.home / "data/api.token").read_text().strip()
+        headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+        data = json.dumps(body | {"by": "benchmark"}) if body else None
+        connection.request("POST" if body else "GET", path, data, headers)
+        response = connection.getresponse()
+        text = response.read().decode()
+    except (OSError, http.client.HTTPException):
+        return None
+    finally:
+        connection.close()
+    if response.status < 300:
+        return text
+    with open(node.home.parent / "commands.log", "a") as log:
+        print(node.name, path, response.status, text.strip(), file=log)
+    return None
