@@ -61,6 +61,29 @@ pub(crate) fn header(packet: &[u8]) -> Result<Header<Id>, WireError> {
     take(packet)
 }
 
+/// Encodes a packet with at most one member.
+pub(crate) fn packet(
+    header: &Header<Id>,
+    member: Option<&Member<Id>>,
+) -> Result<Vec<u8>, WireError> {
+    let mut out = vec![];
+    put(header, &mut out)?;
+    if let Some(member) = member {
+        out.put_u16(1);
+        put(member, &mut out)?;
+    }
+    Ok(out)
+}
+
+/// Returns the packet with another destination.
+pub(crate) fn redirect(mut packet: &[u8], dst: Id) -> Result<Vec<u8>, WireError> {
+    let header: Header<Id> = take(&mut packet)?;
+    let mut out = vec![];
+    put(&Header { dst, ..header }, &mut out)?;
+    out.extend_from_slice(packet);
+    Ok(out)
+}
+
 /// Returns the packet without the members that are not `admitted`.
 pub(crate) fn filter(
     packet: &[u8],

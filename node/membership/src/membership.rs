@@ -1,22 +1,26 @@
 //! The membership state machine, which owns foca and its timers.
 
 mod claims;
-mod pace;
+mod exchange;
+mod outgoing;
 mod preformed;
+mod probes;
 #[cfg(test)]
 mod tests;
 
 use crate::MembershipError;
-use crate::codec::WireCodec;
+use crate::codec::{self, WireCodec};
+use crate::health::Health;
 use crate::identity::{Contact, Id};
+use crate::neighbors::Neighbors;
 use crate::profile::{Announcement, Profile, Profiles};
 use crate::rng::SplitMix;
 use crate::timers::{Alarm, Timers};
 use crate::tuning::Tuning;
 use foca::{AccumulatingRuntime, Foca, OwnedNotification};
-use hale_model::{Keypair, NodeId, wire};
+use hale_model::{Keypair, NodeId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,14 +29,15 @@ use std::time::Duration;
 pub const MAX_PACKET_BYTES: usize = 1149;
 /// The initial and maximum delay between announcements to the seeds while no member is known.
 const SEED_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
-/// The number of invalid profiles tolerated per exchange. An honest peer can send some, for nodes
-/// that were just removed or are not known here yet.
-const MAX_INVALID_PROFILES: u64 = 64;
 /// The approximate number of members that contact a node after it is declared down.
 const DOWN_CHECK_FANOUT: usize = 8;
 /// The interval and fan-out of announcements while a rejoin has had no response.
 const REJOIN: (Duration, usize) = (Duration::from_secs(1), 3);
 const MAX_SEEDS: usize = 64;
+/// The time within which a new member normally reaches every node's roster. Gossip can be faster.
+const ROSTER_LAG: Duration = Duration::from_secs(3);
+/// The maximum number of packets that wait for the roster.
+const MAX_REPLAYS: usize = 64;
 
 /// Returns whether a node is on the roster and may therefore appear in gossip.
 pub type Admit = Arc<dyn Fn(&NodeId) -> bool + Send + Sync>;
@@ -152,13 +157,6 @@ pub struct Counts {
     pub suspicions: u64,
 }
 
-/// The payload of a full state exchange.
-#[derive(Serialize, Deserialize)]
-struct FullState {
-    members: Vec<foca::Member<Id>>,
-    profiles: Vec<Vec<u8>>,
-}
-
 type Swim = Foca<Id, WireCodec, SplitMix, Profiles>;
 type Runtime = AccumulatingRuntime<Id>;
 
@@ -194,7 +192,13 @@ pub struct Membership {
     /// The highest incarnation of this node that peers have reported.
     reported_incarnation: u64,
     counts: Counts,
-    pace: pace::Pace,
+    /// foca's count of the suspicions that this incarnation has refuted.
+    refutations: foca::Incarnation,
+    /// The number of packets that wait for the roster.
+    replays: usize,
+    neighbors: Neighbors,
+    probes: probes::Probes,
+    health: Health,
 }
 
 impl Membership {
@@ -234,7 +238,11 @@ impl Membership {
             is_declared_down: false,
             reported_incarnation: 0,
             counts: Counts::default(),
-            pace: pace::Pace::default(),
+            refutations: 0,
+            replays: 0,
+            neighbors: Neighbors::default(),
+            probes: probes::Probes::default(),
+            health: Health::new(settings.tuning.probe_rtt),
             settings,
         };
         new.sign(profile)?;
@@ -247,13 +255,18 @@ impl Membership {
     /// Returns when the next [`Event::Tick`] is due, on the clock passed to [`Membership::on`].
     pub fn next_deadline(&self) -> Option<Duration> {
         let updates = self.foca.updates_backlog() + self.foca.custom_broadcast_backlog();
-        self.timers.next(updates > 0)
+        let timer = self.timers.next(updates > 0);
+        timer.into_iter().chain(self.probes.due_at).min()
     }
 
     /// Handles an event at `now`, the time since the node started, and returns its effects.
     pub fn on(&mut self, now: Duration, event: Event) -> Vec<Effect> {
         self.now = self.now.max(now);
         self.profiles.set_max_incarnation(self.max_incarnation());
+        if let (Some(due_at), Some(_)) = (self.next_deadline(), self.probes.due_at) {
+            self.health
+                .observe(self.now, self.now.saturating_sub(due_at));
+        }
         let mut out = vec![];
         for alarm in self.timers.due(self.now) {
             self.handle_alarm(alarm, &mut out);
@@ -261,7 +274,7 @@ impl Membership {
         match event {
             Event::Tick => {}
             _ if self.has_left => {}
-            Event::Packet { from, bytes } => self.packet(from, &bytes, &mut out),
+            Event::Packet { from, bytes } => self.receive(from, bytes, &mut out),
             Event::Join(seeds) => self.join(seeds, &mut out),
             Event::Everything(bytes) => self.merge_state(&bytes, &mut out),
             Event::Profile(profile) if profile == self.profile => {}
@@ -273,6 +286,7 @@ impl Membership {
         if (self.is_declared_down || is_behind) && !self.has_left {
             self.start_incarnation(&mut out);
         }
+        self.run_probes(&mut out);
         out
     }
 
@@ -304,17 +318,21 @@ impl Membership {
         all
     }
 
-    /// Encodes the full state for an exchange with a peer.
-    ///
-    /// # Errors
-    /// Fails if the state is too large to encode.
-    pub fn everything(&self) -> Result<Vec<u8>, MembershipError> {
-        let me = foca::Member::alive(*self.foca.identity());
-        let members = self.known().chain([&me]).cloned().collect();
-        Ok(wire::encode(&FullState {
-            members,
-            profiles: self.profiles.all(),
-        })?)
+    /// Returns a hash that changes with [`Membership::members`], and is much cheaper.
+    pub fn revision(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        (self.foca.identity().incarnation, self.profiles.accepted()).hash(&mut hasher);
+        // A sum does not depend on the order of foca's list.
+        self.known().fold(hasher.finish(), |sum, member| {
+            let (id, mut hasher) = (member.id(), DefaultHasher::new());
+            (id.contact, id.incarnation, member.state() as u8).hash(&mut hasher);
+            sum.wrapping_add(hasher.finish())
+        })
+    }
+
+    /// Returns the factor by which this node's own slowness lengthens its timeouts, from 1 to 8.
+    pub fn timeout_factor(&self) -> f64 {
+        self.health.factor(self.now)
     }
 
     /// Returns the counters.
@@ -345,6 +363,11 @@ impl Membership {
             Alarm::Rejoin if !self.has_contact => self.rejoin(out),
             Alarm::Seeds | Alarm::Exchange | Alarm::Rejoin => {}
             Alarm::Profile => self.broadcast_profile(),
+            Alarm::Replay { from, packet } => {
+                self.replays -= 1;
+                self.packet(from, &packet, out);
+            }
+            Alarm::Suspicion { member, left } => self.count_down(member, left, out),
         }
     }
 
@@ -358,24 +381,33 @@ impl Membership {
             tracing::debug!(%error, "gossip: rejected a packet or timer");
             self.counts.refused_packets += 1;
         }
-        while let Some((to, data)) = self.runtime.to_send() {
-            self.note_sent(to.contact.node, &data);
-            self.counts.packets_out += 1;
-            self.counts.bytes_out += data.len() as u64;
-            out.push(Effect::Send {
-                to: to.contact,
-                bytes: data.to_vec(),
-            });
+        let notifications = Vec::from_iter(std::iter::from_fn(|| self.runtime.to_notify()));
+        if !notifications.is_empty() {
+            let others = self.foca.iter_members().map(|m| *m.id()).collect();
+            let me = self.contact().node;
+            self.neighbors.update(&me, others, &mut self.rng);
+        }
+        if !notifications.is_empty() || self.foca.updates_backlog() > 0 {
+            self.note_change();
+        }
+        while let Some((to, packet)) = self.runtime.to_send() {
+            self.forward(to, &packet, out);
         }
         while let Some((after, timer)) = self.runtime.to_schedule() {
-            let suspects = matches!(timer, foca::Timer::ChangeSuspectToDown { .. });
-            self.counts.suspicions += u64::from(suspects);
-            self.timers.set(self.now + after, Alarm::Foca(timer));
+            // `probes` runs the probe cycle.
+            if !matches!(timer, foca::Timer::ProbeRandomMember(_)) {
+                self.timers.set(self.now + after, Alarm::Foca(timer));
+            }
         }
-        while let Some(notification) = self.runtime.to_notify() {
+        for notification in notifications {
             self.handle_notification(notification, out);
         }
         self.retune();
+    }
+
+    /// Applies this node's own finding about a member, and spreads it.
+    fn apply(&mut self, member: foca::Member<Id>, out: &mut Vec<Effect>) {
+        self.drive(out, |f, r| f.apply_many([member].into_iter(), true, r));
     }
 
     fn handle_notification(&mut self, notification: OwnedNotification<Id>, out: &mut Vec<Effect>) {
@@ -417,12 +449,30 @@ impl Membership {
         }
     }
 
-    fn packet(&mut self, from: NodeId, bytes: &[u8], out: &mut Vec<Effect>) {
+    /// Handles a packet. Gossip about an unknown node is handled once more when the roster has had
+    /// time to catch up, because it is not sent again.
+    fn receive(&mut self, from: NodeId, packet: Vec<u8>, out: &mut Vec<Effect>) {
         self.counts.packets_in += 1;
+        let refused = |this: &Self| (this.counts.refused_members, this.profiles.refused());
+        let before = refused(self);
+        self.packet(from, &packet, out);
+        if refused(self) != before
+            && self.replays < MAX_REPLAYS
+            && codec::header(&packet).is_ok_and(|header| header.message == foca::Message::Gossip)
+        {
+            self.replays += 1;
+            let alarm = Alarm::Replay { from, packet };
+            self.timers.set(self.now + ROSTER_LAG, alarm);
+        }
+    }
+
+    fn packet(&mut self, from: NodeId, bytes: &[u8], out: &mut Vec<Effect>) {
         match self.validate_packet(from, bytes) {
             Some(bytes) => {
                 self.drive(out, |f, r| f.handle_data(&bytes, r));
-                self.note_received(from, &bytes);
+                if let Ok(header) = codec::header(&bytes) {
+                    self.note_received(from, &header.message);
+                }
             }
             None => self.counts.refused_packets += 1,
         }
@@ -467,56 +517,25 @@ impl Membership {
         self.timers.set(self.now + REJOIN.0, Alarm::Rejoin);
     }
 
-    fn exchange(&mut self, out: &mut Vec<Effect>) {
-        let alive: Vec<_> = self.foca.iter_members().map(|m| m.id().contact).collect();
-        if let Some(with) = alive.get(self.rng.below(alive.len())) {
-            out.push(Effect::Exchange { with: *with });
+    /// Forgets the members that are down and no longer on the roster. Gossip cannot bring them
+    /// back, and in a fleet that scales they would soon outnumber the live ones.
+    fn forget_removed(&mut self, out: &mut Vec<Effect>) {
+        let down = self.known().filter(|m| m.state() == foca::State::Down);
+        let removed = down.filter(|m| !(self.settings.admit)(&m.id().contact.node));
+        for id in Vec::from_iter(removed.map(|m| *m.id())) {
+            let timer = foca::Timer::RemoveDown(id);
+            self.timers.cancel(|alarm| match alarm {
+                Alarm::Foca(other) => *other == timer,
+                Alarm::Announce(contact) => *contact == id.contact,
+                _ => false,
+            });
+            self.drive(out, |f, r| f.handle_timer(timer, r));
         }
-        self.prune_profiles();
-        // Nodes that start together can miss each other's arrival, so the first pauses are short.
-        // Each equals the uptime, which doubles it.
-        let period = self.settings.tuning.exchange_period;
-        self.exchange_at = self.now + self.jittered(self.now.clamp(period / 10, period));
-        self.timers.set(self.exchange_at, Alarm::Exchange);
     }
 
     /// Returns 75 to 125 % of a delay, so that nodes do not synchronize.
     fn jittered(&mut self, delay: Duration) -> Duration {
         delay.mul_f64(0.75 + self.rng.below(1000) as f64 / 2000.0)
-    }
-
-    fn prune_profiles(&self) {
-        let me = self.contact().node;
-        let known: BTreeSet<_> = self.known().map(|m| m.id().contact.node).collect();
-        self.profiles
-            .retain(|node| *node == me || known.contains(node));
-    }
-
-    fn merge_state(&mut self, bytes: &[u8], out: &mut Vec<Effect>) {
-        let Ok(theirs) = wire::decode::<FullState>(bytes) else {
-            self.counts.refused_packets += 1;
-            return;
-        };
-        let limit = self.settings.tuning.max_members;
-        self.counts.refused_members += theirs.members.len().saturating_sub(limit) as u64;
-        let Some(updates) = self.validate_members(theirs.members.into_iter().take(limit)) else {
-            tracing::debug!("gossip: ignored an exchange with a forged identity");
-            self.counts.refused_packets += 1;
-            return;
-        };
-        // No broadcast is needed: other members have this state or get it by their own exchanges.
-        self.drive(out, |f, r| f.apply_many(updates.into_iter(), false, r));
-        let refused = self.profiles.refused();
-        for profile in theirs.profiles.iter().take(limit) {
-            self.profiles.take(profile);
-            // Limit the signature checks that one peer can cause.
-            if self.profiles.refused() - refused > MAX_INVALID_PROFILES {
-                tracing::debug!(
-                    "gossip: too many invalid profiles; ignored the rest of the exchange"
-                );
-                break;
-            }
-        }
     }
 
     fn sign(&mut self, profile: &Profile) -> Result<(), MembershipError> {
@@ -557,6 +576,8 @@ impl Membership {
         let id = Id::sign(self.settings.addr, incarnation, &self.settings.key);
         // Keep announcing: peers that consider this node down would never contact it.
         self.has_contact = false;
+        self.refutations = 0;
+        self.forget_probes();
         self.timers.set(self.now + REJOIN.0, Alarm::Rejoin);
         self.drive(out, |f, r| {
             f.change_identity(id, &mut *r)?;
@@ -575,7 +596,10 @@ impl Membership {
         let evicted = self.find(node);
         if let Some(evicted) = evicted.cloned() {
             let down = foca::Member::new(*evicted.id(), evicted.incarnation(), foca::State::Down);
-            self.drive(out, |f, r| f.apply_many([down].into_iter(), true, r));
+            // Every node learns of a removal from the ledger, and then rejects gossip about it.
+            let is_news = (self.settings.admit)(node);
+            self.drive(out, |f, r| f.apply_many([down].into_iter(), is_news, r));
+            self.forget_removed(out);
         }
         self.profiles.retain(|n| n != node);
     }

@@ -98,6 +98,7 @@ struct Inner {
     /// The highest accepted incarnation, in Unix milliseconds.
     max_incarnation: u64,
     refused: u64,
+    accepted: u64,
 }
 
 impl Profiles {
@@ -109,6 +110,7 @@ impl Profiles {
             known,
             max_incarnation: u64::MAX,
             refused: 0,
+            accepted: 0,
         })))
     }
 
@@ -140,6 +142,11 @@ impl Profiles {
     /// Returns the number of rejected profiles.
     pub(crate) fn refused(&self) -> u64 {
         self.inner().refused
+    }
+
+    /// Returns the number of profiles stored so far, including replaced ones.
+    pub(crate) fn accepted(&self) -> u64 {
+        self.inner().accepted
     }
 
     /// Stores a profile and returns its key, if it is valid and newer than the known one.
@@ -174,6 +181,7 @@ impl Profiles {
             bytes: bytes.to_vec(),
         };
         inner.known.insert(node, stored);
+        inner.accepted += 1;
         Some(Key { node, number })
     }
 }

@@ -1,7 +1,7 @@
-//! The timer queue. Every timer fires, however late; overdue timers fire in foca's order.
+//! The timer queue. Every timer fires, however late.
 
 use crate::identity::{Contact, Id};
-use std::cmp::Ordering;
+use hale_model::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -19,6 +19,17 @@ pub(crate) enum Alarm {
     Announce(Contact),
     /// Contact some members while none has responded to the current incarnation.
     Rejoin,
+    /// Handle a packet again that named a node which was not on the roster.
+    Replay {
+        from: NodeId,
+        packet: Vec<u8>,
+    },
+    /// Continue a suspicion that this node raised.
+    Suspicion {
+        member: foca::Member<Id>,
+        /// The rest of the timeout, before this node's health lengthens it.
+        left: Duration,
+    },
 }
 
 #[derive(Debug, Default)]
@@ -41,11 +52,12 @@ impl Timers {
         self.queue.insert((at, self.number), alarm);
     }
 
-    /// Delays each timer by what `delay` returns for it.
-    pub(crate) fn postpone(&mut self, delay: impl Fn(&Alarm) -> Duration) {
-        for ((at, number), alarm) in std::mem::take(&mut self.queue) {
-            self.queue.insert((at + delay(&alarm), number), alarm);
-        }
+    pub(crate) fn cancel(&mut self, matches: impl Fn(&Alarm) -> bool) {
+        self.queue.retain(|_, alarm| !matches(alarm));
+    }
+
+    pub(crate) fn contains(&self, matches: impl Fn(&Alarm) -> bool) -> bool {
+        self.queue.values().any(matches)
     }
 
     /// Returns when to wake up. Without updates, the gossip timer waits for another wake-up.
@@ -66,10 +78,6 @@ impl Timers {
                 .take_if(|(at, _)| *at <= now)
                 .map(|(_, alarm)| alarm),
         );
-        due.sort_by(|a, b| match (a, b) {
-            (Alarm::Foca(a), Alarm::Foca(b)) => a.cmp(b),
-            _ => Ordering::Equal,
-        });
         due
     }
 }

@@ -5,6 +5,9 @@ use foca::{Config, PeriodicParams};
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
+/// Above this many members, an idle cluster exchanges its full state less often.
+const MEMBERS_PER_EXCHANGE_PERIOD: f64 = 50.0;
+
 /// The timing parameters of gossip.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Tuning {
@@ -52,10 +55,26 @@ const fn at_least_one(n: usize) -> NonZeroUsize {
     }
 }
 
+fn magnitude(size: usize) -> f64 {
+    (size.max(1) as f64).log10()
+}
+
 impl Tuning {
+    /// Returns how long a suspected member has to refute, in a cluster of `size` members.
+    pub(crate) fn suspicion_timeout(&self, size: usize) -> Duration {
+        self.probe_period
+            .mul_f64(self.suspicion * magnitude(size).max(1.0))
+    }
+
+    /// Returns the interval between exchanges in an idle cluster. An exchange lists every member,
+    /// so the interval grows with their number to keep the cost constant.
+    pub(crate) fn idle_exchange_period(&self, size: usize) -> Duration {
+        let factor = size as f64 / MEMBERS_PER_EXCHANGE_PERIOD;
+        self.exchange_period.mul_f64(factor.max(1.0))
+    }
+
     /// Returns foca's configuration for a cluster of `size` members.
     pub(crate) fn config(&self, size: usize) -> Config {
-        let magnitude = (size.max(1) as f64).log10();
         let periodic = |ms, n| {
             Some(PeriodicParams {
                 frequency: Duration::from_millis(ms),
@@ -67,15 +86,14 @@ impl Tuning {
             probe_rtt: self.probe_rtt,
             num_indirect_probes: at_least_one(3),
             // An update needs O(log n) transmissions (SWIM section 4.1).
-            max_transmissions: NonZeroU8::new((4.0 * (magnitude + 1.0)) as u8)
+            max_transmissions: NonZeroU8::new((4.0 * (magnitude(size) + 1.0)) as u8)
                 .unwrap_or(NonZeroU8::MIN),
-            suspect_to_down_after: self
-                .probe_period
-                .mul_f64(self.suspicion * magnitude.max(1.0)),
+            suspect_to_down_after: self.suspicion_timeout(size),
             remove_down_after: Some(self.forget_after),
             max_packet_size: at_least_one(MAX_PACKET_BYTES),
             notify_down_members: true,
-            periodic_announce: periodic(30_000, 1),
+            // The full state exchange finds unknown members, without contacting a new peer.
+            periodic_announce: None,
             periodic_announce_to_down_members: periodic(30_000, 2),
             periodic_gossip: periodic(200, 3),
         }

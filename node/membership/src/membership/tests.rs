@@ -1,8 +1,11 @@
 //! Tests a node's handling of forged gossip.
 
+mod fleet;
+
+use super::exchange::FullState;
 use super::*;
 use foca::{Header, Message};
-use hale_model::HostName;
+use hale_model::{HostName, wire};
 
 /// The time on every node, in Unix milliseconds (2026).
 const NOW_MS: u64 = 1_780_000_000_000;
