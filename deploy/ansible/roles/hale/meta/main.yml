@@ -1,0 +1,7 @@
+---
+galaxy_info:
+  author: The founders of Hale
+  description: Installs Hale and forms a cluster
+  license: Apache-2.0
+  min_ansible_version: "2.14"
+dependencies: []
