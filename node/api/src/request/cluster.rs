@@ -4,16 +4,20 @@ use super::{MAX_BY_BYTES, MAX_REASON_BYTES, Validate, rules, validate_line, vali
 use crate::problem::{Code, Problem};
 use crate::response::{BudgetLimitView, MemberView};
 use hale_model::id::InvalidId;
+use hale_model::ledger::{HostPattern, MAX_HOST_PATTERNS};
 use hale_model::{HostName, ServiceName};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// The maximum TTL of a join token, in seconds: 30 days.
-pub const MAX_TOKEN_SECONDS: u64 = 30 * 86_400;
+/// The maximum TTL of a join token, in seconds: 3,650 days.
+pub const MAX_TOKEN_SECONDS: u64 = 3650 * 86_400;
 /// The maximum number of nodes that may join with one token.
-pub const MAX_TOKEN_USES: u64 = 1000;
+pub const MAX_TOKEN_USES: u64 = 1_000_000;
+/// The same limits for a token without host patterns.
+const MAX_OPEN_TOKEN_SECONDS: u64 = 30 * 86_400;
+const MAX_OPEN_TOKEN_USES: u64 = 1000;
 /// The maximum limit of a budget.
 pub const MAX_BUDGET: u64 = 1_000_000;
 /// The maximum limit of an hourly budget. The ledger rejects a higher one.
@@ -83,17 +87,36 @@ impl MemberName {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateTokenRequest {
-    /// The token's TTL.
+    /// The token's TTL. More than 30 days requires `hosts`.
     #[serde(default = "default_ttl_seconds")]
     #[schemars(range(min = 1, max = MAX_TOKEN_SECONDS))]
     pub ttl_seconds: u64,
-    /// The number of nodes that may join with the token.
+    /// The number of nodes that may join with the token. More than 1,000 requires `hosts`.
     #[serde(default = "default_uses")]
     #[schemars(range(min = 1, max = MAX_TOKEN_USES))]
     pub uses: u64,
+    /// The names under which hosts may join, in which `*` stands for any text. By default, any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<String>", length(max = MAX_HOST_PATTERNS))]
+    pub hosts: Vec<HostPattern>,
+    /// Whether a host may take the name of a member that is dead or stopped. By default, it may.
+    #[serde(default = "default_may_replace", skip_serializing_if = "Clone::clone")]
+    pub may_replace: bool,
     /// The operator's name, for the audit log.
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,
+}
+
+impl CreateTokenRequest {
+    /// Returns whether the token would exceed 30 days or 1,000 uses without a limit on host names.
+    pub fn lacks_hosts(&self) -> bool {
+        self.hosts.is_empty()
+            && (self.ttl_seconds > MAX_OPEN_TOKEN_SECONDS || self.uses > MAX_OPEN_TOKEN_USES)
+    }
+}
+
+const fn default_may_replace() -> bool {
+    true
 }
 
 const fn default_ttl_seconds() -> u64 {
@@ -227,7 +250,20 @@ impl Validate for CreateTokenRequest {
     fn validate(&self) -> Result<(), Problem> {
         validate_operator(&self.by)?;
         validate_range("ttl_seconds", self.ttl_seconds, MAX_TOKEN_SECONDS)?;
-        validate_range("uses", self.uses, MAX_TOKEN_USES)
+        validate_range("uses", self.uses, MAX_TOKEN_USES)?;
+        if self.hosts.len() > MAX_HOST_PATTERNS {
+            return Err(Problem::invalid(
+                format!("`hosts` has more than {MAX_HOST_PATTERNS} patterns"),
+                "use fewer patterns, or several tokens",
+            ));
+        }
+        if self.lacks_hosts() {
+            return Err(Problem::invalid(
+                "`ttl_seconds` of more than 30 days, or `uses` above 1,000, requires `hosts`",
+                "add the names that may join, such as `web-*`",
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -283,6 +319,8 @@ mod tests {
             version: None,
             tags: Default::default(),
             seat: Seat::None,
+            voter: None,
+            ephemeral: false,
             chain_entries: None,
             chain_tip: None,
             is_self: false,

@@ -19,7 +19,7 @@ async fn cluster_requests_reach_the_backend_unchanged() {
     }
     let calls = node.fake.calls.lock().unwrap().join("\n");
     for part in [
-        r#"CreateTokenRequest { ttl_seconds: 3600, uses: 1, by: "ana" }"#,
+        r#"CreateTokenRequest { ttl_seconds: 3600, uses: 1, hosts: [], may_replace: true, by: "ana" }"#,
         r#"tok_1 ByRequest { by: "ana" }"#,
         r#"RemoveRequest { by: "ana", reason: "retired" }"#,
         r#"TransferRequest { to: None, by: "ana" }"#,
@@ -59,6 +59,7 @@ async fn limits_of_cluster_requests_are_enforced_and_named() {
             "`ttl_seconds`",
         ),
         ("/v1/tokens", r#"{"by":"ana","uses":1001}"#, "`uses`"),
+        ("/v1/tokens", r#"{"by":"ana","hosts":["a b"]}"#, "pattern"),
         ("/v1/tokens", r#"{"by":""}"#, "`by`"),
         ("/v1/budgets", r#"{"by":"ana","name":"web"}"#, "exactly one"),
         (

@@ -35,6 +35,10 @@ pub const MAX_TOKENS: usize = 64;
 pub const TOKEN_USES: std::ops::RangeInclusive<u32> = 1..=10_000;
 /// The allowed TTL of a join token, in milliseconds: 1 second to 30 days.
 pub const TOKEN_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=2_592_000_000;
+/// How many nodes may join with a token that is limited to host patterns.
+pub const LASTING_TOKEN_USES: std::ops::RangeInclusive<u32> = 1..=1_000_000;
+/// The allowed TTL of such a token, in milliseconds: 1 second to 3,650 days.
+pub const LASTING_TOKEN_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=315_360_000_000;
 /// The maximum number of queued executions in the cluster.
 pub const MAX_WAITING: usize = 1024;
 /// The maximum number of queued executions per node.

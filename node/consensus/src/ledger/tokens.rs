@@ -1,8 +1,12 @@
 //! Creates, uses, revokes and expires join tokens.
 
-use super::{Applied, Ledger, LedgerEvent, Row, StoredToken, bad_entry, check, full, limits};
-use hale_model::TokenId;
-use hale_model::ledger::{EntryKind, Refusal, Signed, Token};
+use super::{
+    Applied, Ledger, LedgerEvent, RULES_WITH_FLEETS, Row, StoredToken, bad_entry, check, full,
+    limits,
+};
+use hale_model::ledger::{EntryKind, MAX_HOST_PATTERNS, Refusal, Signed, Token, TokenTerms};
+use hale_model::{HostName, Timestamp, TokenId};
+use serde::Deserialize;
 
 impl Ledger {
     /// Returns the live tokens and the retained inactive ones.
@@ -13,6 +17,11 @@ impl Ledger {
     /// Returns a token by its ID.
     pub fn token(&self, id: &TokenId) -> Option<&Token> {
         self.tokens.get(id).map(|stored| &stored.token)
+    }
+
+    /// Returns a token's terms, unless they are the default.
+    pub fn token_terms(&self, id: &TokenId) -> Option<&TokenTerms> {
+        self.token_terms.get(id)
     }
 
     fn known_token(&self, id: &TokenId) -> Result<&Token, Refusal> {
@@ -26,10 +35,15 @@ impl Ledger {
         token: Token,
         entry: Signed,
     ) -> Result<Applied, Refusal> {
-        check::ttl(token.ttl_ms, &limits::TOKEN_TTL_MS)?;
+        let terms = self.stated_terms(&entry)?;
+        let (ttl_ms, uses) = match terms.hosts.is_empty() {
+            true => (limits::TOKEN_TTL_MS, limits::TOKEN_USES),
+            false => (limits::LASTING_TOKEN_TTL_MS, limits::LASTING_TOKEN_USES),
+        };
+        check::ttl(token.ttl_ms, &ttl_ms)?;
         check::text("the name", &token.by, limits::MAX_BY_BYTES)?;
-        if !limits::TOKEN_USES.contains(&token.uses) {
-            let (from, to) = (limits::TOKEN_USES.start(), limits::TOKEN_USES.end());
+        if !uses.contains(&token.uses) {
+            let (from, to) = (uses.start(), uses.end());
             return bad_entry(format!(
                 "a token for {} uses is not in the range {from} to {to}",
                 token.uses
@@ -44,8 +58,12 @@ impl Ledger {
             return bad_entry(format!("token {id} already exists"));
         }
         let mut out = Applied::nothing();
-        self.evict_token()?;
+        self.evict_token_for(&token, &mut out)?;
         let id = token.id.clone();
+        if terms != TokenTerms::default() {
+            self.token_terms.insert(id.clone(), terms);
+            self.touched.insert(Row::TokenTerms(id.clone()));
+        }
         let made_for_ms = Some(token.ttl_ms);
         let since = index;
         self.tokens.insert(id.clone(), StoredToken { token, since });
@@ -53,12 +71,32 @@ impl Ledger {
         Ok(self.finish(entry, out))
     }
 
+    /// Returns the terms that the entry of a token's creation states.
+    fn stated_terms(&self, entry: &Signed) -> Result<TokenTerms, Refusal> {
+        if self.rules() < RULES_WITH_FLEETS {
+            return Ok(TokenTerms::default());
+        }
+        match serde_json::from_slice::<TokenTerms>(&entry.body) {
+            Ok(terms) if terms.hosts.len() <= MAX_HOST_PATTERNS => Ok(terms),
+            Ok(_) => Err(full("host patterns of a join token", MAX_HOST_PATTERNS)),
+            Err(error) => bad_entry(format!("the token's terms are invalid: {error}")),
+        }
+    }
+
+    /// Returns whether a token had expired at a time that a member states. The leader's timer starts
+    /// over after each election, so a long one may never fire.
+    fn had_expired(&self, token: &Token, at_ms: i64) -> bool {
+        self.rules() >= RULES_WITH_FLEETS && token.expires_at_ms <= at_ms
+    }
+
     /// Evicts the oldest inactive token if the table is full.
-    fn evict_token(&mut self) -> Result<(), Refusal> {
+    fn evict_token_for(&mut self, new: &Token, out: &mut Applied) -> Result<(), Refusal> {
         if self.tokens.len() < limits::MAX_TOKENS {
             return Ok(());
         }
-        let ended = self.tokens.values().filter(|stored| !stored.token.live);
+        let created_at_ms = new.expires_at_ms.saturating_sub_unsigned(new.ttl_ms);
+        let has_ended = |token: &Token| !token.live || self.had_expired(token, created_at_ms);
+        let ended = self.tokens.values().filter(|s| has_ended(&s.token));
         let oldest = ended.min_by_key(|stored| (stored.since, &stored.token.id));
         let Some(oldest) = oldest.map(|stored| stored.token.id.clone()) else {
             return Err(full(
@@ -66,6 +104,12 @@ impl Ledger {
                 limits::MAX_TOKENS,
             ));
         };
+        if self.token(&oldest).is_some_and(|token| token.live) {
+            self.end_token(&oldest, out);
+        }
+        if self.token_terms.remove(&oldest).is_some() {
+            self.touched.insert(Row::TokenTerms(oldest.clone()));
+        }
         self.tokens.remove(&oldest);
         self.touched.insert(Row::Token(oldest));
         Ok(())
@@ -104,8 +148,30 @@ impl Ledger {
         }
     }
 
-    /// Checks that a token can admit a node.
-    pub(super) fn check_token(&self, id: &TokenId) -> Result<(), Refusal> {
+    /// Checks that a token can admit a host at the time that its enrolment states.
+    pub(super) fn check_token(
+        &self,
+        id: &TokenId,
+        host: &HostName,
+        enrolment: &Signed,
+    ) -> Result<(), Refusal> {
+        #[derive(Deserialize)]
+        struct Dated {
+            at: Timestamp,
+        }
+        let dated = serde_json::from_slice::<Dated>(&enrolment.body).ok();
+        let token = self.known_token(id)?;
+        if dated.is_some_and(|dated| self.had_expired(token, dated.at.as_millis())) {
+            return Err(Refusal::TokenExpired(id.clone()));
+        }
+        self.check_token_for(id, host)
+    }
+
+    /// Checks that a token can admit a host, whatever the time.
+    ///
+    /// # Errors
+    /// Fails if the token is unknown, has ended, is used up or is limited to other names.
+    pub fn check_token_for(&self, id: &TokenId, host: &HostName) -> Result<(), Refusal> {
         let known = self.known_token(id)?;
         if !known.live {
             return Err(Refusal::TokenExpired(id.clone()));
@@ -113,7 +179,15 @@ impl Ledger {
         if known.uses_left == 0 {
             return Err(Refusal::TokenUsedUp(id.clone()));
         }
-        Ok(())
+        let Some(terms) = self.token_terms(id).filter(|terms| !terms.admits(host)) else {
+            return Ok(());
+        };
+        let patterns: Vec<String> = terms.hosts.iter().map(ToString::to_string).collect();
+        Err(Refusal::Forbidden(format!(
+            "token {id} admits only hosts named {}, not {host}; join under another name with \
+             --host, or create a token with `hale token create`",
+            patterns.join(" or ")
+        )))
     }
 
     pub(super) fn spend_token(&mut self, id: &TokenId, out: &mut Applied) {

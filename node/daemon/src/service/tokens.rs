@@ -9,6 +9,8 @@ use hale_api::backend::TokenBackend;
 use hale_api::{
     ByRequest, Consistency, CreateTokenRequest, NewToken, Problem, Reply, TokenState, TokenView,
 };
+use hale_consensus::Ledger;
+use hale_consensus::ledger::RULES_WITH_FLEETS;
 use hale_membership::join::JoinToken;
 use hale_model::ledger::{Command, EntryKind, Token};
 use hale_model::{Timestamp, TokenId};
@@ -20,7 +22,9 @@ impl TokenBackend for NodeBackend {
     async fn tokens(&self, consistency: Consistency) -> Reply<Vec<TokenView>> {
         let mut tokens: Vec<TokenView> = self
             .node
-            .ledger(consistency, |l| l.tokens().map(token_view).collect())
+            .ledger(consistency, |l| {
+                l.tokens().map(|t| token_view(l, t)).collect()
+            })
             .await?;
         tokens.sort_by_key(|t| std::cmp::Reverse(t.expires_at));
         Ok(tokens)
@@ -29,6 +33,14 @@ impl TokenBackend for NodeBackend {
     async fn create_token(&self, request: CreateTokenRequest) -> Reply<NewToken> {
         let caller = &self.claiming(&request.by)?;
         let cluster = self.node.cluster.as_ref().ok_or_else(standalone_error)?;
+        let rules = self.node.ledger(Consistency::Linearizable, Ledger::rules);
+        let has_terms = rules.await? >= RULES_WITH_FLEETS;
+        if !has_terms && !request.hosts.is_empty() {
+            return Err(Problem::refused(
+                "a token cannot be limited to hosts until every running node has been upgraded",
+                "`hale members` shows their versions",
+            ));
+        }
         let (mut entropy, mut secret) = ([0u8; 5], [0u8; 32]);
         fill_random(&mut entropy).map_err(|e| Problem::internal(e.to_string()))?;
         fill_random(&mut secret).map_err(|e| Problem::internal(e.to_string()))?;
@@ -41,6 +53,8 @@ impl TokenBackend for NodeBackend {
             "schema": "hale.token.v1",
             "token": id,
             "uses": uses,
+            "hosts": request.hosts,
+            "may_replace": has_terms && request.may_replace,
             "by": caller.name(),
             "expires_at": expires_at,
             "at": now(),
@@ -62,7 +76,7 @@ impl TokenBackend for NodeBackend {
             .await?;
         let created = self
             .node
-            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
+            .ledger(Consistency::Linearizable, |l| view_of(l, &id))
             .await?;
         let view = created.ok_or_else(|| no_token(&id))?;
         let text = token.reveal();
@@ -82,7 +96,7 @@ impl TokenBackend for NodeBackend {
         let id = TokenId::new(id.clone()).map_err(|_| no_token(&id))?;
         let previous = self
             .node
-            .ledger(Consistency::Linearizable, |l| l.token(&id).map(token_view))
+            .ledger(Consistency::Linearizable, |l| view_of(l, &id))
             .await?;
         let previous = previous.ok_or_else(|| no_token(&id))?;
         let body = json!({
@@ -104,12 +118,19 @@ fn no_token(id: impl std::fmt::Display) -> Problem {
     Problem::not_found("token", id, "hale token ls")
 }
 
-fn token_view(token: &Token) -> TokenView {
+fn view_of(ledger: &Ledger, id: &TokenId) -> Option<TokenView> {
+    ledger.token(id).map(|token| token_view(ledger, token))
+}
+
+fn token_view(ledger: &Ledger, token: &Token) -> TokenView {
+    let terms = ledger.token_terms(&token.id).cloned().unwrap_or_default();
     let expires_at = Timestamp::from_millis(token.expires_at_ms);
     TokenView {
         id: token.id.to_string(),
         uses: u64::from(token.uses),
         uses_left: u64::from(token.uses_left),
+        hosts: terms.hosts.into_iter().map(String::from).collect(),
+        may_replace: terms.may_replace,
         by: token.by.clone(),
         expires_at,
         state: match token {
