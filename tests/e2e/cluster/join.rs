@@ -167,7 +167,8 @@ fn a_rejected_join_names_the_cause_and_the_next_command() {
         &["no join token was given", "hale token create"],
     );
     let closed_port = format!("127.0.0.1:{}", free_port());
-    let cases: [(&str, &[&str]); 2] = [
+    let cases: [(&str, &[&str]); 3] = [
+        ("localhost", &["localhost", "HOST:PORT"]),
         (
             &closed_port,
             &["no seed could be reached", &closed_port, "hale members"],
@@ -194,7 +195,8 @@ fn a_rejected_join_names_the_cause_and_the_next_command() {
         joining_node(&fleet, "x", &[], None).http,
         joining_node(&fleet, "x", &[], None).udp,
     );
-    assert_rejected(&duplicate, &["joiner-first", "hale remove"]);
+    duplicate.join_timeout = "3s";
+    assert_rejected(&duplicate, &["host name joiner-first is used by node"]);
 
     fleet.members[0]
         .cli(&["token", "revoke", more.split_once('.').unwrap().0])

@@ -1,35 +1,40 @@
-//! Both sides of joining a cluster. [`hale_membership::join`] has the checks; this module handles
-//! the connections, the ledger and the files.
+//! Joins a cluster. [`hale_membership::join`] has the checks; this module handles the connections,
+//! the retries and the files. [`admission`] is the member's side.
 
-use super::Shared;
+mod admission;
+mod names;
+mod standing;
+
+pub(super) use admission::{Admissions, serve};
+pub(crate) use standing::{Dismissal, dismissed};
+
 use super::address_book::{AddressBook, Settings, default_bind, own_ip};
+use super::maintenance::jitter;
 use crate::storage::data_dir::{DataDir, DataDirError};
-use crate::support::now;
-use hale_audit::enrolment::Enrolment;
+use crate::support::{now, service_manager};
 use hale_consensus::Copy;
 use hale_membership::join::{
     Answer, EXPORT_LABEL, End, Hello, JoinToken, Proven, Rejection, Welcome, check_clocks,
 };
-use hale_model::ledger::{Answer as Applied, Command, Refusal};
-use hale_model::{HostName, Keypair, NodeId, TokenId, wire};
-use hale_transport::{Config, Endpoint, Limits, Stream, Trust};
+use hale_model::{HostName, Keypair, wire};
+use hale_transport::{Config, Endpoint, Limits, Trust};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Frame kinds of the join request and its response.
-pub(crate) const HELLO: u8 = 0x40;
+const HELLO: u8 = 0x40;
 const RESPONSE: u8 = 0x41;
-/// How long a joining node may take to send its request.
-const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
-/// Delay between passes over all seeds.
-const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// The time for one attempt. It outlasts the member's queue and work, which is otherwise wasted.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(40);
+/// The time for an attempt near the end of `join_timeout`, in which a handshake can still fail.
+const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The first and the longest delay between passes over all seeds.
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// How long to wait for the port to be free again. Closed connections hold it while they drain, for
 /// 3 probe timeouts (RFC 9000 §10.2), which can be seconds on a slow path or host.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Maximum number of peers sent to a new member.
-const MAX_CONTACTS: usize = 64;
 
 /// An error in joining a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +44,8 @@ pub enum JoinError {
          one or more cluster members"
     )]
     NoSeeds,
+    #[error("cannot join: no seed has a port: {0}; write HOST:PORT, such as db-1:7118")]
+    NoPort(String),
     #[error("cannot join: no join token was given; run `hale token create` on a member")]
     NoToken,
     #[error(
@@ -56,8 +63,9 @@ pub enum JoinError {
     )]
     UntrustedSeed(String),
     #[error(
-        "cannot join: no seed could be reached within {} s: {}; check the addresses with `hale \
-         members` on a member, and that UDP is not blocked", .waited.as_secs(), .why.join("; ")
+        "cannot join: no seed could be reached or admit this node within {} s (join_timeout): {}; \
+         check the addresses with `hale members` on a member, and that UDP is not blocked",
+        .waited.as_secs(), .why.join("; ")
     )]
     Unreachable {
         waited: Duration,
@@ -78,7 +86,8 @@ pub(crate) struct JoinParams<'a> {
     pub(crate) host: &'a HostName,
     pub(crate) settings: Settings,
     pub(crate) token: &'a JoinToken,
-    pub(crate) timeout: Duration,
+    /// The time after which it gives up. Without one, it retries until it is rejected.
+    pub(crate) timeout: Option<Duration>,
 }
 
 /// Joins through any of the seeds and stores the result in the data directory.
@@ -89,12 +98,34 @@ pub(crate) async fn join(params: JoinParams<'_>) -> Result<(), JoinError> {
     if params.settings.seeds.is_empty() {
         return Err(JoinError::NoSeeds);
     }
-    let mut seeds = Vec::new();
-    for seed in &params.settings.seeds {
-        seeds.extend(tokio::net::lookup_host(seed).await.into_iter().flatten());
+    let has_port = |seed: &str| {
+        seed.rsplit_once(':')
+            .is_some_and(|(_, p)| p.parse::<u16>().is_ok())
+    };
+    if !params.settings.seeds.iter().any(|seed| has_port(seed)) {
+        return Err(JoinError::NoPort(params.settings.seeds.join(", ")));
     }
+    let mut retries = Retries {
+        started: Instant::now(),
+        timeout: params.timeout,
+        failures: 0,
+    };
+    // The seeds' address family decides the default address of the port.
+    let seeds = loop {
+        let (mut found, mut why) = (vec![], vec![]);
+        for seed in &params.settings.seeds {
+            match resolve(seed).await {
+                Ok(addrs) => found.extend(addrs),
+                Err(text) => why.push(format!("{seed}: {text}")),
+            }
+        }
+        if !found.is_empty() {
+            break found;
+        }
+        retries.wait(why).await?;
+    };
     let bind = params.settings.bind.unwrap_or_else(|| default_bind(&seeds));
-    if bind.is_ipv4() && !seeds.is_empty() && seeds.iter().all(SocketAddr::is_ipv6) {
+    if bind.is_ipv4() && seeds.iter().all(SocketAddr::is_ipv6) {
         return Err(JoinError::NeedsIpv6(bind));
     }
     let config = Config {
@@ -108,7 +139,7 @@ pub(crate) async fn join(params: JoinParams<'_>) -> Result<(), JoinError> {
         limits: Limits::default(),
     };
     let (endpoint, arrivals) = Endpoint::bind(config)?;
-    let joined = try_seeds(&params, &endpoint).await;
+    let joined = try_seeds(&params, &endpoint, retries).await;
     let bound = endpoint.local_addr();
     endpoint.close().await;
     drop((endpoint, arrivals));
@@ -126,27 +157,65 @@ async fn wait_for_port(port: SocketAddr) {
     }
 }
 
-async fn try_seeds(params: &JoinParams<'_>, endpoint: &Endpoint) -> Result<(), JoinError> {
-    let started = Instant::now();
+/// The progress of a join that has not succeeded yet.
+struct Retries {
+    started: Instant,
+    timeout: Option<Duration>,
+    failures: u32,
+}
+
+impl Retries {
+    fn time_left(&self) -> Duration {
+        let timeout = self.timeout.unwrap_or(Duration::MAX);
+        timeout.saturating_sub(self.started.elapsed())
+    }
+
+    /// Reports why each seed failed and waits for the next pass, unless the time is up.
+    async fn wait(&mut self, why: Vec<String>) -> Result<(), JoinError> {
+        let delay = retry_delay(self.failures, jitter()).min(self.time_left());
+        if delay.is_zero() {
+            let waited = self.started.elapsed();
+            return Err(JoinError::Unreachable { waited, why });
+        }
+        self.failures = self.failures.saturating_add(1);
+        let why = why.join("; ");
+        tracing::warn!(why, "cannot join yet; retrying in {delay:.1?}");
+        service_manager::status(&format!("waiting to join: {why}"));
+        tokio::time::sleep(delay).await;
+        Ok(())
+    }
+}
+
+/// Returns the delay after earlier failures. A jitter from 0 to 1 spreads hosts that boot together.
+fn retry_delay(failures: u32, jitter: f64) -> Duration {
+    let delay = FIRST_RETRY_DELAY.saturating_mul(2u32.saturating_pow(failures));
+    delay.min(MAX_RETRY_DELAY).mul_f64(0.5 + jitter / 2.0)
+}
+
+async fn resolve(seed: &str) -> Result<Vec<SocketAddr>, String> {
+    let found = tokio::net::lookup_host(seed).await;
+    let found = found.map_err(|e| format!("cannot resolve the name: {e}"))?;
+    Ok(found.collect())
+}
+
+async fn try_seeds(
+    params: &JoinParams<'_>,
+    endpoint: &Endpoint,
+    mut retries: Retries,
+) -> Result<(), JoinError> {
     loop {
         let mut why = vec![];
         for seed in &params.settings.seeds {
-            match try_seed(params, endpoint, seed).await {
+            let timeout = (retries.time_left()).clamp(MIN_ATTEMPT_TIMEOUT, ATTEMPT_TIMEOUT);
+            match try_seed(params, endpoint, seed, timeout).await {
                 Ok((addr, welcome)) => {
                     return store_membership(params, endpoint, seed, addr, welcome);
                 }
                 Err(AttemptError::Fatal(error)) => return Err(error),
-                Err(AttemptError::Retry(text)) => {
-                    tracing::warn!(seed, why = text, "failed to join through this seed");
-                    why.push(format!("{seed}: {text}"));
-                }
+                Err(AttemptError::Retry(text)) => why.push(format!("{seed}: {text}")),
             }
         }
-        if started.elapsed() + RETRY_DELAY > params.timeout {
-            let waited = started.elapsed();
-            return Err(JoinError::Unreachable { waited, why });
-        }
-        tokio::time::sleep(RETRY_DELAY).await;
+        retries.wait(why).await?;
     }
 }
 
@@ -155,26 +224,27 @@ enum AttemptError {
     Retry(String),
 }
 
+/// Tries each address of a seed, because one name can stand for several members.
 async fn try_seed(
     params: &JoinParams<'_>,
     endpoint: &Endpoint,
     seed: &str,
+    timeout: Duration,
 ) -> Result<(SocketAddr, Welcome), AttemptError> {
-    let found = tokio::net::lookup_host(seed).await;
-    let found = found.map_err(|e| AttemptError::Retry(format!("cannot resolve the name: {e}")))?;
-    let mut last = AttemptError::Retry("the name resolves to no address".into());
-    for addr in found {
-        let result =
-            tokio::time::timeout(ATTEMPT_TIMEOUT, send_hello(params, endpoint, addr)).await;
-        match result {
-            Err(_) => last = AttemptError::Retry(format!("timed out after {ATTEMPT_TIMEOUT:?}")),
-            Ok(Err(e)) => last = AttemptError::Retry(e),
+    let mut last = "the name resolves to no address".to_owned();
+    for addr in resolve(seed).await.map_err(AttemptError::Retry)? {
+        last = match tokio::time::timeout(timeout, send_hello(params, endpoint, addr)).await {
+            Err(_) => format!("timed out after {timeout:.0?}"),
+            Ok(Err(why)) => why,
             Ok(Ok((response, exported))) => {
-                return verify_response(params, seed, response, &exported).map(|w| (addr, w));
+                match verify_response(params, seed, response, &exported) {
+                    Err(AttemptError::Retry(why)) => why,
+                    verdict => return verdict.map(|welcome| (addr, welcome)),
+                }
             }
-        }
+        };
     }
-    Err(last)
+    Err(AttemptError::Retry(last))
 }
 
 /// Sends the join request. Returns the response and the TLS exporter value that binds both proofs.
@@ -185,9 +255,10 @@ async fn send_hello(
 ) -> Result<(Answer, [u8; 32]), String> {
     let text = |e: hale_transport::TransportError| {
         let message = e.to_string();
-        // A member without any join token aborts the handshake of every unknown node.
+        // A member that is starting or has no join token aborts the handshake of every unknown node.
         if message.contains("crypto") || message.contains("not on the roster") {
-            return "it accepts no new nodes because it has no join token; run `hale token create`"
+            return "it accepts no new nodes because it is starting or its cluster has no join \
+                    token; run `hale token create`"
                 .into();
         }
         message
@@ -278,149 +349,14 @@ fn store_membership(
     Ok(())
 }
 
-/// Serves one join request. The request must arrive promptly and takes a slot only once it has
-/// arrived, so idle connections cannot block other nodes from joining.
-pub(super) async fn serve(shared: &Shared, mut stream: Stream) {
-    let peer = stream.peer();
-    let first = tokio::time::timeout(HELLO_TIMEOUT, stream.recv()).await;
-    let Ok(Ok(Some(frame))) = first else {
-        return shared.counters.count_join();
-    };
-    if frame.kind() != HELLO {
-        return shared.counters.count_join();
-    }
-    let response = match shared.join_slots.try_acquire() {
-        Ok(_permit) => {
-            let handled = handle_hello(shared, &stream, peer, frame.payload());
-            let handled = tokio::time::timeout(ATTEMPT_TIMEOUT, handled).await;
-            handled.unwrap_or_else(|_| Err(unavailable("the join request timed out")))
-        }
-        Err(_) => Err(unavailable("too many concurrent join requests")),
-    };
-    let response = response.unwrap_or_else(|why| {
-        tracing::warn!(node = %peer.short(), %why, "rejected a join request");
-        shared.counters.count_join();
-        Answer::Rejected(why)
-    });
-    // Keep the connection open until the joining node has read the response or disconnected.
-    let sent = tokio::time::timeout(ATTEMPT_TIMEOUT, send_response(&mut stream, &response)).await;
-    match sent {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => {
-            tracing::warn!(node = %peer.short(), %error, "failed to send a join response");
-        }
-        Err(_) => {
-            tracing::warn!(node = %peer.short(), "timed out sending a join response")
-        }
-    }
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-async fn send_response(
-    stream: &mut Stream,
-    response: &Answer,
-) -> Result<(), hale_transport::TransportError> {
-    let sent = stream.send(RESPONSE, &wire::encode(response)?).await;
-    if let Err(hale_transport::TransportError::Frame(error)) = &sent {
-        // Send a rejection instead, so that the joining node can report the cause.
-        let why = Rejection::Unavailable(format!("cannot send the join response: {error}"));
-        let bytes = wire::encode(&Answer::Rejected(why))?;
-        stream.send(RESPONSE, &bytes).await?;
-    }
-    stream.finish();
-    // The joining node closes its side after it has read the response.
-    let _ = stream.recv().await;
-    sent
-}
-
-async fn handle_hello(
-    shared: &Shared,
-    stream: &Stream,
-    peer: NodeId,
-    payload: &[u8],
-) -> Result<Answer, Rejection> {
-    let malformed = |_| Rejection::Refused("malformed join request".into());
-    let proven: Proven = wire::decode(payload).map_err(malformed)?;
-    let hello: Hello = wire::decode(&proven.said).map_err(malformed)?;
-    hello.check(now().as_millis())?;
-    let id = TokenId::new(hello.token.clone())
-        .map_err(|_| Rejection::UnknownToken(hello.token.clone()))?;
-    let exported = stream.link().export(EXPORT_LABEL).map_err(unavailable)?;
-    let token = match shared.consensus.read_stale(|l| l.token(&id).cloned()) {
-        Some(token) => Some(token),
-        // The token may be too new for the local copy of the ledger.
-        None => {
-            let read = shared.consensus.read(|l| l.token(&id).cloned()).await;
-            read.map_err(unavailable)?
-        }
-    };
-    let token = token.ok_or_else(|| Rejection::UnknownToken(hello.token.clone()))?;
-    if !proven.holds(&token.verifier, End::Joiner, &exported) {
-        return Err(Rejection::WrongSecret(hello.token));
-    }
-    // A node that is already a member is retrying after a lost response.
-    let enrolled = shared
-        .consensus
-        .read_stale(|l| l.roster().any(|(n, h)| *n == peer && *h == hello.host));
-    if !enrolled {
-        if !token.live || token.expires_at_ms <= now().as_millis() {
-            return Err(Rejection::Expired(hello.token));
-        }
-        admit(shared, peer, &hello, id).await?;
-    }
-    let copy = shared.consensus.copy().await;
-    let copy = copy.map_err(unavailable)?;
-    let me = shared.key.node_id();
-    let mut contacts = vec![(me, shared.advertised)];
-    let others = shared.members.others(&me);
-    contacts.extend(others.iter().take(MAX_CONTACTS).map(|c| (c.node, c.addr)));
-    let welcome = Welcome {
-        cluster: shared.cluster,
-        clock_ms: now().as_millis(),
-        seen_at: stream.link().remote_addr().ip(),
-        contacts,
-        copy: wire::encode(&copy).map_err(unavailable)?,
-    };
-    let proven =
-        Proven::new(&welcome, &token.verifier, End::Member, &exported).map_err(unavailable)?;
-    Ok(Answer::Welcome(proven))
-}
-
-fn unavailable(why: impl ToString) -> Rejection {
-    Rejection::Unavailable(why.to_string())
-}
-
-async fn admit(
-    shared: &Shared,
-    node: NodeId,
-    hello: &Hello,
-    token: TokenId,
-) -> Result<(), Rejection> {
-    let enrolment = Enrolment {
-        cluster: Some(format!("{:016x}", shared.cluster)),
-        token: Some(token.as_str()),
-        version: Some(&hello.release),
-        at: Some(now()),
-        ..Enrolment::of(node, &hello.host)
-    };
-    let entry = enrolment.sign(&shared.key);
-    let command = Command::Admit {
-        token: token.clone(),
-        node,
-        host: hello.host.clone(),
-        entry,
-    };
-    match shared.consensus.propose(command).await {
-        Ok(Applied::Refused(Refusal::TokenUsedUp(_))) => {
-            Err(Rejection::UsedUp(hello.token.clone()))
-        }
-        Ok(Applied::Refused(Refusal::TokenExpired(_))) => {
-            Err(Rejection::Expired(hello.token.clone()))
-        }
-        Ok(Applied::Refused(refusal)) => Err(Rejection::Refused(refusal.to_string())),
-        Ok(_) => {
-            tracing::info!(node = %node.short(), host = %hello.host, token = %token, "admitted a new member");
-            Ok(())
-        }
-        Err(e) => Err(unavailable(e)),
+    #[test]
+    fn the_delay_between_attempts_doubles_up_to_a_limit_with_jitter() {
+        let millis = |failures, jitter| retry_delay(failures, jitter).as_millis();
+        assert_eq!([0, 1, 2].map(|n| millis(n, 1.0)), [500, 1000, 2000]);
+        assert_eq!([0.0, 1.0].map(|j| millis(u32::MAX, j)), [5000, 10_000]);
     }
 }

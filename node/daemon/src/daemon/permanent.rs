@@ -9,11 +9,16 @@ use std::path::Path;
 /// Opts in, so that the exit code stays 1 for everyone else.
 const VARIABLE: &str = "HALE_PERMANENT_FAILURE_CODE";
 
-/// Returns the requested exit code if the configuration file cannot be parsed, or if the node failed
-/// over a variable that the file names and the environment lacks.
+/// Returns the requested exit code if the configuration file cannot be parsed, if the node is no
+/// longer a member, or if it failed over a variable that the file names and the environment lacks.
 pub fn permanent_failure_code(error: &NodeError, file: Option<&Path>) -> Option<u8> {
     let code = std::env::var(VARIABLE).ok()?.parse().ok()?;
-    if matches!(error, NodeError::Config(ConfigError::Parse { .. })) {
+    if matches!(
+        error,
+        NodeError::Config(ConfigError::Parse { .. })
+            | NodeError::Removed(_)
+            | NodeError::Replaced { .. }
+    ) {
         return Some(code);
     }
     let message: Vec<String> = hale_model::error::messages(error).collect();
