@@ -13,6 +13,7 @@ Summary: Incident remediation for Linux hosts, with a signed audit log
 License: Apache-2.0
 # rpmbuild adds the libraries. util-linux has the /bin/kill that reloads the unit.
 Requires: ca-certificates, util-linux
+Requires(post): coreutils
 Recommends: systemd
 
 %description
@@ -26,7 +27,8 @@ cp -a "%{hale_files}/." "%{buildroot}"
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
   if [ "$1" -gt 1 ]; then
-    systemctl try-restart hale.service || :
+    # A node that is still waiting to join does not become ready. Its restart continues after the timeout.
+    timeout 90 systemctl try-restart hale.service || :
   else
     cat <<'HINT'
 @HINT@

@@ -52,7 +52,7 @@ def test_deb(world: World) -> None:
 def check_sample_webhook(host: Host) -> None:
     """The unit fails once without the sample's variable, and starts with it."""
     host.sh(r"sed -i -E 's/^#! (\[notify\]|webhook_url_env)/\1/' /etc/hale/hale.toml")
-    host.sh("systemctl enable --now hale")
+    host.sh("systemctl enable hale; if systemctl start hale; then exit 1; fi")
     host.wait("systemctl is-failed hale")
     host.sh("[ $(systemctl show --value -p NRestarts hale) = 0 ]")
     host.wait("journalctl -u hale | grep 'HALE_WEBHOOK_URL, which is not set'")

@@ -3,6 +3,7 @@
 
 mod check;
 mod discovery;
+mod existing;
 mod first_admin;
 mod memory;
 mod node;
@@ -14,16 +15,17 @@ mod standalone;
 
 pub use check::check;
 pub use discovery::{Discovery, VARIABLE as DISCOVER_VARIABLE};
+pub use existing::existing_cluster;
 pub use permanent::permanent_failure_code;
 pub use setup::{ConfigSource, Overrides, advertised, machine_name};
 
-use crate::cluster::join::JoinError;
+use crate::cluster::join::{self, Dismissal, JoinError};
 use crate::cluster::{self, ClusterError};
 use crate::config::{Config, ConfigError};
 use crate::pipeline::PipelineError;
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::store::StoreError;
-use crate::support::logging;
+use crate::support::{logging, service_manager};
 use hale_api::identity::NewUser;
 use hale_api::{Problem, ServerError};
 use hale_audit::log::Options;
@@ -91,10 +93,25 @@ pub enum NodeError {
     )]
     LedgerMissing(PathBuf),
     #[error(
-        "this node left its cluster or was removed, and cannot rejoin with the same key; move \
-         {0} away (keep it for `hale audit verify`) and join as a new node with `hale join`"
+        "this node left its cluster or was removed or replaced, and cannot rejoin with the same \
+         key; move {0} away (keep it for `hale audit verify`) and join as a new node with `hale \
+         join`"
     )]
     Removed(PathBuf),
+    #[error(
+        "node {} has taken this host's name while it was down, and this node cannot rejoin; move \
+         {dir} away (keep it for `hale audit verify`) and join under another name with `hale join \
+         --host NAME`", by.short()
+    )]
+    Replaced {
+        by: hale_model::NodeId,
+        dir: PathBuf,
+    },
+    #[error(
+        "this ephemeral host had expired and has joined again; the node must restart, which systemd \
+         and Kubernetes do by themselves"
+    )]
+    Readmitted,
     #[error("cannot install signal handlers")]
     Signals(#[source] std::io::Error),
 }
@@ -106,7 +123,8 @@ const SESSION_CLOSE_TIMEOUT: std::time::Duration = std::time::Duration::from_sec
 /// one if it has seeds, and otherwise creates its own.
 ///
 /// # Errors
-/// Fails if any component cannot start. Nothing is left running.
+/// Fails if any component cannot start, or if the cluster has dismissed the node. Nothing is left
+/// running.
 pub async fn run(mut source: ConfigSource, token: Option<JoinToken>) -> Result<(), NodeError> {
     // First, because SIGHUP ends a process that does not handle it.
     let hangup = signal(SignalKind::hangup()).map_err(NodeError::Signals)?;
@@ -121,11 +139,18 @@ pub async fn run(mut source: ConfigSource, token: Option<JoinToken>) -> Result<(
         source.overrides.config.as_deref(),
         token,
     ));
-    let node = tokio::select! {
-        node = starting => node?,
-        _ = terminate.recv() => return Ok(()),
-        _ = interrupt.recv() => return Ok(()),
+    let started = tokio::select! {
+        node = starting => Some(node?),
+        _ = terminate.recv() => None,
+        _ = interrupt.recv() => None,
     };
+    let Some(node) = started else {
+        service_manager::stopping();
+        return Ok(());
+    };
+    // This does not wait for a quorum, or a cluster whose hosts start one at a time never gets one.
+    service_manager::ready();
+    let (mut result, mut has_left) = (Ok(()), false);
     tokio::select! {
         _ = terminate.recv() => tracing::info!("stopping"),
         _ = interrupt.recv() => tracing::info!("stopping"),
@@ -133,21 +158,42 @@ pub async fn run(mut source: ConfigSource, token: Option<JoinToken>) -> Result<(
         () = memory::release_when_idle() => {}
         () = node.left() => {
             tracing::info!("this node has left its cluster; stopping");
-            if let Err(error) = node.data.mark_left() {
-                tracing::warn!(%error, "failed to record that this node left its cluster");
-            }
+            has_left = true;
         }
+        () = Box::pin(node.readmitted()) => result = Err(NodeError::Readmitted),
+        error = Box::pin(dismissed(&node)) => {
+            tracing::error!("this node is no longer a cluster member; stopping");
+            (result, has_left) = (Err(error), true);
+        }
+    }
+    service_manager::stopping();
+    if has_left && let Err(error) = node.data.mark_left() {
+        tracing::warn!(%error, "failed to record that this node left its cluster");
     }
     node.stop().await;
     hale_host::linger::settle(SESSION_CLOSE_TIMEOUT).await;
     tracing::info!("stopped");
-    Ok(())
+    result
+}
+
+/// Returns once the node has learned that it was removed or replaced in its absence.
+async fn dismissed(node: &Node) -> NodeError {
+    let Some(cluster) = &node.cluster else {
+        return std::future::pending().await;
+    };
+    let dir = node.data.path().to_owned();
+    match join::dismissed(&cluster.shared).await {
+        Dismissal::Removed => NodeError::Removed(dir),
+        Dismissal::ReplacedBy(by) => NodeError::Replaced { by, dir },
+    }
 }
 
 /// The result of `hale init`.
 #[derive(Clone, serde::Serialize)]
 pub struct InitResult {
-    /// The new cluster's ID.
+    /// False if the cluster already existed and nothing was changed.
+    pub created: bool,
+    /// The cluster's ID.
     pub cluster: String,
     /// The founding node's ID.
     pub node: hale_model::NodeId,
@@ -197,6 +243,7 @@ pub async fn init(config: &Config, admin: Option<&str>) -> Result<InitResult, No
     .await?;
     data.token()?;
     Ok(InitResult {
+        created: true,
         cluster: format!("{id:016x}"),
         node: key.node_id(),
         host,

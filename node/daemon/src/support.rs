@@ -1,6 +1,7 @@
-//! Helpers that depend on no other module: the clock, logging, TLS set-up and terminal text.
+//! Helpers that depend on no other module: the clock, logging, systemd, TLS and terminal text.
 
 pub(crate) mod logging;
+pub(crate) mod service_manager;
 pub mod text;
 pub mod tls;
 

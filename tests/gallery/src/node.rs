@@ -63,7 +63,8 @@ impl<'a> Node<'a> {
         )?;
         for argv in [
             &["systemctl", "daemon-reload"][..],
-            &["systemctl", "start", "hale"],
+            // Earlier releases never report to systemd that they are ready.
+            &["systemctl", "start", "--no-block", "hale"],
         ] {
             let ended = host.run(argv, READY_TIMEOUT)?;
             if !ended.success() {
