@@ -331,6 +331,9 @@ pub(crate) struct InitArgs {
     /// Add this admin, print their token, and confine each node's local token to its own host
     #[arg(long, value_name = "NAME", value_parser = user_name)]
     pub(crate) admin: Option<String>,
+    /// Succeed and change nothing if this host already belongs to a cluster
+    #[arg(long)]
+    pub(crate) if_missing: bool,
     #[command(flatten)]
     pub(crate) node: NodeArgs,
 }
@@ -350,7 +353,8 @@ Examples:
 Any member can be a seed, and one reachable seed is enough. After joining, the token is no longer
 needed: the same command, or `hale node`, restarts the node even if its seeds are down.
 
-Exits with 1 if the host cannot join.")]
+While no seed can admit the host, it keeps retrying, unless cluster.join_timeout is set. Exits with
+1 after that time, or if the token is rejected.")]
 pub(crate) struct JoinArgs {
     /// Cluster addresses of existing members (seeds)
     #[arg(value_name = "HOST:PORT")]

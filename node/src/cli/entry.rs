@@ -125,6 +125,12 @@ async fn node(args: NodeArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Err
 async fn init(args: InitArgs, globals: &Globals) -> Result<ExitCode, Box<dyn Error>> {
     let options = args.node.for_each_start();
     let config = ConfigSource::new(overrides(args.node, globals)).load()?;
+    if args.if_missing
+        && let Some(existing) = daemon::existing_cluster(&config)?
+    {
+        cli::init::print_existing(&existing, globals);
+        return Ok(ExitCode::SUCCESS);
+    }
     Box::pin(cli::init::run(
         &config,
         args.admin.as_deref(),

@@ -48,6 +48,15 @@ pub(super) async fn run(
     }
 }
 
+/// Reports the cluster that the host already belongs to.
+pub(super) fn print_existing(existing: &InitResult, globals: &Globals) {
+    let out = Out::new(globals.json, globals.verbose);
+    let (host, cluster) = (&existing.host, &existing.cluster);
+    let line = format!("{host} already belongs to cluster {cluster}; nothing was changed");
+    // The cluster exists even if the output cannot be written.
+    let _ = out.value(existing).and_then(|()| out.line(line));
+}
+
 /// Uses the API of a standalone node, which has its ledger locked. The local tokens are confined
 /// last, so that an earlier failure locks no user out.
 async fn through_running_node(

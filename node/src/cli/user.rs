@@ -9,8 +9,9 @@ use hale_api::identity::{
     AddUserRequest, Identity, NewUser, RotateRequest, SetRoleRequest, UserView,
 };
 use hale_model::ConfigDuration;
-use hale_model::access::{Role, Selector};
+use hale_model::access::{Method, Role, Selector};
 use hale_node::support::now;
+use serde::Serialize;
 use std::process::ExitCode;
 
 const ROLE_HELP: &str =
@@ -51,6 +52,9 @@ pub(crate) struct AddArgs {
     /// Time until the token expires, such as 12h or 90d [default: never]
     #[arg(long, visible_alias = "expires", value_name = "DURATION")]
     ttl: Option<ConfigDuration>,
+    /// Succeed and change nothing if the user exists, even with another role or scope
+    #[arg(long)]
+    if_missing: bool,
     #[command(flatten)]
     by: ClaimedName,
     #[command(flatten)]
@@ -117,7 +121,7 @@ pub(super) async fn run(command: UserCommand, client: &Client, out: &Out) -> Exi
                 ttl_seconds: seconds(args.ttl),
                 by: args.by.get(),
             };
-            print_token("Added", &client.post("/v1/users", &request).await?, out)?;
+            add(&request, args.if_missing, client, out).await?;
         }
         UserCommand::Ls => list(&client.list("/v1/users", "users").await?, out)?,
         UserCommand::Set(args) => {
@@ -137,7 +141,8 @@ pub(super) async fn run(command: UserCommand, client: &Client, out: &Out) -> Exi
                 ttl_seconds: seconds(args.ttl),
                 by: args.by.get(),
             };
-            let user = client.post(&path(&args.name, "/rotate"), &request).await?;
+            let user: NewUser = client.post(&path(&args.name, "/rotate"), &request).await?;
+            out.value(&user)?;
             print_token("Replaced the token of", &user, out)?;
         }
         UserCommand::Rm(args) => {
@@ -150,6 +155,51 @@ pub(super) async fn run(command: UserCommand, client: &Client, out: &Out) -> Exi
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The output of `hale user add`.
+#[derive(Serialize)]
+struct Added<'a, T> {
+    created: bool,
+    #[serde(flatten)]
+    user: &'a T,
+}
+
+async fn add(
+    request: &AddUserRequest,
+    if_missing: bool,
+    client: &Client,
+    out: &Out,
+) -> Result<(), CliError> {
+    let existing = async || -> Result<Option<UserView>, CliError> {
+        if !if_missing {
+            return Ok(None);
+        }
+        let users: Vec<UserView> = client.list("/v1/users", "users").await?;
+        let is_same = |i: &Identity| i.name == request.name && i.method == Method::Token;
+        Ok(users.into_iter().find(|user| is_same(&user.identity)))
+    };
+    let user = match existing().await? {
+        Some(user) => user,
+        None => match client.post("/v1/users", request).await {
+            Ok(new) => {
+                let new: NewUser = new;
+                out.value(&Added {
+                    created: true,
+                    user: &new,
+                })?;
+                return print_token("Added", &new, out);
+            }
+            // Another command may have added the user meanwhile.
+            Err(error @ CliError::Api { status: 409, .. }) => existing().await?.ok_or(error)?,
+            Err(error) => return Err(error),
+        },
+    };
+    out.value(&Added {
+        created: false,
+        user: &user,
+    })?;
+    print_identity("Kept the existing user", &user.identity, out)
 }
 
 /// Prints `VERB NAME: ROLE of SCOPE`, and the expiry time.
@@ -167,7 +217,6 @@ pub(super) fn print_identity(verb: &str, identity: &Identity, out: &Out) -> Resu
 }
 
 fn print_token(verb: &str, new: &NewUser, out: &Out) -> Result<(), CliError> {
-    out.value(new)?;
     print_identity(verb, &new.user.identity, out)?;
     out.line(format!("  {}", out.paint(Style::Plain, &new.token)))?;
     out.hint(

@@ -184,11 +184,15 @@ pub fn advertised(settings: &Settings, bind: SocketAddr) -> Result<SocketAddr, N
     };
     let socket = std::net::UdpSocket::bind(bind).map_err(bind_error)?;
     let bound = socket.local_addr().map_err(bind_error)?;
-    Ok(match settings.advertise {
+    Ok(advertised_when_bound(settings, bound))
+}
+
+pub(super) fn advertised_when_bound(settings: &Settings, bound: SocketAddr) -> SocketAddr {
+    match settings.advertise {
         Some(addr) => addr,
         None if bound.ip().is_unspecified() => SocketAddr::new(own_ip(bound, None), bound.port()),
         None => bound,
-    })
+    }
 }
 
 pub(super) fn data_dir_of(config: &Config) -> PathBuf {

@@ -8,10 +8,14 @@ use crate::config::Config;
 use crate::storage::data_dir::{DataDir, DataDirError, stored_cluster, stored_key};
 use std::path::Path;
 
-/// Returns whether a node has run in the directory, without `hale init`, a join or any peer.
-fn is_standalone(dir: &Path) -> bool {
-    // A node writes this file once its ledger exists.
+/// Returns whether a node has run in the directory. It writes this file once its ledger exists.
+pub(super) fn has_run(dir: &Path) -> bool {
     dir.join("api.json").exists()
+}
+
+/// Returns whether a node has run in the directory, without `hale init`, a join or any peer.
+pub(super) fn is_standalone(dir: &Path) -> bool {
+    has_run(dir)
         && Settings::read(dir).is_ok_and(|stored| stored.bind.is_none())
         && AddressBook::open(dir).all().is_empty()
 }
@@ -53,6 +57,7 @@ pub(super) async fn open_to_peers(
     };
     settings.write(&dir)?;
     Ok(Some(InitResult {
+        created: true,
         cluster: format!("{cluster:016x}"),
         node: key.node_id(),
         host,
