@@ -1,4 +1,5 @@
-//! Measures verification and proofs on a large audit log, beside this machine's Ed25519 rate.
+//! Measures a large audit log: verification beside this machine's Ed25519 rate, searches beside a
+//! scan of the summaries, and proofs.
 //!
 //! `cargo run --profile dist -p hale-audit --example audit_speed -- target/dist/hale [ENTRIES]`
 //!
@@ -8,7 +9,7 @@
 use hale_audit::checkpoint::Checkpoint;
 use hale_audit::enrolment;
 use hale_audit::export::{ExportEnd, Line};
-use hale_audit::log::{Filter, Options, Segments};
+use hale_audit::log::{Filter, Options, Order, Segments};
 use hale_audit::note::Note;
 use hale_audit::prove::Proof;
 use hale_audit::trust::TrustFile;
@@ -27,6 +28,8 @@ use std::time::{Duration, Instant};
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 const AT: Timestamp = Timestamp::from_millis(1_770_000_000_000);
+/// At this interval, 1,000,000 entries span about a year.
+const ENTRY_INTERVAL_MS: i64 = 30_000;
 const BATCH: u64 = 4096;
 const ROUNDS: usize = 3;
 
@@ -77,7 +80,7 @@ impl Log {
             &self.keys[run as usize % 3],
             &self.set.voters[run as usize % 3].host,
         );
-        let incident = format!("inc_{run}");
+        let (incident, at) = (format!("inc_{run}"), time_at(index));
         let steps = vec![
             json!({ "argv": ["systemctl", "restart", "nginx"], "name": "restart", "ok": true });
             12
@@ -85,7 +88,7 @@ impl Log {
         let (kind, body) = match index % 2 {
             1 => (
                 EntryKind::Intent,
-                json!({ "at": AT, "plan": { "host": host, "incident": incident, "steps": steps } }),
+                json!({ "at": at, "plan": { "host": host, "incident": incident, "steps": steps } }),
             ),
             _ => (
                 EntryKind::Record,
@@ -94,7 +97,7 @@ impl Log {
                     "execution_log": steps,
                     "incident_context": { "host": host },
                     "incident_id": incident,
-                    "timestamp_end": AT,
+                    "timestamp_end": at,
                 }),
             ),
         };
@@ -144,6 +147,52 @@ impl Log {
         }))?;
         Ok(file.into_inner()?.sync_all()?)
     }
+}
+
+fn time_at(index: u64) -> Timestamp {
+    Timestamp::from_millis(AT.as_millis() + index.cast_signed() * ENTRY_INTERVAL_MS)
+}
+
+/// Returns the number of bytes that this thread has read.
+fn bytes_read() -> Result<u64> {
+    let io = fs::read_to_string("/proc/thread-self/io")?;
+    let count = io.lines().find_map(|line| line.strip_prefix("rchar: "));
+    Ok(count.ok_or("the kernel does not count reads")?.parse()?)
+}
+
+/// Times searches. The first matches every run, so it reads every summary, as any search would
+/// without the index.
+fn compare_searches(log: &Segments, incident: &Filter) -> Result<()> {
+    let (size, any) = (log.len(), Filter::default);
+    let scan = Filter {
+        kinds: vec![EntryKind::Record],
+        ..any()
+    };
+    let host = Filter {
+        host: Some("db-1".parse()?),
+        ..any()
+    };
+    let day = Filter {
+        from: Some(time_at(size / 2)),
+        until: Some(time_at(size / 2 + 2880)),
+        ..any()
+    };
+    // The first search summarizes the active segment.
+    log.select(incident, size)?;
+    for (name, filter, limit) in [
+        ("scan of all summaries", &scan, usize::MAX),
+        ("one incident", incident, usize::MAX),
+        ("newest page of 1 host in 3", &host, 100),
+        ("one day", &day, usize::MAX),
+    ] {
+        for _ in 0..ROUNDS {
+            let (before, started) = (bytes_read()?, Instant::now());
+            let found = log.search(filter, 0..size, Order::NewestFirst, limit)?;
+            let (took, kb) = (started.elapsed(), (bytes_read()? - before) / 1000);
+            println!("{name}: {} entries, {took:.1?}, {kb} kB read", found.len());
+        }
+    }
+    Ok(())
 }
 
 /// Runs `hale audit verify`, and returns its time and its peak resident memory in kB.
@@ -230,6 +279,7 @@ fn main() -> Result<()> {
         incident: Some(incident),
         ..Filter::default()
     };
+    compare_searches(&log, &filter)?;
     for _ in 0..ROUNDS {
         let (started, mut entries) = (Instant::now(), vec![]);
         for index in log.select(&filter, size)? {

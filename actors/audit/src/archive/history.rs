@@ -9,14 +9,11 @@ use crate::log::{Entries, LogTree, Segments};
 use hale_model::chain::Entry;
 use hale_model::planted::{self, Mistake};
 
-/// Up to this many local entries are skipped before it is faster to seek.
-const MAX_SKIPPED_ENTRIES: u64 = 128;
-
 /// A reader of the whole log, which is fastest for ascending indexes.
 pub struct History<'a> {
     log: &'a Segments,
-    /// The local reader and the index of its next entry.
-    local: Option<(u64, Entries)>,
+    /// The local reader, which keeps its segment open.
+    local: Option<Entries>,
     archives: Vec<ArchiveReader<'a>>,
 }
 
@@ -63,22 +60,13 @@ impl<'a> History<'a> {
     }
 
     fn get_local(&mut self, index: u64) -> Result<Entry, AuditError> {
-        let near = self.local.take().and_then(|(next, mut entries)| {
-            let skip = index
-                .checked_sub(next)
-                .filter(|n| *n <= MAX_SKIPPED_ENTRIES)?;
-            Some((entries.nth(skip as usize)?, entries))
-        });
-        let (entry, entries) = near.unwrap_or_else(|| {
-            let mut entries = self.log.read(index..u64::MAX);
-            let (asked, have) = (index.saturating_add(1), self.log.len());
-            let entry = entries
-                .next()
-                .unwrap_or(Err(AuditError::TooShort { asked, have }));
-            (entry, entries)
-        });
-        self.local = Some((index.saturating_add(1), entries));
-        entry
+        let log = self.log;
+        self.local.take_if(|entries| !entries.seek(index));
+        let entries = self.local.get_or_insert_with(|| log.read(index..u64::MAX));
+        entries.next().unwrap_or_else(|| {
+            let (asked, have) = (index.saturating_add(1), log.len());
+            Err(AuditError::TooShort { asked, have })
+        })
     }
 
     /// Prunes the oldest sealed segment if it ends at or before `end`, and returns whether it did. It

@@ -112,6 +112,10 @@ pub(super) fn write_atomically(dir: &Path, path: &Path, bytes: &[u8]) -> Result<
         file.sync_all()?;
         fs::rename(&part, path)
     };
-    write().map_err(AuditError::io("writing", path))?;
+    if let Err(error) = write() {
+        // On a full disk, the log needs the space. Opening it removes the file if this fails.
+        fs::remove_file(&part).ok();
+        return Err(AuditError::io("writing", path)(error));
+    }
     sync_dir(dir)
 }

@@ -16,7 +16,7 @@
 use crate::merkle::{self, Frontier};
 use hale_model::Digest;
 use hale_model::chain::{Entry, HEADER_BYTES};
-use hale_model::ledger::MAX_BODY_BYTES;
+use hale_model::ledger::{EntryKind, MAX_BODY_BYTES};
 
 pub(super) const FILE_HEADER: usize = 56;
 pub(super) const BATCH_HEADER: usize = 36;
@@ -30,7 +30,7 @@ pub(super) const BATCH_MAGIC: [u8; 4] = *b"\xffHB\x01";
 const FOOTER_MAGIC: [u8; 4] = *b"\xffHF\x01";
 const END_MAGIC: [u8; 4] = *b"\xffEND";
 
-fn sum(parts: &[&[u8]]) -> [u8; 8] {
+pub(super) fn sum(parts: &[&[u8]]) -> [u8; 8] {
     first_eight(&Digest::of_parts(parts))
 }
 
@@ -52,6 +52,10 @@ impl<'a> Fields<'a> {
 
     pub(super) fn number(&mut self, n: usize) -> Option<u64> {
         Some(self.bytes(n)?.iter().fold(0, |v, b| v << 8 | u64::from(*b)))
+    }
+
+    pub(super) fn kind(&mut self) -> Option<EntryKind> {
+        EntryKind::from_code(self.bytes(1)?[0])
     }
 
     pub(super) fn digest(&mut self) -> Option<Digest> {

@@ -78,6 +78,7 @@ fn load_pruned(dir: &Path, files: &[(u64, PathBuf)], view: &mut View) -> Result<
         path: segment_path(dir, *first).into(),
         first: *first,
         end,
+        known_tip: None,
         is_pruned: true,
     });
     Ok(())
@@ -133,6 +134,7 @@ pub(super) fn load(
                 path: path.as_path().into(),
                 first: *first,
                 end,
+                known_tip: Some(footer.tip),
                 is_pruned: false,
             });
         } else if i == last {

@@ -73,6 +73,7 @@ impl Segments {
             path: segment_path(&self.dir, start).into(),
             first: start,
             end,
+            known_tip: Some(summary.tip),
             is_pruned: true,
         };
         // An active file without entries would hide the summary.

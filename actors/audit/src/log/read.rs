@@ -1,6 +1,6 @@
 //! Reads and verifies ranges of entries across segments.
 
-use super::format::{self, FRAME_HEADER};
+use super::format::{self, BATCH_HEADER, FRAME_HEADER};
 use super::recover;
 use crate::error::AuditError;
 use hale_model::Digest;
@@ -12,8 +12,10 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The size of the read buffer.
-const WINDOW: usize = 256 << 10;
+/// The read buffer starts at the first size, and doubles up to the second while reads are
+/// sequential.
+const MIN_WINDOW: usize = 4 << 10;
+const MAX_WINDOW: usize = 256 << 10;
 
 /// The location of a range of entries.
 pub(super) enum Source {
@@ -57,6 +59,23 @@ impl Entries {
             open: None,
             previous: None,
         }
+    }
+
+    /// Continues at `index` if it is in the open segment and before the end of the range, and
+    /// returns whether it is.
+    pub(crate) fn seek(&mut self, index: u64) -> bool {
+        if index >= self.range.end {
+            return false;
+        }
+        if index == self.range.start {
+            return true;
+        }
+        let holds = |o: &Open| (o.first..o.first + o.offsets.len() as u64).contains(&index);
+        let is_open = self.open.as_ref().is_some_and(holds);
+        if is_open {
+            (self.range.start, self.previous) = (index, None);
+        }
+        is_open
     }
 
     fn read(&mut self, index: u64) -> Result<Entry, AuditError> {
@@ -135,7 +154,12 @@ impl Open {
     }
 
     fn fill(&mut self, at: u64, len: usize) -> Result<(), AuditError> {
-        self.window.resize(len.max(WINDOW), 0);
+        let reach = self.window_at + (self.window.len() + BATCH_HEADER) as u64;
+        let size = match (self.window_at..=reach).contains(&at) {
+            true => (2 * self.window.len()).clamp(MIN_WINDOW, MAX_WINDOW),
+            false => MIN_WINDOW,
+        };
+        self.window.resize(len.max(size), 0);
         self.window_at = at;
         let mut filled = 0;
         while filled < self.window.len() {

@@ -1,22 +1,24 @@
-//! Finds entries in the whole log by scanning the summaries, which are built on first use.
+//! Finds entries in the whole log. The [index](super::index) answers for a host or an incident, and
+//! otherwise selects the summaries to read. The active segment's summary is scanned in memory.
 
-use super::active::write_atomically;
-use super::segments::{Sealed, Segments};
-use super::summary::{Row, Summary, key_of};
-use super::{recover, summary};
+use super::index::{Days, Key, PART_SEGMENTS, Part, Posting, day_of, range_of};
+use super::segments::Segments;
+use super::summaries::Snapshot;
+use super::summary::{Field, Summary, key_of};
 use crate::error::AuditError;
-use crate::merkle::Frontier;
 use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
 use hale_model::{HostName, IncidentId, Timestamp};
-use std::collections::HashSet;
-use std::fs::{self, File};
-use std::ops::ControlFlow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Up to this many links are looked up one by one. For more, it is cheaper to read a part's list.
+const MAX_PROBED_LINKS: usize = 4;
 
 /// A selection of entries. All given conditions must hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// The earliest [time](summary::time_of).
+    /// The earliest [time](super::time_of).
     pub from: Option<Timestamp>,
     /// The end of the time range, exclusive.
     pub until: Option<Timestamp>,
@@ -35,87 +37,204 @@ impl Filter {
         *self == Self::default()
     }
 
-    fn includes(&self, row: &Row) -> bool {
-        let is_timed = |bound: Option<Timestamp>, holds: fn(&Timestamp, &Timestamp) -> bool| {
-            bound.is_none_or(|bound| row.at.is_some_and(|at| holds(&at, &bound)))
-        };
-        (self.kinds.is_empty() || self.kinds.contains(&row.kind))
-            && is_timed(self.from, Timestamp::ge)
-            && is_timed(self.until, Timestamp::lt)
+    /// Returns whether the conditions on kind and time hold.
+    fn includes(&self, kind: EntryKind, at: Option<Timestamp>) -> bool {
+        self.includes_kind(kind)
+            && self.from.is_none_or(|from| at.is_some_and(|at| at >= from))
+            && self.until.is_none_or(|end| at.is_some_and(|at| at < end))
+    }
+
+    /// Returns false if those conditions hold for no entry of a segment.
+    fn may_include(&self, days: &Days) -> bool {
+        let (first, last) = (self.from.map(day_of), self.until.map(day_of));
+        days.iter().any(|&(kind, day)| {
+            self.includes_kind(kind)
+                && first.is_none_or(|first| day.is_some_and(|day| day >= first))
+                && last.is_none_or(|last| day.is_some_and(|day| day <= last))
+        })
+    }
+
+    fn includes_kind(&self, kind: EntryKind) -> bool {
+        self.kinds.is_empty() || self.kinds.contains(&kind)
+    }
+
+    fn subjects(&self) -> Vec<Subject> {
+        let (host, incident) = (self.host.as_ref(), self.incident.as_ref());
+        let host = host.map(|name| Subject::new(Field::Host, name.as_str()));
+        let incident = incident.map(|id| Subject::new(Field::Incident, id.as_str()));
+        host.into_iter().chain(incident).collect()
     }
 }
 
-/// Matches the rows that name a host or an incident, and later rows that are linked to them.
+/// The end of the log at which a search starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// Ascending indexes.
+    OldestFirst,
+    /// Descending indexes.
+    NewestFirst,
+}
+
+impl Order {
+    /// Puts ascending items into this order.
+    fn arrange<T>(self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        let mut items = Vec::from_iter(items);
+        if self == Self::NewestFirst {
+            items.reverse();
+        }
+        items
+    }
+}
+
+/// Matches the entries that name a host or an incident, and later entries that are linked to them.
+/// It must see the log in order, from the start, to learn the links.
 struct Subject {
-    key: u64,
-    /// The kinds whose links lead to further entries of the subject.
-    opening: &'static [EntryKind],
-    links: HashSet<u64>,
+    field: Field,
+    name: u64,
+    /// The index of the first entry that opened each link.
+    links: BTreeMap<u64, u64>,
 }
 
 impl Subject {
-    fn new(name: &str, opening: &'static [EntryKind]) -> Self {
+    fn new(field: Field, name: &str) -> Self {
         Self {
-            key: key_of(name),
-            opening,
-            links: HashSet::new(),
+            field,
+            name: key_of(name),
+            links: BTreeMap::new(),
         }
     }
 
-    fn matches(&mut self, named: u64, row: &Row) -> bool {
-        if named == self.key && self.opening.contains(&row.kind) {
-            self.links.insert(row.link);
+    /// Notes the link of an entry that names the subject. Repeating this changes nothing.
+    fn learn(&mut self, named: &Posting) {
+        if let Some(link) = named.link.filter(|_| self.field.is_opened_by(named.kind)) {
+            self.links.entry(link).or_insert(named.index);
         }
-        named == self.key || named == 0 && self.links.contains(&row.link)
+    }
+
+    /// Returns the entries of a part that name the subject.
+    fn named_in(&mut self, part: &Part) -> Option<Vec<Posting>> {
+        let named = part.postings(Key::Named(self.field, self.name))?;
+        named.iter().for_each(|posting| self.learn(posting));
+        Some(named)
+    }
+
+    /// Returns the subject's entries in a part, in order.
+    fn in_part(&mut self, part: &Part) -> Option<Vec<Posting>> {
+        let mut found = self.named_in(part)?;
+        let links: Vec<_> = match self.links.len() <= MAX_PROBED_LINKS {
+            true => self.links.iter().collect(),
+            false => {
+                let starting_with = |p: u64| self.links.range(p << 32..=p << 32 | 0xffff_ffff);
+                let prefixes = part.link_prefixes()?;
+                prefixes.into_iter().flat_map(starting_with).collect()
+            }
+        };
+        for (&link, &opened) in links {
+            let linked = part.postings(Key::Linked(self.field, link))?;
+            found.extend(linked.into_iter().filter(|p| p.index > opened));
+        }
+        found.sort_by_key(|posting| posting.index);
+        Some(found)
+    }
+
+    /// Returns the subject's entries in a summary, in order.
+    fn in_summary(&mut self, summary: &Summary) -> Vec<Posting> {
+        let mut found = vec![];
+        for (index, row) in summary.range().zip(&summary.rows) {
+            let name = self.field.of(row);
+            if name == self.name {
+                self.learn(&Posting::of(index, row));
+            }
+            if name == self.name || name == 0 && self.links.contains_key(&row.link) {
+                found.push(Posting::of(index, row));
+            }
+        }
+        found
+    }
+}
+
+/// The arguments of one search.
+struct Search<'a> {
+    filter: &'a Filter,
+    range: Range<u64>,
+    order: Order,
+    limit: usize,
+}
+
+impl Search<'_> {
+    fn overlaps(&self, other: Range<u64>) -> bool {
+        other.start < self.range.end && self.range.start < other.end
+    }
+
+    fn includes(&self, posting: &Posting) -> bool {
+        self.range.contains(&posting.index) && self.filter.includes(posting.kind, posting.at)
+    }
+
+    /// Returns the matches of a summary, in the search's order, for a filter without subjects.
+    fn in_summary(&self, summary: &Summary) -> Vec<u64> {
+        let rows = summary.range().zip(&summary.rows);
+        let postings = rows.map(|(index, row)| Posting::of(index, row));
+        let matches = postings.filter(|posting| self.includes(posting));
+        self.order.arrange(matches.map(|posting| posting.index))
+    }
+
+    /// Returns the ascending matches that are in every subject's list.
+    fn in_all(&self, lists: &[Vec<Posting>]) -> Vec<u64> {
+        let Some((first, others)) = lists.split_first() else {
+            return vec![];
+        };
+        let is_shared = |index: &u64| {
+            let has = |list: &Vec<Posting>| list.binary_search_by_key(index, |p| p.index).is_ok();
+            others.iter().all(has)
+        };
+        let matches = first.iter().filter(|posting| self.includes(posting));
+        matches.map(|p| p.index).filter(is_shared).collect()
+    }
+
+    /// Returns the ascending matches of a part. One that cannot have any only supplies links.
+    fn in_part(&self, part: &Part, is_wanted: bool, subjects: &mut [Subject]) -> Option<Vec<u64>> {
+        let may_match = is_wanted && part.days()?.iter().any(|d| self.filter.may_include(d));
+        let lists = subjects.iter_mut().map(|subject| match may_match {
+            true => subject.in_part(part),
+            false => subject.named_in(part).map(|_| vec![]),
+        });
+        Some(self.in_all(&lists.collect::<Option<Vec<_>>>()?))
     }
 }
 
 impl Segments {
-    /// Passes the index of each entry that matches to `found`, in order, until it breaks.
+    /// Returns the indexes of the first `limit` matching entries of a range, in the given order.
     ///
     /// # Errors
-    /// Fails if a segment or a summary cannot be read.
+    /// Fails if a segment or the summary of a pruned one is needed and cannot be read.
     pub fn search(
         &self,
         filter: &Filter,
-        mut found: impl FnMut(u64) -> ControlFlow<()>,
-    ) -> Result<(), AuditError> {
-        use EntryKind::{Approval, Enrolment, Intent, Recovery};
-        let host = filter.host.as_ref();
-        let mut host =
-            host.map(|h| Subject::new(h.as_str(), &[Intent, Approval, Enrolment, Recovery]));
-        let incident = filter.incident.as_ref();
-        let mut incident = incident.map(|i| Subject::new(i.as_str(), &[Intent, Approval]));
-        for summary in self.summaries() {
-            let summary = summary?;
-            for (index, row) in summary.range().zip(&summary.rows) {
-                // Both subjects must see every row, to learn their links.
-                let of_host = host.as_mut().is_none_or(|h| h.matches(row.host, row));
-                let of_incident = incident
-                    .as_mut()
-                    .is_none_or(|i| i.matches(row.incident, row));
-                if of_host && of_incident && filter.includes(row) && found(index).is_break() {
-                    return Ok(());
-                }
-            }
-        }
-        Ok(())
+        range: Range<u64>,
+        order: Order,
+        limit: usize,
+    ) -> Result<Vec<u64>, AuditError> {
+        let search = Search {
+            filter,
+            range,
+            order,
+            limit,
+        };
+        let (log, mut subjects) = (self.snapshot(), filter.subjects());
+        let mut found = match subjects.is_empty() {
+            true => self.search_days(&log, &search)?,
+            false => self.search_subjects(&log, &search, &mut subjects)?,
+        };
+        found.truncate(limit);
+        Ok(found)
     }
 
-    /// Returns the indexes of the matching entries below `end`.
+    /// Returns the indexes of all matching entries below `end`, ascending.
     ///
     /// # Errors
     /// See [`Segments::search`].
     pub fn select(&self, filter: &Filter, end: u64) -> Result<Vec<u64>, AuditError> {
-        let mut selected = vec![];
-        self.search(filter, |index| {
-            if index >= end {
-                return ControlFlow::Break(());
-            }
-            selected.push(index);
-            ControlFlow::Continue(())
-        })?;
-        Ok(selected)
+        self.search(filter, 0..end, Order::OldestFirst, usize::MAX)
     }
 
     /// Returns the [membership entries](crate::prove::is_membership), pruned or not.
@@ -123,105 +242,72 @@ impl Segments {
     /// # Errors
     /// See [`Segments::search`].
     pub fn membership(&self) -> Result<Vec<Entry>, AuditError> {
-        let mut entries = vec![];
-        for summary in self.summaries() {
-            entries.append(&mut summary?.kept);
+        let (log, mut entries) = (self.snapshot(), vec![]);
+        for segments in log.sealed.chunks(PART_SEGMENTS) {
+            entries.extend(self.read_part(segments, Part::membership)?);
         }
+        entries.extend(self.active_summary(&log)?.kept);
         Ok(entries)
     }
 
-    /// Writes the summaries that sealed segments lack, so that the first search is fast.
-    ///
-    /// # Errors
-    /// Fails if a segment cannot be read.
-    pub fn summarize(&self) -> Result<(), AuditError> {
-        let sealed = self.view().sealed.clone();
-        let mut missing = sealed.iter().filter(|s| !s.summary_path().exists());
-        missing.try_for_each(|segment| self.summary(segment).map(drop))
-    }
-
-    /// Returns the summaries of the whole log as it is now.
-    fn summaries(&self) -> impl Iterator<Item = Result<Summary, AuditError>> {
-        let view = self.view();
-        let (sealed, end) = (view.sealed.clone(), view.leaves.frontier().size());
-        let first = sealed.last().map_or(0, |s| s.end);
-        let start = view.leaves.frontier_before(first);
-        drop(view);
-        let active = start
-            .into_iter()
-            .map(move |start| self.active_summary(start, end));
-        sealed.into_iter().map(|s| self.summary(&s)).chain(active)
-    }
-
-    /// Extends the cached summary of the active segment up to `end`.
-    fn active_summary(&self, start: Frontier, end: u64) -> Result<Summary, AuditError> {
-        let mut cached = hale_model::sync::lock(&self.active_summary);
-        let mut summary = cached
-            .take()
-            .filter(|s| s.start == start)
-            .unwrap_or_else(|| Summary::after(start));
-        for entry in self.read(summary.range().end..end) {
-            summary.push(entry?);
-        }
-        Ok(cached.insert(summary).clone())
-    }
-
-    /// Reads a sealed segment's summary. Unless the segment is pruned, a missing or damaged summary
-    /// is rebuilt.
-    pub(super) fn summary(&self, segment: &Sealed) -> Result<Summary, AuditError> {
-        let stored = segment.stored_summary();
-        if stored.is_ok() || segment.is_pruned {
-            return stored;
-        }
-        // Concurrent searches would build the same file.
-        let _building = hale_model::sync::lock(&self.building);
-        if let Ok(built) = segment.stored_summary() {
-            return Ok(built);
-        }
-        let mut summary = Summary::after(self.frontier_before(segment)?);
-        for entry in segment.entries() {
-            summary.push(entry?);
-        }
-        if let Err(error) =
-            write_atomically(&self.dir, &segment.summary_path(), &summary.to_bytes())
-        {
-            tracing::warn!(%error, "failed to store the summary of an audit log segment");
-        }
-        Ok(summary)
-    }
-
-    fn frontier_before(&self, segment: &Sealed) -> Result<Frontier, AuditError> {
-        let previous = self
-            .view()
-            .sealed
-            .iter()
-            .rfind(|s| s.end == segment.first)
-            .cloned();
-        match previous {
-            None => Ok(Frontier::default()),
-            Some(previous) if previous.is_pruned => {
-                Ok(previous.stored_summary()?.leaves().frontier().clone())
+    /// Reads the summaries of the segments that have a wanted kind on a wanted day, until it has
+    /// enough matches.
+    fn search_days(&self, log: &Snapshot, search: &Search<'_>) -> Result<Vec<u64>, AuditError> {
+        let (order, mut found) = (search.order, vec![]);
+        // `None` stands for the active segment.
+        for part in order.arrange(log.sealed.chunks(PART_SEGMENTS).map(Some).chain([None])) {
+            if found.len() >= search.limit || !search.overlaps(part.map_or(log.active(), range_of))
+            {
+                continue;
             }
-            Some(Sealed { path, .. }) => {
-                let file = File::open(&path).map_err(AuditError::io("opening", &path))?;
-                let missing = || AuditError::damaged(&path, 0, "the footer is missing");
-                Ok(recover::footer(&path, &file)?
-                    .ok_or_else(missing)?
-                    .0
-                    .frontier)
+            let Some(segments) = part else {
+                found.extend(search.in_summary(&self.active_summary(log)?));
+                continue;
+            };
+            let days = self.read_part(segments, Part::days)?;
+            for (segment, days) in order.arrange(segments.iter().zip(&days)) {
+                if found.len() < search.limit
+                    && search.overlaps(segment.first..segment.end)
+                    && search.filter.may_include(days)
+                {
+                    found.extend(search.in_summary(&self.summary(segment)?));
+                }
             }
         }
+        Ok(found)
+    }
+
+    /// Reads the subjects' postings. In either order it starts with the oldest part, because an
+    /// entry may belong to a subject through a link of any age.
+    fn search_subjects(
+        &self,
+        log: &Snapshot,
+        search: &Search<'_>,
+        subjects: &mut [Subject],
+    ) -> Result<Vec<u64>, AuditError> {
+        let mut found = vec![];
+        for segments in log.sealed.chunks(PART_SEGMENTS) {
+            let range = range_of(segments);
+            if range.start >= search.range.end {
+                break;
+            }
+            let is_wanted = search.overlaps(range);
+            let read = |part: &Part| search.in_part(part, is_wanted, subjects);
+            found.extend(self.read_part(segments, read)?);
+            match search.order {
+                Order::OldestFirst if found.len() >= search.limit => return Ok(found),
+                Order::OldestFirst => {}
+                Order::NewestFirst => drop(found.drain(..found.len().saturating_sub(search.limit))),
+            }
+        }
+        if search.overlaps(log.active()) {
+            let summary = self.active_summary(log)?;
+            let lists = subjects.iter_mut().map(|s| s.in_summary(&summary));
+            found.extend(search.in_all(&lists.collect::<Vec<_>>()));
+        }
+        Ok(search.order.arrange(found))
     }
 }
 
-impl Sealed {
-    pub(super) fn stored_summary(&self) -> Result<Summary, AuditError> {
-        let path = self.summary_path();
-        let bytes = fs::read(&path).map_err(AuditError::io("reading", &path))?;
-        match summary::Summary::from_bytes(&bytes) {
-            Ok(summary) if summary.range() == (self.first..self.end) => Ok(summary),
-            Ok(_) => Err(AuditError::damaged(&path, 0, "it summarizes other entries")),
-            Err(e) => Err(AuditError::damaged(&path, 0, e.to_string())),
-        }
-    }
-}
+#[cfg(test)]
+mod tests;

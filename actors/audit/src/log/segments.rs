@@ -17,6 +17,7 @@ use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// The maximum size of a batch's entries, which are read back together.
@@ -68,6 +69,10 @@ pub struct Segments {
     pub(super) active_summary: Mutex<Option<Summary>>,
     /// Held while a sealed segment's summary is built.
     pub(super) building: Mutex<()>,
+    /// Held while a part of the index is built. It is taken before `building`.
+    pub(super) indexing: Mutex<()>,
+    /// The number of sealed segments that [`Segments::summarize`] has dealt with.
+    pub(super) summarized: AtomicUsize,
     torn: Option<TornTail>,
     /// Excludes other processes.
     _lock: File,
@@ -111,6 +116,8 @@ pub(super) struct Sealed {
     pub(super) path: Arc<Path>,
     pub(super) first: u64,
     pub(super) end: u64,
+    /// The hash of the last entry, unless the segment was already pruned when the log was opened.
+    pub(super) known_tip: Option<Digest>,
     /// Whether only the summary is left.
     pub(super) is_pruned: bool,
 }
@@ -142,6 +149,8 @@ impl Segments {
             view: RwLock::new(view),
             active_summary: Mutex::default(),
             building: Mutex::default(),
+            indexing: Mutex::default(),
+            summarized: AtomicUsize::default(),
             torn,
             _lock: lock,
         })
@@ -341,6 +350,7 @@ impl Segments {
             path: active.path.clone(),
             first: active.first,
             end,
+            known_tip: Some(footer.tip),
             is_pruned: false,
         });
         view.previous_leaves = std::mem::replace(&mut view.leaves, Leaves::after(footer.frontier));

@@ -19,6 +19,8 @@ use serde_json::Value;
 use std::ops::Range;
 
 const MAGIC: [u8; 8] = *b"\xffHALEIX\x01";
+/// The offset of `tip` in an encoded summary.
+pub(super) const TIP_OFFSET: u64 = 20;
 /// The stored time of an entry that states none.
 const NO_TIME: i64 = i64::MIN;
 /// The members that hold an entry's time, by priority.
@@ -43,6 +45,44 @@ fn first_text<'a>(body: &'a Value, pointers: &[&str]) -> Option<&'a str> {
 /// Returns the time that an entry's body states, by its signer's clock.
 pub fn time_of(body: &Value) -> Option<Timestamp> {
     first_text(body, &TIMES)?.parse().ok()
+}
+
+pub(super) fn write_time(at: Option<Timestamp>, out: &mut Vec<u8>) {
+    out.extend(at.map_or(NO_TIME, Timestamp::as_millis).to_be_bytes());
+}
+
+/// Reads what [`write_time`] wrote. The outer `None` means that the input is too short.
+pub(super) fn read_time(fields: &mut Fields<'_>) -> Option<Option<Timestamp>> {
+    let ms = fields.number(8)?.cast_signed();
+    Some((ms != NO_TIME).then(|| Timestamp::from_millis(ms)))
+}
+
+/// A search key of a row.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Field {
+    Host,
+    Incident,
+}
+
+impl Field {
+    pub(super) const ALL: [Self; 2] = [Self::Host, Self::Incident];
+
+    /// Returns the key of the name in this field, or zero.
+    pub(super) fn of(self, row: &Row) -> u64 {
+        match self {
+            Self::Host => row.host,
+            Self::Incident => row.incident,
+        }
+    }
+
+    /// Returns whether the link of such an entry leads to further entries of what it names.
+    pub(super) fn is_opened_by(self, kind: EntryKind) -> bool {
+        use EntryKind::{Approval, Enrolment, Intent, Recovery};
+        match self {
+            Self::Host => matches!(kind, Intent | Approval | Enrolment | Recovery),
+            Self::Incident => matches!(kind, Intent | Approval),
+        }
+    }
 }
 
 /// One entry's leaf and search keys.
@@ -84,7 +124,7 @@ impl Row {
     fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self.leaf.as_bytes());
         out.push(self.kind.code());
-        out.extend(self.at.map_or(NO_TIME, Timestamp::as_millis).to_be_bytes());
+        write_time(self.at, out);
         for key in [self.host, self.incident, self.link] {
             out.extend(key.to_be_bytes());
         }
@@ -93,10 +133,8 @@ impl Row {
     fn read(fields: &mut Fields<'_>) -> Option<Self> {
         Some(Self {
             leaf: fields.digest()?,
-            kind: EntryKind::from_code(fields.bytes(1)?[0])?,
-            at: Some(fields.number(8)?.cast_signed())
-                .filter(|ms| *ms != NO_TIME)
-                .map(Timestamp::from_millis),
+            kind: fields.kind()?,
+            at: read_time(fields)?,
             host: fields.number(8)?,
             incident: fields.number(8)?,
             link: fields.number(8)?,
@@ -167,13 +205,18 @@ impl Summary {
             out.extend_from_slice(hash.as_bytes());
         }
         self.rows.iter().for_each(|row| row.write(&mut out));
+        self.write_kept(&mut out);
+        let sum = Digest::of(&out);
+        out.extend_from_slice(sum.as_bytes());
+        out
+    }
+
+    /// Appends the membership entries, each after its length.
+    pub(super) fn write_kept(&self, out: &mut Vec<u8>) {
         for bytes in self.kept.iter().map(Entry::to_bytes) {
             out.extend((bytes.len() as u32).to_be_bytes());
             out.extend(bytes);
         }
-        let sum = Digest::of(&out);
-        out.extend_from_slice(sum.as_bytes());
-        out
     }
 
     /// Decodes what [`Summary::to_bytes`] wrote.

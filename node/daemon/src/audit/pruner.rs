@@ -1,12 +1,11 @@
-//! Summarizes sealed segments, and prunes those that are old and archived.
+//! Summarizes and indexes sealed segments, and prunes those that are old and archived.
 
 use super::{AuditLog, lock};
 use crate::support::now;
 use hale_audit::AuditError;
 use hale_audit::archive::History;
-use hale_audit::log::{Filter, Segments};
+use hale_audit::log::{Filter, Order, Segments};
 use hale_consensus::ChainStore;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ const SUMMARY_INTERVAL: Duration = Duration::from_secs(8);
 const MIN_PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Writes the summaries of new segments, until it is aborted.
+/// Writes the summaries and the index of new segments, until it is aborted.
 pub(super) async fn summarize(audit: Arc<AuditLog>) {
     let mut summarized = 0;
     loop {
@@ -50,18 +49,16 @@ fn prune(audit: &AuditLog, log: &Segments, age: Duration) -> Result<(), AuditErr
         .iter()
         .map(|progress| lock(progress).archived())
         .min();
-    let mut end = archived.unwrap_or(0).min(log.len());
-    if end <= log.pruned() && log.oldest_sealed().is_none() {
+    let archived = archived.unwrap_or(0).min(log.len());
+    if archived <= log.pruned() && log.oldest_sealed().is_none() {
         return Ok(());
     }
     let recent = Filter {
         from: Some(now().minus(age)),
         ..Filter::default()
     };
-    log.search(&recent, |index| {
-        end = end.min(index);
-        ControlFlow::Break(())
-    })?;
+    let first_recent = log.search(&recent, 0..archived, Order::OldestFirst, 1)?;
+    let end = first_recent.first().copied().unwrap_or(archived);
     // A quiet log could take years to fill a segment.
     if log.oldest_sealed().is_none() && log.pruned() < end {
         log.seal()?;

@@ -6,17 +6,11 @@ use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::FreezeBackend;
 use hale_api::{Consistency, FreezeRequest, FreezeState, Reply};
-use hale_audit::log::Segments;
+use hale_audit::log::{Filter, Order, Segments};
 use hale_consensus::Ledger;
 use hale_model::ledger::{Command, EntryKind};
 use hale_model::{Timestamp, redact};
 use serde_json::{Value, json};
-
-/// Number of pages searched for the audit entry of a freeze.
-const MAX_FREEZE_SCAN_PAGES: u32 = 16;
-
-/// The number of entries in one page of that search.
-const MAX_SCAN_ENTRIES: u64 = 2048;
 
 #[async_trait]
 impl FreezeBackend for NodeBackend {
@@ -68,8 +62,7 @@ impl NodeState {
         }
     }
 
-    /// Adds the start time of a freeze from its audit entry, unless that entry is too old to be
-    /// found.
+    /// Adds the start time of a freeze from its audit entry, unless that entry is pruned.
     pub(crate) async fn with_freeze_time(&self, state: FreezeState) -> FreezeState {
         let Ok(segments) = self.segments() else {
             return state;
@@ -87,18 +80,18 @@ impl NodeState {
 
 /// Returns the time of the latest freeze, searching backwards from the end of the audit log.
 fn frozen_since(chain: &Segments) -> Option<Timestamp> {
+    let freezes = Filter {
+        kinds: vec![EntryKind::Freeze],
+        ..Filter::default()
+    };
     let mut end = chain.len();
-    for _ in 0..MAX_FREEZE_SCAN_PAGES {
-        let from = end.saturating_sub(MAX_SCAN_ENTRIES).max(chain.pruned());
-        let freezes = chain
-            .read(from..end)
-            .flatten()
-            .filter(|e| e.kind == EntryKind::Freeze);
-        let bodies = freezes.filter_map(|e| serde_json::from_slice::<Value>(&e.body).ok());
-        if let Some(latest) = bodies.filter(|b| b["frozen"] == json!(true)).last() {
-            return latest["at"].as_str()?.parse().ok();
+    loop {
+        let newest = chain.search(&freezes, chain.pruned()..end, Order::NewestFirst, 1);
+        end = newest.ok()?.pop()?;
+        let entry = chain.read(end..end + 1).next()?.ok()?;
+        let body: Value = serde_json::from_slice(&entry.body).unwrap_or_default();
+        if body["frozen"] == json!(true) {
+            return body["at"].as_str()?.parse().ok();
         }
-        end = from;
     }
-    None
 }

@@ -3,14 +3,12 @@
 use super::NodeState;
 use hale_api::{Consistency, EntryPage, EntryQuery, EntryView, Problem, Reply, StatsQuery};
 use hale_audit::AuditError;
-use hale_audit::log::{Filter, Segments};
+use hale_audit::log::{Filter, Order, Segments};
 use hale_audit::stats;
 use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
 use hale_model::stats::Stats;
 use serde_json::json;
-use std::collections::VecDeque;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Returns the indexes of a page, and the first index of the next.
@@ -25,23 +23,16 @@ fn page(
         let end = first.saturating_add(limit).min(total);
         return Ok(((first..end).collect(), (end < total).then_some(end)));
     }
-    let (mut found, mut next) = (VecDeque::new(), None);
-    log.search(&query.filter, |index| {
-        if index >= total {
-            return ControlFlow::Break(());
-        }
-        if found.len() == query.limit {
-            if query.from.is_some() {
-                next = Some(index);
-                return ControlFlow::Break(());
-            }
-            // Without `from`, the page has the newest matches.
-            found.pop_front();
-        }
-        found.extend((index >= query.from.unwrap_or(0)).then_some(index));
-        ControlFlow::Continue(())
-    })?;
-    Ok((found.into(), next))
+    let Some(from) = query.from else {
+        let mut newest = log.search(&query.filter, 0..total, Order::NewestFirst, query.limit)?;
+        newest.reverse();
+        return Ok((newest, None));
+    };
+    let with_next = query.limit.saturating_add(1);
+    let mut found = log.search(&query.filter, from..total, Order::OldestFirst, with_next)?;
+    let next = found.get(query.limit).copied();
+    found.truncate(query.limit);
+    Ok((found, next))
 }
 
 impl NodeState {

@@ -6,7 +6,7 @@ use hale_api::{
 };
 use hale_audit::AuditError;
 use hale_audit::archive::History;
-use hale_audit::log::{Filter, Segments};
+use hale_audit::log::{Filter, Order, Segments};
 use hale_model::chain::Entry;
 use hale_model::execution::Plan;
 use hale_model::human::number;
@@ -92,12 +92,7 @@ fn newest(
 ) -> Result<Vec<IncidentView>, AuditError> {
     let mut found: BTreeMap<IncidentId, IncidentView> = BTreeMap::new();
     let mut wanted = 0;
-    for index in log
-        .select(filter, log.len())?
-        .into_iter()
-        .rev()
-        .take(MAX_ENTRIES)
-    {
+    for index in log.search(filter, 0..log.len(), Order::NewestFirst, MAX_ENTRIES)? {
         let entry = match history.get(index) {
             // An archive that is down must not hide the entries that are still local.
             Err(_) if index < log.pruned() && !found.is_empty() => break,
