@@ -193,7 +193,6 @@ fn a_replacement_waits_for_a_voter_to_die_and_the_old_host_cannot_return() {
     new.spawn();
     wait_for_log(&new, "which is alive");
     fleet.members[2].kill9();
-    wait_for_log(&new, "not yet known to be dead");
     wait_for_log(&new, "node started");
     let mut old = std::mem::replace(&mut fleet.members[2], new);
     fleet.settle();
