@@ -41,8 +41,6 @@ use tokio::sync::{Semaphore, mpsc, watch};
 pub const DEFAULT_BIND: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7118);
 /// How long a node that gossip reports as down has to respond on its open connections.
 const DOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
-/// Maximum number of join requests processed concurrently.
-const MAX_CONCURRENT_JOINS: usize = 8;
 
 /// An error in starting cluster networking.
 #[derive(Debug, thiserror::Error)]
@@ -97,7 +95,7 @@ pub(crate) struct Shared {
     pub(crate) members: Arc<Members>,
     pub(crate) gossip: Gossip,
     pub(crate) counters: Rejections,
-    join_slots: Semaphore,
+    admissions: join::Admissions,
     /// The runtime that serves API requests from other nodes.
     pub(crate) api_runtime: Handle,
     /// Serves forwarded requests. Set once the API has started.
@@ -276,7 +274,7 @@ impl BoundPort {
             members: Arc::clone(&members),
             gossip: gossip.clone(),
             counters: Rejections::default(),
-            join_slots: Semaphore::new(MAX_CONCURRENT_JOINS),
+            admissions: join::Admissions::default(),
             api_runtime: Handle::current(),
             internal: OnceLock::new(),
             failures: OnceLock::new(),

@@ -123,7 +123,7 @@ fn a_node_is_ready_once_it_has_joined_and_needs_no_quorum_to_restart() {
     manager.wait_for("READY=1", 1);
     assert_eq!(joiner.anonymous_client().try_get("/healthz").status, 200);
 
-    // The founder is the only voter.
+    // The first node is the only voter.
     fleet.members[0].kill9();
     joiner.stop();
     manager.wait_for("STOPPING=1", 2);
