@@ -1,7 +1,7 @@
 //! The events that a simulation or a real cluster records for the oracle.
 
 use hale_model::ledger::{Disposition, Scope};
-use hale_model::{Digest, ExecutionId, Fence};
+use hale_model::{Digest, ExecutionId, Fence, NodeId};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -135,6 +135,13 @@ pub enum What {
         ttl_ms: u64,
         /// The shared lease's ID.
         id: ExecutionId,
+        /// Its holder.
+        node: NodeId,
+    },
+    /// A node was destroyed, and will never run again.
+    Terminated {
+        /// The node.
+        node: NodeId,
     },
     /// A host started to release a shared lease, whether or not it has received the grant.
     GivesBack {

@@ -7,7 +7,7 @@ mod rollout;
 use crate::event::{Happened, What};
 use crate::histories;
 use hale_model::ledger::Scope;
-use hale_model::{Digest, ExecutionId, Fence};
+use hale_model::{Digest, ExecutionId, Fence, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A violated invariant.
@@ -260,6 +260,7 @@ struct Share {
     since_ms: u64,
     ttl_ms: u64,
     id: ExecutionId,
+    node: NodeId,
 }
 
 /// Returns the violations in a log, in the order in which they were found.
@@ -281,6 +282,7 @@ struct Checker {
     open: BTreeMap<Fence, Grant>,
     shares: BTreeMap<Fence, Share>,
     released: BTreeSet<ExecutionId>,
+    terminated: BTreeSet<NodeId>,
     highest: Fence,
     chain: Vec<Digest>,
     /// The leader of each term.
@@ -344,16 +346,19 @@ impl Checker {
                 scope,
                 ttl_ms,
                 id,
+                node,
             } => {
                 let share = Share {
                     scope: scope.clone(),
                     since_ms: at_ms,
                     ttl_ms: *ttl_ms,
                     id: id.clone(),
+                    node: *node,
                 };
                 self.shared_granted(at_ms, *fence, share);
             }
             What::GivesBack { id } => drop(self.released.insert(id.clone())),
+            What::Terminated { node } => drop(self.terminated.insert(*node)),
             What::LookEnded { fence } => self.shared_ended(at_ms, *fence),
             &What::Appended {
                 index,
@@ -445,7 +450,8 @@ impl Checker {
             return;
         };
         let after_ms = at_ms.saturating_sub(share.since_ms);
-        if !self.released.contains(&share.id) && after_ms < share.ttl_ms {
+        let is_unused = self.released.contains(&share.id) || self.terminated.contains(&share.node);
+        if !is_unused && after_ms < share.ttl_ms {
             self.report(Violation::LookEndedEarly {
                 at_ms,
                 fence,

@@ -6,6 +6,7 @@
 
 mod audit;
 mod caps;
+mod churn;
 mod clock;
 mod disk;
 mod faults;
@@ -23,6 +24,7 @@ mod verdict;
 mod workload;
 
 pub use faults::{RealFault, Step, Whom};
+pub use link::Frames;
 pub use report::{Report, markdown, timeline};
 pub use scenario::{Scenario, plan};
 
@@ -53,6 +55,8 @@ pub struct Plan {
     pub dir: PathBuf,
     /// Whether to use loopback even if namespaces are available.
     pub loopback: bool,
+    /// Whether the hosts have a round trip of 300 ms and 1 % loss throughout.
+    pub wide_area: bool,
 }
 
 /// A failure of the harness. Violated invariants appear in the report instead.
@@ -124,6 +128,10 @@ pub async fn run(
     }
     progress("fault injection finished; waiting for the cluster to settle");
     hosts.all_up().await?;
+    if plan.scenario == Scenario::Churn {
+        let misplaced = hosts.await_preferred_voters().await.err();
+        hosts.failed.extend(misplaced);
+    }
     let seen = workload.end().await;
     let mut verdict = verdict::of(&hosts, &seen, sampler, start).await?;
     verdict.violations.append(&mut hosts.failed);

@@ -8,7 +8,9 @@
 //! - Gossip, whose view is delayed and sometimes wrong.
 //! - Raft elections, and membership changes that commit one at a time in 2 phases.
 //! - The rule that a removal must leave a quorum.
+//! - The wait of a stopping node, and the timers for expiry and for the name of a dead host.
 
+mod churn;
 pub mod event;
 mod faults;
 mod group;
@@ -27,6 +29,11 @@ pub struct Scenario {
     pub duration_ms: u64,
     /// The number of faults.
     pub faults: u64,
+    /// Whether the nodes have a round trip of 300 ms and lose 1 % of their packets throughout.
+    pub wide_area: bool,
+    /// Whether nodes also have voter preferences, stop cleanly, are terminated, expire and are
+    /// replaced. Once they have settled, a majority of the voters stops.
+    pub churn: bool,
 }
 
 impl Default for Scenario {
@@ -34,6 +41,8 @@ impl Default for Scenario {
         Self {
             duration_ms: 600_000,
             faults: 24,
+            wide_area: false,
+            churn: false,
         }
     }
 }

@@ -12,9 +12,10 @@ pub fn shrink(seed: u64, scenario: &Scenario) -> Scenario {
     let fails = |s: &Scenario| !judge(&World::run(seed, s)).is_empty();
     let mut shortest = scenario.clone();
     let mut tries = 0;
-    let mut size = (scenario.faults as usize).max(1);
+    let faults = World::faults(seed, scenario).len();
+    let mut size = faults.max(1);
     loop {
-        let all = 0..scenario.faults as usize;
+        let all = 0..faults;
         let remaining: Vec<usize> = all.filter(|n| !shortest.without.contains(n)).collect();
         let shorter = remaining.chunks(size).find_map(|part| {
             if tries >= MAX_TRIES {

@@ -1,6 +1,7 @@
 //! A deterministic simulation of hosts with the real run and ledger state machines, and with faulty
 //! networks, disks and clocks. Elections and replication are modelled ([`group`]).
 
+mod churn;
 mod clients;
 mod faults;
 mod group;
@@ -51,6 +52,10 @@ pub struct Scenario {
     pub faults: u64,
     /// The number of reads and writes of ledger keys.
     pub operations: u64,
+    /// Whether the hosts have a round trip of at least 300 ms, and lose 1 % of their packets, throughout.
+    pub wide_area: bool,
+    /// Whether hosts are also terminated and replaced, once for every 4 other faults.
+    pub churn: bool,
     /// The indices of the faults to omit, for minimizing a schedule.
     pub without: BTreeSet<usize>,
 }
@@ -63,6 +68,8 @@ impl Default for Scenario {
             incidents: 20,
             faults: 24,
             operations: 36,
+            wide_area: false,
+            churn: false,
             without: BTreeSet::new(),
         }
     }
@@ -102,6 +109,8 @@ enum Due {
     PagingTick,
     FaultStart(usize),
     FaultEnd(usize),
+    /// A new node asks for the name of a terminated host.
+    Join(usize),
 }
 
 #[derive(Debug)]
@@ -123,6 +132,8 @@ enum Task {
 struct Host {
     name: HostName,
     key: Keypair,
+    /// The key of the next node on this host, once the current one is terminated.
+    successor: Option<Keypair>,
     up: bool,
     boot: u32,
     booted_ms: u64,
@@ -161,6 +172,7 @@ pub struct World {
     cuts: BTreeSet<(usize, usize)>,
     /// The packet loss rate, per mille.
     loss: u64,
+    is_wide_area: bool,
     /// The highest term so far.
     term: u64,
     /// The number of log entries whose events have been emitted.
@@ -206,6 +218,7 @@ impl World {
             Some(Host {
                 name: HostName::new(format!("host-{n}")).ok()?,
                 key: Keypair::from_seed(&secret),
+                successor: None,
                 up: true,
                 boot: 0,
                 booted_ms: 0,
@@ -231,7 +244,8 @@ impl World {
             queue: Queue::new(),
             hosts,
             cuts: BTreeSet::new(),
-            loss: 30,
+            loss: network::usual_loss(scenario.wide_area),
+            is_wide_area: scenario.wide_area,
             term: 0,
             emitted: 0,
             is_frozen: false,
@@ -246,7 +260,7 @@ impl World {
             rng,
         };
         world.plan_faults(scenario);
-        world.bootstrap();
+        world.bootstrap(scenario);
         for _ in 0..scenario.incidents {
             let at = world.rng.within(1_000, scenario.duration_ms);
             let host = world.any_host();
@@ -314,6 +328,7 @@ impl World {
             Due::Operation(planned) => Some(planned.host),
             Due::Message { to, .. } => Some(*to),
             Due::Elect | Due::PagingTick | Due::FaultStart(_) | Due::FaultEnd(_) => None,
+            Due::Join(_) => None,
         };
         if let Some(host) = target.filter(|h| self.hosts[*h].stopped) {
             self.hosts[host].deferred.push_back(due);
@@ -336,6 +351,7 @@ impl World {
             Due::Observe { host, polls } => self.observe_fault(host, polls),
             Due::PagingTick => self.tick_paging(),
             Due::Elect => self.elect(),
+            Due::Join(host) => self.join(host),
             Due::FaultStart(fault) => self.start_fault(fault),
             Due::FaultEnd(fault) => self.end_fault(fault),
         }

@@ -37,6 +37,9 @@ pub(crate) struct Real {
     /// Use loopback ports even if network namespaces are available.
     #[arg(long)]
     loopback: bool,
+    /// Put a round trip of 300 ms with 1 % loss between the hosts for the whole run; needs root.
+    #[arg(long, conflicts_with = "loopback")]
+    wide_area: bool,
     /// Write report.md, report.json, timeline.svg and events.jsonl to this directory.
     #[arg(long, value_name = "DIR")]
     report: Option<PathBuf>,
@@ -91,6 +94,7 @@ pub(crate) fn run(args: &Real) -> Result<bool, Box<dyn Error>> {
             .clone()
             .unwrap_or_else(|| std::env::temp_dir().join(name)),
         loopback: args.loopback,
+        wide_area: args.wide_area,
     };
     // The HTTP client requires a crypto provider, even though it does not use TLS here.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();

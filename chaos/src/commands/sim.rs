@@ -54,6 +54,12 @@ pub(crate) struct Sim {
     /// Reads and writes of a few keys per simulation.
     #[arg(long, default_value_t = 36, value_parser = clap::value_parser!(u64).range(0..=10_000))]
     operations: u64,
+    /// Put a round trip of 300 ms with 1 % loss between the hosts for the whole simulation.
+    #[arg(long)]
+    wide_area: bool,
+    /// Also let hosts come and go; only for the worlds `runs` and `seats`.
+    #[arg(long)]
+    churn: bool,
     /// Omit faults, by number.
     #[arg(long, value_name = "N,N", value_delimiter = ',')]
     without: Vec<usize>,
@@ -89,6 +95,8 @@ impl Sim {
             incidents: self.incidents,
             faults: self.faults,
             operations: self.operations,
+            wide_area: self.wide_area,
+            churn: self.churn,
             without: self.without.iter().copied().collect(),
         }
     }
@@ -114,6 +122,11 @@ impl Sim {
         add("faults", self.faults, defaults.faults);
         add("operations", self.operations, defaults.operations);
         add("incidents", self.incidents, defaults.incidents);
+        for (name, is_set) in [("wide-area", self.wide_area), ("churn", self.churn)] {
+            if is_set {
+                line += &format!(" --{name}");
+            }
+        }
         if let Some(mistake) = self.mistake() {
             line += &format!(" --plant {mistake:?}");
         }
@@ -130,10 +143,16 @@ const MAX_DETAILED_FAILURES: usize = 5;
 
 /// Runs the simulations, and returns the number that failed.
 pub(crate) fn run(args: &Sim) -> io::Result<usize> {
+    if args.churn && !matches!(args.world, Kind::Runs | Kind::Seats) {
+        let why = "--churn applies only to the worlds `runs` and `seats`";
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+    }
     if args.world == Kind::Seats {
         let scenario = seats::Scenario {
             duration_ms: args.minutes * 60_000,
             faults: args.faults,
+            wide_area: args.wide_area,
+            churn: args.churn,
         };
         let model = |seed| seats::World::run(seed, &scenario);
         return simulate(args, &model, seats::judge);
@@ -283,11 +302,8 @@ fn show<V: Display>(
         return writeln!(out, "  replay: {replay} --world audit");
     }
     if args.world == Kind::Seats {
-        let (minutes, faults) = (args.minutes, args.faults);
-        return writeln!(
-            out,
-            "  replay: hale-chaos sim --world seats --seed {seed} --runs 1 --minutes {minutes} --faults {faults} --log events.jsonl"
-        );
+        let replay = args.replay(seed, &BTreeSet::new());
+        return writeln!(out, "  replay: {replay} --world seats");
     }
     let scenario = &args.scenario();
     let mut shortest = scenario.clone();

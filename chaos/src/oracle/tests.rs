@@ -97,7 +97,12 @@ fn shared_granted(fence: u64) -> What {
         scope: scope(),
         ttl_ms: 3_000,
         id: run(fence as u32),
+        node: node(1),
     }
+}
+
+fn node(n: u8) -> NodeId {
+    NodeId::from_bytes([n; 32])
 }
 
 fn shared_ended(fence: u64) -> What {
@@ -224,4 +229,22 @@ fn every_kind_of_violation_is_found() {
             violations[0]
         );
     }
+}
+
+#[test]
+fn a_shared_lease_may_end_early_only_if_its_own_holder_was_terminated() {
+    let violations = |terminated| {
+        let node = node(terminated);
+        let events = [
+            shared_granted(1),
+            What::Terminated { node },
+            shared_ended(1),
+        ];
+        judge(&events.map(|what| Happened { at_ms: 0, what }))
+    };
+    assert_eq!(violations(1), []);
+    assert!(matches!(
+        violations(2)[..],
+        [Violation::LookEndedEarly { .. }]
+    ));
 }

@@ -59,6 +59,13 @@ pub enum RealFault {
     RollingRestart,
     /// Kills a host, erases its data, removes it from the cluster and joins a replacement.
     Replace(usize),
+    /// Stops 2 of the 3 voters cleanly and for good, and then joins new nodes. The leader is one of
+    /// them, and the number selects the other.
+    ScaleIn(usize),
+    /// Terminates a permanent voter, and joins a new node under its name without a removal.
+    TakeName,
+    /// Terminates an ephemeral voter, waits until it has expired, and joins a host with a new name.
+    Expire,
 }
 
 /// A step of the schedule.

@@ -14,6 +14,10 @@ use std::process::{Child, Command, Stdio};
 #[derive(Debug)]
 pub(super) struct Host {
     pub(super) name: String,
+    /// The first name, which its files keep.
+    stem: String,
+    /// The configuration that follows the common keys of `[cluster]`.
+    settings: String,
     /// The address for both HTTP and QUIC.
     pub(super) addr: SocketAddr,
     pub(super) dir: PathBuf,
@@ -39,7 +43,7 @@ impl Host {
         addr: SocketAddr,
         namespace: Option<String>,
         hale: &Path,
-        archive: Option<&Path>,
+        settings: String,
     ) -> Result<Self, RealError> {
         let disk = Disk::create(
             dir.join(format!("{name}.ext4")),
@@ -57,27 +61,36 @@ impl Host {
             needs_remount: false,
             injected: None,
             cap: None,
+            stem: name.clone(),
+            settings,
             name,
             addr,
         };
-        let (path, mut text) = (host.file("toml"), host.configuration());
-        if let Some(archive) = archive {
-            text += &format!(
-                "\n[audit]\nprune_after = \"10s\"\n\n[audit.directory]\npath = {archive:?}\n"
-            );
-        }
-        let what = format!("cannot write {}", path.display());
-        fs::write(&path, text).map_err(RealError::io(what))?;
+        host.configure()?;
         Ok(host)
     }
 
+    fn configure(&self) -> Result<(), RealError> {
+        let path = self.file("toml");
+        let what = format!("cannot write {}", path.display());
+        fs::write(&path, self.configuration()).map_err(RealError::io(what))
+    }
+
+    /// Gives the host a name that it has not had before. The node must not be running.
+    pub(super) fn rename(&mut self) -> Result<(), RealError> {
+        let suffix = self.name.strip_prefix(&format!("{}-", self.stem));
+        let generation: u32 = suffix.and_then(|n| n.parse().ok()).unwrap_or(1);
+        self.name = format!("{}-{}", self.stem, generation + 1);
+        self.configure()
+    }
+
     fn file(&self, kind: &str) -> PathBuf {
-        self.dir.join(format!("{}.{kind}", self.name))
+        self.dir.join(format!("{}.{kind}", self.stem))
     }
 
     /// Returns the data directory.
     pub(super) fn data(&self) -> PathBuf {
-        self.dir.join(format!("{}-disk", self.name)).join("data")
+        self.dir.join(format!("{}-disk", self.stem)).join("data")
     }
 
     /// Returns the path of the log file.
@@ -86,7 +99,7 @@ impl Host {
     }
 
     fn configuration(&self) -> String {
-        let Self { name, addr, .. } = self;
+        let (name, addr, settings) = (&self.name, self.addr, &self.settings);
         let (data, directory) = (self.data(), self.dir.join("playbooks"));
         let library = hale_playbooks::load_all(hale_playbooks::library()).unwrap_or_default();
         let disabled: Vec<String> = library.iter().map(|p| p.name.to_string()).collect();
@@ -96,7 +109,7 @@ impl Host {
             .concat();
         format!(
             "[node]\nhost = {name:?}\nenvironment = \"chaos\"\ndata_dir = {data:?}\n\
-             listen = \"{addr}\"\n\n[cluster]\nbind = \"{addr}\"\njoin_timeout = \"60s\"\n\n\
+             listen = \"{addr}\"\n\n[cluster]\nbind = \"{addr}\"\n{settings}\n\
              [telemetry]\ninterval = \"2s\"\n\n[executor]\nlease_ttl = \"3s\"\n\n\
              [playbooks]\ndirectory = {directory:?}\ndisabled = {disabled:?}\n\n{quiet}"
         )

@@ -2,17 +2,18 @@
 
 use super::host::Host;
 use super::network::Network;
-use super::{Plan, RealError, disk, playbooks};
+use super::{Plan, RealError, Scenario, churn, disk, playbooks};
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
-const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time that the packaged systemd unit allows for a stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The names of the leases that are contended for.
@@ -98,17 +99,28 @@ impl Hosts {
             let why = format!("{} is not empty; choose another directory", dir.display());
             return Err(RealError::NotReady(why));
         }
+        if plan.scenario == Scenario::Churn && plan.from.is_some() {
+            let why = "the scenario `churn` has settings that older releases reject; omit --from";
+            return Err(RealError::NotReady(why.into()));
+        }
         disk::sweep();
         let created = fs::create_dir_all(dir.join("playbooks"));
         created.map_err(RealError::io(format!("cannot create {}", dir.display())))?;
         let shared = disk::Shared::create(&dir);
-        let (network, loopback) = match plan.loopback {
+        let (mut network, loopback) = match plan.loopback {
             true => (None, Some("as requested".to_owned())),
             false => match Network::create(plan.hosts) {
                 Ok(network) => (Some(network), None),
                 Err(why) => (None, Some(why)),
             },
         };
+        if plan.wide_area {
+            let network = network.as_mut();
+            let spread = network.ok_or_else(|| loopback.clone().unwrap_or_default());
+            spread.and_then(Network::spread_out).map_err(|why| {
+                RealError::NotReady(format!("cannot create a wide-area network: {why}"))
+            })?;
+        }
         if let Some(why) = &loopback {
             progress(&format!("hosts on loopback, not in namespaces: {why}"));
         }
@@ -128,8 +140,7 @@ impl Hosts {
             newer: plan.from.as_ref().map(|_| plan.hale.clone()),
         };
         for n in 0..plan.hosts {
-            let hale = plan.from.as_ref().unwrap_or(&plan.hale);
-            let host = this.host(n, hale)?;
+            let host = this.host(n, plan)?;
             this.all.push(host);
         }
         if let Some(Err(why)) = this.all.first().map(|h| h.disk.as_ref()) {
@@ -162,7 +173,7 @@ impl Hosts {
         Ok(this)
     }
 
-    fn host(&self, n: usize, hale: &Path) -> Result<Host, RealError> {
+    fn host(&self, n: usize, plan: &Plan) -> Result<Host, RealError> {
         let name = format!("host-{}", n + 1);
         let ip = self.network.as_ref().map(|network| network.addr(n));
         let port = match &self.network {
@@ -171,16 +182,23 @@ impl Hosts {
         };
         let addr = SocketAddr::new(ip.unwrap_or(Ipv4Addr::LOCALHOST.into()), port);
         let namespace = self.network.as_ref().map(|w| w.namespace(n));
+        let mut settings = match plan.scenario {
+            Scenario::Churn => churn::settings(n),
+            _ => "join_timeout = \"60s\"\n".to_owned(),
+        };
         // Earlier releases reject the archive's settings.
-        let archive = self
-            .newer
-            .is_none()
-            .then(|| self.dir.join(super::audit::ARCHIVE));
-        Host::create(&self.dir, name, addr, namespace, hale, archive.as_deref())
+        if plan.from.is_none() {
+            let archive = self.dir.join(super::audit::ARCHIVE);
+            settings += &format!(
+                "\n[audit]\nprune_after = \"10s\"\n\n[audit.directory]\npath = {archive:?}\n"
+            );
+        }
+        let hale = plan.from.as_ref().unwrap_or(&plan.hale);
+        Host::create(&self.dir, name, addr, namespace, hale, settings)
     }
 
     /// Starts a host with the other hosts' addresses and a join token.
-    fn start_joining(&mut self, host: usize) -> Result<(), RealError> {
+    pub(super) fn start_joining(&mut self, host: usize) -> Result<(), RealError> {
         let others = self.all.iter().enumerate().filter(|(n, _)| *n != host);
         let others = others.map(|(_, h)| h.addr.to_string()).collect();
         let target = &mut self.all[host];
@@ -242,14 +260,23 @@ impl Hosts {
         self.all[host].kill();
     }
 
+    /// Stops these hosts gracefully, all at once, and waits until they have exited.
+    pub(super) async fn shut_down(&mut self, hosts: &[usize]) {
+        for host in hosts {
+            self.all[*host].signal(rustix::process::Signal::TERM);
+        }
+        let start = Instant::now();
+        for host in hosts {
+            while self.all[*host].is_running() && start.elapsed() < STOP_TIMEOUT {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            self.all[*host].kill();
+        }
+    }
+
     /// Restarts a host gracefully and waits until it is ready.
     pub(super) async fn restart(&mut self, host: usize) {
-        self.all[host].signal(rustix::process::Signal::TERM);
-        let start = Instant::now();
-        while self.all[host].is_running() && start.elapsed() < STOP_TIMEOUT {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        self.all[host].kill();
+        self.shut_down(&[host]).await;
         let started = self.all[host].start();
         let ready = match started {
             Ok(()) => self.ready(host).await,
@@ -315,7 +342,7 @@ impl Hosts {
         response.is_ok_and(|a| a.status().is_success())
     }
 
-    async fn ready(&self, host: usize) -> Result<(), RealError> {
+    pub(super) async fn ready(&self, host: usize) -> Result<(), RealError> {
         let (start, target) = (Instant::now(), &self.all[host]);
         while !self.is_ready(host).await {
             if start.elapsed() > READY_TIMEOUT {

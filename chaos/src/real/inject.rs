@@ -127,6 +127,9 @@ impl Hosts {
                 };
                 Ok(format!("{name} lost all data and {outcome}"))
             }
+            RealFault::ScaleIn(host) => self.scale_in(*host).await,
+            RealFault::TakeName => self.take_name().await,
+            RealFault::Expire => self.expire().await,
             _ => self.begin_on_host(fault, leader),
         }
     }
@@ -217,7 +220,7 @@ impl Hosts {
         self.all.iter_mut().try_for_each(|host| host.start())
     }
 
-    fn name(&self, host: usize) -> &str {
+    pub(super) fn name(&self, host: usize) -> &str {
         &self.all[host].name
     }
 

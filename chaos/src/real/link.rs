@@ -1,9 +1,10 @@
-//! A degraded network link: 2 TAP devices in the switch's namespace, between which frames are
+//! A slow or lossy network link: 2 TAP devices in the switch's namespace, between which frames are
 //! delayed, reordered and dropped.
 
 use super::tool::run;
 use crate::rng::Rng;
 use hale_model::sync::lock;
+use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,10 +28,38 @@ pub(super) struct Quality {
     pub(super) lost_per_mille: u64,
 }
 
+impl Quality {
+    /// Returns the impairments of this link followed by another.
+    pub(super) fn plus(self, other: Self) -> Self {
+        Self {
+            delay: self.delay + other.delay,
+            jitter: self.jitter + other.jitter,
+            lost_per_mille: self.lost_per_mille + other.lost_per_mille,
+        }
+    }
+}
+
+/// The numbers of frames that links have impaired.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct Frames {
+    /// Frames that were delivered late.
+    pub delayed: u64,
+    /// Frames that were dropped.
+    pub lost: u64,
+}
+
+/// The state that a link shares with its threads.
+#[derive(Debug)]
+struct Shared {
+    stop: AtomicBool,
+    quality: Mutex<Quality>,
+    frames: Arc<Mutex<Frames>>,
+}
+
 /// A link that forwards frames until it is dropped.
 #[derive(Debug)]
 pub(super) struct Link {
-    stop: Arc<AtomicBool>,
+    shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -41,23 +70,38 @@ struct FrameQueue {
 }
 
 impl Link {
-    /// Creates both devices in the namespace `into`, and starts forwarding.
-    pub(super) fn create(names: [&str; 2], into: &str, quality: Quality) -> Result<Self, String> {
-        let stop = Arc::<AtomicBool>::default();
+    /// Creates both devices in the namespace `into`, and starts forwarding. The link adds its frames
+    /// to `frames`.
+    pub(super) fn create(
+        names: [&str; 2],
+        into: &str,
+        quality: Quality,
+        mut seeds: Rng,
+        frames: Arc<Mutex<Frames>>,
+    ) -> Result<Self, String> {
+        let shared = Arc::new(Shared {
+            stop: AtomicBool::new(false),
+            quality: Mutex::new(quality),
+            frames,
+        });
         let one = Arc::new(tap(names[0], into)?);
         let other = Arc::new(tap(names[1], into)?);
         let mut threads = vec![];
-        for (seed, from, to) in [(1, &one, &other), (2, &other, &one)] {
+        for (from, to) in [(&one, &other), (&other, &one)] {
             let queue = Arc::<(Mutex<FrameQueue>, Condvar)>::default();
-            let (from, halt, wait) = (Arc::clone(from), Arc::clone(&stop), Arc::clone(&queue));
-            let rng = Rng::new(seed);
+            let (from, link, wait) = (Arc::clone(from), Arc::clone(&shared), Arc::clone(&queue));
+            let rng = Rng::new(seeds.bits());
             threads.push(std::thread::spawn(move || {
-                receive(&from, quality, rng, &wait, &halt);
+                receive(&from, rng, &wait, &link)
             }));
-            let (to, halt) = (Arc::clone(to), Arc::clone(&stop));
-            threads.push(std::thread::spawn(move || forward(&to, &queue, &halt)));
+            let (to, link) = (Arc::clone(to), Arc::clone(&shared));
+            threads.push(std::thread::spawn(move || forward(&to, &queue, &link.stop)));
         }
-        Ok(Self { stop, threads })
+        Ok(Self { shared, threads })
+    }
+
+    pub(super) fn set_quality(&self, quality: Quality) {
+        *lock(&self.shared.quality) = quality;
     }
 }
 
@@ -71,24 +115,21 @@ fn tap(name: &str, into: &str) -> Result<Tap, String> {
 }
 
 #[allow(clippy::disallowed_methods, reason = "it runs on a thread of its own")]
-fn receive(
-    from: &Tap,
-    quality: Quality,
-    mut rng: Rng,
-    queue: &(Mutex<FrameQueue>, Condvar),
-    stop: &AtomicBool,
-) {
+fn receive(from: &Tap, mut rng: Rng, queue: &(Mutex<FrameQueue>, Condvar), link: &Shared) {
     let mut frame = [0; MAX_FRAME_BYTES];
-    let jitter = quality.jitter.as_micros() as u64;
-    while !stop.load(Ordering::Relaxed) {
+    while !link.stop.load(Ordering::Relaxed) {
         let Ok(length) = from.recv(&mut frame) else {
             // No frame is available.
             std::thread::sleep(Duration::from_millis(1));
             continue;
         };
-        if rng.within(0, 1000) < quality.lost_per_mille {
+        let quality = *lock(&link.quality);
+        if rng.chance(quality.lost_per_mille) {
+            lock(&link.frames).lost += 1;
             continue;
         }
+        lock(&link.frames).delayed += 1;
+        let jitter = quality.jitter.as_micros() as u64;
         let extra = Duration::from_micros(rng.within(0, jitter.max(1)));
         let at = Instant::now() + quality.delay + extra;
         let mut waiting = lock(&queue.0);
@@ -131,7 +172,7 @@ fn forward(to: &Tap, queue: &(Mutex<FrameQueue>, Condvar), stop: &AtomicBool) {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.shared.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
             let _ = thread.join();
         }

@@ -1,14 +1,26 @@
 //! One network namespace per host, connected by a bridge in a separate namespace. `nft` rules on
-//! the bridge create partitions.
+//! the bridge create partitions, and a [`Link`] between a host and the bridge adds delay and loss.
 
-use super::link::{Link, Quality};
+use super::link::{Frames, Link, Quality};
 use super::tool::{is_installed, run};
+use crate::rng::Rng;
+use hale_model::sync::lock;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// The last octet of the harness's address.
 const HARNESS_OCTET: u8 = 254;
+/// Each host's link to a wide-area network. A packet crosses 2 of them, so 2 hosts have a round trip
+/// of 300 ms and lose 1 % of their packets.
+const WIDE_AREA_LINK: Quality = Quality {
+    delay: Duration::from_millis(75),
+    jitter: Duration::ZERO,
+    lost_per_mille: 5,
+};
 
 /// The hosts' network, which is torn down on drop.
 #[derive(Debug)]
@@ -16,8 +28,11 @@ pub(super) struct Network {
     name: String,
     prefix: [u8; 3],
     hosts: usize,
-    /// The degraded link and its host.
-    degraded: Option<(usize, Link)>,
+    /// Whether every host has a [`WIDE_AREA_LINK`] when there is no fault.
+    is_wide_area: bool,
+    /// The links of the hosts that are not plugged straight into the switch.
+    links: BTreeMap<usize, Link>,
+    frames: Arc<Mutex<Frames>>,
 }
 
 impl Network {
@@ -37,7 +52,9 @@ impl Network {
             // This range is reserved for benchmarks (RFC 2544).
             prefix: [198, 18 + (pid / 250 % 2) as u8, (pid % 250) as u8],
             hosts,
-            degraded: None,
+            is_wide_area: false,
+            links: BTreeMap::new(),
+            frames: Arc::default(),
         };
         this.build()
             .map_err(|why| format!("cannot create network namespaces (requires root): {why}"))?;
@@ -104,37 +121,71 @@ impl Network {
         let outside = (0..self.hosts).filter(|h| !inside.contains(h));
         let mut rules = String::new();
         for (a, b) in outside.flat_map(|b| inside.iter().map(move |a| (*a, b))) {
-            rules += &drop_rule(a, b);
+            rules += &self.drop_rule(a, b);
             if both_ways {
-                rules += &drop_rule(b, a);
+                rules += &self.drop_rule(b, a);
             }
         }
         self.apply(&rules);
     }
 
-    /// Routes a host's traffic over a degraded link.
+    fn drop_rule(&self, from: usize, to: usize) -> String {
+        let [from, to] = [from, to].map(|host| match self.links.contains_key(&host) {
+            true => link_end(host, 'f'),
+            false => port(host),
+        });
+        format!("iifname \"{from}\" oifname \"{to}\" drop\n")
+    }
+
+    /// Puts a wide-area network between all hosts, for as long as they exist.
+    pub(super) fn spread_out(&mut self) -> Result<(), String> {
+        self.is_wide_area = true;
+        (0..self.hosts).try_for_each(|host| self.insert_link(host, WIDE_AREA_LINK))
+    }
+
+    /// Adds impairments to a host's link until [`Self::heal`].
     pub(super) fn degrade(&mut self, host: usize, quality: Quality) -> Result<(), String> {
-        let (switch, pid) = (self.switch(), std::process::id());
-        let (near, far) = (format!("c{pid}n"), format!("c{pid}f"));
-        let forwarder = Link::create([&near, &far], &switch, quality)?;
-        self.degraded = Some((host, forwarder));
+        let Some(link) = self.links.get(&host) else {
+            return self.insert_link(host, quality);
+        };
+        link.set_quality(WIDE_AREA_LINK.plus(quality));
+        Ok(())
+    }
+
+    fn insert_link(&mut self, host: usize, quality: Quality) -> Result<(), String> {
+        let (switch, own) = (self.switch(), bridge(host));
+        let (near, far) = (link_end(host, 'n'), link_end(host, 'f'));
+        let (seeds, frames) = (Rng::new(host as u64), Arc::clone(&self.frames));
+        let forwarder = Link::create([&near, &far], &switch, quality, seeds, frames)?;
+        self.links.insert(host, forwarder);
         let link = |args: &[&str]| ip(&[&["-n", &switch, "link"], args].concat());
-        link(&["add", "br1", "type", "bridge"])?;
-        link(&["set", "br1", "up"])?;
-        for (port, bridge) in [(&*near, "br1"), (&*far, "br0"), (&*port(host), "br1")] {
+        link(&["add", &own, "type", "bridge"])?;
+        link(&["set", &own, "up"])?;
+        for (port, bridge) in [(&*near, &*own), (&*far, "br0"), (&*port(host), &*own)] {
             link(&["set", port, "master", bridge])?;
             link(&["set", port, "up"])?;
         }
         Ok(())
     }
 
-    /// Removes all partitions and degraded links.
+    /// Returns the numbers of frames that have been impaired so far.
+    pub(super) fn frames(&self) -> Frames {
+        *lock(&self.frames)
+    }
+
+    /// Ends all partitions and degradations. A wide-area network stays.
     pub(super) fn heal(&mut self) {
         self.apply("");
-        if let Some((host, forwarder)) = self.degraded.take() {
+        if self.is_wide_area {
+            for link in self.links.values() {
+                link.set_quality(WIDE_AREA_LINK);
+            }
+            return;
+        }
+        for (host, forwarder) in std::mem::take(&mut self.links) {
             // Ignore errors, because the link may have been set up only in part.
             let _ = self.plug(&port(host));
-            let _ = ip(&["-n", &self.switch(), "link", "del", "br1"]);
+            let _ = ip(&["-n", &self.switch(), "link", "del", &bridge(host)]);
             drop(forwarder);
         }
     }
@@ -191,9 +242,14 @@ fn port(host: usize) -> String {
     format!("p{host}")
 }
 
-fn drop_rule(from: usize, to: usize) -> String {
-    let (from, to) = (port(from), port(to));
-    format!("iifname \"{from}\" oifname \"{to}\" drop\n")
+/// Returns the name of the bridge between a host and its link.
+fn bridge(host: usize) -> String {
+    format!("br{}", host + 1)
+}
+
+/// Returns the name of the near (`n`) or far (`f`) end of a host's link.
+fn link_end(host: usize, end: char) -> String {
+    format!("c{}{end}{host}", std::process::id())
 }
 
 fn ip(args: &[&str]) -> Result<(), String> {

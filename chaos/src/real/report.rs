@@ -2,6 +2,8 @@
 
 use super::faults::RealFault;
 use super::hosts::{Hosts, LEASES};
+use super::link::Frames;
+use super::network::Network;
 use super::verdict::Verdict;
 use super::workload::Observations;
 use super::{Plan, Scenario};
@@ -38,6 +40,12 @@ pub struct Report {
     pub hosts: usize,
     /// The kind of network, with the reason if it is loopback.
     pub network: String,
+    /// The frames that slow links delayed or dropped.
+    pub frames: Frames,
+    /// The time of the fastest acknowledged write. It includes the client's own round trip.
+    pub fastest_write_ms: Option<u64>,
+    /// The host and the reason of each removal in the audit log.
+    pub removals: Vec<(String, String)>,
     /// The duration, including the time to settle.
     pub took_ms: u64,
     /// The faults, in order.
@@ -90,6 +98,7 @@ pub(super) fn of(
     elapsed: Duration,
 ) -> Report {
     let network = match &hosts.loopback {
+        None if plan.wide_area => "a network namespace each, 300 ms apart with 1 % loss".to_owned(),
         None => "a network namespace each".to_owned(),
         Some(why) => format!("ports on loopback ({why})"),
     };
@@ -108,6 +117,9 @@ pub(super) fn of(
         left_out,
         hosts: plan.hosts,
         network,
+        frames: (hosts.network.as_ref().map(Network::frames)).unwrap_or_default(),
+        fastest_write_ms: seen.fastest_write.map(|time| time.as_millis() as u64),
+        removals: verdict.removals,
         took_ms: elapsed.as_millis() as u64,
         leader_kills: kills.len(),
         acknowledged: seen.acked.len(),
@@ -193,6 +205,12 @@ pub fn markdown(report: &Report) -> String {
             "faults injected, skipped",
             format!("{}, {}", report.faults.len(), report.left_out.len()),
         ),
+        (
+            "frames delayed, dropped",
+            format!("{}, {}", report.frames.delayed, report.frames.lost),
+        ),
+        ("nodes removed", report.removals.len().to_string()),
+        ("fastest write", ms(report.fastest_write_ms)),
         ("leader kills", report.leader_kills.to_string()),
         ("writes acknowledged", report.acknowledged.to_string()),
         (

@@ -10,9 +10,9 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Scenario {
-    /// All kinds. About 3 in 10 faults kill the leader.
+    /// All kinds except those of [`Self::Churn`]. About 3 in 10 faults kill the leader.
     Mixed,
-    /// Each kind once, in a fixed order.
+    /// Each of those kinds once, in a fixed order.
     Each,
     /// Killed and suspended processes.
     Processes,
@@ -26,17 +26,19 @@ pub enum Scenario {
     Resources,
     /// Rolling restarts, upgrades and host replacements.
     Operations,
+    /// Voters that stop, expire or lose their name, once each, on hosts with voter preferences.
+    Churn,
 }
 
 impl Scenario {
     /// Every scenario with its name and purpose.
-    pub const ALL: [(Self, &'static str, &'static str); 8] = [
+    pub const ALL: [(Self, &'static str, &'static str); 9] = [
         (
             Self::Mixed,
             "mixed",
-            "all fault kinds; 3 in 10 faults kill the leader",
+            "all fault kinds but churn; 3 in 10 faults kill the leader",
         ),
-        (Self::Each, "each", "every kind of fault once"),
+        (Self::Each, "each", "each of those kinds once"),
         (
             Self::Processes,
             "processes",
@@ -67,6 +69,11 @@ impl Scenario {
             "operations",
             "restarts, upgrades and host replacement under load",
         ),
+        (
+            Self::Churn,
+            "churn",
+            "the quorum survives voters that stop, expire or are replaced",
+        ),
     ];
 
     /// Returns the scenario's range in the 50 weighted slots of [`fault`].
@@ -79,6 +86,7 @@ impl Scenario {
             Self::Clocks => 41..44,
             Self::Resources => 44..47,
             Self::Operations => 47..50,
+            Self::Churn => 0..0,
         }
     }
 }
@@ -90,7 +98,11 @@ const FIRST_OF_KIND: [u8; EACH_STEPS] = [
     0, 12, 14, 16, 17, 19, 22, 24, 25, 27, 30, 32, 33, 34, 35, 38, 40, 41, 44, 46, 47, 49, 1,
 ];
 
-/// Returns the schedule for a seed. It is infinite, except for [`Scenario::Each`].
+/// The slots of [`Scenario::Churn`], with an isolation and a leader kill between its own faults.
+const CHURN: [u8; 5] = [50, 22, 51, 0, 52];
+
+/// Returns the schedule for a seed. It is infinite, except for [`Scenario::Each`] and
+/// [`Scenario::Churn`].
 pub fn plan(
     seed: u64,
     hosts: usize,
@@ -106,6 +118,7 @@ pub fn plan(
         let drawn = rng.within(kinds.start.into(), kinds.end.into()) as u8;
         let kind = match scenario {
             Scenario::Each => *FIRST_OF_KIND.get(number)?,
+            Scenario::Churn => *CHURN.get(number)?,
             _ => drawn,
         };
         number += 1;
@@ -120,7 +133,7 @@ pub fn plan(
     })
 }
 
-/// Maps a slot from 0 to 49 to a fault. More frequent kinds have more slots.
+/// Maps a slot to a fault. More frequent kinds have more slots, and those from 50 are never drawn.
 fn fault(kind: u8, host: usize, target: Whom, seconds: i64) -> RealFault {
     match kind {
         0..=11 => RealFault::Kill(Whom::Leader),
@@ -144,7 +157,10 @@ fn fault(kind: u8, host: usize, target: Whom, seconds: i64) -> RealFault {
         44..=45 => RealFault::LittleCpu(target),
         46 => RealFault::LittleMemory(target),
         47..=48 => RealFault::RollingRestart,
-        _ => RealFault::Replace(host),
+        49 => RealFault::Replace(host),
+        50 => RealFault::ScaleIn(host),
+        51 => RealFault::TakeName,
+        _ => RealFault::Expire,
     }
 }
 

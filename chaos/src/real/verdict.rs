@@ -25,6 +25,8 @@ pub(super) struct Verdict {
     pub(super) log: Vec<Happened>,
     pub(super) entries: usize,
     pub(super) grants: usize,
+    /// The host and the reason of each removal in the audit log.
+    pub(super) removals: Vec<(String, String)>,
     /// The periods of lease use, in milliseconds since the clients started.
     pub(super) held: Vec<(String, u64, u64)>,
 }
@@ -90,6 +92,10 @@ pub(super) async fn of(
             (Some("record"), Some(fence)) => {
                 let disposition = Disposition::Done;
                 emit(What::Closed { fence, disposition });
+            }
+            (Some("removal"), _) => {
+                let text = |key: &str| entry["body"][key].as_str().unwrap_or_default().to_owned();
+                verdict.removals.push((text("host"), text("reason")));
             }
             (Some("budget"), _) => {
                 if let Some(by) = entry["body"]["actor"]["claimed_name"].as_str() {

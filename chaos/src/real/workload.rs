@@ -33,6 +33,8 @@ const SWEEP_PAUSE: Duration = Duration::from_secs(5);
 pub(super) struct Observations {
     /// The ID and time of each acknowledged write.
     pub(super) acked: Vec<(String, Instant)>,
+    /// The time of the fastest of them.
+    pub(super) fastest_write: Option<Duration>,
     /// Writes that were rejected or got no response.
     pub(super) failed: u64,
     /// Completed reads of keys and leases.
@@ -145,13 +147,18 @@ async fn write(k: usize, shared: Arc<Shared>) {
         let by = format!("client {k} write {n}");
         let budget = json!({"name": key, "service": "nothing", "at_most": value, "by": by});
         let ask = shared.record_request(at, Operation::Write { key, value });
+        let sent = Instant::now();
         let is_done = shared.clients[at]
             .post("/v1/budgets", &budget)
             .await
             .is_some();
         shared.record_response(ask, is_done.then_some(Outcome::Written));
         match is_done {
-            true => lock(&shared.seen).acked.push((by, Instant::now())),
+            true => {
+                let (mut seen, time) = (lock(&shared.seen), sent.elapsed());
+                seen.acked.push((by, Instant::now()));
+                seen.fastest_write = Some(seen.fastest_write.map_or(time, |best| best.min(time)));
+            }
             false => {
                 lock(&shared.seen).failed += 1;
                 at = (at + 1) % hosts;

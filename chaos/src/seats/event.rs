@@ -1,5 +1,6 @@
 //! The events that the membership simulation records for its oracle.
 
+use hale_model::ledger::VoterPreference;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -31,6 +32,8 @@ pub enum What {
     Comes {
         /// The node.
         node: usize,
+        /// Its host name.
+        host: String,
         /// Its failure domain.
         zone: usize,
         /// Whether it may join: it has a valid token or is the first node, and its clock is correct.
@@ -52,6 +55,25 @@ pub enum What {
     },
     /// A node was removed from the roster.
     Removed {
+        /// The node.
+        node: usize,
+    },
+    /// A node was removed from the roster for its absence. It may join again.
+    Expired {
+        /// The node.
+        node: usize,
+    },
+    /// The ledger recorded a node's settings.
+    Declared {
+        /// The node.
+        node: usize,
+        /// Its voter preference, if any.
+        voter: Option<VoterPreference>,
+        /// Whether its host is ephemeral.
+        is_ephemeral: bool,
+    },
+    /// A node began a clean stop.
+    Stops {
         /// The node.
         node: usize,
     },
@@ -100,8 +122,8 @@ pub enum What {
         /// A description of the fault.
         fault: String,
     },
-    /// The faults have ended.
+    /// The faults have ended. Only clean stops follow.
     Quiet,
-    /// The simulation has ended, after the cluster had time to settle.
+    /// The cluster has had time to settle.
     Over,
 }

@@ -21,6 +21,10 @@ pub(super) enum Kind {
     Removed { n: usize },
     /// The node restarts.
     Back { n: usize },
+    /// The node stops cleanly.
+    Stops { n: usize },
+    /// The node never starts again.
+    Terminated { n: usize },
 }
 
 /// The number of crashes of a flapping node, and the length of each up and down period.
@@ -77,6 +81,8 @@ impl World {
         | Kind::Lags { n, .. }
         | Kind::Unfit { n, .. }
         | Kind::Removed { n }
+        | Kind::Stops { n }
+        | Kind::Terminated { n }
         | Kind::Back { n }) = kind;
         if self.nodes[n].arrives_ms > now_ms {
             return;
@@ -88,6 +94,8 @@ impl World {
         match kind {
             Kind::Dies { .. } => node.is_up = false,
             Kind::Back { .. } => self.start(n),
+            Kind::Stops { .. } => self.stop(n),
+            Kind::Terminated { .. } => node.lifecycle.is_terminated = true,
             Kind::CutOff { for_ms, .. } => node.cut_until_ms = now_ms + for_ms,
             Kind::Slandered { for_ms, .. } => node.false_down_until_ms = now_ms + for_ms,
             Kind::Lags { for_ms, .. } => node.lags_until_ms = now_ms + for_ms,
@@ -104,12 +112,25 @@ impl World {
             node.false_down_until_ms = node.false_down_until_ms.min(self.now_ms);
             node.lags_until_ms = 0;
             node.unfit_until_ms = 0;
+            node.lifecycle.stop = None;
+            node.is_up &= !node.lifecycle.is_terminated;
             if self.rng.chance(500) {
                 self.start(n);
             }
         }
-        for n in 0..self.nodes.len() {
-            if !self.raft.can_commit(self, None) && self.nodes[n].arrives_ms <= self.now_ms {
+        self.restore_quorum();
+    }
+
+    /// Starts nodes until there is a quorum. Terminated hosts are the last resort, and stand for the
+    /// recovery that an operator would need.
+    fn restore_quorum(&mut self) {
+        let mut order = Vec::from_iter(0..self.nodes.len());
+        order.sort_by_key(|n| self.nodes[*n].lifecycle.is_terminated);
+        for n in order {
+            let is_lost = !self.raft.can_commit(self, None);
+            let is_needed = !self.nodes[n].lifecycle.is_terminated || self.raft.votes(self, n);
+            if is_lost && is_needed && self.nodes[n].arrives_ms <= self.now_ms {
+                self.nodes[n].lifecycle.is_terminated = false;
                 self.start(n);
             }
         }

@@ -15,6 +15,8 @@ const ELECTION_MS: (u64, u64) = (500, 2_500);
 const PHASE_MS: (u64, u64) = (0, 2_500);
 /// The range of the time that a new learner needs to catch up.
 const CATCH_UP_MS: (u64, u64) = (500, 6_000);
+/// The round trip of a wide-area network, and its loss per mille.
+const WIDE_AREA: (u64, u64) = (300, 10);
 
 /// A change that is not committed yet.
 struct PendingChange {
@@ -48,8 +50,8 @@ impl Raft {
     }
 
     /// Returns whether a majority of each voter set is responsive.
-    fn has_majority(&self, world: &World, without: Option<usize>) -> bool {
-        let counts = |n: &&usize| world.is_responsive(**n) && Some(**n) != without;
+    fn has_majority(&self, world: &World) -> bool {
+        let counts = |n: &&usize| world.is_responsive(**n);
         let sets = [Some(&self.voters), self.joint.as_ref()];
         let mut sets = sets.into_iter().flatten();
         sets.all(|set| set.iter().filter(counts).count() > set.len() / 2)
@@ -66,25 +68,42 @@ impl Raft {
 
     /// Returns whether both the current and the pending configuration have a quorum.
     pub(super) fn can_commit(&self, world: &World, without: Option<usize>) -> bool {
-        let counts = |n: &&usize| world.is_responsive(**n) && Some(**n) != without;
+        self.has_quorum_among(world, |n| Some(n) != without)
+    }
+
+    /// Returns whether the nodes that `is_counted` accepts form those quorums by themselves.
+    pub(super) fn has_quorum_among(
+        &self,
+        world: &World,
+        is_counted: impl Fn(usize) -> bool,
+    ) -> bool {
+        let counts = |n: &&usize| world.is_responsive(**n) && is_counted(**n);
         let next = self.next_voters(world);
-        let has_next = next.is_none_or(|next| next.iter().filter(counts).count() > next.len() / 2);
-        has_next && self.has_majority(world, without)
+        let sets = [Some(&self.voters), self.joint.as_ref(), next.as_ref()];
+        let mut sets = sets.into_iter().flatten();
+        sets.all(|set| set.iter().filter(counts).count() > set.len() / 2)
     }
 
     /// Returns whether there is a leader with a quorum.
     pub(super) fn can_write(&self, world: &World) -> bool {
         let leads = self.leader.is_some_and(|l| world.is_reachable(l));
-        leads && self.has_majority(world, None)
+        leads && self.has_majority(world)
     }
 
     /// Returns whether a quorum remains without node `n`.
     pub(super) fn can_spare(&self, world: &World, n: usize) -> bool {
-        let is_next = self
-            .next_voters(world)
-            .is_some_and(|next| next.contains(&n));
-        let votes = is_next || self.all_voters().contains(&n);
-        !votes || self.can_commit(world, Some(n))
+        !self.votes(world, n) || self.can_commit(world, Some(n))
+    }
+
+    /// Returns whether a node is a current or a pending voter.
+    pub(super) fn votes(&self, world: &World, n: usize) -> bool {
+        let next = self.next_voters(world);
+        next.is_some_and(|next| next.contains(&n)) || self.all_voters().contains(&n)
+    }
+
+    /// Returns whether a node is a voter or a learner.
+    pub(super) fn has(&self, n: usize) -> bool {
+        self.all_voters().contains(&n) || self.learners.contains(&n)
     }
 
     /// Returns the voters, including both sets of a joint configuration.
@@ -96,6 +115,12 @@ impl Raft {
 }
 
 impl World {
+    /// Draws the duration of a step that takes `round_trips` round trips.
+    fn duration_ms(&mut self, (low, high): (u64, u64), round_trips: u64) -> u64 {
+        let distance_ms = u64::from(self.scenario.wide_area) * WIDE_AREA.0;
+        self.rng.within(low, high) + round_trips * distance_ms
+    }
+
     pub(super) fn emit_group(&mut self) {
         let (voters, learners) = (self.raft.voters.clone(), self.raft.learners.clone());
         self.emit(What::Group { voters, learners });
@@ -107,7 +132,8 @@ impl World {
             return;
         };
         for n in &self.raft.all_voters() | &self.raft.learners {
-            if self.is_responsive(n) {
+            let is_lost = self.scenario.wide_area && self.rng.chance(2 * WIDE_AREA.1);
+            if self.is_responsive(n) && !is_lost {
                 self.raft.acknowledged.insert(n, self.now_ms);
             }
         }
@@ -117,7 +143,7 @@ impl World {
         let Some(change) = self.plan(leader) else {
             return;
         };
-        let delay = self.rng.within(PHASE_MS.0, PHASE_MS.1);
+        let delay = self.duration_ms(PHASE_MS, 1);
         let voters = match &change {
             Change::SetVoters(ids) | Change::FinishJoint(ids) => Some(self.indices_of(ids)),
             _ => None,
@@ -140,9 +166,9 @@ impl World {
             self.raft.elects_at_ms = None;
             return;
         }
-        let pause = self.rng.within(ELECTION_MS.0, ELECTION_MS.1);
+        let pause = self.duration_ms(ELECTION_MS, 6);
         let at_ms = *self.raft.elects_at_ms.get_or_insert(self.now_ms + pause);
-        if at_ms > self.now_ms || !self.raft.has_majority(self, None) {
+        if at_ms > self.now_ms || !self.raft.has_majority(self) {
             return;
         }
         // In a joint configuration, the candidates are the members of the new voter set.
@@ -182,6 +208,7 @@ impl World {
             learners: ids(&raft.learners),
             leader: id(&leader),
             is_joint: raft.joint.is_some(),
+            cosigners: BTreeSet::new(),
             joint_target: raft.joint.as_ref().map(ids).unwrap_or_default(),
         };
         let roster = self.ledger.roster().filter_map(|(id, _)| self.index_of(id));
@@ -193,6 +220,7 @@ impl World {
     fn candidate(&self, n: usize, leader: usize) -> Candidate {
         let (node, raft) = (&self.nodes[n], &self.raft);
         let zone = format!("zone-{}", node.zone);
+        let priority = self.ledger.participation(&node.id).into();
         if n == leader {
             return Candidate {
                 node: node.id,
@@ -201,9 +229,11 @@ impl World {
                 silent_for: Some(Duration::ZERO),
                 caught_up: true,
                 fit: true,
+                priority,
+                is_stopping: node.lifecycle.stop.is_some_and(|stop| stop.is_announced),
             };
         }
-        let is_raft_member = raft.all_voters().contains(&n) || raft.learners.contains(&n);
+        let is_raft_member = raft.has(n);
         let leading_ms = self.now_ms - raft.leads_since_ms;
         let silent_ms = raft.acknowledged.get(&n).map(|at| self.now_ms - at);
         let silent_ms = silent_ms.unwrap_or(leading_ms).min(leading_ms);
@@ -218,6 +248,8 @@ impl World {
             silent_for: is_raft_member.then(|| Duration::from_millis(silent_ms)),
             caught_up: is_raft_member && is_close && node.lags_until_ms <= self.now_ms,
             fit: node.unfit_until_ms <= self.now_ms,
+            priority,
+            is_stopping: self.ledger.is_stopped(&node.id),
         }
     }
 
@@ -237,7 +269,7 @@ impl World {
         }
         let term = self.raft.term;
         if let Some(rest) = self.commit(&change) {
-            let at_ms = self.now_ms + self.rng.within(PHASE_MS.0, PHASE_MS.1);
+            let at_ms = self.now_ms + self.duration_ms(PHASE_MS, 1);
             let change = rest;
             self.raft.pending = Some(PendingChange { change, at_ms });
             return;
@@ -253,7 +285,7 @@ impl World {
         match change {
             Change::AddLearner(id) => {
                 let n = self.index_of(id)?;
-                let after = self.rng.within(CATCH_UP_MS.0, CATCH_UP_MS.1);
+                let after = self.duration_ms(CATCH_UP_MS, 4);
                 self.raft.learners.insert(n);
                 self.raft.caught_up_at.insert(n, self.now_ms + after);
             }

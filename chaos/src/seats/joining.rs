@@ -7,13 +7,15 @@ use crate::rng::Rng;
 use hale_audit::{enrolment, removal};
 use hale_consensus::ledger::RULES;
 use hale_membership::join::{End, Hello, JoinToken, Proven};
-use hale_model::ledger::{Answer, Command, EntryKind, Signed};
+use hale_model::ledger::{Answer, Command, EntryKind, Replacement, Signed};
 use hale_model::{Timestamp, TokenId, canonical, wire};
 use serde_json::json;
 use std::ops::Range;
 
 /// The join tokens and the ranges of their use limits, which are low enough to exclude some nodes.
-const TOKENS: [(&str, Range<u64>); 2] = [("tok_a", 1..6), ("tok_b", 2..9)];
+const TOKENS: [(&str, Range<u64>); 3] = [("tok_a", 1..6), ("tok_b", 2..9), ("tok_image", 4..20)];
+/// The index of the lasting token, which may replace hosts. It exists only with churn.
+const LASTING: usize = 2;
 /// The range of the delay before a join request is retried.
 const RETRY_DELAY_MS: Range<u64> = 2_000..15_000;
 /// The initial wall clock, in milliseconds since the epoch.
@@ -33,12 +35,20 @@ fn secret(index: usize) -> [u8; 32] {
 impl Invitation {
     /// Draws a token. A few nodes get a valid name with the wrong secret.
     pub(super) fn draw(n: u64, rng: &mut Rng) -> Self {
-        let index = rng.within(0, TOKENS.len() as u64) as usize;
+        let index = rng.within(0, LASTING as u64) as usize;
         let genuine = n == 0 || !rng.chance(80);
         let secret = if genuine { secret(index) } else { [99; 32] };
         Self {
             token: JoinToken::new(TOKENS[index].0, secret),
             genuine,
+        }
+    }
+
+    /// Returns the token that the image of an autoscaled host contains.
+    pub(super) fn lasting() -> Self {
+        Self {
+            token: JoinToken::new(TOKENS[LASTING].0, secret(LASTING)),
+            genuine: true,
         }
     }
 }
@@ -53,11 +63,11 @@ pub(super) struct Joining {
 }
 
 impl World {
-    fn wall(&self) -> i64 {
+    pub(super) fn wall(&self) -> i64 {
         EPOCH_MS + self.now_ms as i64
     }
 
-    fn write(&mut self, command: Command) -> Answer {
+    pub(super) fn write(&mut self, command: Command) -> Answer {
         self.index += 1;
         self.ledger.apply(self.index, command).answer
     }
@@ -79,9 +89,14 @@ impl World {
     }
 
     pub(super) fn create_tokens(&mut self) {
-        for (index, (name, uses)) in TOKENS.into_iter().enumerate() {
+        let count = LASTING + usize::from(self.scenario.churn);
+        for (index, (name, uses)) in TOKENS.into_iter().enumerate().take(count) {
             let uses = self.rng.within(uses.start, uses.end) as u32;
-            let body = canonical::to_bytes(&json!({"token": name})).unwrap_or_default();
+            let body = match index {
+                LASTING => json!({"token": name, "hosts": ["host-*"], "may_replace": true}),
+                _ => json!({"token": name}),
+            };
+            let body = canonical::to_bytes(&body).unwrap_or_default();
             let Ok(id) = TokenId::new(name) else { continue };
             let entry = Signed::new(EntryKind::Token, body, &self.nodes[0].key);
             self.write(Command::CreateToken {
@@ -170,21 +185,48 @@ impl World {
         let (node, by) = (self.nodes[joiner].id, &self.nodes[member].key);
         let entry = enrolment::sign(node, &hello.host, by);
         let host = hello.host;
-        Some(Command::Admit {
+        let Some(old) = self.ledger.holder_of(&host).filter(|old| *old != node) else {
+            return Some(Command::Admit {
+                token,
+                node,
+                host,
+                entry,
+            });
+        };
+        if !self.is_name_free(self.index_of(&old)?) {
+            return None;
+        }
+        // Whether the token may replace a host is left to the ledger.
+        let at = Timestamp::from_millis(self.wall());
+        Some(Command::Replace(Box::new(Replacement {
             token,
             node,
+            removal: removal::sign(old, &host, "simulated", "replaced", at, by),
             host,
             entry,
-        })
+            old,
+        })))
     }
 
     fn admit(&mut self, n: usize, command: Command) {
-        let Command::Admit { token, .. } = &command else {
-            return;
+        let (token, old) = match &command {
+            Command::Admit { token, .. } => (token.to_string(), None),
+            Command::Replace(new) => (new.token.to_string(), self.index_of(&new.old)),
+            _ => return,
         };
-        let token = token.to_string();
+        let old = old.filter(|old| self.ledger.is_enrolled(&self.nodes[*old].id));
+        // The leader checks the old node again, and that the quorum does not need it.
+        if old.is_some_and(|old| self.alive_for(old).is_some() || !self.raft.can_spare(self, old)) {
+            return;
+        }
         // If the response is lost, the node retries although it is already enrolled.
         if let Answer::Done { entry: Some(_) } = self.write(command) {
+            if let Some(old) = old.filter(|old| !self.ledger.is_enrolled(&self.nodes[*old].id)) {
+                let fault = format!("node {n} replaces node {old}");
+                self.emit(What::Fault { fault });
+                self.emit(What::Removed { node: old });
+                self.nodes[old].is_member = false;
+            }
             let token = Some(token);
             self.emit(What::Enrolled { node: n, token });
             self.nodes[n].is_member = self.rng.chance(700) && self.is_reachable(n);

@@ -2,6 +2,7 @@
 //! system under test.
 
 use super::event::{Happened, Nodes, What};
+use hale_model::ledger::VoterPreference;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time that gossip and Raft may take to agree that a node has failed.
@@ -12,6 +13,8 @@ const SETTLED_MS: u64 = 60_000;
 const MIN_STABLE_MS: u64 = 120_000;
 /// The maximum number of changes after the faults have ended.
 const MAX_CHANGES: usize = 24;
+/// The time within which an absent ephemeral host must have expired.
+const EXPIRY_MS: u64 = 180_000;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -106,6 +109,56 @@ pub enum Violation {
         /// The node.
         node: usize,
     },
+    /// Two members have one host name.
+    #[error("at {at_ms} ms node {node} joined under the name of member {other}")]
+    NameShared {
+        /// The time in milliseconds.
+        at_ms: u64,
+        /// The new node.
+        node: usize,
+        /// The member that has the name.
+        other: usize,
+    },
+    /// A node was chosen as a voter after it had declared `never`.
+    #[error("at {at_ms} ms node {node} was chosen, although it must never vote")]
+    Barred {
+        /// The time in milliseconds.
+        at_ms: u64,
+        /// The node.
+        node: usize,
+    },
+    /// The final voters do not follow the preferences.
+    #[error("node {voter} is a final voter, although node {other} has a better claim")]
+    Outranked {
+        /// The voter.
+        voter: usize,
+        /// A live node that does not vote.
+        other: usize,
+    },
+    /// A clean stop left no quorum, although there was no fault and another node could vote.
+    #[error("at {at_ms} ms the clean stop of node {node} cost the voters {voters:?} their quorum")]
+    StopLostQuorum {
+        /// The time in milliseconds.
+        at_ms: u64,
+        /// The node.
+        node: usize,
+        /// The voters.
+        voters: Nodes,
+    },
+    /// A host expired although it is permanent or reachable.
+    #[error("at {at_ms} ms node {node} expired, although it is not an absent ephemeral host")]
+    ExpiredWrongly {
+        /// The time in milliseconds.
+        at_ms: u64,
+        /// The node.
+        node: usize,
+    },
+    /// An ephemeral host stayed on the roster long after it had gone.
+    #[error("ephemeral node {node} is gone, but never expired")]
+    NeverExpired {
+        /// The node.
+        node: usize,
+    },
     /// A term had two leaders.
     #[error("at {at_ms} ms node {node} leads in term {term}, which had a leader")]
     TwoLeaders {
@@ -133,9 +186,18 @@ struct Checker {
     max_voters: usize,
     max_learners: usize,
     zones: BTreeMap<usize, usize>,
+    hosts: BTreeMap<usize, String>,
     invited: Nodes,
     enrolled: Nodes,
+    /// The time at which each node was removed or last expired.
     removed: BTreeMap<usize, u64>,
+    banned: Nodes,
+    preferences: BTreeMap<usize, VoterPreference>,
+    ephemeral: Nodes,
+    /// The nodes that began a clean stop after the cluster had settled.
+    stopping: Nodes,
+    has_settled: bool,
+    leader: usize,
     up_since: BTreeMap<usize, u64>,
     down_since: BTreeMap<usize, u64>,
     tokens: BTreeMap<String, (u32, u32)>,
@@ -161,10 +223,12 @@ impl Checker {
             }
             What::Comes {
                 node,
+                host,
                 zone,
                 invited,
             } => {
                 self.zones.insert(*node, *zone);
+                self.hosts.insert(*node, host.clone());
                 if *invited {
                     self.invited.insert(*node);
                 }
@@ -174,18 +238,26 @@ impl Checker {
             }
             What::Enrolled { node, token } => self.enrolled(at_ms, *node, token.as_ref()),
             What::Removed { node } => {
-                self.enrolled.remove(node);
-                self.removed.insert(*node, at_ms);
+                self.banned.insert(*node);
+                self.forget(at_ms, *node);
             }
+            &What::Expired { node } => self.expired(at_ms, node),
+            What::Declared {
+                node,
+                voter,
+                is_ephemeral,
+            } => {
+                self.preferences.extend(voter.map(|voter| (*node, voter)));
+                self.ephemeral.extend(is_ephemeral.then_some(*node));
+            }
+            What::Stops { node } => self.stopping.extend(self.has_settled.then_some(*node)),
             What::Up { node } => {
                 self.down_since.remove(node);
                 self.up_since.entry(*node).or_insert(at_ms);
             }
-            What::Down { node } => {
-                self.up_since.remove(node);
-                self.down_since.entry(*node).or_insert(at_ms);
-            }
+            What::Down { node } => self.down(at_ms, *node),
             &What::Leads { node, term } => {
+                self.leader = node;
                 if !self.terms.insert(term) {
                     self.report(Violation::TwoLeaders { at_ms, node, term });
                 }
@@ -197,6 +269,9 @@ impl Checker {
                 finishes,
             } => {
                 self.change_started(at_ms, *term, change);
+                if let Some(voters) = voters.as_ref().filter(|_| !finishes) {
+                    self.check_may_vote(at_ms, voters);
+                }
                 // Both the current and the proposed voters need a quorum.
                 let deciding = (!finishes).then(|| self.voters.clone());
                 for voters in deciding.iter().chain(voters) {
@@ -210,14 +285,81 @@ impl Checker {
             What::Fault { .. } => {}
             What::Quiet => {
                 self.quiet = true;
-                self.changed_ms = at_ms;
+                (self.changes, self.changed_ms) = (0, at_ms);
             }
-            What::Over => self.check_final_state(at_ms),
+            What::Over => {
+                self.check_final_state(at_ms);
+                self.has_settled = true;
+            }
+        }
+    }
+
+    fn down(&mut self, at_ms: u64, node: usize) {
+        self.up_since.remove(&node);
+        self.down_since.entry(node).or_insert(at_ms);
+        let up = self.voters.iter().filter(|n| self.up_since.contains_key(n));
+        if self.stopping.contains(&node)
+            && up.count() <= self.voters.len() / 2
+            && !self.live_candidates().is_subset(&self.stopping)
+        {
+            let voters = self.voters.clone();
+            self.report(Violation::StopLostQuorum {
+                at_ms,
+                node,
+                voters,
+            });
+        }
+    }
+
+    fn expired(&mut self, at_ms: u64, node: usize) {
+        if !self.ephemeral.contains(&node) || self.up_since.contains_key(&node) {
+            self.report(Violation::ExpiredWrongly { at_ms, node });
+        }
+        self.forget(at_ms, node);
+    }
+
+    fn forget(&mut self, at_ms: u64, node: usize) {
+        self.enrolled.remove(&node);
+        self.preferences.remove(&node);
+        self.ephemeral.remove(&node);
+        self.removed.insert(node, at_ms);
+    }
+
+    /// Returns a node's claim to a seat, or `None` if it must not vote. A larger one is better.
+    fn claim(&self, node: &usize) -> Option<u8> {
+        match self.preferences.get(node) {
+            Some(VoterPreference::Never) => None,
+            None if self.ephemeral.contains(node) => Some(0),
+            None | Some(VoterPreference::Allow) => Some(1),
+            Some(VoterPreference::Prefer) => Some(2),
+        }
+    }
+
+    /// Returns the members that may vote.
+    fn candidates(&self) -> impl Iterator<Item = usize> {
+        let members = self.enrolled.iter().copied();
+        members.filter(|n| self.claim(n).is_some())
+    }
+
+    fn live_candidates(&self) -> Nodes {
+        let is_up = |n: &usize| self.up_since.contains_key(n);
+        self.candidates().filter(is_up).collect()
+    }
+
+    fn check_may_vote(&mut self, at_ms: u64, voters: &Nodes) {
+        for node in voters - &self.voters {
+            if self.claim(&node).is_none() {
+                self.report(Violation::Barred { at_ms, node });
+            }
         }
     }
 
     fn enrolled(&mut self, at_ms: u64, node: usize, token: Option<&String>) {
-        if self.removed.contains_key(&node) {
+        let is_namesake = |n: &&usize| **n != node && self.hosts.get(n) == self.hosts.get(&node);
+        if let Some(&other) = self.enrolled.iter().find(is_namesake) {
+            self.report(Violation::NameShared { at_ms, node, other });
+        }
+        if self.banned.contains(&node) {
             self.report(Violation::CameBack { at_ms, node });
         }
         if !self.invited.contains(&node) {
@@ -303,9 +445,9 @@ impl Checker {
         }
     }
 
-    /// Returns the expected number of voters for the roster's size.
+    /// Returns the expected number of voters for the members that may vote.
     fn wanted(&self) -> usize {
-        match self.enrolled.len() {
+        match self.candidates().count() {
             0..=2 => 1,
             3..=4 => 3,
             _ => self.max_voters,
@@ -320,8 +462,8 @@ impl Checker {
         }
         let learners = self.learners.clone();
         self.check_enrolled(at_ms, &learners, 0);
-        let is_live = |n: &usize| self.enrolled.contains(n) && self.up_since.contains_key(n);
-        let alive: Nodes = self.zones.keys().copied().filter(is_live).collect();
+        self.check_expired(at_ms);
+        let alive = self.live_candidates();
         let wanted = self.wanted();
         if alive.len() < wanted {
             return;
@@ -343,16 +485,44 @@ impl Checker {
                 learners: self.learners.len(),
             });
         }
-        let settled = |n: &&usize| {
+        self.check_choice(at_ms, &alive);
+    }
+
+    fn check_expired(&mut self, at_ms: u64) {
+        for node in self.ephemeral.clone() {
+            let down = self.down_since.get(&node);
+            if down.is_some_and(|since| at_ms - since > EXPIRY_MS) {
+                self.report(Violation::NeverExpired { node });
+            }
+        }
+    }
+
+    /// Checks that the voters have the best claims, and span as many zones as those claims allow.
+    fn check_choice(&mut self, at_ms: u64, alive: &Nodes) {
+        let Some(voter) = self.voters.iter().copied().min_by_key(|n| self.claim(n)) else {
+            return;
+        };
+        let lowest = self.claim(&voter);
+        let mut others = alive.difference(&self.voters);
+        if let Some(&other) = others.find(|n| self.claim(n) > lowest) {
+            return self.report(Violation::Outranked { voter, other });
+        }
+        let is_settled = |n: &usize| {
             let since = self.up_since.get(n);
             since.is_some_and(|since| at_ms - since > SETTLED_MS + MIN_STABLE_MS)
         };
-        let zones = |nodes: &mut dyn Iterator<Item = &usize>| {
-            let zones = nodes.filter_map(|n| self.zones.get(n));
+        let zones = |nodes: &Nodes| {
+            let zones = nodes.iter().filter_map(|n| self.zones.get(n));
             zones.collect::<BTreeSet<_>>().len()
         };
-        let possible = zones(&mut alive.iter().filter(settled)).min(wanted);
-        let zones = zones(&mut voters.iter());
+        // No better spread justifies replacing the leader, or a voter with a better claim.
+        let is_fixed = |n: &usize| *n == self.leader || self.claim(n) > lowest;
+        let fixed: Nodes = self.voters.iter().copied().filter(is_fixed).collect();
+        let is_equal = |n: &usize| is_settled(n) && self.claim(n) == lowest;
+        let equal: Nodes = alive.iter().copied().filter(is_equal).collect();
+        let open_seats = self.voters.len() - fixed.len();
+        let possible = zones(&(&fixed | &equal)).min(zones(&fixed) + open_seats);
+        let zones = zones(&self.voters);
         if zones < possible {
             self.report(Violation::NotSpread { zones, possible });
         }

@@ -1,7 +1,9 @@
 //! The nodes, failure detection and clock of the membership simulation.
 
 use super::Scenario;
+use super::churn::Lifecycle;
 use super::event::{Happened, What};
+use super::faults::Kind;
 use super::group::Raft;
 use super::joining::{Invitation, Joining};
 use crate::rng::Rng;
@@ -28,6 +30,7 @@ pub(super) struct Node {
     pub(super) skew_ms: i64,
     pub(super) invitation: Invitation,
     pub(super) joining: Joining,
+    pub(super) lifecycle: Lifecycle,
     /// Whether it has joined and has a replica of the ledger.
     pub(super) is_member: bool,
     pub(super) is_up: bool,
@@ -47,6 +50,35 @@ pub(super) struct Node {
     is_logged_up: bool,
 }
 
+impl Node {
+    /// Creates node `n`, which has not started.
+    pub(super) fn new(n: usize, host: HostName, zone: usize, invitation: Invitation) -> Self {
+        let mut bytes = [5; 32];
+        bytes[0] = n as u8;
+        let key = Keypair::from_seed(&bytes);
+        Self {
+            id: key.node_id(),
+            key,
+            host,
+            zone,
+            arrives_ms: 0,
+            skew_ms: 0,
+            invitation,
+            joining: Joining::default(),
+            lifecycle: Lifecycle::default(),
+            is_member: false,
+            is_up: false,
+            cut_until_ms: 0,
+            lags_until_ms: 0,
+            unfit_until_ms: 0,
+            false_down_until_ms: 0,
+            seen_from_ms: None,
+            seen_until_ms: 0,
+            is_logged_up: false,
+        }
+    }
+}
+
 /// The state of a membership simulation.
 pub struct World {
     pub(super) now_ms: u64,
@@ -56,6 +88,7 @@ pub struct World {
     pub(super) index: u64,
     pub(super) raft: Raft,
     pub(super) policy: Policy,
+    pub(super) scenario: Scenario,
     log: Vec<Happened>,
 }
 
@@ -63,27 +96,40 @@ impl World {
     /// Runs the simulation of a seed and returns its events.
     pub fn run(seed: u64, scenario: &Scenario) -> Vec<Happened> {
         let mut world = Self::new(seed, scenario);
-        let faults = world.plan_faults(scenario);
-        world.bootstrap();
-        let end = scenario.duration_ms + SETTLE_MS;
-        let mut is_quiet = false;
-        while world.now_ms < end {
-            world.now_ms += STEP_MS;
-            if !is_quiet && world.now_ms > scenario.duration_ms {
-                is_quiet = true;
-                world.end_faults();
-                world.emit(What::Quiet);
-            }
-            let now_ms = world.now_ms;
-            for (_, kind) in faults.iter().filter(|(at_ms, _)| *at_ms == now_ms) {
-                world.inject(*kind);
-            }
-            world.step_nodes();
-            world.step_joins();
-            world.step_raft();
+        let mut faults = world.plan_faults(scenario);
+        if scenario.churn {
+            faults.extend(world.plan_churn());
         }
-        world.emit(What::Over);
+        world.bootstrap();
+        world.run_for(scenario.duration_ms, &faults);
+        world.end_faults();
+        // Nodes still restart after the last fault.
+        world.settle(&faults);
+        if scenario.churn {
+            let stops = world.plan_scale_in();
+            world.settle(&stops);
+        }
         world.log
+    }
+
+    fn settle(&mut self, faults: &[(u64, Kind)]) {
+        self.emit(What::Quiet);
+        self.run_for(SETTLE_MS, faults);
+        self.emit(What::Over);
+    }
+
+    fn run_for(&mut self, duration_ms: u64, faults: &[(u64, Kind)]) {
+        for _ in 0..duration_ms / STEP_MS {
+            self.now_ms += STEP_MS;
+            let now_ms = self.now_ms;
+            for (_, kind) in faults.iter().filter(|(at_ms, _)| *at_ms == now_ms) {
+                self.inject(*kind);
+            }
+            self.step_nodes();
+            self.step_joins();
+            self.step_churn();
+            self.step_raft();
+        }
     }
 
     fn new(seed: u64, scenario: &Scenario) -> Self {
@@ -96,9 +142,6 @@ impl World {
         let count = rng.within(3, MAX_NODES + 1);
         let mut nodes = vec![];
         for n in 0..count {
-            let mut bytes = [5; 32];
-            bytes[0] = n as u8;
-            let key = Keypair::from_seed(&bytes);
             let Ok(host) = HostName::new(format!("host-{n}")) else {
                 continue;
             };
@@ -108,28 +151,16 @@ impl World {
             } else {
                 scenario.duration_ms
             };
+            let zone = rng.within(0, zones) as usize;
+            let arrives_ms = match n {
+                0 => 0,
+                _ => STEP_MS * rng.within(1, latest / STEP_MS),
+            };
+            let skew_ms = if n > 0 && rng.chance(60) { 90_000 } else { 0 };
             nodes.push(Node {
-                id: key.node_id(),
-                key,
-                host,
-                zone: rng.within(0, zones) as usize,
-                arrives_ms: if n == 0 {
-                    0
-                } else {
-                    STEP_MS * rng.within(1, latest / STEP_MS)
-                },
-                skew_ms: if n > 0 && rng.chance(60) { 90_000 } else { 0 },
-                invitation: Invitation::draw(n, &mut rng),
-                joining: Joining::default(),
-                is_member: false,
-                is_up: false,
-                cut_until_ms: 0,
-                lags_until_ms: 0,
-                unfit_until_ms: 0,
-                false_down_until_ms: 0,
-                seen_from_ms: None,
-                seen_until_ms: 0,
-                is_logged_up: false,
+                arrives_ms,
+                skew_ms,
+                ..Node::new(n as usize, host, zone, Invitation::draw(n, &mut rng))
             });
         }
         Self {
@@ -140,6 +171,7 @@ impl World {
             index: 0,
             raft: Raft::default(),
             policy,
+            scenario: scenario.clone(),
             log: vec![],
         }
     }
@@ -172,8 +204,10 @@ impl World {
         is_seen.then(|| Duration::from_millis(self.now_ms - since))
     }
 
+    /// Starts a node, unless its host does not exist yet or was terminated.
     pub(super) fn start(&mut self, n: usize) {
-        self.nodes[n].is_up = true;
+        let node = &mut self.nodes[n];
+        node.is_up = node.arrives_ms <= self.now_ms && !node.lifecycle.is_terminated;
     }
 
     /// Starts the nodes that are due, and updates gossip's view.
@@ -212,9 +246,10 @@ impl World {
     fn arrive(&mut self, n: usize) {
         let node = &self.nodes[n];
         let invited = node.invitation.genuine && node.skew_ms == 0;
-        let zone = node.zone;
+        let (host, zone) = (node.host.to_string(), node.zone);
         self.emit(What::Comes {
             node: n,
+            host,
             zone,
             invited,
         });

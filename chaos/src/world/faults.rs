@@ -1,6 +1,7 @@
 //! The simulation's faults. The whole schedule is generated from the seed in advance, so that
 //! omitting one fault does not change the others.
 
+use super::network::usual_loss;
 use super::playbooks::setup;
 use super::{Due, REQUEST_TIMEOUT_MS, Scenario, Task, World};
 use crate::event::What;
@@ -40,6 +41,8 @@ pub enum FaultKind {
     Freeze,
     /// All hosts lose power just as one receives the acknowledgement of its record.
     PowerLoss,
+    /// A host is terminated with its journal, and a new node later takes its name.
+    Replace(usize),
 }
 
 /// A scheduled fault.
@@ -55,8 +58,13 @@ pub struct Fault {
 
 impl World {
     pub(super) fn plan_faults(&mut self, scenario: &Scenario) {
-        for number in 0..scenario.faults as usize {
-            let fault = self.plan_fault(scenario.duration_ms);
+        let faults = scenario.faults as usize;
+        let replacements = if scenario.churn { faults / 4 } else { 0 };
+        for number in 0..faults + replacements {
+            let mut fault = self.plan_fault(scenario.duration_ms);
+            if number >= faults {
+                fault.kind = FaultKind::Replace(self.any_host());
+            }
             if !scenario.without.contains(&number) {
                 self.at(fault.from_ms, Due::FaultStart(number));
                 self.at(fault.until_ms, Due::FaultEnd(number));
@@ -102,6 +110,7 @@ impl World {
         self.active.insert(number);
         match kind {
             FaultKind::Crash(host) => self.crash(host),
+            FaultKind::Replace(host) => self.terminate(host),
             FaultKind::ClockJump(host, ms) => self.hosts[host].wall_ms += ms,
             FaultKind::Election => self.elect_another(),
             FaultKind::Freeze => self.set_frozen(true),
@@ -120,6 +129,7 @@ impl World {
         }
         match kind {
             FaultKind::Crash(host) => self.restart(host),
+            FaultKind::Replace(host) => self.join(host),
             FaultKind::ClockJump(host, ms) => self.hosts[host].wall_ms -= ms,
             FaultKind::PowerLoss => (0..self.hosts.len()).for_each(|host| self.restart(host)),
             FaultKind::Election => {}
@@ -160,7 +170,7 @@ impl World {
     fn apply_active_faults(&mut self) {
         let all: Vec<usize> = (0..self.hosts.len()).collect();
         let mut cuts = BTreeSet::new();
-        let mut loss = 30;
+        let mut loss = usual_loss(self.is_wide_area);
         for number in &self.active {
             let inside: &[usize] = match &self.faults[*number].kind {
                 FaultKind::CutOff(host) => std::slice::from_ref(host),
@@ -195,7 +205,7 @@ impl World {
         }
     }
 
-    fn crash(&mut self, host: usize) {
+    pub(super) fn crash(&mut self, host: usize) {
         if !self.hosts[host].up {
             return;
         }
@@ -222,8 +232,9 @@ impl World {
         }
     }
 
-    fn restart(&mut self, host: usize) {
-        if self.hosts[host].up || self.is_active(|k| *k == FaultKind::Crash(host)) {
+    pub(super) fn restart(&mut self, host: usize) {
+        let at = &self.hosts[host];
+        if at.up || at.successor.is_some() || self.is_active(|k| *k == FaultKind::Crash(host)) {
             return;
         }
         let now_ms = self.now_ms;

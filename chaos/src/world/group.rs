@@ -11,7 +11,7 @@
 
 use super::network::{Append, Install, Matched, Message};
 use super::registers::Confirming;
-use super::{Due, Task, World};
+use super::{Due, Scenario, Task, World};
 use crate::event::What;
 use hale_consensus::expiry::{self, Effect, Expiry};
 use hale_consensus::ledger::RULES;
@@ -146,7 +146,7 @@ impl Replica {
 impl World {
     /// Gives every host the initial entries: the roster, the rules version and, in 2 of 3
     /// simulations, a global budget.
-    pub(super) fn bootstrap(&mut self) {
+    pub(super) fn bootstrap(&mut self, scenario: &Scenario) {
         let first = &self.hosts[0].key;
         let mut commands: Vec<Command> = self
             .hosts
@@ -158,6 +158,7 @@ impl World {
             })
             .collect();
         commands.push(Command::Rules { version: RULES });
+        commands.extend(scenario.churn.then(|| self.create_token()).flatten());
         let at_most = self.rng.within(0, 3) as u32;
         let budget = Budget {
             name: "all".into(),
@@ -272,7 +273,7 @@ impl World {
     }
 
     /// Appends an entry to the leader's log, and returns its index.
-    fn write(&mut self, host: usize, command: Option<Command>) -> usize {
+    pub(super) fn write(&mut self, host: usize, command: Option<Command>) -> usize {
         let replica = &mut self.hosts[host].replica;
         let command = command.map(Arc::new);
         replica.log.push(Slot {
@@ -628,10 +629,13 @@ impl World {
         let effects = at.replica.expiry.on(now, expiry::Event::Tick);
         let is_writable = !at.disk_full;
         for effect in effects {
-            if let Effect::Propose(command) = effect
-                && is_writable
-            {
-                self.write(host, Some(*command));
+            let command = match effect {
+                Effect::Propose(command) => Some(*command),
+                Effect::CloseOrphan(fence) => self.abandon(host, fence),
+                Effect::CloseApproval(_) => None,
+            };
+            if command.is_some() && is_writable {
+                self.write(host, command);
             }
         }
         self.watch_expiry(host);

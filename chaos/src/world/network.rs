@@ -7,6 +7,13 @@ use hale_model::ledger::{Answer, Command};
 
 const MAX_DELAY_MS: u64 = 400;
 const DUPLICATES_PER_MILLE: u64 = 20;
+/// The least delay of a packet on a wide-area network.
+const WIDE_AREA_DELAY_MS: u64 = 150;
+
+/// Returns the packet loss without a fault, per mille.
+pub(super) fn usual_loss(is_wide_area: bool) -> u64 {
+    if is_wide_area { 10 } else { 30 }
+}
 
 /// A message between hosts.
 #[derive(Debug, Clone)]
@@ -75,14 +82,15 @@ impl World {
         if !self.can_send(from, to) || self.rng.chance(self.loss) {
             return;
         }
+        let distance_ms = u64::from(self.is_wide_area) * WIDE_AREA_DELAY_MS;
         if message.may_be_duplicated() && self.rng.chance(DUPLICATES_PER_MILLE) {
-            let ms = self.rng.within(1, MAX_DELAY_MS);
+            let ms = distance_ms + self.rng.within(1, MAX_DELAY_MS);
             let message = message.clone();
             self.after(ms, Due::Message { from, to, message });
         }
         // Most packets are fast. A few are slow and get reordered.
         let slow = self.rng.chance(200);
-        let ms = self.rng.within(1, if slow { MAX_DELAY_MS } else { 20 });
+        let ms = distance_ms + self.rng.within(1, if slow { MAX_DELAY_MS } else { 20 });
         self.after(ms, Due::Message { from, to, message });
     }
 

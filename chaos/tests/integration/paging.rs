@@ -28,6 +28,19 @@ fn every_outage_pages_by_the_deadline_through_leader_changes_and_partitions() {
 }
 
 #[test]
+fn every_outage_pages_by_the_deadline_on_a_wide_area_network() {
+    let scenario = Scenario {
+        wide_area: true,
+        ..Scenario::default()
+    };
+    for seed in 1..=2 {
+        let log = World::run_paging(seed, &scenario);
+        assert_eq!(judge(&log), [], "seed {seed}");
+        assert!(log.iter().any(|h| matches!(h.what, What::Paged { .. })));
+    }
+}
+
+#[test]
 fn a_seed_repeats_its_pages_and_the_oracle_notices_late_ones() {
     let mut log = simulate(1);
     assert!(log == simulate(1));

@@ -76,6 +76,36 @@ fn invariants_hold_under_every_kind_of_fault() {
 }
 
 #[test]
+#[ignore = "slow: run with tests/slow"]
+fn invariants_hold_under_churn_on_a_wide_area_network() {
+    let Some(hale) = hale() else {
+        return skipped(NO_BINARY);
+    };
+    if !rustix::process::geteuid().is_root() || !Path::new("/dev/net/tun").exists() {
+        return skipped("a wide-area network needs root and /dev/net/tun");
+    }
+    let line = "--hosts 5 --seed 2 --minutes 20 --pause 4 --scenario churn --wide-area";
+    let report = run_faults(hale, "churn", &line.split(' ').collect::<Vec<_>>());
+    let faults = report["faults"].to_string();
+    for fault in ["scale_in", "take_name", "expire"] {
+        assert!(faults.contains(fault), "{fault}: {report}");
+    }
+    let removals = report["removals"].to_string();
+    assert!(removals.matches("replaced").count() >= 2, "{removals}");
+    assert!(removals.contains("expired"), "{removals}");
+    let count = |pointer: &str| report.pointer(pointer).unwrap().as_u64().unwrap();
+    // A frame crosses 2 links, each of which drops 1 in 200.
+    let delayed_per_lost = count("/frames/delayed") / count("/frames/lost");
+    assert!((130..300).contains(&delayed_per_lost), "{report}");
+    // Even a sole voter is 150 ms from the client.
+    assert!(count("/fastest_write_ms") >= 150, "{report}");
+    assert!(
+        count("/acknowledged") > 50 && count("/grants") > 3,
+        "{report}"
+    );
+}
+
+#[test]
 fn a_dry_run_prints_a_schedule_that_depends_only_on_the_seed() {
     let schedule = |seed: &str| {
         let output = chaos()

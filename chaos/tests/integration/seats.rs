@@ -1,7 +1,10 @@
 //! Runs the membership simulation with fixed seeds. `hale-chaos sim --world seats` runs more.
 
-use hale_chaos::seats::{Scenario, What, World, judge};
+use hale_chaos::seats::{Happened, Scenario, What, World, judge};
+use hale_chaos::sim;
+use hale_model::ledger::VoterPreference;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::thread;
 
 #[test]
@@ -19,6 +22,78 @@ fn invariants_hold_for_200_seeds() {
         all
     });
     assert!(failed.is_empty(), "{} seeds: {failed:#?}", failed.len());
+}
+
+#[test]
+fn invariants_hold_with_churn_on_a_wide_area_network() {
+    let scenario = Scenario {
+        wide_area: true,
+        churn: true,
+        ..Scenario::default()
+    };
+    let mut seen = BTreeSet::new();
+    let result = sim::for_each_seed(
+        1..61,
+        &|seed| (seed, World::run(seed, &scenario)),
+        |(seed, log)| {
+            assert_eq!(judge(&log), [], "seed {seed}");
+            seen.extend(churn_in(&log));
+            Ok::<_, Infallible>(true)
+        },
+    );
+    let Ok(()) = result;
+    let expected = [
+        "a majority of the voters stops",
+        "a name is taken",
+        "a voter declares never",
+        "a voter expires",
+        "a voter is terminated",
+        "a voter's name is taken",
+        "an expired node returns",
+    ];
+    assert_eq!(seen, expected.into());
+    assert_eq!(World::run(7, &scenario), World::run(7, &scenario));
+}
+
+/// Returns the kinds of churn in a log.
+fn churn_in(log: &[Happened]) -> BTreeSet<&'static str> {
+    let (mut voters, mut expired) = (BTreeSet::new(), BTreeSet::new());
+    let (mut has_settled, mut stops, mut seen) = (false, 0, BTreeSet::new());
+    for Happened { what, .. } in log {
+        let mut note = |kind, is_met: bool| seen.extend(is_met.then_some(kind));
+        match what {
+            What::Group { voters: new, .. } => voters.clone_from(new),
+            What::Over => has_settled = true,
+            What::Stops { node } if has_settled && voters.contains(node) => {
+                stops += 1;
+                note("a majority of the voters stops", stops >= 3);
+            }
+            What::Declared { node, voter, .. } if *voter == Some(VoterPreference::Never) => {
+                note("a voter declares never", voters.contains(node));
+            }
+            What::Expired { node } => {
+                expired.insert(*node);
+                note("a voter expires", voters.contains(node));
+            }
+            What::Enrolled { node, .. } => note("an expired node returns", expired.contains(node)),
+            What::Fault { fault } => {
+                let hits_voter = |text: &dyn Fn(&usize) -> String| {
+                    voters.iter().any(|n| fault.ends_with(&text(n)))
+                };
+                note("a name is taken", fault.contains("replaces"));
+                note(
+                    "a voter's name is taken",
+                    hits_voter(&|n| format!("replaces node {n}")),
+                );
+                note(
+                    "a voter is terminated",
+                    hits_voter(&|n| format!("Terminated {{ n: {n} }}")),
+                );
+            }
+            _ => {}
+        }
+    }
+    seen
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Runs the simulation with fixed seeds. `hale-chaos sim --runs N` runs more.
 
-use hale_chaos::{FaultKind, Scenario, What, World, judge, sim};
-use std::collections::BTreeSet;
+use hale_chaos::{FaultKind, Happened, Scenario, What, World, judge, sim};
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 #[test]
@@ -29,6 +29,39 @@ fn invariants_hold_for_1_3_and_7_hosts() {
             );
         }
     }
+}
+
+#[test]
+fn invariants_hold_with_churn_on_a_wide_area_network() {
+    let scenario = Scenario {
+        wide_area: true,
+        churn: true,
+        ..Scenario::default()
+    };
+    let (mut replacements, mut orphans, mut fastest_ms) = (0, 0, u64::MAX);
+    let result = sim::live(1..25, &scenario, None, |simulation| {
+        assert_eq!(simulation.wrong, [], "seed {}", simulation.seed);
+        let (mut asked, mut open) = (BTreeMap::new(), BTreeMap::new());
+        for Happened { at_ms, what } in simulation.log {
+            match what {
+                What::Asked { ask, .. } => drop(asked.insert(ask, at_ms)),
+                What::Answered { ask, .. } => fastest_ms = fastest_ms.min(at_ms - asked[&ask]),
+                What::Granted { fence, host, .. } => drop(open.insert(fence, host)),
+                What::Closed { fence, .. } => drop(open.remove(&fence)),
+                What::Fault { fault } => {
+                    if let Some(host) = fault.strip_prefix("a new node has replaced host ") {
+                        replacements += 1;
+                        orphans += open.values().filter(|h| h.to_string() == host).count();
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok::<_, Infallible>(true)
+    });
+    let Ok(()) = result;
+    assert!(replacements > 72 && orphans > 3, "{replacements} {orphans}");
+    assert!((300..400).contains(&fastest_ms), "{fastest_ms} ms");
 }
 
 #[test]

@@ -42,6 +42,7 @@ fn founded() -> Vec<(u64, What)> {
     for node in 0..9 {
         log.push(What::Comes {
             node,
+            host: format!("host-{node}"),
             zone: node % 3,
             invited: true,
         });
@@ -104,6 +105,7 @@ fn every_kind_of_violation_is_found() {
     };
     let comes = |node, invited| What::Comes {
         node,
+        host: format!("host-{node}"),
         zone: 0,
         invited,
     };
@@ -196,6 +198,62 @@ fn every_kind_of_violation_is_found() {
             "which had a leader",
         ),
     ];
+    assert_each_found(cases);
+}
+
+#[test]
+fn every_violation_of_churn_is_found() {
+    let declared = |node, voter, is_ephemeral| What::Declared {
+        node,
+        voter,
+        is_ephemeral,
+    };
+    let (never, prefer) = (Some(VoterPreference::Never), Some(VoterPreference::Prefer));
+    let (down, expired) = (|node| What::Down { node }, |node| What::Expired { node });
+    let case = |events: Vec<What>, expected: &str| {
+        let timed = |what| (if what == What::Over { 900 } else { 20 }, what);
+        let events = events.into_iter().map(timed).collect();
+        (after(events), expected.to_owned())
+    };
+    let namesake = What::Comes {
+        node: 9,
+        host: "host-3".into(),
+        zone: 0,
+        invited: true,
+    };
+    let scale_in = [1, 2, 3].map(|node| vec![What::Stops { node }, down(node)]);
+    assert_each_found(vec![
+        case(vec![namesake, enrolled(9, "")], "the name of member 3"),
+        case(
+            vec![declared(5, never, false), begins(1, &[0, 1, 5])],
+            "must never vote",
+        ),
+        case(vec![declared(4, never, false), What::Over], "{4} are down"),
+        case(
+            vec![declared(8, prefer, false), What::Over],
+            "node 8 has a better claim",
+        ),
+        case(
+            vec![declared(4, None, true), What::Over],
+            "node 4 is a final voter",
+        ),
+        case(vec![down(8), expired(8)], "not an absent ephemeral"),
+        case(
+            vec![declared(8, None, true), expired(8)],
+            "not an absent ephemeral",
+        ),
+        case(
+            vec![declared(8, None, true), down(8), What::Over],
+            "never expired",
+        ),
+        case(
+            [vec![What::Over], scale_in.concat()].concat(),
+            "clean stop of node 3",
+        ),
+    ]);
+}
+
+fn assert_each_found(cases: Vec<(Vec<String>, String)>) {
     for (violations, expected) in cases {
         assert_eq!(violations.len(), 1, "{expected}: {violations:?}");
         assert!(
