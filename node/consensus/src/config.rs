@@ -112,7 +112,8 @@ impl Config {
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: self.snapshot_every / 5,
             replication_lag_threshold: self.snapshot_every.saturating_mul(2),
-            snapshot_max_chunk_size: 1 << 20,
+            // A chunk must cross a distant, lossy link within the timeout.
+            snapshot_max_chunk_size: 1 << 17,
             ..openraft::Config::default()
         };
         let config = config.validate();

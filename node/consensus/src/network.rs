@@ -314,6 +314,7 @@ impl RaftNetworkFactory<Types> for Network {
             target,
             peer: node.clone(),
             last_append: None,
+            max_entries: usize::MAX,
         }
     }
 }
@@ -327,6 +328,8 @@ pub(crate) struct Connection {
     peer: Peer,
     /// The time of the last successful append, and the commit index that it carried.
     last_append: Option<(Instant, Option<LogId>)>,
+    /// The most entries in one append. On a distant, lossy link a full batch never arrives in time.
+    max_entries: usize,
 }
 
 type RpcError<E = Infallible> = RPCError<u64, Peer, RaftError<u64, E>>;
@@ -432,7 +435,7 @@ fn unexpected<E: std::error::Error>() -> RpcError<E> {
 impl RaftNetwork<Types> for Connection {
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        mut rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RpcError> {
         self.client.idle.leave();
@@ -441,9 +444,24 @@ impl RaftNetwork<Types> for Connection {
             true => self.heartbeat_timeout(),
             false => DURABLE_TIMEOUT,
         };
+        let is_cut = rpc.entries.len() > self.max_entries;
+        rpc.entries.truncate(self.max_entries);
+        let (count, last) = (rpc.entries.len(), rpc.entries.last().map(|e| e.log_id));
+        let started = Instant::now();
         let appended = tokio::time::timeout(timeout, self.append(rpc, timeout));
         let timed_out = |_| RPCError::Network(NetworkError::new(&TransportError::TimedOut));
-        appended.await.map_err(timed_out)?
+        let reply = appended.await.unwrap_or_else(|e| Err(timed_out(e)));
+        match reply {
+            Err(RPCError::Network(_)) if count > 0 => self.max_entries = count.div_ceil(2),
+            Ok(AppendEntriesResponse::Success) if is_cut => {
+                if started.elapsed() < timeout / 4 {
+                    self.max_entries = count * 2;
+                }
+                return Ok(AppendEntriesResponse::PartialSuccess(last));
+            }
+            _ => {}
+        }
+        reply
     }
 
     async fn install_snapshot(
