@@ -2,6 +2,7 @@
 
 mod changes;
 mod distance;
+mod ephemeral;
 mod failover;
 mod fleet_views;
 mod join;
@@ -13,3 +14,5 @@ mod peers;
 mod publish;
 mod recover;
 mod restarts;
+mod seats;
+mod unattended;

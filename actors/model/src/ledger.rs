@@ -8,10 +8,12 @@ mod command;
 mod delegation;
 mod fleet;
 mod maintenance;
+mod participation;
 mod policy;
 mod publication;
 mod refusal;
 mod rollout;
+mod token_terms;
 
 pub use archive::Receipt;
 pub use autonomy::{Closing, History, LEVEL_SCHEMA, Level, LevelChange, NOTE_SCHEMA, Note};
@@ -19,6 +21,7 @@ pub use command::{Command, MAX_EDITIONS, MAX_SERVICES};
 pub use delegation::{Delegated, Proof};
 pub use fleet::{FleetFault, FleetIncident, FleetIncidents, MAX_OPEN_FLEET_INCIDENTS};
 pub use maintenance::{MAINTENANCE_SCHEMA, MAX_WINDOW, Window, WindowEnd};
+pub use participation::{EXPIRE_AFTER, Participation, VoterPreference};
 pub use policy::{Budget, BudgetLimit, HOST_SHARE_BREAKER, Token, Waiting, WaitsFor};
 pub use publication::{
     MAX_PUBLICATIONS, MAX_PUBLISHED_BYTES, MAX_PUBLISHED_PLAYBOOKS, PUBLICATION_SCHEMA,
@@ -26,6 +29,7 @@ pub use publication::{
 };
 pub use refusal::{LedgerError, Refusal};
 pub use rollout::{ROLLOUT_TURN, RolloutClaim, TrialVerdict};
+pub use token_terms::{HostPattern, InvalidPattern, MAX_HOST_PATTERNS, Replacement, TokenTerms};
 
 use crate::chain::Entry;
 use crate::crypto::{Digest, NodeId, Signature};

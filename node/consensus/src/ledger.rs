@@ -18,11 +18,14 @@ mod maintenance;
 mod notes;
 mod notifications;
 pub mod outbox;
+mod participation;
 mod permissions;
 mod publications;
 mod queue;
 mod record;
 mod recovery;
+mod replacements;
+mod removed;
 pub mod rollout;
 mod roster;
 mod rows;
@@ -118,7 +121,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_URGENCY;
+pub const RULES: u32 = RULES_WITH_FLEETS;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -143,6 +146,8 @@ pub const RULES_WITH_SIGNALS: u32 = 10;
 pub const RULES_WITH_DRY_RUNS: u32 = 11;
 /// Adds urgency and briefings to notifications.
 pub const RULES_WITH_URGENCY: u32 = 12;
+/// Adds voter preferences, ephemeral hosts, replacements and lasting join tokens.
+pub const RULES_WITH_FLEETS: u32 = 13;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {
@@ -161,6 +166,8 @@ pub fn rules_for(command: &Command) -> u32 {
             ..
         } => RULES_WITH_SAFETY,
         Command::Trial { .. } => RULES_WITH_URGENCY,
+        Command::Replace(_) => RULES_WITH_FLEETS,
+        Command::Participation { .. } | Command::ExpireHost { .. } => RULES_WITH_FLEETS,
         Command::Publish { .. } => RULES_WITH_USERS,
         Command::Editions { .. } | Command::Seen { .. } => RULES_WITH_EDITIONS,
         Command::FleetIncident(_) | Command::PlannedStop { .. } => RULES_WITH_USERS,
@@ -216,6 +223,8 @@ pub struct Ledger {
     fleet_incidents: hale_model::ledger::FleetIncidents,
     /// The nodes that were stopped on purpose.
     stopped: BTreeSet<NodeId>,
+    /// The nodes that have stated other settings than the default.
+    participations: BTreeMap<NodeId, hale_model::ledger::Participation>,
     signals: signals::Signals,
     /// The runs of rollouts.
     trials: BTreeMap<Fence, rollout::Trial>,
@@ -223,8 +232,8 @@ pub struct Ledger {
     /// Keyed by audit log index.
     recent: BTreeMap<u64, Recent>,
     tokens: BTreeMap<TokenId, StoredToken>,
-    /// Removed nodes, with the log index of their removal.
-    removed: BTreeMap<NodeId, u64>,
+    token_terms: BTreeMap<TokenId, hale_model::ledger::TokenTerms>,
+    removed: removed::Removed,
     /// The lease queue, by position.
     waiting: BTreeMap<u64, Waiting>,
     budgets: BTreeMap<String, Budget>,
@@ -335,6 +344,7 @@ impl Ledger {
                 host,
                 entry,
             } => self.admit(&token, node, host, entry),
+            Command::Replace(replacement) => self.replace(index, *replacement),
             Command::Remove {
                 node,
                 by,
@@ -376,6 +386,11 @@ impl Ledger {
                 fence,
                 verdict,
             } => self.judge_trial(index, node, fence, verdict),
+            Command::Participation {
+                node,
+                participation,
+            } => self.set_participation(node, participation),
+            Command::ExpireHost { node, entry } => self.expire_host(index, node, entry),
             Command::Voters { entry } => self.propose_voters(entry),
             Command::Handover { entry } => self.hand_over(entry),
             Command::Checkpoint { note } => self.publish_checkpoint(note),
@@ -416,6 +431,11 @@ impl Ledger {
     /// Returns the cluster's members and their hosts.
     pub fn roster(&self) -> impl Iterator<Item = (&NodeId, &HostName)> {
         self.roster.iter()
+    }
+
+    /// Returns a member's host.
+    pub fn host_of(&self, node: &NodeId) -> Option<&HostName> {
+        self.roster.get(node)
     }
 
     /// Returns whether a node belongs to the cluster.

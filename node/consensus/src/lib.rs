@@ -14,6 +14,7 @@
 //! - `recovery/` works on a stopped node's files. It raises the term by a large step, which lets
 //!   followers distinguish a recovery from an election, and logs it before any other node gets a vote.
 
+mod absences;
 mod bulk_reads;
 pub mod campaign;
 pub mod chain_store;
@@ -192,6 +193,7 @@ impl Consensus {
                 return Err(e);
             }
             tasks.spawn(voters::driver::run(Arc::clone(&ctx)));
+            tasks.spawn(absences::run(Arc::clone(&ctx)));
             tasks.spawn(handover::monitor_disk(Arc::clone(&ctx)));
             tasks.spawn(ctx.supervise());
             Ok::<_, ConsensusError>(tasks)

@@ -1,8 +1,9 @@
 //! Refuses to remove a voter that the quorum depends on. A removed node is disconnected
-//! immediately, but counts towards the quorum size until it is replaced.
+//! immediately, but counts towards the quorum size until it is replaced. Also refuses to give the
+//! name of a live member to a joining node.
 
 use crate::context::Context;
-use crate::types::{Batch, Raft};
+use crate::types::{Batch, Raft, voter_sets};
 use hale_model::NodeId;
 use hale_model::ledger::{Answer, Command, Refusal};
 use hale_model::sync::lock;
@@ -54,11 +55,18 @@ fn filter_removals(
     let mut refused = BTreeMap::new();
     let mut allowed = vec![];
     for (position, command) in batch.0.into_iter().enumerate() {
-        if let Command::Remove { node, .. } = command.inner()
-            && votes.has(node)
+        if let Command::Replace(replacement) = &command
+            && votes.live.contains(&replacement.old)
+        {
+            let (host, node) = (replacement.host.clone(), replacement.old);
+            refused.insert(position, Refusal::HostTaken { host, node });
+            continue;
+        }
+        if let Some(node) = removal_of(&command)
+            && votes.has(&node)
         {
             let mut after = removed.clone();
-            after.insert(*node);
+            after.insert(node);
             if let Err((left, voters)) = votes.without(&after) {
                 refused.insert(position, Refusal::NoMajority { left, voters });
                 continue;
@@ -101,7 +109,8 @@ pub(crate) async fn write(
 
 fn removal_of(command: &Command) -> Option<NodeId> {
     match command.inner() {
-        Command::Remove { node, .. } => Some(*node),
+        Command::Remove { node, .. } | Command::ExpireHost { node, .. } => Some(*node),
+        Command::Replace(replacement) => Some(replacement.old),
         _ => None,
     }
 }
@@ -111,12 +120,7 @@ impl Context {
         // Lock before reading the roster, so that a concurrent removal appears in at least one.
         let mut pending = lock(&self.removals.0);
         let metrics = raft.metrics().borrow().clone();
-        let membership = metrics.membership_config.membership();
-        let node_of = |id: &u64| membership.get_node(id).map(|p| p.node);
-        let sets = membership.get_joint_config().iter();
-        let mut sets: Vec<BTreeSet<NodeId>> = sets
-            .map(|half| half.iter().filter_map(node_of).collect())
-            .collect();
+        let mut sets = voter_sets(&metrics);
         let alive = self.client.transport.alive();
         let is_alive = |node: &NodeId| {
             let known = alive.as_ref();
@@ -127,8 +131,9 @@ impl Context {
             let active = ledger.cosigners().active.iter();
             let cosigners: BTreeSet<NodeId> =
                 active.flat_map(|a| &a.set.voters).map(|v| v.node).collect();
-            let voters = sets.iter().flatten().chain(&cosigners);
-            let live = voters.filter(|n| ledger.is_enrolled(n) && is_alive(n));
+            let targets: Vec<NodeId> = batch.0.iter().filter_map(removal_of).collect();
+            let nodes = sets.iter().flatten().chain(&cosigners).chain(&targets);
+            let live = nodes.filter(|n| ledger.is_enrolled(n) && is_alive(n));
             let live: BTreeSet<NodeId> = live.copied().collect();
             (cosigners, live)
         };

@@ -34,6 +34,8 @@ pub(crate) struct RoleState {
     pub(crate) is_silent: AtomicBool,
     /// This node must not campaign: it is leaving, or its disk rejects writes.
     pub(crate) unable: AtomicBool,
+    /// This node has announced its stop.
+    pub(crate) is_exiting: AtomicBool,
     /// An unknown voter acted as leader or candidate, so the membership must be queried.
     pub(crate) needs_membership_query: AtomicBool,
     /// The voter planner's next change, for display.
@@ -50,6 +52,7 @@ impl Default for RoleState {
             stepping_down: AtomicBool::new(false),
             is_silent: AtomicBool::new(false),
             unable: AtomicBool::new(false),
+            is_exiting: AtomicBool::new(false),
             needs_membership_query: AtomicBool::new(false),
             plan: Mutex::default(),
         }
@@ -294,6 +297,7 @@ impl Context {
 
     /// Like [`Self::wait_for_applied`], within the timeout of a write.
     pub(crate) async fn reached(&self, index: u64) -> Result<(), LedgerError> {
+        self.mirror.hurry(index);
         let timeout = self.config.timeouts.write;
         let reached = tokio::time::timeout(timeout, self.wait_for_applied(index)).await;
         reached.map_err(|_| self.no_leader())

@@ -3,6 +3,7 @@
 use hale_model::NodeId;
 use hale_model::ledger::{Answer, Command, Refusal};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::io::Cursor;
 
 openraft::declare_raft_types!(
@@ -24,6 +25,15 @@ pub(crate) type Membership = openraft::StoredMembership<u64, Peer>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, Peer>;
 pub(crate) type StorageError = openraft::StorageError<u64>;
 pub(crate) type RaftMetrics = openraft::RaftMetrics<u64, Peer>;
+
+/// Returns the voters: one set, or the old and the new one during joint consensus.
+pub(crate) fn voter_sets(metrics: &RaftMetrics) -> Vec<BTreeSet<NodeId>> {
+    let membership = metrics.membership_config.membership();
+    let node_of = |id: &u64| membership.get_node(id).map(|p| p.node);
+    let sets = membership.get_joint_config().iter();
+    sets.map(|ids| ids.iter().filter_map(node_of).collect())
+        .collect()
+}
 
 /// The commands that share one log entry, and therefore one disk sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,3 +2,4 @@
 
 pub(crate) mod driver;
 pub mod planner;
+mod stopping;

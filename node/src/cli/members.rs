@@ -20,10 +20,11 @@ Columns:
   STATE    liveness according to gossip
   SEAT     Raft role: leader, voter, learner, or - for none
   ENTRIES  length of the member's copy of the audit log
+  VOTER    the member's [cluster] voter setting, and whether it is ephemeral
 
 The member list is replicated through Raft. Without a leader, this node's local copy is shown.
 
-Exits with 1 if a member is down.")]
+Exits with 1 if a member is down, unless it is ephemeral.")]
 pub(crate) struct MembersArgs {
     /// Include removed members
     #[arg(long)]
@@ -82,7 +83,7 @@ pub(super) async fn run(args: MembersArgs, client: &Client, out: &Out) -> Exit {
             "No leader: this list may be stale. `hale voters` shows which voters are unreachable.";
         out.line(out.paint(Style::Warn, text))?;
     }
-    let down = |m: &MemberView| !m.removed && m.state == MemberState::Down;
+    let down = |m: &MemberView| !m.removed && !m.ephemeral && m.state == MemberState::Down;
     Ok(ok_unless(members.iter().any(down)))
 }
 
@@ -101,7 +102,7 @@ async fn members(client: &Client) -> Result<(Vec<MemberView>, bool), CliError> {
 
 pub(super) fn table(members: &[MemberView]) -> Table {
     let mut table = Table::new([
-        "HOST", "NODE", "STATE", "SEAT", "ZONE", "VERSION", ">ENTRIES", "ADDRESS",
+        "HOST", "NODE", "STATE", "SEAT", "ZONE", "VERSION", ">ENTRIES", "ADDRESS", "VOTER",
     ]);
     for m in members {
         let state = match m.state {
@@ -124,6 +125,12 @@ pub(super) fn table(members: &[MemberView]) -> Table {
             maybe(m.version.as_ref()),
             maybe(m.chain_entries.map(count)),
             maybe(m.addr.as_ref()),
+            plain(match (m.voter, m.ephemeral) {
+                (None, false) => "allow".to_owned(),
+                (None, true) => "last, ephemeral".to_owned(),
+                (Some(voter), false) => voter.to_string(),
+                (Some(voter), true) => format!("{voter}, ephemeral"),
+            }),
         ]);
     }
     table

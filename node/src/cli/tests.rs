@@ -109,7 +109,8 @@ fn invalid_arguments_exit_with_2() {
         "hale demo --nodes 0",
         "hale demo --nodes 10",
         "hale token",
-        "hale token create --ttl 31d",
+        "hale token create --ttl 3651d",
+        "hale token create --hosts web-?",
         "hale token create --ttl 0s",
         "hale token create --uses 0",
         "hale token revoke",
@@ -214,6 +215,8 @@ mod tables {
             version: Some("0.1.0".into()),
             tags: Default::default(),
             seat,
+            voter: (n < 3).then_some(hale_model::ledger::VoterPreference::Prefer),
+            ephemeral: n == 2 || n == 3,
             chain_entries: Some(12_345),
             chain_tip: None,
             is_self: n == 1,
@@ -239,11 +242,11 @@ mod tables {
         check(
             &members::table(&members),
             &[
-                "HOST          NODE      STATE    SEAT    ZONE  VERSION  ENTRIES  ADDRESS",
-                "db-01 (this)  01010101  alive    leader  a     0.1.0     12,345  10.0.0.1:7118",
-                "db-02         02020202  down     voter   a     0.1.0     12,345  10.0.0.2:7118",
-                "db-03         03030303  unknown  -       -     -              -  -",
-                "db-04         04040404  removed  -       a     0.1.0     12,345  10.0.0.4:7118",
+                "HOST          NODE      STATE    SEAT    ZONE  VERSION  ENTRIES  ADDRESS        VOTER",
+                "db-01 (this)  01010101  alive    leader  a     0.1.0     12,345  10.0.0.1:7118  prefer",
+                "db-02         02020202  down     voter   a     0.1.0     12,345  10.0.0.2:7118  prefer, ephemeral",
+                "db-03         03030303  unknown  -       -     -              -  -              last, ephemeral",
+                "db-04         04040404  removed  -       a     0.1.0     12,345  10.0.0.4:7118  allow",
             ],
         );
     }

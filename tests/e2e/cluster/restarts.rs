@@ -192,12 +192,15 @@ fn a_wiped_node_rejoins(fleet: &mut Fleet) {
     fleet.members[wiped].kill9();
     std::fs::remove_dir_all(&fleet.members[wiped].data).unwrap();
     let via = others(fleet, wiped)[0];
-    let token = fleet.members[via].post("/v1/tokens", &json!({ "by": "ana" }));
+    let request = json!({ "by": "ana", "may_replace": false });
+    let token = fleet.members[via].post("/v1/tokens", &request);
     let token = token["token"].as_str().unwrap().to_owned();
     let seeds = vec![fleet.members[via].seed()];
     fleet.members[wiped].start = Start::Join(seeds, Some(token));
     // The host name is in use until the old node is removed.
+    let timeout = std::mem::replace(&mut fleet.members[wiped].join_timeout, "3s");
     let refused = fleet.members[wiped].refuses_to_start();
+    fleet.members[wiped].join_timeout = timeout;
     assert!(
         refused.code == Some(1) && refused.stderr.contains("hale remove"),
         "{refused}"

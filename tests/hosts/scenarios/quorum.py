@@ -5,11 +5,12 @@ from traffic import status
 
 
 def outage_without_quorum(lab):
-    """A crash pages within the deadline while 2 of 3 nodes are stopped, and is fixed afterwards."""
+    """A crash pages within the deadline while 2 of 3 nodes are dead, and is fixed afterwards."""
     lab.start()
     survivor, others = lab.web[0], [lab.db, lab.web[1]]
-    lab.step("stop 2 of the 3 nodes")
-    each(others, lambda host: host.run("systemctl stop hale"))
+    lab.step("kill 2 of the 3 nodes")
+    # A node that stops cleanly would hand over its seat. The stop only cancels the restart.
+    each(others, lambda host: host.run("systemctl kill --signal=KILL hale; systemctl stop hale"))
     crashed_at = lab.step(f"OUTAGE: the shop crashes on {survivor.name}")
     survivor.crash("shop")
     page = lab.expect_page(crashed_at, "shop", survivor.name)

@@ -349,6 +349,23 @@ pub enum Command {
         /// The result.
         verdict: super::TrialVerdict,
     },
+    /// Registers a node's voter preference, and whether its host is ephemeral.
+    Participation {
+        /// The node's key.
+        node: NodeId,
+        /// The settings.
+        participation: super::Participation,
+    },
+    /// Removes an ephemeral host that has been absent for too long on the leader's clock. It may join
+    /// again with the same key. Only the leader proposes this.
+    ExpireHost {
+        /// The node's key.
+        node: NodeId,
+        /// The removal entry, signed by the leader.
+        entry: Signed,
+    },
+    /// Admits a node under the name of a dead member, and removes that member.
+    Replace(Box<super::Replacement>),
 }
 
 impl Command {
@@ -381,6 +398,7 @@ impl Command {
             Self::As(delegated) => delegated.command.entry(),
             Self::Acquire(ask) => Some(&ask.entry),
             Self::AskApproval(ask) => Some(&ask.entry),
+            Self::Replace(replacement) => Some(&replacement.entry),
             Self::Enrol { entry, .. }
             | Self::Close { entry, .. }
             | Self::Append { entry }
@@ -399,6 +417,7 @@ impl Command {
             | Self::RevokeToken { entry, .. }
             | Self::Admit { entry, .. }
             | Self::Remove { entry, .. }
+            | Self::ExpireHost { entry, .. }
             | Self::SetBudget { entry, .. }
             | Self::DropBudget { entry, .. }
             | Self::Recovered { entry, .. } => Some(entry),
@@ -420,6 +439,7 @@ impl Command {
             | Self::PlannedStop { .. }
             | Self::Signals { .. }
             | Self::Trial { .. }
+            | Self::Participation { .. }
             | Self::Look(_)
             | Self::EndLook { .. }
             | Self::ExpireLook { .. } => None,

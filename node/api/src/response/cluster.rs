@@ -198,6 +198,13 @@ pub struct MemberView {
     pub tags: BTreeMap<String, String>,
     /// The Raft role.
     pub seat: Seat,
+    /// The configured `[cluster] voter`. Null if it is unset: the member may vote, and is chosen last
+    /// if it is ephemeral.
+    #[serde(default)]
+    pub voter: Option<hale_model::ledger::VoterPreference>,
+    /// Whether the host may disappear without a page, and then expires.
+    #[serde(default)]
+    pub ephemeral: bool,
     /// The number of entries in the member's audit log at the last contact.
     pub chain_entries: Option<u64>,
     /// The head hash of the member's audit log at the last contact.
@@ -279,6 +286,12 @@ pub struct TokenView {
     pub uses: u64,
     /// The number of remaining uses.
     pub uses_left: u64,
+    /// The names under which hosts may join, in which `*` stands for any text. If empty, any.
+    #[serde(default)]
+    pub hosts: Vec<String>,
+    /// Whether a host may take the name of a member that is dead or stopped.
+    #[serde(default)]
+    pub may_replace: bool,
     /// The operator who created the token.
     pub by: String,
     /// The approximate expiry time. The leader's clock is authoritative.

@@ -17,6 +17,7 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::ExpireToken { .. }
         | Command::ExpireWait { .. }
         | Command::ExpireLook { .. }
+        | Command::ExpireHost { .. }
         | Command::Refill { .. }
         | Command::FleetIncident(_)
         | Command::Voters { .. }
@@ -33,7 +34,8 @@ pub fn may_forward(from: &NodeId, command: &Command) -> bool {
         | Command::Seen { node, .. }
         | Command::PlannedStop { node, .. }
         | Command::Signals { node, .. }
-| Command::Trial { node, .. }
+        | Command::Trial { node, .. }
+        | Command::Participation { node, .. }
         | Command::Archived { node, .. }
         | Command::EndLook { node, .. } => return node == from,
         Command::Outbox { node, change } => {

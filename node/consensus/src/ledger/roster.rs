@@ -45,7 +45,7 @@ impl Ledger {
             return Ok(Applied::nothing());
         }
         self.check_enrolment(&entry, &node, &host)?;
-        self.check_token(token)?;
+        self.check_token(token, &host, &entry)?;
         self.check_newcomer(&node, &host)?;
         let mut out = self.register(node, host, entry);
         self.spend_token(token, &mut out);
@@ -66,7 +66,7 @@ impl Ledger {
         Ok(())
     }
 
-    fn register(&mut self, node: NodeId, host: HostName, entry: Signed) -> Applied {
+    pub(super) fn register(&mut self, node: NodeId, host: HostName, entry: Signed) -> Applied {
         let mut out = Applied::nothing();
         self.roster.insert(node, host.clone());
         self.touched.insert(Row::Node(node));
@@ -76,7 +76,7 @@ impl Ledger {
 
     /// Returns whether a node is among the remembered removed nodes.
     pub fn was_removed(&self, node: &NodeId) -> bool {
-        self.removed.contains_key(node)
+        self.removed.get(node).is_some()
     }
 
     /// Removes a node and rejects its further commands. Its open grants remain until another node
@@ -108,7 +108,22 @@ impl Ledger {
         Ok(self.finish(entry, out))
     }
 
+    /// Takes a node off the roster and bans its key.
     pub(super) fn unregister(
+        &mut self,
+        index: u64,
+        node: NodeId,
+        host: HostName,
+        out: &mut Applied,
+    ) {
+        let evicted = self.removed.insert(node, index);
+        self.touched.insert(Row::Removed(node));
+        self.touched.extend(evicted.map(Row::Removed));
+        self.forget_node(index, node, host, out);
+    }
+
+    /// Takes a node off the roster, with everything that is stored about it.
+    pub(super) fn forget_node(
         &mut self,
         index: u64,
         node: NodeId,
@@ -129,25 +144,14 @@ impl Ledger {
         if self.stopped.remove(&node) {
             self.touched.insert(Row::Stopped(node));
         }
-        self.remember_removed(index, node);
+        if self.participations.remove(&node).is_some() {
+            self.touched.insert(Row::Participation(node));
+        }
         out.news.push(LedgerEvent::Removed { node, host });
         self.orphan_grants_of(&node, out);
         self.end_waits_of(&node, out);
         self.release_shared_leases_of(&node, out);
         self.end_approvals_of(index, &node, out);
-    }
-
-    fn remember_removed(&mut self, index: u64, node: NodeId) {
-        self.removed.insert(node, index);
-        self.touched.insert(Row::Removed(node));
-        while self.removed.len() > limits::MAX_REMOVED {
-            let oldest = self.removed.iter().min_by_key(|(n, at)| (**at, **n));
-            let Some(oldest) = oldest.map(|(n, _)| *n) else {
-                return;
-            };
-            self.removed.remove(&oldest);
-            self.touched.insert(Row::Removed(oldest));
-        }
     }
 
     pub(super) fn append_record(&mut self, entry: Signed) -> Result<Applied, Refusal> {
@@ -206,7 +210,7 @@ impl Ledger {
 }
 
 /// Checks that the entry names the node, because auditors derive the roster from entries.
-fn check_named(node: NodeId, named: Option<NodeId>) -> Result<(), Refusal> {
+pub(super) fn check_named(node: NodeId, named: Option<NodeId>) -> Result<(), Refusal> {
     if named == Some(node) {
         return Ok(());
     }

@@ -90,6 +90,10 @@ pub enum Row {
     Signals(SignalRow),
     /// A run of a rollout.
     Trial(Fence),
+    /// A node's voter preference and expiry.
+    Participation(NodeId),
+    /// The terms of a join token.
+    TokenTerms(TokenId),
 }
 
 /// An error in encoding or decoding the ledger's state.
@@ -165,6 +169,8 @@ enum Content {
     Stopped(NodeId),
     Signals(SignalContent),
     Trial(Fence, super::rollout::Trial),
+    Participation(NodeId, hale_model::ledger::Participation),
+    TokenTerms(TokenId, hale_model::ledger::TokenTerms),
 }
 
 impl Ledger {
@@ -231,6 +237,8 @@ impl Ledger {
         names.extend(self.stopped.iter().map(|n| Row::Stopped(*n)));
         names.extend(self.signals.rows().map(Row::Signals));
         names.extend(self.trials.keys().copied().map(Row::Trial));
+        names.extend(self.participations.keys().copied().map(Row::Participation));
+        names.extend(self.token_terms.keys().cloned().map(Row::TokenTerms));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -258,6 +266,10 @@ impl Ledger {
             }
             Row::Recent(n) => self.recent.get(n).cloned().map(Content::Recent),
             Row::Token(t) => self.tokens.get(t).cloned().map(Content::Token),
+            Row::TokenTerms(t) => {
+                let terms = self.token_terms.get(t).cloned();
+                terms.map(|terms| Content::TokenTerms(t.clone(), terms))
+            }
             Row::Removed(n) => self.removed.get(n).map(|at| Content::Removed(*n, *at)),
             Row::Wait(p) => self.waiting.get(p).cloned().map(Content::Wait),
             Row::Budget(b) => self.budgets.get(b).cloned().map(Content::Budget),
@@ -306,6 +318,9 @@ impl Ledger {
             }
             Row::Stopped(node) => self.is_stopped(node).then_some(Content::Stopped(*node)),
             Row::Trial(f) => self.trials.get(f).map(|t| Content::Trial(*f, t.clone())),
+            Row::Participation(n) => {
+                (self.participations.get(n)).map(|p| Content::Participation(*n, *p))
+            }
             Row::Signals(row) => self.signals.content(row).map(Content::Signals),
             // Without this row, a binary with older rules can still read the state.
             Row::Cosigning => Some(self.cosigning.clone())
@@ -351,6 +366,9 @@ impl Ledger {
                 }
                 Content::Token(stored) => {
                     ledger.tokens.insert(stored.token.id.clone(), stored);
+                }
+                Content::TokenTerms(id, terms) => {
+                    ledger.token_terms.insert(id, terms);
                 }
                 Content::Removed(node, at) => {
                     ledger.removed.insert(node, at);
@@ -420,6 +438,9 @@ impl Ledger {
                 }
                 Content::Trial(fence, trial) => {
                     ledger.trials.insert(fence, trial);
+                }
+                Content::Participation(node, participation) => {
+                    ledger.participations.insert(node, participation);
                 }
                 Content::Signals(content) => ledger.signals.load(content),
                 Content::Cosigning(cosigning) => ledger.cosigning = cosigning,

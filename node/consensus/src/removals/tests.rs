@@ -84,3 +84,24 @@ fn refusals_keep_their_positions() {
     let answers = with_refusals(vec![done(), done()], refused);
     assert_eq!(answers, [no.clone(), yes.clone(), no, yes]);
 }
+
+#[test]
+fn a_live_member_is_not_replaced() {
+    let replace = |old: u8| {
+        let (node, old) = (key(9).node_id(), key(old).node_id());
+        let (host, at) = (HostName::new("host").unwrap(), Timestamp::from_millis(0));
+        Command::Replace(Box::new(hale_model::ledger::Replacement {
+            token: hale_model::TokenId::of([1; 5]),
+            node,
+            entry: hale_audit::enrolment::sign(node, &host, &key(1)),
+            removal: removal::sign(old, &host, "token", "replaced", at, &key(1)),
+            host,
+            old,
+        }))
+    };
+    let (three, mut pending) = (votes(&[&[1, 2, 3]], &[1, 2, 4]), nodes(&[]));
+    let batch = Batch([4, 3, 5].map(replace).into());
+    let (allowed, refused) = filter_removals(batch, &three, &mut pending);
+    assert!(matches!(refused[&0], Refusal::HostTaken { .. }));
+    assert_eq!((allowed.0.len(), pending), (2, nodes(&[3])));
+}

@@ -4,13 +4,14 @@
 use crate::checkpoints::plan;
 use crate::context::{Context, Running};
 use crate::network::Alive;
-use crate::types::Peer;
+use crate::types::{Peer, voter_sets};
 use crate::voters::planner::{self, Candidate, Change};
 use hale_model::NodeId;
 use hale_model::sync::lock;
 use openraft::ChangeMembers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// Interval between planner runs.
@@ -80,11 +81,17 @@ fn next(
     let metrics = running.raft.metrics().borrow().clone();
     let membership = metrics.membership_config.membership();
     let node_of = |id: &u64| membership.get_node(id).map(|p| p.node);
-    let joint = membership.get_joint_config();
-    let newer: BTreeSet<NodeId> = joint
-        .last()
-        .map(|half| half.iter().filter_map(node_of).collect())
-        .unwrap_or_default();
+    let mut sets = voter_sets(&metrics);
+    let members: BTreeSet<NodeId> = group.members().map(|p| p.node).collect();
+    let acks = {
+        let mut acks = lock(&ctx.client.acks);
+        acks.retain(|node, _| members.contains(node));
+        acks.clone()
+    };
+    // A leader that gave up its seat only waits to resign.
+    if !members.contains(&ctx.me.node) {
+        return None;
+    }
     // Wait until the previous change is committed.
     if metrics.membership_config.log_id().map(|id| id.index)
         > metrics.last_applied.map(|id| id.index)
@@ -98,9 +105,9 @@ fn next(
         .filter_map(|(id, log)| Some((node_of(id)?, log.map_or(0, |l| l.index))))
         .collect();
     let last = metrics.last_log_index.unwrap_or(0);
-    let acks = lock(&ctx.client.acks).clone();
-    let members: BTreeSet<NodeId> = group.members().map(|p| p.node).collect();
+    let ledger = ctx.ledger.read();
     let candidate = |node: NodeId| {
+        let priority = ledger.participation(&node).into();
         if node == ctx.me.node {
             return Candidate {
                 node,
@@ -109,6 +116,9 @@ fn next(
                 silent_for: Some(Duration::ZERO),
                 caught_up: true,
                 fit: true,
+                priority,
+                // The ledger still has the last stop of a leader that has just started.
+                is_stopping: ctx.role.is_exiting.load(Ordering::Relaxed),
             };
         }
         let known = alive.get(&node);
@@ -125,18 +135,21 @@ fn next(
                 .get(&node)
                 .is_some_and(|m| m + MAX_LAG_ENTRIES >= last),
             fit: true,
+            priority,
+            is_stopping: ledger.is_stopped(&node),
         }
     };
-    let roster: Vec<Candidate> = {
-        let ledger = ctx.ledger.read();
-        ledger.roster().map(|(node, _)| candidate(*node)).collect()
-    };
+    let roster: Vec<Candidate> = ledger.roster().map(|(node, _)| candidate(*node)).collect();
+    let active = ledger.cosigners().active.iter();
+    let cosigners = active.flat_map(|a| &a.set.voters).map(|v| v.node).collect();
+    drop(ledger);
     let group = planner::Group {
         voters: group.voters.iter().map(|p| p.node).collect(),
         learners: group.learners.iter().map(|p| p.node).collect(),
         leader: ctx.me.node,
-        is_joint: joint.len() > 1,
-        joint_target: newer,
+        is_joint: sets.len() > 1,
+        joint_target: sets.pop().unwrap_or_default(),
+        cosigners,
     };
     planner::plan(&group, &roster, &ctx.config.seats)
 }

@@ -3,14 +3,45 @@
 //!
 //! A node is live only if gossip and Raft both say so, and failed only if both say so. While they
 //! disagree, the node causes no change.
+//!
+//! A voter that announces a stop keeps its seat while the others form a quorum, because it is
+//! probably restarting. Otherwise the seats go to the nodes that stay, however few they are.
 
 use hale_model::NodeId;
+use hale_model::ledger::{Participation, VoterPreference};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Minimum uptime before a node is moved only to improve the zone balance.
 const MIN_REBALANCE_UPTIME: Duration = Duration::from_secs(60);
+/// A stopping voter that has acknowledged within this time is still waiting for its replacement.
+const MAX_WAITING_SILENCE: Duration = Duration::from_secs(2);
+
+/// The order in which nodes get seats. It outweighs the spread across zones.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Priority {
+    /// The node gets no seat.
+    Never,
+    /// An ephemeral host without a preference.
+    Last,
+    /// Any other node that may vote.
+    #[default]
+    Normal,
+    /// The node is preferred.
+    First,
+}
+
+impl From<Participation> for Priority {
+    fn from(participation: Participation) -> Self {
+        match participation.voter {
+            Some(VoterPreference::Never) => Self::Never,
+            None if participation.is_ephemeral() => Self::Last,
+            None | Some(VoterPreference::Allow) => Self::Normal,
+            Some(VoterPreference::Prefer) => Self::First,
+        }
+    }
+}
 
 /// The state of a registered node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +59,10 @@ pub struct Candidate {
     pub caught_up: bool,
     /// Whether it has free disk space and a compatible version.
     pub fit: bool,
+    /// Its claim to a seat.
+    pub priority: Priority,
+    /// Whether it has announced a stop, and has not reported a start since.
+    pub is_stopping: bool,
 }
 
 /// The current Raft group.
@@ -43,6 +78,9 @@ pub struct Group {
     pub is_joint: bool,
     /// The new configuration, during joint consensus.
     pub joint_target: BTreeSet<NodeId>,
+    /// The active cosigners of the audit log. They are the previous voters until a majority of them
+    /// has cosigned the change, for which they need the log.
+    pub cosigners: BTreeSet<NodeId>,
 }
 
 /// The desired shape of the group.
@@ -70,7 +108,7 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// Returns the desired number of voters for `enrolled` registered nodes.
+    /// Returns the desired number of voters for `enrolled` registered nodes that may vote.
     pub fn target(&self, enrolled: usize) -> usize {
         match enrolled {
             0..=2 => 1,
@@ -89,7 +127,8 @@ pub enum Change {
     /// Stop replicating to a learner.
     RemoveLearner(NodeId),
     /// Replace the voter set. Each node is currently a voter or a learner. An omitted voter may
-    /// leave the group or become a learner; the next plan handles both.
+    /// leave the group or become a learner; the next plan handles both. The leader is omitted only
+    /// if it was removed, is stopping, or has a lower priority than its replacement.
     SetVoters(BTreeSet<NodeId>),
     /// Complete a joint consensus change that a previous leader started.
     FinishJoint(BTreeSet<NodeId>),
@@ -120,9 +159,11 @@ impl std::fmt::Display for Change {
 /// registered node, including those that are down.
 pub fn plan(group: &Group, roster: &[Candidate], policy: &Policy) -> Option<Change> {
     let nodes = roster.iter().map(|c| (c.node, c)).collect();
+    let eligible = roster.iter().filter(|c| c.priority != Priority::Never);
     let view = View {
         group,
         nodes,
+        target: policy.target(eligible.count()),
         policy,
     };
     if group.is_joint {
@@ -131,11 +172,14 @@ pub fn plan(group: &Group, roster: &[Candidate], policy: &Policy) -> Option<Chan
     if !view.has_live_quorum(&group.voters) {
         return None;
     }
-    view.shrink_to_target()
-        .or_else(|| view.replace(|node| view.has_left(node) && node != group.leader))
-        .or_else(|| view.replace(|node| view.has_failed(node)))
+    view.recall_cosigner()
+        .or_else(|| view.rescue_quorum())
+        .or_else(|| view.shrink_to_target())
+        .or_else(|| view.replace(|out, _| view.has_left(out) && out != group.leader))
+        .or_else(|| view.replace(|out, _| view.has_failed(out)))
         .or_else(|| view.shrink_without_replacement())
         .or_else(|| view.grow())
+        .or_else(|| view.raise_priority())
         .or_else(|| view.add_zone())
         .or_else(|| view.remove_learner())
         .or_else(|| view.add_learner())
@@ -145,6 +189,8 @@ pub fn plan(group: &Group, roster: &[Candidate], policy: &Policy) -> Option<Chan
 struct View<'a> {
     group: &'a Group,
     nodes: BTreeMap<NodeId, &'a Candidate>,
+    /// The desired number of voters.
+    target: usize,
     policy: &'a Policy,
 }
 
@@ -161,7 +207,30 @@ impl View<'_> {
     }
 
     fn is_fit(&self, node: NodeId) -> bool {
-        self.nodes.get(&node).is_some_and(|c| c.fit)
+        self.nodes.get(&node).is_some_and(|c| c.fit) && self.priority(node) != Priority::Never
+    }
+
+    fn priority(&self, node: NodeId) -> Priority {
+        let known = self.nodes.get(&node);
+        known.map_or(Priority::Never, |c| c.priority)
+    }
+
+    fn is_stopping(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|c| c.is_stopping)
+    }
+
+    /// Returns whether the node is live and can be expected to remain so.
+    fn stays(&self, node: NodeId) -> bool {
+        self.is_live(node) && !self.is_stopping(node)
+    }
+
+    /// Returns whether a stopping node still runs. One that has just started may not have withdrawn
+    /// its last announcement yet.
+    fn is_waiting(&self, node: NodeId) -> bool {
+        let silent = self.nodes.get(&node).and_then(|c| c.silent_for);
+        self.is_stopping(node)
+            && self.is_alive_for(node, self.policy.stable_for)
+            && silent.is_some_and(|silent| silent < MAX_WAITING_SILENCE)
     }
 
     /// Returns whether the node was removed from the roster; every member then rejects it.
@@ -189,7 +258,7 @@ impl View<'_> {
     fn is_ready(&self, node: NodeId) -> bool {
         let is_caught_up = self.nodes.get(&node).is_some_and(|c| c.caught_up);
         let is_stable = self.is_alive_for(node, self.policy.stable_for);
-        is_caught_up && is_stable && self.is_fit(node) && self.is_live(node)
+        is_caught_up && is_stable && self.is_fit(node) && self.stays(node)
     }
 
     fn ready(&self) -> impl Iterator<Item = NodeId> {
@@ -219,19 +288,57 @@ impl View<'_> {
 
 /// Voter changes.
 impl View<'_> {
-    fn target(&self) -> usize {
-        self.policy.target(self.nodes.len())
-    }
-
     fn has_live_quorum(&self, voters: &BTreeSet<NodeId>) -> bool {
         let live = voters.iter().filter(|v| self.is_live(**v)).count();
         live > voters.len() / 2
     }
 
-    /// Builds every new voter set, rejecting an even size or a set without a live quorum.
+    fn has_lasting_quorum(&self, voters: &BTreeSet<NodeId>) -> bool {
+        voters.iter().filter(|v| self.stays(**v)).count() > voters.len() / 2
+    }
+
+    /// Returns whether the quorum ends when the waiting voters exit.
+    fn is_at_risk(&self) -> bool {
+        let voters = &self.group.voters;
+        !self.has_lasting_quorum(voters) && voters.iter().any(|v| self.is_waiting(*v))
+    }
+
+    /// Gives all seats to members that stay. It is one change, because the quorum may not last for
+    /// a second one. The group grows again afterwards.
+    fn rescue_quorum(&self) -> Option<Change> {
+        if !self.is_at_risk() {
+            return None;
+        }
+        let is_kept = |v: &NodeId| self.stays(*v) && self.priority(*v) != Priority::Never;
+        let kept = self.group.voters.iter().copied().filter(is_kept);
+        let free: Vec<NodeId> = kept.chain(self.ready()).collect();
+        let odd = (free.len().checked_sub(1)? / 2 * 2 + 1).min(self.target);
+        let mut voters = BTreeSet::new();
+        while voters.len() < odd {
+            let rank = |node: &NodeId| {
+                let is_new = (
+                    *node != self.group.leader,
+                    !self.group.voters.contains(node),
+                );
+                (is_new, self.rank(&voters, *node))
+            };
+            let left = free.iter().copied().filter(|node| !voters.contains(node));
+            let next = left.min_by_key(rank)?;
+            voters.insert(next);
+        }
+        self.set_voters(voters)
+    }
+
+    /// Orders the nodes that could be added to `set`, best first.
+    fn rank(&self, set: &BTreeSet<NodeId>, node: NodeId) -> (Reverse<Priority>, usize, NodeId) {
+        let zone_count = self.zone_count(set, node);
+        (Reverse(self.priority(node)), zone_count, node)
+    }
+
+    /// Builds every new voter set, rejecting an even size or a set without a lasting quorum.
     fn set_voters(&self, voters: BTreeSet<NodeId>) -> Option<Change> {
         let is_odd = voters.len() % 2 == 1;
-        let is_safe = is_odd && self.has_live_quorum(&voters) && voters != self.group.voters;
+        let is_safe = is_odd && self.has_lasting_quorum(&voters) && voters != self.group.voters;
         is_safe.then_some(Change::SetVoters(voters))
     }
 
@@ -244,12 +351,13 @@ impl View<'_> {
     }
 
     fn shrink_to_target(&self) -> Option<Change> {
-        let is_over = self.group.voters.len() > self.target();
+        let is_over = self.group.voters.len() > self.target;
         is_over.then(|| self.shrink())?
     }
 
-    /// Shrinks to the next lower odd size. Drops removed nodes first, then failed ones, then those
-    /// not known to be live, then those in the largest zone. A registered leader stays.
+    /// Shrinks to the next lower odd size. Drops removed nodes first, then those that may not vote,
+    /// failed ones, those not known to stay, and then by priority and from the largest zone. A leader
+    /// that may vote stays.
     fn shrink(&self) -> Option<Change> {
         let mut voters = self.group.voters.clone();
         let odd = voters.len().checked_sub(1)?.saturating_sub(1) | 1;
@@ -257,11 +365,12 @@ impl View<'_> {
             let rank = |node: &NodeId| {
                 let node = *node;
                 let leads = node == self.group.leader;
-                let is_down = (self.has_failed(node), !self.is_live(node));
-                let zone_count = self.zone_count(&voters, node);
-                (self.has_left(node), !leads, is_down, zone_count, node)
+                let is_barred = (self.has_left(node), self.priority(node) == Priority::Never);
+                let is_down = (self.has_failed(node), !self.stays(node));
+                (is_barred, !leads, is_down, self.rank(&voters, node))
             };
-            let is_removable = |v: &NodeId| *v != self.group.leader || self.has_left(*v);
+            let is_removable =
+                |v: &NodeId| *v != self.group.leader || self.priority(*v) == Priority::Never;
             let removed = voters
                 .iter()
                 .copied()
@@ -272,16 +381,23 @@ impl View<'_> {
         self.set_voters(voters)
     }
 
-    /// Swaps a voter matching `is_out` for a ready learner, choosing the pair with the best spread.
-    fn replace(&self, is_out: impl Fn(NodeId) -> bool) -> Option<Change> {
-        let voters = &self.group.voters;
-        let out = voters.iter().copied().filter(|v| is_out(*v));
-        let pairs = out.flat_map(|out| self.ready().map(move |r| (out, r)));
-        let best = pairs.max_by_key(|pair| {
-            let spread = self.spread(&self.swapped(*pair));
-            (spread, Reverse(*pair))
+    /// Swaps a voter for a ready learner. Among the pairs that `is_wanted` accepts, chooses by
+    /// priority and then by spread, and spares the leader if it can.
+    fn replace(&self, is_wanted: impl Fn(NodeId, NodeId) -> bool) -> Option<Change> {
+        let voters = self.group.voters.iter().copied();
+        let pairs = voters.flat_map(|out| self.ready().map(move |into| (out, into)));
+        let wanted = pairs.filter(|(out, into)| is_wanted(*out, *into));
+        let best = wanted.max_by_key(|&(out, into)| {
+            let priorities = (self.priority(into), Reverse(self.priority(out)));
+            let spread = self.spread(&self.swapped((out, into)));
+            let spares_leader = out != self.group.leader;
+            (priorities, spares_leader, spread, Reverse((out, into)))
         });
         self.set_voters(self.swapped(best?))
+    }
+
+    fn raise_priority(&self) -> Option<Change> {
+        self.replace(|out, into| !self.has_left(out) && self.priority(into) > self.priority(out))
     }
 
     fn swapped(&self, (out, into): (NodeId, NodeId)) -> BTreeSet<NodeId> {
@@ -304,22 +420,22 @@ impl View<'_> {
     fn expects_replacement(&self) -> bool {
         let is_coming = |node: &NodeId| {
             let is_reached = self.is_silent(*node) != Some(true);
-            let is_up = self.is_alive_for(*node, Duration::ZERO);
+            let is_up = self.is_alive_for(*node, Duration::ZERO) && !self.is_stopping(*node);
             !self.group.voters.contains(node) && is_up && is_reached && self.is_fit(*node)
         };
         self.nodes.keys().any(is_coming)
     }
 
-    /// Grows to the next odd size once enough learners are ready, smallest zone first.
+    /// Grows to the next odd size once enough learners are ready.
     fn grow(&self) -> Option<Change> {
         let mut voters = self.group.voters.clone();
-        if voters.len() >= self.target() {
+        if voters.len() >= self.target {
             return None;
         }
         let odd = (voters.len() + 1) | 1;
         while voters.len() < odd {
             let free = self.ready().filter(|r| !voters.contains(r));
-            let next = free.min_by_key(|r| (self.zone_count(&voters, *r), *r))?;
+            let next = free.min_by_key(|r| self.rank(&voters, *r))?;
             voters.insert(next);
         }
         self.set_voters(voters)
@@ -330,10 +446,12 @@ impl View<'_> {
         let voters = &self.group.voters;
         let is_settled = |node: &NodeId| self.is_alive_for(*node, MIN_REBALANCE_UPTIME);
         let is_new = |node: &NodeId| self.zone_count(voters, *node) == 0;
-        let into = self.ready().filter(is_settled).find(is_new)?;
+        let new = self.ready().filter(is_settled).filter(is_new);
+        let into = new.min_by_key(|node| self.rank(voters, *node))?;
         let is_spare = |v: &NodeId| *v != self.group.leader && self.zone_count(voters, *v) > 1;
         let spare = voters.iter().copied().filter(is_settled).filter(is_spare);
-        let out = spare.max_by_key(|v| (self.zone_count(voters, *v), *v))?;
+        let spare = spare.filter(|v| self.priority(*v) <= self.priority(into));
+        let out = spare.max_by_key(|v| self.rank(voters, *v))?;
         self.set_voters(self.swapped((out, into)))
     }
 
@@ -343,7 +461,7 @@ impl View<'_> {
         if !self.has_left(leader) || !self.group.voters.contains(&leader) {
             return None;
         }
-        self.replace(|node| node == leader)
+        self.replace(|out, _| out == leader)
             .or_else(|| (!self.expects_replacement()).then(|| self.shrink())?)
     }
 }
@@ -356,7 +474,7 @@ impl View<'_> {
         let voters = &self.group.voters;
         let is_open = |v: &&NodeId| self.has_left(**v) || self.has_failed(**v);
         let open = voters.iter().filter(is_open).count();
-        let missing = self.target().saturating_sub(voters.len());
+        let missing = self.target.saturating_sub(voters.len());
         missing + open.max(self.policy.learners)
     }
 
@@ -366,54 +484,79 @@ impl View<'_> {
         members.copied().filter(|m| !self.has_failed(*m)).collect()
     }
 
-    /// Removes learners that left or failed, then surplus ones: unfit first, then those that share
-    /// a zone with another member.
+    /// Returns the learners that are not in the group only to cosign.
+    fn spares(&self) -> impl Iterator<Item = NodeId> {
+        let learners = &self.group.learners;
+        learners.difference(&self.group.cosigners).copied()
+    }
+
+    /// Returns whether a learner counts towards the desired number. One that restarts does, unless
+    /// the quorum cannot wait for it.
+    fn is_useful(&self, node: NodeId) -> bool {
+        self.is_fit(node) && !(self.is_stopping(node) && self.is_at_risk())
+    }
+
+    /// Keeps replicating to a former voter that has yet to cosign its replacement.
+    fn recall_cosigner(&self) -> Option<Change> {
+        let is_missing =
+            |node: &NodeId| !self.is_member(*node) && self.is_alive_for(*node, Duration::ZERO);
+        let mut cosigners = self.group.cosigners.iter().copied();
+        cosigners.find(is_missing).map(Change::AddLearner)
+    }
+
+    /// Removes learners that left, failed or may not vote, then surplus ones: useless first, then by
+    /// priority, then those that share a zone with another member.
     fn remove_learner(&self) -> Option<Change> {
-        let learners = || self.group.learners.iter().copied();
         let is_gone = |l: &NodeId| self.has_left(*l) || self.has_failed(*l);
-        if let Some(removed) = learners().find(is_gone) {
+        let gone = self.group.learners.iter().copied().find(is_gone);
+        let is_barred = |l: &NodeId| self.priority(*l) == Priority::Never;
+        if let Some(removed) = gone.or_else(|| self.spares().find(is_barred)) {
             return Some(Change::RemoveLearner(removed));
         }
-        if self.group.learners.len() <= self.wanted_learners() {
+        if self.spares().count() <= self.wanted_learners() {
             return None;
         }
         let healthy_members = self.healthy_members();
         let rank = |l: &NodeId| {
             let zone_count = self.zone_count(&healthy_members, *l);
             (
-                !self.is_fit(*l),
+                !self.is_useful(*l),
+                Reverse(self.priority(*l)),
                 zone_count > 1,
                 !self.is_live(*l),
                 zone_count,
                 *l,
             )
         };
-        learners().max_by_key(rank).map(Change::RemoveLearner)
+        self.spares().max_by_key(rank).map(Change::RemoveLearner)
     }
 
-    /// Adds learners up to the desired count, smallest zone first. Beyond that count, adds one from
-    /// an unrepresented zone if another learner is redundant.
+    /// Adds learners up to the desired count. Beyond that count, adds one that outranks another
+    /// learner, or one from an unrepresented zone if an equal learner is redundant.
     fn add_learner(&self) -> Option<Change> {
         let healthy_members = self.healthy_members();
-        let learners = &self.group.learners;
-        let useful = learners.iter().filter(|l| self.is_fit(**l)).count();
+        let useful = self.spares().filter(|l| self.is_useful(*l)).count();
         let has_capacity = useful < self.wanted_learners();
-        let can_spare = learners
-            .iter()
-            .any(|l| self.zone_count(&healthy_members, *l) > 1);
+        let lowest = self.spares().map(|l| self.priority(l)).min();
+        let is_redundant = |l: &NodeId| self.zone_count(&healthy_members, *l) > 1;
+        let redundant = self.spares().filter(is_redundant);
+        let lowest_redundant = redundant.map(|l| self.priority(l)).min();
         let may_join = |node: &NodeId| {
-            let opens_a_zone = self.zone_count(&healthy_members, *node) == 0;
-            let improves_spread =
-                opens_a_zone && can_spare && self.is_alive_for(*node, MIN_REBALANCE_UPTIME);
+            let priority = self.priority(*node);
+            let outranks = lowest.is_some_and(|lowest| priority > lowest);
+            let improves_spread = lowest_redundant == Some(priority)
+                && self.zone_count(&healthy_members, *node) == 0
+                && self.is_alive_for(*node, MIN_REBALANCE_UPTIME);
             let is_stable = self.is_alive_for(*node, self.policy.stable_for);
             !self.is_member(*node)
                 && self.is_fit(*node)
+                && !self.is_stopping(*node)
                 && is_stable
-                && (has_capacity || improves_spread)
+                && (has_capacity || outranks || improves_spread)
         };
         let eligible = self.nodes.keys().copied().filter(may_join);
         eligible
-            .min_by_key(|node| (self.zone_count(&healthy_members, *node), *node))
+            .min_by_key(|node| self.rank(&healthy_members, *node))
             .map(Change::AddLearner)
     }
 }

@@ -3,6 +3,7 @@
 use super::embeddings::EmbeddingsConfig;
 use crate::support::logging::LogFormat;
 use hale_decision::autonomy::{Autonomy, Rule};
+use hale_model::ledger::{Participation, VoterPreference};
 use hale_model::{ConfigDuration, HostName, NodeMode};
 use serde::Deserialize;
 use serde_json::Value;
@@ -63,8 +64,14 @@ pub struct ClusterConfig {
     pub zone: Option<String>,
     /// The maximum number of Raft voters: 3 or 5.
     pub voters: usize,
-    /// How long a joining node tries to reach a seed.
-    pub(crate) join_timeout: ConfigDuration,
+    /// Whether this node should be a voter. If unset, it may be; an ephemeral host is chosen last.
+    pub(crate) voter: Option<VoterPreference>,
+    /// Whether the host may disappear without a page, and then expires.
+    pub(crate) ephemeral: bool,
+    /// The time of absence after which an ephemeral host is removed.
+    pub(crate) expire_after: ConfigDuration,
+    /// How long a joining node tries to reach a seed. If unset, it keeps retrying.
+    pub(crate) join_timeout: Option<ConfigDuration>,
 }
 
 impl Default for ClusterConfig {
@@ -76,7 +83,21 @@ impl Default for ClusterConfig {
             token_file: None,
             zone: None,
             voters: 5,
-            join_timeout: ConfigDuration::secs(60),
+            voter: None,
+            ephemeral: false,
+            expire_after: ConfigDuration::secs(600),
+            join_timeout: None,
+        }
+    }
+}
+
+impl ClusterConfig {
+    /// Returns the settings that the node registers in the ledger.
+    pub(crate) fn participation(&self) -> Participation {
+        let expire_after_ms = u64::try_from(self.expire_after.0.as_millis()).unwrap_or(u64::MAX);
+        Participation {
+            voter: self.voter,
+            expire_after_ms: self.ephemeral.then_some(expire_after_ms),
         }
     }
 }

@@ -82,6 +82,10 @@ impl ClusterConfig {
         if ![3, 5].contains(&self.voters) {
             return Err(invalid("cluster.voters", "must be 3 or 5"));
         }
+        if !hale_model::ledger::EXPIRE_AFTER.contains(&self.expire_after.0) {
+            let why = "must be between 1s and 30d, e.g. 10m";
+            return Err(invalid("cluster.expire_after", why));
+        }
         if self.zone.as_ref().is_some_and(|z| z.len() > 64) {
             return Err(invalid("cluster.zone", "must be at most 64 bytes"));
         }

@@ -1,5 +1,7 @@
 //! Starts and stops the components of a node in order.
 
+mod readmission;
+
 use super::NodeError;
 use super::check::check_playbook_settings;
 use super::playbooks::add_published;
@@ -21,7 +23,7 @@ use crate::storage::store::HostStore;
 use crate::support::now;
 use hale_api::{ApiConfig, Feed, Internal, Server, Token};
 use hale_audit::log::Options;
-use hale_consensus::{Consensus, NoPeers, PeerTransport, SegmentChain};
+use hale_consensus::{Consensus, Ledger, NoPeers, PeerTransport, SegmentChain};
 use hale_membership::join::JoinToken;
 use hale_model::{HostName, Keypair};
 use std::net::{IpAddr, SocketAddr};
@@ -36,12 +38,13 @@ pub(super) struct Node {
     pub(super) library: SharedLibrary,
     pub(super) pipeline: Pipeline,
     audit_tasks: tokio::task::JoinSet<()>,
-    fleet_watch: Arc<FleetWatch>,
     watch_tasks: tokio::task::JoinSet<()>,
     consensus: Arc<Consensus>,
-    cluster: Option<Cluster>,
+    pub(super) cluster: Option<Cluster>,
     stop_api: watch::Sender<bool>,
     api: tokio::task::JoinHandle<()>,
+    /// The join token from the command line or the environment.
+    token: Option<JoinToken>,
     _ballast: Ballast,
     pub(super) data: DataDir,
 }
@@ -70,7 +73,8 @@ impl Node {
         // Bind first, so that an address conflict fails before anything else is opened.
         let (server, has_tls) = bind_api(&config, &data, &api_token).await?;
 
-        let cluster_id = join_or_create(&config, &data, &key, &host, token).await?;
+        let cluster_id = join_or_create(&config, &data, &key, &host, token.clone()).await?;
+        readmission::adopt(&data)?;
         let settings = settings(&config, &data)?;
         let port = match settings.bind {
             Some(_) => Some(BoundPort::open(&data, &key, cluster_id, &settings)?),
@@ -94,7 +98,7 @@ impl Node {
         let mut consensus = Consensus::start(ledger, chain.clone(), network).await?;
         consensus.start_checkpoints(witnesses.port());
         let consensus = Arc::new(consensus);
-        found_or_resume(&consensus, &settings, &data_dir).await?;
+        found_or_resume(&consensus, &config, &settings, &data_dir).await?;
         let info = NodeInfo {
             host: host.clone(),
             zone: settings.zone.clone().unwrap_or_default(),
@@ -150,7 +154,7 @@ impl Node {
             chain,
             audit,
             witnesses,
-            fleet_watch: Arc::clone(&fleet_watch),
+            fleet_watch,
             fleet_cache: Default::default(),
             slots: pipeline.slots.clone(),
             notifier: pipeline.notifier(),
@@ -185,12 +189,12 @@ impl Node {
             library,
             pipeline,
             audit_tasks,
-            fleet_watch,
             watch_tasks,
             consensus,
             cluster,
             stop_api,
             api,
+            token,
             _ballast: ballast,
             data,
         })
@@ -207,14 +211,12 @@ impl Node {
         }
     }
 
-    /// Stops accepting API requests, then stops the actors, the cluster port and finally the
-    /// ledger.
+    /// Stops accepting API requests, hands over this node's vote if the quorum needs it, then stops
+    /// the actors, the cluster port and finally the ledger.
     pub(super) async fn stop(mut self) {
         self.stop_api.send_replace(true);
         self.watch_tasks.shutdown().await;
-        self.fleet_watch.announce_stop().await;
-        // It holds the ledger, which stops only once nothing else does.
-        drop(self.fleet_watch);
+        self.consensus.prepare_stop().await;
         self.pipeline.stop().await;
         self.audit_tasks.shutdown().await;
         if tokio::time::timeout(Duration::from_secs(7), self.api)
@@ -270,7 +272,7 @@ async fn join_or_create(
             host,
             settings,
             token: &token,
-            timeout: config.cluster.join_timeout.0,
+            timeout: config.cluster.join_timeout.map(|timeout| timeout.0),
         };
         join::join(params).await?;
     }
@@ -296,6 +298,7 @@ fn open_audit_log(data: &DataDir) -> Result<Arc<SegmentChain>, NodeError> {
 /// Founds a new ledger, or checks that this node is still a member of the existing one.
 async fn found_or_resume(
     consensus: &Consensus,
+    config: &Config,
     settings: &Settings,
     data_dir: &Path,
 ) -> Result<(), NodeError> {
@@ -306,7 +309,12 @@ async fn found_or_resume(
         }
         consensus.found().await?;
         tracing::info!(node = %consensus.node().short(), "created a single-node cluster");
-    } else if consensus.read_stale(|l| !l.is_enrolled(&consensus.node())) {
+        return Ok(());
+    }
+    let node = consensus.node();
+    // An ephemeral host that has expired can join again.
+    let may_return = |l: &Ledger| config.cluster.ephemeral && !l.was_removed(&node);
+    if consensus.read_stale(|l| !l.is_enrolled(&node) && !may_return(l)) {
         return Err(NodeError::Removed(data_dir.to_owned()));
     }
     Ok(())

@@ -16,6 +16,7 @@ use crate::audit::AuditLog;
 use crate::cluster;
 use crate::storage::data_dir::write_private;
 use crate::support::now;
+use hale_consensus::ledger::RULES_WITH_FLEETS;
 use hale_model::briefing::{Activity, Briefing};
 use hale_model::ledger::{Answer, Command, FleetFault, FleetIncident, FleetIncidents};
 use hale_model::sync::lock;
@@ -23,7 +24,8 @@ use hale_model::{
     Digest, Event, EventKind, EventSource, Incident, IncidentId, IncidentState, Level, Outcome,
     OutcomeStatus, Severity,
 };
-use policy::{Effect, Policy};
+use policy::{Effect, Policy, View};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -80,18 +82,36 @@ impl FleetWatch {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&this).run());
         tasks.spawn(Arc::clone(&this).compare_clocks());
+        tasks.spawn(Arc::clone(&this).register_participation());
         tasks.spawn(heartbeat::run(Arc::clone(&this)));
         (this, tasks)
     }
 
-    /// Announces that this node stops on purpose. The tasks must have ended.
-    pub(crate) async fn announce_stop(&self) {
-        let consensus = &self.deps.consensus;
+    /// Keeps this node's voter preference and expiry in the ledger equal to its configuration.
+    async fn register_participation(self: Arc<Self>) {
+        let (consensus, mut config) = (&self.deps.consensus, self.deps.config.subscribe());
         let node = consensus.node();
-        let has_peers = consensus.read_stale(|l| l.is_enrolled(&node) && l.roster().count() > 1);
-        if has_peers && consensus.metrics().leader.is_some() {
-            let is_stopped = true;
-            self.write(Command::PlannedStop { node, is_stopped }).await;
+        loop {
+            let change = consensus.next_change();
+            let participation = config.borrow_and_update().cluster.participation();
+            let is_due = consensus.read_stale(|l| {
+                l.rules() >= RULES_WITH_FLEETS
+                    && l.is_enrolled(&node)
+                    && l.participation(&node) != participation
+            });
+            if is_due {
+                let command = Command::Participation {
+                    node,
+                    participation,
+                };
+                self.write(command).await;
+                tokio::time::sleep(TICK_INTERVAL).await;
+                continue;
+            }
+            tokio::select! {
+                () = change => {}
+                Ok(()) = config.changed() => {}
+            }
         }
     }
 
@@ -150,7 +170,7 @@ impl FleetWatch {
             is_disk_full = self.defer_to_disk_incident(&mut view, is_disk_full);
             for effect in policy.on(Instant::now(), now(), &view) {
                 match effect {
-                    Effect::Notify(incident) => self.notify(&incident).await,
+                    Effect::Notify(incident) => self.notify(&incident, &view).await,
                     Effect::Store(incident) if incident.fault.is_shared() => {
                         // Without a quorum, each further write would wait for its timeout too.
                         if !self.write(Command::FleetIncident(incident)).await {
@@ -197,10 +217,9 @@ impl FleetWatch {
         }
     }
 
-    async fn notify(&self, stored: &FleetIncident) {
+    async fn notify(&self, stored: &FleetIncident, view: &View) {
         let incident = self.expand(stored);
-        let mut alert = Alert::of(&incident, &Activity::Diagnosing);
-        alert.briefing = wording::briefing(stored, &incident);
+        let mut alert = alert(stored, &incident, view);
         self.deps.history.observe(&incident);
         if let FleetFault::HostDown(host) = &stored.fault
             && stored.is_open()
@@ -216,10 +235,6 @@ impl FleetWatch {
             if !services.is_empty() {
                 alert.briefing.headline += &format!(", with {}", services.join(", "));
             }
-        }
-        // An outside signal is grouped by its own name, as on a member.
-        if !matches!(stored.fault, FleetFault::Undelivered(_)) {
-            alert.key = key(&stored.fault).to_owned();
         }
         if stored.is_open() {
             tracing::error!(incident = %incident.id, "{}", incident.title);
@@ -242,60 +257,86 @@ impl FleetWatch {
                 .read_stale(|ledger| undelivered::event(ledger, id, stored.opened_at)),
             _ => None,
         };
-        let is_critical = matches!(&reported, Some(e) if e.level == Level::Critical);
-        let (severity, level) = match stored.fault {
-            _ if is_critical => (Severity::Critical, Level::Critical),
-            FleetFault::HostDown(_) | FleetFault::QuorumLost | FleetFault::DiskFull => {
-                (Severity::Critical, Level::Critical)
-            }
-            _ => (Severity::Warning, Level::Warning),
-        };
-        let key = key(&stored.fault);
-        Incident {
-            id: stored.id.clone(),
-            host: host.clone(),
-            environment: config.node.environment.clone(),
-            service: reported.as_ref().and_then(|event| event.service.clone()),
-            tags,
-            opened_at: stored.opened_at,
-            updated_at: stored.resolved_at.unwrap_or(stored.opened_at),
-            resolved_at: stored.resolved_at,
-            state: match stored.is_open() {
-                true => IncidentState::Open,
-                false => IncidentState::Resolved,
-            },
-            severity,
-            title: title(stored),
-            anomalies: vec![],
-            events: vec![reported.unwrap_or_else(|| Event {
-                at: stored.opened_at,
-                source: EventSource::Sensor,
-                kind: EventKind::ClusterFault,
-                fields: [("fault".to_owned(), key.trim_start_matches("fleet/").into())].into(),
-                service: None,
-                level,
-                template: key.to_owned(),
-                message: stored.detail.clone(),
-                count: 1,
-                origin: "cluster".to_owned(),
-            })],
-            traces: None,
-            cause: None,
-            changes: vec![],
-            holders: vec![],
-            peers: vec![],
-            symptoms: vec![],
-            root: None,
-            dependency_recovered_at: None,
-            urgency: match severity {
-                Severity::Critical => hale_model::Urgency::Page,
-                _ => hale_model::Urgency::Notice,
-            },
-            top_consumers: vec![],
-            signature: Digest::of(format!("{host}\n{key}").as_bytes()),
-            recurrence_30d: 0,
-        }
+        expand(stored, &config.node.environment, tags, reported)
     }
+}
+
+/// Builds an incident from a stored one, its host's labels and the outside report behind it.
+fn expand(
+    stored: &FleetIncident,
+    environment: &str,
+    tags: BTreeMap<String, String>,
+    reported: Option<Event>,
+) -> Incident {
+    let host = &stored.host;
+    let is_critical = matches!(&reported, Some(e) if e.level == Level::Critical);
+    let (severity, level) = match stored.fault {
+        _ if is_critical => (Severity::Critical, Level::Critical),
+        FleetFault::HostDown(_) | FleetFault::QuorumLost | FleetFault::DiskFull => {
+            (Severity::Critical, Level::Critical)
+        }
+        _ => (Severity::Warning, Level::Warning),
+    };
+    let key = key(&stored.fault);
+    Incident {
+        id: stored.id.clone(),
+        host: host.clone(),
+        environment: environment.to_owned(),
+        service: reported.as_ref().and_then(|event| event.service.clone()),
+        tags,
+        opened_at: stored.opened_at,
+        updated_at: stored.resolved_at.unwrap_or(stored.opened_at),
+        resolved_at: stored.resolved_at,
+        state: match stored.is_open() {
+            true => IncidentState::Open,
+            false => IncidentState::Resolved,
+        },
+        severity,
+        title: title(stored),
+        anomalies: vec![],
+        events: vec![reported.unwrap_or_else(|| Event {
+            at: stored.opened_at,
+            source: EventSource::Sensor,
+            kind: EventKind::ClusterFault,
+            fields: [("fault".to_owned(), key.trim_start_matches("fleet/").into())].into(),
+            service: None,
+            level,
+            template: key.to_owned(),
+            message: stored.detail.clone(),
+            count: 1,
+            origin: "cluster".to_owned(),
+        })],
+        traces: None,
+        cause: None,
+        changes: vec![],
+        holders: vec![],
+        peers: vec![],
+        symptoms: vec![],
+        root: None,
+        dependency_recovered_at: None,
+        urgency: match severity {
+            Severity::Critical => hale_model::Urgency::Page,
+            _ => hale_model::Urgency::Notice,
+        },
+        top_consumers: vec![],
+        signature: Digest::of(format!("{host}\n{key}").as_bytes()),
+        recurrence_30d: 0,
+    }
+}
+
+fn alert(stored: &FleetIncident, incident: &Incident, view: &View) -> Alert {
+    let mut alert = Alert::of(incident, &Activity::Diagnosing);
+    alert.briefing = wording::briefing(stored, incident);
+    // The page for the first host may be the only one, and may leave before the others are queued.
+    if matches!(stored.fault, FleetFault::HostDown(_)) && stored.is_open() {
+        let cause = &mut alert.briefing.cause;
+        cause.splice(..0, wording::dead_hosts(&view.members));
+    }
+    // An outside signal is grouped by its own name, as on a member.
+    if !matches!(stored.fault, FleetFault::Undelivered(_)) {
+        alert.key = key(&stored.fault).to_owned();
+    }
+    alert
 }
 
 /// Returns the notification key, which joins the same fault on several hosts into one page.

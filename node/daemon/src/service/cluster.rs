@@ -12,7 +12,7 @@ use hale_api::{
     Consistency, LeaderView, LedgerStatus, MemberName, MemberState, MemberView, Pieces, Problem,
     RemoveRequest, Reply, Seat, TransferRequest, VoterView, VotersView,
 };
-use hale_consensus::{Ledger, Metrics};
+use hale_consensus::Metrics;
 use hale_membership::{Member, State};
 use hale_model::{HostName, NodeId};
 use std::collections::BTreeMap;
@@ -191,7 +191,8 @@ impl NodeState {
             let peer = raft_members.find(|p| p.node == node);
             peer.map(|p| p.addr.clone()).filter(|a| !a.is_empty())
         });
-        let tip = self.consensus.read_stale(Ledger::tip);
+        let (tip, participation) =
+            (self.consensus).read_stale(|l| (l.tip(), l.participation(&node)));
         let chain = match is_self {
             true if metrics.is_raft_member => Some((tip.entries, tip.hash)),
             true => None,
@@ -226,6 +227,8 @@ impl NodeState {
                 false => profile.map(|p| p.tags.clone()).unwrap_or_default(),
             },
             seat: raft_role(metrics, node),
+            voter: participation.voter,
+            ephemeral: participation.is_ephemeral(),
             chain_entries: chain.map(|(entries, _)| entries),
             chain_tip: chain.map(|(_, hash)| hash),
             is_self,
@@ -304,12 +307,7 @@ impl NodeState {
     pub(crate) fn leader(&self) -> LeaderView {
         let metrics = self.consensus.metrics();
         let leader = metrics.leader.map(|p| p.node);
-        let host = |node| {
-            self.consensus.read_stale(|l| {
-                let found = l.roster().find(|(n, _)| **n == node);
-                found.map(|(_, host)| host.clone())
-            })
-        };
+        let host = |node| self.consensus.read_stale(|l| l.host_of(&node).cloned());
         let is_self = leader == Some(self.key.node_id());
         let advertised_http = leader.and_then(|node| self.gossip().remove(&node)?.profile?.http);
         LeaderView {

@@ -166,7 +166,11 @@ impl NodeState {
         let (alive, roster) = (self.alive(), self.roster());
         let stopped: BTreeSet<NodeId> = self.consensus.read_stale(|ledger| {
             let nodes = ledger.roster().map(|(node, _)| *node);
-            nodes.filter(|node| ledger.is_stopped(node)).collect()
+            let is_stopped = |node: &NodeId| {
+                let has_gone = !alive.contains(node) && ledger.participation(node).is_ephemeral();
+                has_gone || ledger.is_stopped(node)
+            };
+            nodes.filter(is_stopped).collect()
         });
         let polled = self.fleet_cache.lock();
         let view = |(node, host): (NodeId, HostName)| {

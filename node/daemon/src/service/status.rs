@@ -4,6 +4,7 @@ use super::NodeState;
 use crate::support::now;
 use hale_api::{AccessWarning, Consistency, HostView, Readiness, Reply, Status};
 use hale_baseline::actor::Message;
+use hale_consensus::voters::planner::Policy;
 use hale_consensus::{Latency, Ledger, MAX_LATENCY};
 use hale_model::access::LocalTokenScope;
 use hale_model::ledger::ApprovalState;
@@ -71,13 +72,28 @@ impl NodeState {
 
     fn latency_problems(&self) -> Vec<String> {
         let host_of = |node: &NodeId| {
-            let host = self.consensus.read_stale(|l| {
-                let member = l.roster().find(|(member, _)| *member == node);
-                member.map(|(_, host)| host.to_string())
-            });
+            let host = (self.consensus).read_stale(|l| l.host_of(node).map(ToString::to_string));
             host.unwrap_or_else(|| node.short())
         };
         latency_problems(self.consensus.metrics().latency, host_of)
+    }
+
+    fn participation_problems(&self) -> Vec<String> {
+        let (members, eligible) = self.consensus.read_stale(|l| {
+            let eligible = l.roster().filter(|(n, _)| l.participation(n).may_vote());
+            (l.roster().count(), eligible.count())
+        });
+        let config = self.config.current();
+        let is_stranded = config.cluster.ephemeral
+            && config.cluster.token_file.is_none()
+            && self.consensus.metrics().leader.is_none();
+        let stranded = is_stranded.then(|| {
+            "this ephemeral host may have expired; to let it join again, put a join token in a \
+             file, set [cluster] token_file and reload the configuration"
+                .to_owned()
+        });
+        let few = too_few_voters(members, eligible);
+        few.into_iter().chain(stranded).collect()
     }
 
     /// Returns the signals that wait for an incident. Readiness reports an actor that is down.
@@ -120,6 +136,7 @@ impl NodeState {
         let problems = [
             readiness.reasons,
             self.latency_problems(),
+            self.participation_problems(),
             self.fleet_watch.problems(),
             self.audit_problems(),
             Vec::from_iter(waiting),
@@ -185,6 +202,18 @@ impl NodeState {
     }
 }
 
+/// Reports that `voter = "never"` costs the cluster its tolerance of a failure, or cannot be obeyed.
+fn too_few_voters(members: usize, eligible: usize) -> Option<String> {
+    let wanted = Policy::default().target(members).min(3);
+    (eligible < wanted).then(|| {
+        format!(
+            "too few voters: {eligible} of {members} members may vote, so the cluster depends on a \
+             single voter; set [cluster] voter to \"allow\" or \"prefer\" on {} more",
+            wanted - eligible
+        )
+    })
+}
+
 /// Names a network or a disk that is slower than Raft's timeouts can follow.
 fn latency_problems(latency: Latency, host_of: impl Fn(&NodeId) -> String) -> Vec<String> {
     let limit = format!(
@@ -240,6 +269,15 @@ fn count_open(incidents: &[Incident]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn too_few_voters_are_a_problem_only_if_never_is_the_cause() {
+        for (members, eligible) in [(1, 1), (2, 1), (3, 3), (500, 3)] {
+            assert_eq!(too_few_voters(members, eligible), None);
+        }
+        assert!(too_few_voters(2, 0).unwrap().ends_with("on 1 more"));
+        assert!(too_few_voters(9, 1).unwrap().ends_with("on 2 more"));
+    }
 
     #[test]
     fn only_latency_beyond_the_limit_is_a_problem() {

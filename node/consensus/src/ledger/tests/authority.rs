@@ -30,6 +30,7 @@ fn allowed_sender(command: &Command) -> (&'static str, Sender) {
         Command::RevokeToken { .. } => ("revoke token", Sender::Owner),
         Command::ExpireToken { .. } => ("expire token", Sender::LeaderOnly),
         Command::Admit { .. } => ("admit", Sender::Owner),
+        Command::Replace(_) => ("replace", Sender::Owner),
         Command::Remove { .. } => ("remove", Sender::Owner),
         Command::ExpireWait { .. } => ("expire wait", Sender::LeaderOnly),
         Command::SetBudget { .. } => ("set budget", Sender::Owner),
@@ -54,13 +55,15 @@ fn allowed_sender(command: &Command) -> (&'static str, Sender) {
         Command::PlannedStop { .. } => ("planned stop", Sender::Owner),
         Command::Signals { .. } => ("signals", Sender::Owner),
         Command::Trial { .. } => ("trial", Sender::Owner),
+        Command::Participation { .. } => ("participation", Sender::Owner),
+        Command::ExpireHost { .. } => ("expire host", Sender::LeaderOnly),
         Command::Voters { .. } => ("voters", Sender::LeaderOnly),
         Command::Handover { .. } => ("handover", Sender::LeaderOnly),
         Command::Checkpoint { .. } => ("checkpoint", Sender::LeaderOnly),
         Command::Archived { .. } => ("archived", Sender::Owner),
     }
 }
-const VARIANTS: usize = 45;
+const VARIANTS: usize = 48;
 
 /// Returns one command of each kind, from node 0.
 fn all() -> Vec<Command> {
@@ -88,7 +91,10 @@ fn all() -> Vec<Command> {
             verdict: hale_model::ledger::TrialVerdict::Lost,
         },
         roster::admit(1, 5),
+        Command::Replace(Box::new(replacements::replacement(1, 5, 2))),
         remove(2, 0),
+        participation::ephemeral(key(0).node_id()),
+        participation::expire(key(2).node_id(), &host(2)),
         Command::ExpireWait {
             execution: ExecutionId::new("exe_1").unwrap(),
             generation: 1,

@@ -211,8 +211,9 @@ fn the_list_of_removed_nodes_is_bounded() {
         let node = Keypair::from_seed(&seed).node_id();
         ledger.removed.insert(node, 10 + n);
     }
-    let oldest = *ledger.removed.iter().min_by_key(|(_, at)| **at).unwrap().0;
+    let oldest = ledger.removed.keys().min_by_key(|n| ledger.removed.get(n));
+    let oldest = *oldest.unwrap();
     done(&mut ledger, 9_000, remove(2, 0));
-    assert_eq!(ledger.removed.len(), limits::MAX_REMOVED);
+    assert_eq!(ledger.removed.keys().count(), limits::MAX_REMOVED);
     assert!(!ledger.was_removed(&oldest) && ledger.was_removed(&key(2).node_id()));
 }

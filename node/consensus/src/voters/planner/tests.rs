@@ -14,6 +14,9 @@ struct Condition {
     lags: bool,
     /// Uptime in seconds.
     age: u64,
+    priority: Priority,
+    /// It has announced a stop.
+    stopping: bool,
 }
 
 /// A group that applies the planned changes.
@@ -43,7 +46,8 @@ fn text(set: &BTreeSet<NodeId>) -> String {
 }
 
 /// Nodes as `A/zone`, then flags: `!` down, `g` gossip does not see it, `s` silent, `u` unfit, `l`
-/// lags, `y` young (1 s), `m` alive for 10 s; else for 100 s. The first voter leads.
+/// lags, `y` young (1 s), `m` alive for 10 s; else for 100 s; `*` stopping; the priorities `p` first,
+/// `e` last and `n` never. The first voter leads.
 fn world(nodes: &str, voters: &str, learners: &str) -> World {
     let parse = |word: &str| {
         let (name, rest) = word.split_once('/').unwrap();
@@ -53,6 +57,13 @@ fn world(nodes: &str, voters: &str, learners: &str) -> World {
             silent: has('!') || has('s'),
             unfit: has('u'),
             lags: has('l'),
+            stopping: has('*'),
+            priority: match () {
+                () if has('p') => Priority::First,
+                () if has('e') => Priority::Last,
+                () if has('n') => Priority::Never,
+                () => Priority::Normal,
+            },
             age: if has('y') {
                 1
             } else if has('m') {
@@ -72,6 +83,7 @@ fn world(nodes: &str, voters: &str, learners: &str) -> World {
             leader: node(voters.chars().next().unwrap()),
             is_joint: false,
             joint_target: BTreeSet::new(),
+            cosigners: BTreeSet::new(),
         },
         policy: Policy::default(),
         retain: false,
@@ -91,6 +103,8 @@ impl World {
                 silent_for: in_group.then_some(silent),
                 caught_up: in_group && !condition.lags,
                 fit: !condition.unfit,
+                priority: condition.priority,
+                is_stopping: condition.stopping,
             }
         };
         self.nodes.iter().map(one).collect()
@@ -123,13 +137,20 @@ impl World {
             Change::RemoveLearner(id) => assert!(group.learners.remove(id)),
             Change::SetVoters(voters) => {
                 assert_eq!(voters.len() % 2, 1, "an even number of voters");
-                let leader_left = !self.nodes.contains_key(&group.leader);
-                assert!(leader_left || voters.contains(&group.leader));
+                let leader = self.nodes.get(&group.leader).map(|(_, t)| t);
+                let yields = leader.is_none_or(|leader| {
+                    let outranks = |new| self.nodes[new].1.priority > leader.priority;
+                    leader.stopping
+                        || leader.priority == Priority::Never
+                        || voters.difference(&group.voters).any(outranks)
+                });
+                assert!(yields || voters.contains(&group.leader));
                 let members = &group.voters | &group.learners;
                 assert!(voters.is_subset(&members));
                 assert!((voters - &group.voters).iter().all(|new| {
                     let (_, t) = self.nodes[new];
-                    !t.unseen && !t.silent && !t.unfit && !t.lags && t.age >= 5
+                    let is_willing = !t.stopping && t.priority != Priority::Never;
+                    is_willing && !t.unseen && !t.silent && !t.unfit && !t.lags && t.age >= 5
                 }));
                 assert!(self.quorum_responds(voters));
                 if self.retain {
@@ -345,16 +366,78 @@ fn a_joint_group_is_finished_and_nothing_else() {
     assert_eq!(world.plan(), None);
 }
 
+#[test]
+fn seats_go_by_priority_before_zones() {
+    check("A/a B/a C/a D/ap", "ABC", "D", expect!["ACD +B = ACD|B"]);
+    check("A/a B/a C/a D/be", "ABC", "D", expect![" = ABC|D"]);
+    check("A/ae B/a C/a D/a", "ABC", "D", expect!["BCD +A = BCD|A"]);
+    check("A/a B/be C/a D/a", "A", "", expect!["+C +D ACD +B = ACD|B"]);
+    // The learners make room for a node that outranks them.
+    check(
+        "A/a B/a C/a D/a E/ae F/ae G/ae H/a",
+        "ABCDE",
+        "FG",
+        expect!["+H ABCDH = ABCDH|FG"],
+    );
+}
+
+#[test]
+fn a_node_that_may_not_vote_gives_up_its_seat_unless_no_other_can_take_it() {
+    check("A/a B/a C/an D/a", "ABC", "D", expect!["ABD = ABD|"]);
+    check("A/a B/an C/an", "A", "B", expect!["-B = A|"]);
+    check("A/an B/a C/a", "ABC", "", expect!["B +C = B|C"]);
+    check("A/an B/a", "A", "", expect!["+B B = B|"]);
+    check("A/an B/an", "A", "", expect![" = A|"]);
+}
+
+#[test]
+fn a_restart_changes_nothing() {
+    check("A/a B/a C/a* D/a", "ABC", "D", expect![" = ABC|D"]);
+    check("A/a* B/a C/a D/a*", "ABC", "D", expect![" = ABC|D"]);
+    // The whole cluster stops, and starts again.
+    check("A/a* B/a* C/a*", "ABC", "", expect![" = ABC|"]);
+    check("A/a B/a*y C/a*y", "ABC", "", expect![" = ABC|"]);
+}
+
+#[test]
+fn stopping_voters_that_the_quorum_needs_lose_their_seats() {
+    check("A/a B/a* C/a*", "ABC", "", expect!["A = A|"]);
+    check("A/a* B/a* C/a", "ABC", "", expect!["C = C|"]);
+    check("A/a B/a! C/a*", "ABC", "", expect!["A = A|"]);
+    check("A/a* B/a", "A", "B", expect!["B = B|"]);
+    check("A/a B/a* C/a* D/a E/a", "ABC", "DE", expect!["ADE = ADE|"]);
+    // Every member stops, so a node from outside the group takes over.
+    check("A/a* B/a* C/a* D/a* E/a", "ABC", "D", expect!["+E E = E|D"]);
+    check("A/a* B/a* C/an", "AB", "", expect![" = AB|"]);
+}
+
+#[test]
+fn former_voters_get_the_log_until_they_have_cosigned() {
+    let mut world = world("A/a B/a*! C/a*n", "ABC", "");
+    world.group.cosigners = set("ABC");
+    assert_eq!(world.settle(), ["A", "+C"]);
+    world.group.cosigners = set("A");
+    assert_eq!(world.settle(), ["-C"]);
+}
+
 fn conditions() -> impl Strategy<Value = Condition> {
     let age = prop_oneof![Just(1), Just(10), Just(100), Just(100)];
     let rarely = || prop::bool::weighted(0.15);
-    (rarely(), rarely(), rarely(), rarely(), rarely(), age).prop_map(
-        |(down, unseen, silent, unfit, lags, age)| Condition {
+    let priority = prop_oneof![
+        4 => Just(Priority::Normal),
+        1 => Just(Priority::First),
+        1 => Just(Priority::Last),
+        1 => Just(Priority::Never),
+    ];
+    ([(); 6].map(|()| rarely()), age, priority).prop_map(
+        |([down, unseen, silent, unfit, lags, stopping], age, priority)| Condition {
             unseen: down || unseen,
             silent: down || silent,
             unfit,
             lags,
             age,
+            priority,
+            stopping,
         },
     )
 }
@@ -397,9 +480,13 @@ proptest! {
             return Ok(());
         }
         let target = world.policy.target(world.nodes.len());
-        prop_assert!(voters.len() <= target);
+        // A smaller set may lack a quorum without the voters that stop or may not vote.
+        let is_plain = |t: &Condition| !t.stopping && t.priority != Priority::Never;
+        if voters.iter().filter_map(|v| world.nodes.get(v)).all(|(_, t)| is_plain(t)) {
+            prop_assert!(voters.len() <= target);
+        }
         prop_assert!(learners.iter().all(|l| world.nodes.contains_key(l)));
-        let spare = target - voters.len();
+        let spare = target.saturating_sub(voters.len());
         prop_assert!(learners.len() <= spare + world.policy.learners.max(voters.len()));
     }
 
@@ -426,6 +513,25 @@ proptest! {
         if world.policy.learners > 0 {
             prop_assert_eq!(zones(&mut voters.iter()), all.min(target));
         }
+    }
+
+    #[test]
+    fn the_quorum_outlasts_any_stops_that_leave_one_eligible_node(mut world in worlds()) {
+        let Group { voters, learners, .. } = &world.group;
+        for node in voters.union(learners) {
+            world.nodes.entry(*node).or_default();
+        }
+        for (_, t) in world.nodes.values_mut() {
+            let stopping = t.stopping || t.lags || t.unseen;
+            *t = Condition { age: 100, priority: t.priority, stopping, ..Condition::default() };
+        }
+        world.policy.learners = world.policy.learners.max(1);
+        world.settle();
+        let voters = &world.group.voters;
+        let staying = voters.iter().filter(|v| !world.nodes[v].1.stopping).count();
+        let mut all = world.nodes.values();
+        let has_successor = all.any(|(_, t)| !t.stopping && t.priority != Priority::Never);
+        prop_assert!(staying > voters.len() / 2 || !has_successor);
     }
 
     #[test]

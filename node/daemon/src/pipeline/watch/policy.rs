@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 /// Time for which a host or the quorum must be missing. A crashed node restarts within it.
 const OUTAGE_DELAY: Duration = Duration::from_secs(15);
+/// The same for a host that has just been admitted. Its node has yet to start.
+const FIRST_START_DELAY: Duration = Duration::from_secs(90);
 /// Time for which any other fault must last. A playbook frees a full disk within it.
 const FAULT_DELAY: Duration = Duration::from_secs(30);
 /// Time for which a recovery must last.
@@ -59,6 +61,14 @@ pub(super) struct Member {
     pub(super) is_voter: bool,
     /// It was stopped on purpose, or a maintenance window covers its host.
     pub(super) is_excused: bool,
+    pub(super) is_ephemeral: bool,
+}
+
+impl Member {
+    /// Returns whether its absence is a fault.
+    pub(super) fn is_expected(&self) -> bool {
+        !self.is_excused && !self.is_ephemeral
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -105,6 +115,8 @@ pub(super) struct Policy {
     quorum_since: Option<Instant>,
     present_since: BTreeMap<FleetFault, Instant>,
     absent_since: BTreeMap<IncidentId, Instant>,
+    /// The members, except those that joined under this node's watch and were never seen alive.
+    established: BTreeSet<HostName>,
 }
 
 impl Policy {
@@ -114,12 +126,18 @@ impl Policy {
             quorum_since: None,
             present_since: BTreeMap::new(),
             absent_since: BTreeMap::new(),
+            established: BTreeSet::new(),
         }
     }
 
     /// Takes the current view. Followers keep the timers too, so an election delays nothing.
     pub(super) fn on(&mut self, now: Instant, at: Timestamp, view: &View) -> Vec<Effect> {
         self.quorum_since = view.has_quorum.then(|| self.quorum_since.unwrap_or(now));
+        let is_first = self.established.is_empty();
+        let is_established =
+            |m: &&Member| is_first || m.is_alive || self.established.contains(&m.host);
+        let established = view.members.iter().filter(is_established);
+        self.established = established.map(|member| member.host.clone()).collect();
         let findings = findings(view, now - self.started);
         let mut effects = self.advance(now, at, view, &findings);
         effects.extend(self.open(now, at, view, findings));
@@ -181,8 +199,11 @@ impl Policy {
             self.present_since.insert(fault.clone(), since);
             let lasted = now - since;
             let signal = (view.undelivered.iter()).find(|s| fault == FleetFault::Undelivered(s.id));
-            let is_due = match fault {
+            let is_due = match &fault {
                 FleetFault::Undelivered(_) if signal.is_some_and(|s| !s.is_for_member) => true,
+                FleetFault::HostDown(host) if !self.established.contains(host) => {
+                    lasted >= FIRST_START_DELAY && is_settled
+                }
                 FleetFault::HostDown(_) => lasted >= OUTAGE_DELAY && is_settled,
                 FleetFault::QuorumLost => lasted >= OUTAGE_DELAY,
                 _ => lasted >= FAULT_DELAY,
@@ -242,7 +263,8 @@ fn findings(view: &View, uptime: Duration) -> BTreeMap<FleetFault, Finding> {
     let signals = view.undelivered.iter();
     all.extend(signals.map(|signal| (FleetFault::Undelivered(signal.id), finding(signal))));
     let found = all.into_iter().filter_map(|(fault, finding)| {
-        let is_excused = view.is_in_maintenance && !fault.is_shared();
+        let is_excused =
+            view.is_in_maintenance && !fault.is_shared() && fault != FleetFault::QuorumLost;
         Some((
             fault,
             finding.map(|f| if is_excused { Finding::Undecided } else { f })?,
@@ -252,7 +274,7 @@ fn findings(view: &View, uptime: Duration) -> BTreeMap<FleetFault, Finding> {
 }
 
 fn host_down(member: &Member) -> Finding {
-    if member.is_excused {
+    if !member.is_expected() {
         return Finding::Undecided;
     }
     Finding::Present(format!(
@@ -268,8 +290,7 @@ fn quorum(view: &View) -> Option<Finding> {
     }
     let voters = || view.members.iter().filter(|member| member.is_voter);
     let missing: Vec<&Member> = voters().filter(|voter| !voter.is_alive).collect();
-    let is_planned = !missing.is_empty() && missing.iter().all(|voter| voter.is_excused);
-    if is_planned || view.is_ledger_stopped || quorum_reporter(view) != Some(&view.host) {
+    if view.is_ledger_stopped || quorum_reporter(view) != Some(&view.host) {
         return Some(Finding::Undecided);
     }
     let names: Vec<&str> = missing.iter().map(|voter| voter.host.as_str()).collect();
@@ -287,8 +308,10 @@ fn quorum(view: &View) -> Option<Finding> {
 fn quorum_reporter(view: &View) -> Option<&HostName> {
     let alive = || view.members.iter().filter(|member| member.is_alive);
     // A non-voter that reaches no peer in a larger cluster is probably cut off itself, and the leader
-    // reports it as down.
-    let is_cut_off = alive().count() == 1 && view.members.len() > 2;
+    // reports it as down. That cannot be the cause if it knows that a majority of the voters stopped.
+    let voters = || view.members.iter().filter(|member| member.is_voter);
+    let is_explained = voters().filter(|v| v.is_excused).count() > voters().count() / 2;
+    let is_cut_off = alive().count() == 1 && view.members.len() > 2 && !is_explained;
     let other = alive().next().filter(|_| !is_cut_off);
     let voter = alive().find(|member| member.is_voter);
     voter.or(other).map(|member| &member.host)

@@ -100,10 +100,7 @@ impl FleetWatch {
             if consensus.read_stale(Ledger::rules) < RULES_WITH_USERS {
                 continue;
             }
-            let mut offsets = vec![];
-            for voter in consensus.group().voters {
-                offsets.push(cluster.clock_offset(voter.node).await);
-            }
+            let offsets = cluster.clock_offsets(|o| clock(o).is_none()).await;
             *lock(&self.clock_offsets) = offsets;
         }
     }
@@ -116,6 +113,7 @@ fn members(ledger: &Ledger, metrics: &Metrics, alive: &BTreeSet<NodeId>) -> Vec<
         is_alive: alive.contains(node),
         is_voter: metrics.voters.iter().any(|voter| voter.node == *node),
         is_excused: ledger.is_stopped(node) || windows.iter().any(|w| w.covers(host, None)),
+        is_ephemeral: ledger.participation(node).is_ephemeral(),
     });
     members.collect()
 }

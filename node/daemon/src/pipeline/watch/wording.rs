@@ -1,5 +1,6 @@
 //! The briefing of an incident about the cluster.
 
+use super::policy::Member;
 use hale_model::Incident;
 use hale_model::briefing::{Activity, Briefing, NextStep};
 use hale_model::ledger::{FleetFault, FleetIncident};
@@ -8,6 +9,23 @@ use hale_model::ledger::{FleetFault, FleetIncident};
 const ADVICE: &str = ". Next: ";
 /// Follows the sender's text in the detail of an undelivered report.
 pub(super) const CANNOT_ACT: &str = ". Hale cannot act on ";
+/// The number of dead hosts that a page names.
+const MAX_NAMED_HOSTS: usize = 5;
+
+/// Says how many hosts are down, if it is more than one.
+pub(super) fn dead_hosts(members: &[Member]) -> Option<String> {
+    let dead = members.iter().filter(|m| !m.is_alive && m.is_expected());
+    let mut names: Vec<&str> = dead.map(|member| member.host.as_str()).collect();
+    let (count, total) = (names.len(), members.len());
+    names.sort_unstable();
+    names.truncate(MAX_NAMED_HOSTS);
+    let more = match count - names.len() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let names = names.join(", ");
+    (count > 1).then(|| format!("{count} of {total} hosts are down: {names}{more}"))
+}
 
 /// Describes a stored incident, given its expanded form.
 pub(super) fn briefing(stored: &FleetIncident, incident: &Incident) -> Briefing {

@@ -2,7 +2,10 @@
 //! `a` queues at second 16.
 
 use super::*;
+use crate::pipeline::watch::{alert, expand};
+use hale_consensus::ledger::outbox::Outbox;
 use hale_model::ledger::FleetIncidents;
+use hale_model::notify::{Delivered, Notice, NoticeKind, Receiver};
 
 struct Node {
     policy: Policy,
@@ -18,6 +21,7 @@ struct Cluster {
     origin: Instant,
     second: u64,
     log: Vec<String>,
+    notices: Vec<Notice>,
 }
 
 impl Cluster {
@@ -25,13 +29,17 @@ impl Cluster {
     /// long healthy time.
     fn of(count: usize) -> Self {
         let origin = Instant::now();
-        let member = |(n, name): (usize, char)| Member {
-            host: name.to_string().parse().unwrap(),
+        let member = |n: usize| Member {
+            host: match ('a'..='z').nth(n) {
+                Some(name) => name.to_string().parse().unwrap(),
+                None => format!("web-{n}").parse().unwrap(),
+            },
             is_alive: true,
             is_voter: n < 3,
             is_excused: false,
+            is_ephemeral: false,
         };
-        let members: Vec<Member> = ('a'..).take(count).enumerate().map(member).collect();
+        let members: Vec<Member> = (0..count).map(member).collect();
         let node = |member: &Member| Node {
             policy: Policy::new(origin),
             own: FleetIncidents::default(),
@@ -50,13 +58,14 @@ impl Cluster {
             },
         };
         let mut cluster = Self {
-            nodes: members.iter().map(node).collect(),
+            nodes: members.iter().take(MAX_SIMULATED).map(node).collect(),
             members,
             leader: Some(0),
             ledger: FleetIncidents::default(),
             origin,
             second: 0,
             log: vec![],
+            notices: vec![],
         };
         assert_eq!(cluster.run(WARM_UP), "");
         cluster
@@ -90,7 +99,12 @@ impl Cluster {
                 Effect::Store(i) if i.fault.is_shared() => drop(self.ledger.record(i)),
                 Effect::Store(i) => drop(node.own.record(i)),
                 Effect::Notify(i) => {
-                    let verb = if i.is_open() { "raises" } else { "resolves" };
+                    let (verb, kind) = match i.is_open() {
+                        true => ("raises", NoticeKind::Raised),
+                        false => ("resolves", NoticeKind::Recovered),
+                    };
+                    let alert = alert(&i, &expand(&i, "test", [].into(), None), &node.view);
+                    self.notices.push(alert.into_notice(kind, "test", at));
                     let fault = match i.fault {
                         FleetFault::HostDown(host) => format!("down:{host}"),
                         fault => format!("{fault:?}"),
@@ -108,6 +122,8 @@ impl Cluster {
 }
 
 const WARM_UP: u64 = 200;
+/// Further members run no policy of their own.
+const MAX_SIMULATED: usize = 5;
 
 #[test]
 fn a_dead_host_is_reported_once_across_leaders_and_resolved_when_it_returns() {
@@ -174,13 +190,79 @@ fn non_voters_report_the_loss_of_all_voters_unless_one_is_alone() {
 }
 
 #[test]
-fn a_lost_quorum_is_quiet_only_if_every_missing_voter_is_excused() {
-    for (is_excused, expected) in [(true, ""), (false, "c raises QuorumLost@16")] {
-        let mut cluster = Cluster::of(3);
-        (cluster.members[0].is_alive, cluster.members[0].is_excused) = (false, true);
-        (cluster.members[1].is_alive, cluster.members[1].is_excused) = (false, is_excused);
+fn a_lost_quorum_pages_after_planned_stops_and_in_maintenance() {
+    for (count, stopped, expected) in [
+        (3, 2, "c raises QuorumLost@16"),
+        (4, 3, "d raises QuorumLost@16"),
+    ] {
+        let mut cluster = Cluster::of(count);
+        for member in &mut cluster.members[..stopped] {
+            (member.is_alive, member.is_excused) = (false, true);
+        }
+        cluster.nodes[stopped].view.is_in_maintenance = true;
         cluster.leader = None;
         assert_eq!(cluster.run(100), expected);
+    }
+}
+
+#[test]
+fn a_new_host_has_longer_to_start() {
+    let mut cluster = Cluster::of(3);
+    for host in ["slow", "broken"] {
+        cluster.members.push(Member {
+            host: host.parse().unwrap(),
+            is_alive: false,
+            is_voter: false,
+            is_excused: false,
+            is_ephemeral: false,
+        });
+    }
+    assert_eq!(cluster.run(60), "");
+    cluster.members[3].is_alive = true;
+    assert!(cluster.run(60).starts_with("a raises down:broken@"));
+    cluster.members[3].is_alive = false;
+    assert!(cluster.run(20).starts_with("a raises down:slow@"));
+}
+
+#[test]
+fn an_ephemeral_host_disappears_quietly() {
+    let mut cluster = Cluster::of(4);
+    (cluster.members[3].is_alive, cluster.members[3].is_ephemeral) = (false, true);
+    assert_eq!(cluster.run(100), "");
+}
+
+#[test]
+fn a_hundred_deaths_are_one_short_page_that_counts_them() {
+    let mut cluster = Cluster::of(103);
+    // Gossip reports them over several seconds.
+    for wave in 0..10 {
+        for member in &mut cluster.members[3 + wave * 10..][..10] {
+            member.is_alive = false;
+        }
+        cluster.run(1);
+    }
+    cluster.run(60);
+    assert_eq!(cluster.notices.len(), 100);
+    for receiver in [
+        Receiver("pagerduty.oncall".into()),
+        Receiver::text_webhook("https://example.com"),
+    ] {
+        let (mut outbox, mut pages) = (Outbox::default(), vec![]);
+        // At worst, each message is delivered before the next notice arrives.
+        for mut notice in cluster.notices.clone() {
+            notice.receivers = vec![receiver.clone()];
+            outbox.submit(notice, &[]);
+            for message in Vec::from_iter(outbox.messages().cloned()) {
+                outbox.finish(message.seq, Delivered::Accepted(None));
+                pages.push(message.notice.text);
+            }
+        }
+        assert_eq!((pages.len(), outbox.alerts().count()), (1, 1), "{pages:?}");
+        let count = "100 of 103 hosts are down: d, e, f, g, h and 95 more";
+        assert!(
+            pages[0].contains(count) && pages[0].len() < 500,
+            "{pages:?}"
+        );
     }
 }
 
