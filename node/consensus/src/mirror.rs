@@ -11,7 +11,7 @@ mod tests;
 use crate::context::Context;
 use crate::ledger::{Ledger, LedgerEvent};
 use crate::membership_hints::MembershipHints;
-use crate::network::{LedgerUpdate, Reply, Request, RpcFailure};
+use crate::network::{LedgerUpdate, Reply, Request, RpcFailure, TransportError};
 use crate::recovery;
 use crate::store::event_bus::EventBus;
 use crate::store::live_ledger::LiveLedger;
@@ -24,12 +24,16 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// How long a member holds a poll open while there are no changes.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The additional time allowed for the response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// That time doubles with each timeout, at most this often. On a distant, lossy link a large update
+/// would otherwise never arrive.
+const MAX_DOUBLINGS: u32 = 6;
 /// A source without leader contact for this long is replaced.
 const MAX_SOURCE_AGE: Duration = Duration::from_secs(3);
 /// Other nodes are queried for the membership after this long without a fresh update, or if no
@@ -46,6 +50,14 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 const ROLE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum interval between saves while the replica changes.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// The minimum interval between saves of a changed roster, per member. A save writes all members.
+const SAVE_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(200);
+/// The pause after an update, per member. Every node fetches every write, so a large fleet would
+/// otherwise spend more on fetching a burst of writes than the voters spend on committing it.
+const PAUSE_PER_MEMBER: Duration = Duration::from_millis(4);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// Up to this many members, neither polls nor saves are delayed.
+const SMALL_ROSTER: usize = 20;
 
 const MAGIC: [u8; 4] = *b"HMIR";
 const VERSION: u8 = 1;
@@ -134,6 +146,8 @@ struct GroupView {
     source: Option<NodeId>,
     saved: Option<(Instant, u64)>,
     roster: usize,
+    /// How often the time for a response is doubled.
+    doublings: u32,
     /// The term of a detected recovery. The replica may have diverged and must be replaced.
     resync_term: Option<u64>,
 }
@@ -160,10 +174,17 @@ impl GroupView {
     }
 }
 
+/// Scales a delay by the number of members beyond a small roster.
+fn per_member(delay: Duration, roster: usize) -> Duration {
+    delay.saturating_mul(u32::try_from(roster.saturating_sub(SMALL_ROSTER)).unwrap_or(u32::MAX))
+}
+
 /// The local replica and its view of the Raft group.
 pub(crate) struct Mirror {
     pub(crate) ledger: LiveLedger,
     known: Mutex<GroupView>,
+    /// The highest log index for which a read or write of this node has waited.
+    awaited: watch::Sender<u64>,
     opened: Instant,
     dir: PathBuf,
 }
@@ -174,6 +195,7 @@ impl Mirror {
         let this = Self {
             ledger: LiveLedger::default(),
             known: Mutex::default(),
+            awaited: watch::Sender::new(0),
             opened: Instant::now(),
             dir: dir.to_owned(),
         };
@@ -212,6 +234,30 @@ impl Mirror {
         let is_fresh = self.is_fresh();
         let known = lock(&self.known);
         is_fresh && known.source.is_some() && known.group.members().all(|p| p.node != *me)
+    }
+
+    /// Ends any pause between polls until this log index has arrived.
+    pub(crate) fn hurry(&self, index: u64) {
+        self.awaited
+            .send_modify(|awaited| *awaited = index.max(*awaited));
+    }
+
+    /// Lets further writes accumulate after an update, unless this node waits for one.
+    async fn pause(&self) {
+        let roster = self.ledger.read().roster().count();
+        let pause = per_member(PAUSE_PER_MEMBER, roster).min(MAX_PAUSE);
+        if !pause.is_zero() {
+            let mut awaited = self.awaited.subscribe();
+            let is_awaited = awaited.wait_for(|index| *index > self.ledger.applied());
+            drop(tokio::time::timeout(pause, is_awaited).await);
+        }
+    }
+
+    /// Returns the member that sent the last fresh update, if it is still known.
+    fn source(&self) -> Option<Peer> {
+        let known = lock(&self.known);
+        let mut trusted = known.trusted();
+        trusted.find(|p| known.source == Some(p.node)).cloned()
     }
 
     /// Returns the encoded replica.
@@ -349,7 +395,11 @@ impl Mirror {
             let due = match known.saved {
                 None => true,
                 Some((_, saved)) if saved == applied => false,
-                Some((at, _)) => force || known.roster != roster || at.elapsed() >= SAVE_INTERVAL,
+                Some((at, _)) => {
+                    let is_roster_due = known.roster != roster
+                        && at.elapsed() >= per_member(SAVE_INTERVAL_PER_MEMBER, roster);
+                    force || is_roster_due || at.elapsed() >= SAVE_INTERVAL
+                }
             };
             if !due || applied == 0 {
                 return;
@@ -439,10 +489,14 @@ pub(crate) async fn run(ctx: Arc<Context>) {
             ctx.pause(ROLE_CHECK_INTERVAL, has_peers).await;
             continue;
         }
+        let applied = ctx.mirror.ledger.applied();
         let is_fresh = poll_members(&ctx).await;
         ctx.mirror.save(false);
         if is_fresh {
             backoff = INITIAL_BACKOFF;
+            if ctx.mirror.ledger.applied() > applied {
+                ctx.mirror.pause().await;
+            }
         } else {
             tokio::time::sleep(backoff + backoff.mul_f64(crate::clock::jitter())).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
@@ -457,9 +511,15 @@ async fn poll_members(ctx: &Context) -> bool {
     if let Ok(running) = ctx.running() {
         ctx.mirror.set_own_group(running.group());
     }
+    // The list of live nodes is long, and needed only to find another source.
+    let source = ctx.mirror.source();
+    if follow_any(ctx, source.as_slice()).await {
+        return true;
+    }
     let alive = ctx.client.transport.alive().unwrap_or_default();
     let alive: Vec<Peer> = alive.into_iter().map(|a| a.peer).collect();
-    let (preferred, fallback) = ctx.mirror.sources(&alive, &ctx.me.node);
+    let (mut preferred, fallback) = ctx.mirror.sources(&alive, &ctx.me.node);
+    preferred.retain(|peer| source.as_ref().is_none_or(|tried| tried.node != peer.node));
     if follow_any(ctx, &preferred).await {
         return true;
     }
@@ -543,8 +603,14 @@ async fn follow(ctx: &Context, source: &Peer) -> Result<bool, RpcFailure> {
     let after = ctx.mirror.next_poll_index();
     let wait_ms = POLL_TIMEOUT.as_millis() as u32;
     let request = Request::Follow { after, wait_ms };
-    let timeout = POLL_TIMEOUT + RESPONSE_TIMEOUT;
-    match ctx.client.ask(source, &request, timeout).await? {
+    let doublings = lock(&ctx.mirror.known).doublings;
+    let timeout = POLL_TIMEOUT + RESPONSE_TIMEOUT * (1 << doublings);
+    let reply = ctx.client.ask(source, &request, timeout).await;
+    lock(&ctx.mirror.known).doublings = match reply {
+        Err(RpcFailure::Transport(TransportError::TimedOut)) => MAX_DOUBLINGS.min(doublings + 1),
+        _ => doublings.saturating_sub(1),
+    };
+    match reply? {
         Reply::Followed(update) => {
             let fresh = update.age_ms <= MAX_SOURCE_AGE.as_millis() as u64;
             let result = ctx

@@ -3,7 +3,7 @@
 use crate::bulk_reads::MAX_ENTRIES;
 use crate::context::{Context, Running};
 use crate::ledger::{Ledger, may_forward};
-use crate::network::{self, Reply, Request, RpcFailure};
+use crate::network::{self, Reply, Request, RpcFailure, TransportError};
 use crate::proposer::write_forwarded;
 use crate::store::blocking;
 use crate::types::{Batch, Peer, SnapshotMeta, Types, Vote};
@@ -25,6 +25,8 @@ use std::time::Duration;
 /// The largest snapshot accepted from a peer, in bytes.
 const MAX_SNAPSHOT_BYTES: usize = 64 << 20;
 const ENTRIES_TIMEOUT: Duration = Duration::from_secs(10);
+/// After a timeout, fewer entries are requested at a time, down to this number.
+const MIN_ENTRIES: u64 = 8;
 
 /// A peer's response to a request for audit entries.
 enum AuditRange {
@@ -34,7 +36,11 @@ enum AuditRange {
 
 /// A partially received snapshot.
 #[derive(Default)]
-pub(crate) struct Inbound(Mutex<Option<(String, Vec<u8>)>>);
+pub(crate) struct Inbound {
+    chunks: Mutex<Option<(String, Vec<u8>)>>,
+    /// Held while its audit log entries are fetched, which can outlast the sender's timeout.
+    fetching: tokio::sync::Mutex<()>,
+}
 
 impl Context {
     /// Handles a frame from an authenticated peer. Malformed input also gets a response.
@@ -222,16 +228,25 @@ impl Context {
             .last_membership
             .membership()
             .get_node(&vote.leader_id.node_id);
+        let fetching = self.inbound.fetching.try_lock();
+        let _fetching = fetching.map_err(|_| "still fetching the audit log")?;
+        let mut count = MAX_ENTRIES;
         while self.chain.len() < tip.entries {
             let sender = sender.ok_or("the snapshot's sender is not a member of its group")?;
             let from = self.chain.len();
-            let filled = match self.fetch_entries(sender, from, tip.entries).await {
+            let end = tip.entries.min(from + count);
+            let filled = match self.fetch_entries(sender, from, end).await {
                 Ok(AuditRange::Entries(entries)) if entries.is_empty() => {
                     return Err(format!("the sender does not have audit log entry {from}"));
                 }
                 Ok(AuditRange::Entries(entries)) => running.machine.fill_chain(&entries),
                 Ok(AuditRange::Pruned(summary)) => {
                     blocking(|| running.machine.fill_pruned(&summary))
+                }
+                // The link may be too slow for this many entries.
+                Err(RpcFailure::Transport(TransportError::TimedOut)) if count > MIN_ENTRIES => {
+                    count /= 4;
+                    continue;
                 }
                 Err(e) => return Err(e.to_string()),
             };
@@ -246,7 +261,7 @@ impl Context {
         from: u64,
         to: u64,
     ) -> Result<AuditRange, RpcFailure> {
-        let request = Request::Entries(from, to.min(from + MAX_ENTRIES));
+        let request = Request::Entries(from, to);
         let reply = self.client.ask(peer, &request, ENTRIES_TIMEOUT).await?;
         let range = match reply {
             Reply::Entries(entries) => entries
@@ -267,7 +282,7 @@ impl Inbound {
         &self,
         rpc: &InstallSnapshotRequest<Types>,
     ) -> Result<Option<Vec<u8>>, InstallSnapshotError> {
-        let mut inbound = lock(&self.0);
+        let mut inbound = lock(&self.chunks);
         if rpc.offset == 0 {
             *inbound = Some((rpc.meta.snapshot_id.clone(), vec![]));
         }

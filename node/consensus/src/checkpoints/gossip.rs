@@ -25,6 +25,8 @@ const EVIDENCE_TTL: Duration = Duration::from_secs(300);
 const MAX_REMEMBERED: usize = 64;
 /// A message has the sender's latest checkpoint and up to 2 that conflict.
 const MAX_NOTES: usize = 3;
+/// About this many nodes outside the Raft group dial a random member of it in each round.
+const DIALS_PER_ROUND: usize = 8;
 const CONFLICT_FILE: &str = "checkpoint-conflict.txt";
 
 /// Evidence that the audit log has forked.
@@ -81,12 +83,15 @@ pub(super) async fn run(ctx: Arc<Context>) {
             .iter()
             .filter(|p| group.members().any(|m| m.node == p.node))
             .collect();
-        let random = |count: usize| (jitter() * count as f64) as usize;
-        let mut peers: Vec<&Peer> = others
-            .get(random(others.len()))
-            .into_iter()
-            .chain(holders.get(random(holders.len())).copied())
-            .collect();
+        // Open connections lead to the gossip neighbors and to the member that this node follows.
+        // That one may be the dishonest one, so a few nodes also try another.
+        let is_connected = |peer: &&Peer| ctx.client.transport.round_trip(&peer.node).is_some();
+        let may_dial = ctx.is_raft_member() || random(others.len()) < DIALS_PER_ROUND;
+        let other = choose(others.iter().collect(), |p| {
+            others.len() <= DIALS_PER_ROUND || is_connected(p)
+        });
+        let holder = choose(holders, |p| may_dial || is_connected(p));
+        let mut peers: Vec<&Peer> = other.into_iter().chain(holder).collect();
         peers.dedup();
         for peer in peers {
             let request = Request::Compare(notes.clone());
@@ -97,6 +102,21 @@ pub(super) async fn run(ctx: Arc<Context>) {
         }
         last = Some((Instant::now(), notes));
     }
+}
+
+fn random(count: usize) -> usize {
+    (jitter() * count as f64) as usize
+}
+
+/// Returns a random one of the preferred peers, or of all if none is preferred.
+fn choose(peers: Vec<&Peer>, is_preferred: impl Fn(&&Peer) -> bool) -> Option<&Peer> {
+    let (preferred, rest): (Vec<&Peer>, Vec<&Peer>) = peers.into_iter().partition(is_preferred);
+    let peers = if preferred.is_empty() {
+        rest
+    } else {
+        preferred
+    };
+    peers.get(random(peers.len())).copied()
 }
 
 impl Context {

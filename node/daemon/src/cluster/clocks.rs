@@ -17,7 +17,30 @@ impl Shared {
         wire::frame(CLOCK, self.cluster, &now().as_millis().to_be_bytes()).ok()
     }
 
-    /// Returns by how many milliseconds this node's clock is ahead of another node's.
+    /// Returns by how many milliseconds this node's clock is ahead of each voter's.
+    ///
+    /// A node outside the Raft group first asks a member to which it is connected anyway, and stops
+    /// if that offset `is_small`. Otherwise the whole fleet would dial every voter.
+    pub(crate) async fn clock_offsets(
+        &self,
+        is_small: impl Fn(&[Option<i64>]) -> bool,
+    ) -> Vec<Option<i64>> {
+        let (me, group) = (self.key.node_id(), self.consensus.group());
+        let mut members = group.members().map(|peer| peer.node);
+        let connected = members.find(|node| self.network.endpoint.linked_at(*node).is_some());
+        if let Some(node) = connected.filter(|_| group.members().all(|peer| peer.node != me)) {
+            let offsets = vec![self.clock_offset(node).await];
+            if is_small(&offsets) {
+                return offsets;
+            }
+        }
+        let mut offsets = vec![];
+        for voter in &group.voters {
+            offsets.push(self.clock_offset(voter.node).await);
+        }
+        offsets
+    }
+
     pub(crate) async fn clock_offset(&self, node: NodeId) -> Option<i64> {
         if node == self.key.node_id() {
             return Some(0);

@@ -24,6 +24,9 @@ const MAX_EXCHANGES: usize = 2;
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the view is published while the membership does not change.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
+/// The minimum interval between views, per member. Each view copies all members, so a wave of joins
+/// must not cause one per join.
+const PUBLISH_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(2);
 
 /// A message to the driver task.
 pub(crate) enum Message {
@@ -93,15 +96,20 @@ pub(crate) async fn run(
     driver: Driver,
 ) {
     let started = Instant::now();
-    let mut published = Instant::now();
-    driver
-        .members
-        .set(membership.members(), membership.counts());
+    let (mut published_at, mut has_changed) = (Duration::ZERO, false);
+    driver.members.publish(&membership);
     loop {
-        let wait = membership
-            .next_deadline()
-            .map_or(PUBLISH_INTERVAL, |at| at.saturating_sub(started.elapsed()));
+        let members = u32::try_from(driver.members.alive_count()).unwrap_or(u32::MAX);
+        let publish_at = published_at + PUBLISH_INTERVAL.min(PUBLISH_INTERVAL_PER_MEMBER * members);
+        let deadlines = [
+            membership.next_deadline(),
+            has_changed.then_some(publish_at),
+        ];
+        let deadline = deadlines.into_iter().flatten().min();
+        let wait = deadline.map_or(PUBLISH_INTERVAL, |at| at.saturating_sub(started.elapsed()));
         let message = tokio::select! {
+            // A queued acknowledgement must be read before its timeout is.
+            biased;
             message = messages.recv() => match message {
                 Some(message) => message,
                 None => return,
@@ -116,18 +124,16 @@ pub(crate) async fn run(
                 Event::Everything(theirs)
             }
         };
-        let mut changed = !matches!(event, Event::Tick | Event::Packet { .. });
+        has_changed |= !matches!(event, Event::Tick | Event::Packet { .. });
         let left = matches!(event, Event::Leave);
-        let effects = membership.on(started.elapsed(), event);
-        for effect in effects {
-            changed |= !matches!(effect, Effect::Send { .. });
+        let now = started.elapsed();
+        for effect in membership.on(now, event) {
+            has_changed |= !matches!(effect, Effect::Send { .. });
             driver.perform(effect, &membership);
         }
-        if changed || published.elapsed() >= PUBLISH_INTERVAL {
-            published = Instant::now();
-            driver
-                .members
-                .set(membership.members(), membership.counts());
+        if (has_changed && now >= publish_at) || now >= published_at + PUBLISH_INTERVAL {
+            (published_at, has_changed) = (now, false);
+            driver.members.publish(&membership);
         }
         if left {
             // The final packets are queued. The leaving node closes the transport itself.

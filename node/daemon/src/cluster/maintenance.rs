@@ -41,7 +41,7 @@ async fn discover_peers(shared: Weak<Shared>) {
         let has_others = shared
             .consensus
             .read_stale(|l| l.roster().any(|(n, _)| *n != me));
-        let alive = shared.members.others(&me).len();
+        let alive = shared.members.alive_count().saturating_sub(1);
         if has_others && alive == 0 {
             let contacts = known_contacts(&shared);
             if !contacts.is_empty() {
@@ -126,6 +126,8 @@ async fn enforce_removals(shared: Weak<Shared>) {
             continue;
         }
         tokio::time::sleep(DISCONNECT_DELAY).await;
+        // This pass also covers the removals that have arrived meanwhile.
+        events = events.resubscribe();
         shared.network.endpoint.enforce_roster();
         for member in shared.members.all() {
             let node = member.contact.node;
@@ -139,7 +141,7 @@ async fn enforce_removals(shared: Weak<Shared>) {
 }
 
 async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
-    let mut last = None;
+    let (mut last, mut saved) = (None, None);
     loop {
         next_tick(REFRESH_INTERVAL).await;
         let Some(shared) = shared.upgrade() else {
@@ -150,8 +152,13 @@ async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
             shared.gossip.send(Event::Profile(profile.clone())).await;
             last = Some(profile);
         }
-        let seen = shared.members.others(&shared.key.node_id());
         let consensus = &shared.consensus;
+        let roster = consensus.read_stale(|l| l.roster().count());
+        let revision = Some((shared.members.revision(), roster));
+        if std::mem::replace(&mut saved, revision) == revision {
+            continue;
+        }
+        let seen = shared.members.others(&shared.key.node_id());
         shared
             .network
             .book

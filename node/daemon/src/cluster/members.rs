@@ -2,9 +2,9 @@
 //! belongs.
 
 use hale_consensus::{Alive, Peer};
-use hale_membership::{Contact, Counts, Member, State};
+use hale_membership::{Contact, Counts, Member, Membership, State};
 use hale_model::{HostName, NodeId, sync};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
@@ -14,12 +14,23 @@ const LOSS_RETENTION: Duration = Duration::from_secs(3600);
 
 #[derive(Default)]
 struct View {
+    /// Sorted by ID.
     members: Vec<Member>,
+    /// The revision of the membership that `members` shows.
+    revision: u64,
+    timeout_factor: f64,
     /// When each live member was first seen alive.
     since: BTreeMap<NodeId, Instant>,
     /// When each member that was seen alive has failed.
     lost_at: BTreeMap<NodeId, Instant>,
     counts: Counts,
+}
+
+impl View {
+    fn find(&self, node: &NodeId) -> Option<&Member> {
+        let found = self.members.binary_search_by_key(node, |m| m.contact.node);
+        self.members.get(found.ok()?)
+    }
 }
 
 /// The latest gossip view of the members.
@@ -31,8 +42,14 @@ impl Members {
         sync::read(&self.0)
     }
 
-    pub(crate) fn set(&self, members: Vec<Member>, counts: Counts) {
+    /// Takes over the counters, and the members if they have changed.
+    pub(crate) fn publish(&self, membership: &Membership) {
+        let revision = membership.revision();
+        let members = (revision != self.revision()).then(|| membership.members());
         let mut view = sync::write(&self.0);
+        view.counts = membership.counts();
+        view.timeout_factor = membership.timeout_factor();
+        let Some(members) = members else { return };
         let now = Instant::now();
         let alive: BTreeMap<NodeId, Instant> = members
             .iter()
@@ -45,29 +62,40 @@ impl Members {
         let View { since, lost_at, .. } = &mut *view;
         let lost = since.keys().filter(|node| !alive.contains_key(node));
         lost_at.extend(lost.map(|node| (*node, now)));
-        lost_at.retain(|node, at| !alive.contains_key(node) && now - *at < LOSS_RETENTION);
+        let down = members.iter().filter(|m| m.state == State::Down);
+        let down: BTreeSet<NodeId> = down.map(|m| m.contact.node).collect();
+        lost_at.retain(|node, _| down.contains(node));
         view.since = alive;
         view.members = members;
-        view.counts = counts;
+        view.revision = revision;
+    }
+
+    /// Returns a number that changes with the members.
+    pub(crate) fn revision(&self) -> u64 {
+        self.read().revision
+    }
+
+    /// Returns the factor by which this node's slowness lengthens its gossip timeouts.
+    pub(crate) fn timeout_factor(&self) -> f64 {
+        self.read().timeout_factor
     }
 
     /// Returns for how long a node has been down, if this node saw it fail within the last hour.
     pub(crate) fn lost_for(&self, node: &NodeId) -> Option<Duration> {
-        self.read().lost_at.get(node).map(Instant::elapsed)
+        let lasted = self.read().lost_at.get(node).map(Instant::elapsed);
+        lasted.filter(|lasted| *lasted < LOSS_RETENTION)
     }
 
     /// Returns a node's last known address.
     pub(crate) fn addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
-        let view = self.read();
-        let found = view.members.iter().find(|m| m.contact.node == *node);
-        found.map(|m| m.contact.addr)
+        self.read().find(node).map(|m| m.contact.addr)
     }
 
     /// Returns the address of a node that is alive or suspect.
     pub(crate) fn live_addr_of(&self, node: &NodeId) -> Option<SocketAddr> {
         let view = self.read();
-        let alive = |m: &&Member| m.contact.node == *node && m.state != State::Down;
-        view.members.iter().find(alive).map(|m| m.contact.addr)
+        let alive = view.find(node).filter(|m| m.state != State::Down);
+        alive.map(|m| m.contact.addr)
     }
 
     /// Returns all known members, including this node.
@@ -86,6 +114,12 @@ impl Members {
     /// Returns the number of live members, including this node.
     pub(crate) fn alive_count(&self) -> usize {
         self.read().since.len()
+    }
+
+    /// Returns the number of members in a state.
+    pub(crate) fn count(&self, state: State) -> usize {
+        let view = self.read();
+        view.members.iter().filter(|m| m.state == state).count()
     }
 
     /// Returns the members other than `me` that are alive or suspect.

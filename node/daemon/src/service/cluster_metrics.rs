@@ -24,10 +24,13 @@ fn labelled(kind: Kind, name: &str, help: &str, label: &str, points: &[(&str, u6
 
 fn group(n: &NodeState, out: &mut Vec<Family>) {
     let m = n.consensus.metrics();
+    let now_ms = crate::support::now().as_millis();
     let (waiting, tokens, roster) = n.consensus.read_stale(|l| {
         (
             l.waiting().count(),
-            l.tokens().filter(|t| t.live && t.uses_left > 0).count(),
+            l.tokens()
+                .filter(|t| t.live && t.uses_left > 0 && t.expires_at_ms > now_ms)
+                .count(),
             l.roster().count(),
         )
     });
@@ -94,8 +97,7 @@ fn group(n: &NodeState, out: &mut Vec<Family>) {
 }
 
 fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
-    let members = cluster.members.all();
-    let count = |state| members.iter().filter(|m| m.state == state).count() as u64;
+    let count = |state| cluster.members.count(state) as u64;
     out.push(labelled(
         Kind::Gauge,
         "hale_members",
@@ -106,6 +108,11 @@ fn gossip(cluster: &Shared, out: &mut Vec<Family>) {
             ("suspect", count(State::Suspect)),
             ("down", count(State::Down)),
         ],
+    ));
+    out.push(Family::gauge(
+        "hale_gossip_timeout_factor",
+        "Factor by which this node's slowness lengthens its gossip timeouts, from 1 to 8.",
+        cluster.members.timeout_factor(),
     ));
     let c = cluster.members.counts();
     out.push(labelled(
