@@ -185,10 +185,10 @@ impl Measured<'_> {
 
         let sent = self.sent(nodes);
         let gossip_packets = 2.0 * sent.packets;
-        // A packet to a random member needs a handshake unless the pool has a connection to it.
+        // A packet to a neighbor needs a handshake only if the pool has no room for its connection.
         let connections = followers + 2.0 * others;
         let spare = (quic.max_connections as f64 - connections).max(0.0);
-        let missed = (1.0 - spare / nodes as f64).clamp(0.0, 1.0);
+        let missed = (1.0 - spare / hale_membership::MAX_NEIGHBORS as f64).clamp(0.0, 1.0);
         let handshakes = gossip_packets * missed;
         let exchange_bytes = self.exchange_bytes(nodes);
         let gossip_bytes = sent.bytes + sent.exchanges * exchange_bytes;

@@ -20,7 +20,6 @@ use crate::tuning::Tuning;
 use foca::{AccumulatingRuntime, Foca, OwnedNotification};
 use hale_model::{Keypair, NodeId};
 use serde::{Deserialize, Serialize};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -196,6 +195,8 @@ pub struct Membership {
     refutations: foca::Incarnation,
     /// The number of packets that wait for the roster.
     replays: usize,
+    /// Rises with each change of foca's members.
+    changes: u64,
     neighbors: Neighbors,
     probes: probes::Probes,
     health: Health,
@@ -240,6 +241,7 @@ impl Membership {
             counts: Counts::default(),
             refutations: 0,
             replays: 0,
+            changes: 0,
             neighbors: Neighbors::default(),
             probes: probes::Probes::default(),
             health: Health::new(settings.tuning.probe_rtt),
@@ -265,7 +267,7 @@ impl Membership {
         self.profiles.set_max_incarnation(self.max_incarnation());
         if let (Some(due_at), Some(_)) = (self.next_deadline(), self.probes.due_at) {
             self.health
-                .observe(self.now, self.now.saturating_sub(due_at));
+                .observe_timer(self.now, self.now.saturating_sub(due_at));
         }
         let mut out = vec![];
         for alarm in self.timers.due(self.now) {
@@ -318,21 +320,14 @@ impl Membership {
         all
     }
 
-    /// Returns a hash that changes with [`Membership::members`], and is much cheaper.
+    /// Returns a number that changes whenever [`Membership::members`] does.
     pub fn revision(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        (self.foca.identity().incarnation, self.profiles.accepted()).hash(&mut hasher);
-        // A sum does not depend on the order of foca's list.
-        self.known().fold(hasher.finish(), |sum, member| {
-            let (id, mut hasher) = (member.id(), DefaultHasher::new());
-            (id.contact, id.incarnation, member.state() as u8).hash(&mut hasher);
-            sum.wrapping_add(hasher.finish())
-        })
+        self.changes + self.profiles.accepted()
     }
 
     /// Returns the factor by which this node's own slowness lengthens its timeouts, from 1 to 8.
     pub fn timeout_factor(&self) -> f64 {
-        self.health.factor(self.now)
+        self.health.factor(self.now, None)
     }
 
     /// Returns the counters.
@@ -354,7 +349,10 @@ impl Membership {
 
     fn handle_alarm(&mut self, alarm: Alarm, out: &mut Vec<Effect>) {
         match alarm {
-            Alarm::Foca(timer) => self.drive(out, |f, r| f.handle_timer(timer, r)),
+            Alarm::Foca(timer) => {
+                self.changes += u64::from(matches!(timer, foca::Timer::RemoveDown(_)));
+                self.drive(out, |f, r| f.handle_timer(timer, r));
+            }
             _ if self.has_left => {}
             // Ignore superseded timers, so that each kind repeats on a single schedule.
             Alarm::Seeds if self.now >= self.seeds_at => self.announce_to_seeds(out),
@@ -363,6 +361,7 @@ impl Membership {
             Alarm::Rejoin if !self.has_contact => self.rejoin(out),
             Alarm::Seeds | Alarm::Exchange | Alarm::Rejoin => {}
             Alarm::Profile => self.broadcast_profile(),
+            Alarm::RepeatProfile => self.repeat_profile(),
             Alarm::Replay { from, packet } => {
                 self.replays -= 1;
                 self.packet(from, &packet, out);
@@ -383,9 +382,7 @@ impl Membership {
         }
         let notifications = Vec::from_iter(std::iter::from_fn(|| self.runtime.to_notify()));
         if !notifications.is_empty() {
-            let others = self.foca.iter_members().map(|m| *m.id()).collect();
-            let me = self.contact().node;
-            self.neighbors.update(&me, others, &mut self.rng);
+            self.select_neighbors();
         }
         if !notifications.is_empty() || self.foca.updates_backlog() > 0 {
             self.note_change();
@@ -428,6 +425,7 @@ impl Membership {
             // members as fit in a few packets.
             OwnedNotification::Active => {
                 self.has_contact = true;
+                self.timers.set(self.now + ROSTER_LAG, Alarm::RepeatProfile);
                 self.exchange(out);
             }
             OwnedNotification::Defunct => self.is_declared_down = true,
@@ -529,6 +527,7 @@ impl Membership {
                 Alarm::Announce(contact) => *contact == id.contact,
                 _ => false,
             });
+            self.changes += 1;
             self.drive(out, |f, r| f.handle_timer(timer, r));
         }
     }
@@ -568,6 +567,15 @@ impl Membership {
         }
     }
 
+    /// Sends the profile again, because the first recipients may not have known this node yet.
+    fn repeat_profile(&mut self) {
+        // foca broadcasts only a profile that is new to this node.
+        if let Some(bytes) = self.profiles.remove(&self.contact().node) {
+            self.pending_profile.get_or_insert(bytes);
+            self.broadcast_profile();
+        }
+    }
+
     /// Starts a new incarnation after the current one was declared down or superseded.
     fn start_incarnation(&mut self, out: &mut Vec<Effect>) {
         self.is_declared_down = false;
@@ -601,7 +609,7 @@ impl Membership {
             self.drive(out, |f, r| f.apply_many([down].into_iter(), is_news, r));
             self.forget_removed(out);
         }
-        self.profiles.retain(|n| n != node);
+        self.changes += u64::from(self.profiles.remove(node).is_some());
     }
 
     fn leave(&mut self, out: &mut Vec<Effect>) {

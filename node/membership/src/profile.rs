@@ -135,6 +135,11 @@ impl Profiles {
             .collect()
     }
 
+    /// Removes a profile and returns its signed encoding.
+    pub(crate) fn remove(&self, node: &NodeId) -> Option<Vec<u8>> {
+        self.inner().known.remove(node).map(|k| k.bytes)
+    }
+
     pub(crate) fn retain(&self, keep: impl Fn(&NodeId) -> bool) {
         self.inner().known.retain(|node, _| keep(node));
     }

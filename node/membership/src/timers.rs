@@ -15,6 +15,8 @@ pub(crate) enum Alarm {
     Exchange,
     /// Broadcast a changed profile.
     Profile,
+    /// Broadcast the unchanged profile once more.
+    RepeatProfile,
     /// Contact a member that was declared down.
     Announce(Contact),
     /// Contact some members while none has responded to the current incarnation.
@@ -56,8 +58,8 @@ impl Timers {
         self.queue.retain(|_, alarm| !matches(alarm));
     }
 
-    pub(crate) fn contains(&self, matches: impl Fn(&Alarm) -> bool) -> bool {
-        self.queue.values().any(matches)
+    pub(crate) fn pending(&self) -> impl Iterator<Item = &Alarm> {
+        self.queue.values()
     }
 
     /// Returns when to wake up. Without updates, the gossip timer waits for another wake-up.

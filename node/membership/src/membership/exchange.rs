@@ -36,7 +36,12 @@ impl Membership {
 
     /// Ends an idle period. The next exchange repairs what gossip misses of the change.
     pub(super) fn note_change(&mut self) {
+        self.changes += 1;
         self.probes.changed_at = self.now;
+        self.hasten_exchange();
+    }
+
+    fn hasten_exchange(&mut self) {
         let period = self.settings.tuning.exchange_period;
         if self.exchange_at > self.now + period * 2 {
             self.schedule_exchange(period);
@@ -44,7 +49,11 @@ impl Membership {
     }
 
     pub(super) fn exchange(&mut self, out: &mut Vec<Effect>) {
-        self.forget_removed(out);
+        // The caller evicts removed members, but can miss one that it has not been shown yet.
+        let known = self.known().map(|m| m.id().contact.node);
+        for node in Vec::from_iter(known.filter(|node| !(self.settings.admit)(node))) {
+            self.evict(&node, out);
+        }
         self.prune_profiles();
         let neighbors = self.neighbors.all();
         if let Some(with) = neighbors.get(self.rng.below(neighbors.len())) {
@@ -84,6 +93,8 @@ impl Membership {
             self.counts.refused_packets += 1;
             return;
         };
+        let revision = self.revision();
+        self.changes += updates.len() as u64;
         // No broadcast is needed: other members have this state or get it by their own exchanges.
         self.drive(out, |f, r| f.apply_many(updates.into_iter(), false, r));
         let refused = self.profiles.refused();
@@ -96,6 +107,9 @@ impl Membership {
                 );
                 break;
             }
+        }
+        if self.revision() != revision {
+            self.hasten_exchange();
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use super::{Effect, Membership, ROSTER_LAG};
 use crate::identity::Id;
+use crate::neighbors::MAX_NEIGHBORS;
 use crate::timers::Alarm;
 use foca::{Member, Message, ProbeNumber, State};
 use hale_model::NodeId;
@@ -46,9 +47,31 @@ impl Membership {
         self.now >= self.probes.changed_at + self.settings.tuning.idle_after
     }
 
-    /// Lengthens a timeout as far as this node is slow.
-    fn stretched(&self, timeout: Duration) -> Duration {
-        timeout.mul_f64(self.health.factor(self.now))
+    /// Lengthens a timeout as far as this node or the target is slow.
+    fn stretched(&self, timeout: Duration, target: Option<&Member<Id>>) -> Duration {
+        let node = target.map(|member| &member.id().contact.node);
+        timeout.mul_f64(self.health.factor(self.now, node))
+    }
+
+    /// Returns the members for which this node runs a countdown.
+    fn suspects(&self) -> Vec<Id> {
+        let suspect = |alarm: &Alarm| match alarm {
+            Alarm::Suspicion { member, .. } => Some(*member.id()),
+            _ => None,
+        };
+        self.timers.pending().filter_map(suspect).collect()
+    }
+
+    /// Selects the neighbors. A member with a countdown makes room for the next one, so that the
+    /// probes get past a run of dead members.
+    pub(super) fn select_neighbors(&mut self) {
+        let mut others = Vec::from_iter(self.foca.iter_members().map(|m| *m.id()));
+        let suspects = self.suspects();
+        if others.len() > MAX_NEIGHBORS + suspects.len() {
+            others.retain(|id| !suspects.contains(id));
+        }
+        let me = self.contact().node;
+        self.neighbors.update(&me, others, &mut self.rng);
     }
 
     /// Starts, advances or stops the probe cycle.
@@ -79,10 +102,10 @@ impl Membership {
             if probe.helpers.is_none() {
                 self.probe_indirectly(&probe, out);
                 let rest = tuning.probe_period.saturating_sub(tuning.probe_rtt);
-                return self.now + self.stretched(rest);
+                return self.now + self.stretched(rest, Some(&probe.target));
             }
             // This node may have become slower since it set the timer.
-            let deadline = probe.sent_at + self.stretched(tuning.probe_period);
+            let deadline = probe.sent_at + self.stretched(tuning.probe_period, Some(&probe.target));
             if deadline > self.now + tuning.probe_rtt {
                 return deadline;
             }
@@ -96,7 +119,8 @@ impl Membership {
             self.suspect(&probe.target, out);
         }
         self.probe_next(out);
-        self.now + self.stretched(tuning.probe_rtt)
+        let target = self.probes.unanswered.back().map(|probe| &probe.target);
+        self.now + self.stretched(tuning.probe_rtt, target)
     }
 
     fn probe_next(&mut self, out: &mut Vec<Effect>) {
@@ -162,15 +186,19 @@ impl Membership {
         // An indirect acknowledgement in time means a lost packet rather than a delay.
         if is_direct || !is_in_time {
             let delay = self.now.saturating_sub(probe.sent_at);
-            self.health.observe(self.now, delay);
+            self.health
+                .observe_peer(self.now, probe.target.id().contact.node, delay);
         }
         // However late it is, an acknowledgement proves that the target was alive.
         let id = probe.target.id();
-        self.timers
-            .cancel(|alarm| matches!(alarm, Alarm::Suspicion { member, .. } if member.id() == id));
+        if self.suspects().contains(id) {
+            self.timers
+                .cancel(|a| matches!(a, Alarm::Suspicion { member, .. } if member.id() == id));
+            self.select_neighbors();
+        }
         if is_in_time {
             let tuning = self.settings.tuning;
-            let mut period = self.stretched(tuning.probe_period);
+            let mut period = self.stretched(tuning.probe_period, None);
             if is_direct && self.is_idle() {
                 period = period.max(tuning.idle_probe_period);
             }
@@ -190,20 +218,21 @@ impl Membership {
     fn suspect(&mut self, target: &Member<Id>, out: &mut Vec<Effect>) {
         let member = Member::new(*target.id(), target.incarnation(), State::Suspect);
         let is_same = |a: &Alarm| matches!(a, Alarm::Suspicion { member: m, .. } if *m == member);
-        if !self.is_unrefuted(&member) || self.timers.contains(is_same) {
+        if !self.is_unrefuted(&member) || self.timers.pending().any(is_same) {
             return;
         }
         self.counts.suspicions += 1;
         self.apply(member.clone(), out);
         let left = self.settings.tuning.suspicion_timeout(self.tuned_for);
         self.count_down(member, left, out);
+        self.select_neighbors();
     }
 
     /// Advances a suspicion by one step, or declares the member down after the last one. Steps are
     /// counted instead of time, so a pause of this node uses up only one of them.
     pub(super) fn count_down(&mut self, member: Member<Id>, left: Duration, out: &mut Vec<Effect>) {
         if !self.is_unrefuted(&member) {
-            return;
+            return self.select_neighbors();
         }
         if left.is_zero() {
             let down = Member::new(*member.id(), member.incarnation(), State::Down);
@@ -213,7 +242,7 @@ impl Membership {
         // Tell the member itself, so that it can refute at once (Lifeguard's "buddy system").
         self.send(&member, Message::Gossip, out);
         let step = left.min(self.settings.tuning.probe_period);
-        let (at, left) = (self.now + self.stretched(step), left - step);
+        let (at, left) = (self.now + self.stretched(step, Some(&member)), left - step);
         self.timers.set(at, Alarm::Suspicion { member, left });
     }
 }

@@ -186,6 +186,16 @@ fn overload_delays_the_detection_of_a_death_and_causes_no_false_one() {
 }
 
 #[test]
+fn one_slow_member_does_not_hide_the_death_of_another() {
+    let normal = Fleet::formed(5).kill([0]);
+    let mut fleet = Fleet::formed(5);
+    fleet.host(1).lag = secs(2);
+    fleet.run(secs(60));
+    assert!(fleet.kill([0]) < normal + secs(8));
+    assert_eq!(fleet.downs, [key(0).node_id()].into());
+}
+
+#[test]
 fn a_pause_of_the_whole_cluster_causes_no_death() {
     for (phase, pause) in [(1, 4), (35, 30), (70, 600)] {
         let mut fleet = Fleet::formed(5);
@@ -219,22 +229,22 @@ fn removed_members_leave_nothing_behind() {
     let roster = Arc::new(Mutex::new([1, 2].map(|n| key(n).node_id()).into()));
     let mut node = member(key(1), &roster);
     node.on(Duration::ZERO, full_state(&[id(2)]));
-    let revision = node.revision();
     for n in 3..200 {
         let passing = key(n).node_id();
         lock(&roster).insert(passing);
         node.on(Duration::ZERO, full_state(&[id(n)]));
-        assert_ne!(node.revision(), revision);
+        let revision = node.revision();
         lock(&roster).remove(&passing);
         node.on(Duration::ZERO, Event::Evict(passing));
+        assert_ne!(node.revision(), revision);
     }
-    assert_eq!((node.members().len(), node.revision()), (2, revision));
+    assert_eq!(node.members().len(), 2);
     let is_about_one = |alarm: &Alarm| {
         matches!(
             alarm,
             Alarm::Foca(foca::Timer::RemoveDown(_)) | Alarm::Announce(_)
         )
     };
-    assert!(!node.timers.contains(is_about_one));
+    assert!(!node.timers.pending().any(is_about_one));
     assert_eq!(node.foca.updates_backlog(), 0);
 }
