@@ -195,8 +195,7 @@ fn a_rejected_join_names_the_cause_and_the_next_command() {
         joining_node(&fleet, "x", &[], None).http,
         joining_node(&fleet, "x", &[], None).udp,
     );
-    duplicate.join_timeout = "3s";
-    assert_rejected(&duplicate, &["host name joiner-first is used by node"]);
+    assert_rejected(&duplicate, &["joiner-first", "hale remove"]);
 
     fleet.members[0]
         .cli(&["token", "revoke", more.split_once('.').unwrap().0])

@@ -198,9 +198,7 @@ fn a_wiped_node_rejoins(fleet: &mut Fleet) {
     let seeds = vec![fleet.members[via].seed()];
     fleet.members[wiped].start = Start::Join(seeds, Some(token));
     // The host name is in use until the old node is removed.
-    let timeout = std::mem::replace(&mut fleet.members[wiped].join_timeout, "3s");
     let refused = fleet.members[wiped].refuses_to_start();
-    fleet.members[wiped].join_timeout = timeout;
     assert!(
         refused.code == Some(1) && refused.stderr.contains("hale remove"),
         "{refused}"

@@ -190,9 +190,11 @@ fn a_replacement_waits_for_a_voter_to_die_and_the_old_host_cannot_return() {
     });
     let token = create_token(&fleet, "--ttl 365d --hosts host-*");
     let mut new = new_host(&fleet, "host-3", token["token"].as_str().unwrap());
-    new.spawn();
-    wait_for_log(&new, "which is alive");
+    let refused = new.refuses_to_start();
+    assert!(refused.stderr.contains("which is running"), "{refused}");
     fleet.members[2].kill9();
+    new.spawn();
+    wait_for_log(&new, "cannot join yet");
     wait_for_log(&new, "node started");
     let mut old = std::mem::replace(&mut fleet.members[2], new);
     fleet.settle();
@@ -223,10 +225,8 @@ fn only_a_token_that_may_replace_takes_the_name_of_a_stopped_host() {
     let mut fleet = Fleet::of(2);
     fleet.members[1].stop();
     let token = create_token(&fleet, "--no-replace");
-    let mut waiting = new_host(&fleet, "host-2", token["token"].as_str().unwrap());
-    waiting.spawn();
-    wait_for_log(&waiting, "this token may not replace hosts");
-    waiting.stop();
+    let refused = new_host(&fleet, "host-2", token["token"].as_str().unwrap()).refuses_to_start();
+    assert!(refused.stderr.contains("may not replace"), "{refused}");
     let mut new = new_host(&fleet, "host-2", &fleet.token(1));
     new.spawn();
     wait_for_log(&new, "node started");

@@ -206,6 +206,10 @@ async fn try_seeds(
     loop {
         let mut why = vec![];
         for seed in &params.settings.seeds {
+            // Every seed gets one attempt, however short the timeout is.
+            if retries.failures > 0 && !why.is_empty() && retries.time_left().is_zero() {
+                break;
+            }
             let timeout = (retries.time_left()).clamp(MIN_ATTEMPT_TIMEOUT, ATTEMPT_TIMEOUT);
             match try_seed(params, endpoint, seed, timeout).await {
                 Ok((addr, welcome)) => {

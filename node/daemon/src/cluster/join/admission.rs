@@ -161,7 +161,12 @@ fn rejection(refusal: Refusal) -> Rejection {
 
 fn name_in_use(host: &HostName, holder: NodeId, why: Kept) -> Rejection {
     let holder = holder.short();
-    unavailable(format!("host name {host} is used by node {holder}, {why}"))
+    let text = format!("host name {host} is used by node {holder}, {why}");
+    match why {
+        // A duplicate that kept waiting would take the name at the holder's next reboot.
+        Kept::Running | Kept::ByToken => Rejection::Refused(text),
+        Kept::Alive | Kept::RecentlyLost => unavailable(text),
+    }
 }
 
 /// Makes the node a member, unless it already is one and retries after a lost response.

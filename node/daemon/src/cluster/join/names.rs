@@ -11,10 +11,15 @@ const DEAD_DELAY: Duration = Duration::from_secs(15);
 /// How long it is remembered that a member was found missing.
 const ABSENCE_RETENTION: Duration = Duration::from_secs(3600);
 
-/// Why a member keeps its name for now.
+/// Why a member keeps its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Kept {
-    #[error("which is alive; stop that node, or join under another name with --host")]
+    #[error(
+        "which is running; stop that node or run `hale remove HOST`, or join under another name \
+         with --host"
+    )]
+    Running,
+    #[error("which gossip still reports as alive")]
     Alive,
     #[error("which is not yet known to be dead; it must be down for {} s", DEAD_DELAY.as_secs())]
     RecentlyLost,
@@ -58,22 +63,26 @@ impl Absences {
 
 /// Checks that a member has stopped or is dead.
 pub(super) async fn check_gone(shared: &Shared, node: NodeId) -> Result<(), Kept> {
+    if node == shared.key.node_id() {
+        return Err(Kept::Running);
+    }
+    // Gossip can be wrong under load, and is late for a node that has just died or started again.
+    let addr = shared.members.addr_of(&node);
+    let is_responding = match addr.or_else(|| shared.network.book.addr_of(&node)) {
+        Some(addr) => (shared.network.endpoint.join(addr).await).is_ok_and(|l| l.peer() == node),
+        None => false,
+    };
     let holder = Holder {
-        is_alive: node == shared.key.node_id() || shared.members.live_addr_of(&node).is_some(),
+        is_alive: is_responding || shared.members.live_addr_of(&node).is_some(),
         is_stopped: shared.consensus.read_stale(|l| l.is_stopped(&node)),
         lost_for: shared.members.lost_for(&node),
     };
     let absences = &shared.admissions.absences;
-    absences.check(node, holder, Instant::now())?;
-    // Gossip can be wrong under load, and is late for a node that has just started again.
-    let addr = shared.members.addr_of(&node);
-    if let Some(addr) = addr.or_else(|| shared.network.book.addr_of(&node))
-        && let Ok(link) = shared.network.endpoint.join(addr).await
-        && link.peer() == node
-    {
-        return Err(Kept::Alive);
+    let gone = absences.check(node, holder, Instant::now());
+    match is_responding && !holder.is_stopped {
+        true => Err(Kept::Running),
+        false => gone,
     }
-    Ok(())
 }
 
 #[cfg(test)]
