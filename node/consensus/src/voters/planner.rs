@@ -407,11 +407,17 @@ impl View<'_> {
         voters
     }
 
-    /// Shrinks if a voter was removed or the count is even, and no replacement is expected.
+    /// Shrinks if a voter was removed or the count is even, and no replacement is expected. It also
+    /// does if a scale-in took 2 of 5 voters, because the other 3 can then survive a failure.
     fn shrink_without_replacement(&self) -> Option<Change> {
         let voters = &self.group.voters;
         let has_left = |v: &NodeId| self.has_left(*v) && *v != self.group.leader;
-        let needs_change = voters.len().is_multiple_of(2) || voters.iter().any(has_left);
+        let is_scaled_in = |v: &&NodeId| {
+            self.has_failed(**v) && (self.is_stopping(**v) || self.priority(**v) == Priority::Last)
+        };
+        let needs_change = voters.len().is_multiple_of(2)
+            || voters.iter().any(has_left)
+            || voters.iter().filter(is_scaled_in).count() >= 2;
         (needs_change && !self.expects_replacement()).then(|| self.shrink())?
     }
 

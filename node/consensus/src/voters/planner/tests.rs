@@ -412,6 +412,17 @@ fn stopping_voters_that_the_quorum_needs_lose_their_seats() {
 }
 
 #[test]
+fn five_voters_become_three_after_a_scale_in() {
+    check(
+        "A/a B/a C/a D/a*! E/ae!",
+        "ABCDE",
+        "",
+        expect!["ABC = ABC|"],
+    );
+    check("A/a B/a C/a D/a E/a*!", "ABCDE", "", expect![" = ABCDE|"]);
+}
+
+#[test]
 fn former_voters_get_the_log_until_they_have_cosigned() {
     let mut world = world("A/a B/a*! C/a*n", "ABC", "");
     world.group.cosigners = set("ABC");

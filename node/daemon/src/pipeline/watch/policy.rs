@@ -307,11 +307,12 @@ fn quorum(view: &View) -> Option<Finding> {
 /// Returns the one survivor that reports a lost quorum: the first voter, or else the first node.
 fn quorum_reporter(view: &View) -> Option<&HostName> {
     let alive = || view.members.iter().filter(|member| member.is_alive);
-    // A non-voter that reaches no peer in a larger cluster is probably cut off itself, and the leader
+    // A non-voter that has lost all other non-voters too is probably cut off itself, and the leader
     // reports it as down. That cannot be the cause if it knows that a majority of the voters stopped.
     let voters = || view.members.iter().filter(|member| member.is_voter);
     let is_explained = voters().filter(|v| v.is_excused).count() > voters().count() / 2;
-    let is_cut_off = alive().count() == 1 && view.members.len() > 2 && !is_explained;
+    let is_lost = |member: &Member| !member.is_alive && !member.is_voter && !member.is_excused;
+    let is_cut_off = alive().count() == 1 && view.members.iter().any(is_lost) && !is_explained;
     let other = alive().next().filter(|_| !is_cut_off);
     let voter = alive().find(|member| member.is_voter);
     voter.or(other).map(|member| &member.host)

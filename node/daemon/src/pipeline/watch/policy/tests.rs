@@ -180,10 +180,11 @@ fn one_survivor_reports_a_lost_quorum() {
 }
 
 #[test]
-fn non_voters_report_the_loss_of_all_voters_unless_one_is_alone() {
-    for (count, expected) in [(5, "d raises QuorumLost@16"), (4, "")] {
+fn a_non_voter_reports_the_loss_of_all_voters_unless_it_seems_cut_off() {
+    let page = "d raises QuorumLost@16";
+    for (count, lost, expected) in [(5, 3, page), (4, 3, page), (5, 4, "")] {
         let mut cluster = Cluster::of(count);
-        (0..3).for_each(|n| cluster.members[n].is_alive = false);
+        (0..lost).for_each(|n| cluster.members[n].is_alive = false);
         cluster.leader = None;
         assert_eq!(cluster.run(100), expected);
     }
