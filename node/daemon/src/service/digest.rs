@@ -60,18 +60,14 @@ impl NodeState {
     /// The leader sends the digest. If it has no receiver for it, the first live node with one does.
     fn sends_digest(&self) -> bool {
         let (me, leader) = (self.consensus.node(), self.consensus.group().leader);
-        let alive: Vec<NodeId> = self.consensus.alive().chain([me]).collect();
-        self.consensus.read_stale(|ledger: &Ledger| {
-            let can_send = |node: &NodeId| {
-                ledger
-                    .receivers(node)
-                    .is_some_and(|all| all.iter().any(|r| !r.is_pager()))
-            };
-            leader
-                .filter(can_send)
-                .or_else(|| alive.into_iter().filter(can_send).min())
-                == Some(me)
-        })
+        let can_send = |node: &NodeId| {
+            self.consensus.read_stale(|ledger: &Ledger| {
+                let receivers = ledger.receivers(node);
+                receivers.is_some_and(|all| all.iter().any(|r| !r.is_pager()))
+            })
+        };
+        let first = || self.consensus.alive().chain([me]).filter(can_send).min();
+        can_send(&me) && leader.filter(can_send).or_else(first) == Some(me)
     }
 
     async fn send_digest(&self, due: Timestamp) {

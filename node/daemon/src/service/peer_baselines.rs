@@ -82,7 +82,8 @@ async fn fetch_from_peers(node: &Arc<NodeState>) -> Reply<()> {
 /// Returns live peers with this host's role. Starts after this host in name order and wraps around,
 /// to spread the load.
 async fn peers(node: &NodeState) -> Reply<Vec<(HostName, NodeId)>> {
-    if node.cluster.is_none() {
+    let has_role = node.config.current().telemetry.tags.contains_key(ROLE_TAG);
+    if node.cluster.is_none() || !has_role {
         return Ok(vec![]);
     }
     let members = node.members(Consistency::Stale).await?;

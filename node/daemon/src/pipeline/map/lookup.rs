@@ -17,13 +17,16 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
 /// Times the square of the cluster's size, this is the pause between searches of all hosts. That limits
 /// a whole cluster to 50 such requests a second.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(20);
+/// Up to this many hosts, a node's first search is not delayed.
+const SMALL_CLUSTER: u32 = 20;
 
 /// The other hosts' addresses and listeners.
 #[derive(Default)]
 pub(super) struct Directory {
     /// When each was last asked, and its response if it gave one.
     hosts: BTreeMap<HostName, (Instant, Option<HostMap>)>,
-    searched_at: Option<Instant>,
+    /// The earliest time of the next search of all hosts.
+    search_at: Option<Instant>,
 }
 
 impl Map {
@@ -157,11 +160,16 @@ impl Map {
     fn may_search(&self) -> bool {
         let hosts = u32::try_from(self.members().len()).unwrap_or(u32::MAX);
         let mut directory = lock(&self.directory);
-        let is_due = directory
-            .searched_at
-            .is_none_or(|at| at.elapsed() >= SEARCH_INTERVAL * hosts.saturating_pow(2));
+        let (now, interval) = (Instant::now(), SEARCH_INTERVAL * hosts.saturating_pow(2));
+        // Hosts that start together must not all search at once.
+        let phase = (self.deps.consensus.node().raft_id() % 1000) as u32;
+        let first = || match hosts <= SMALL_CLUSTER {
+            true => now,
+            false => now + interval / 1000 * phase,
+        };
+        let is_due = now >= *directory.search_at.get_or_insert_with(first);
         if is_due {
-            directory.searched_at = Some(Instant::now());
+            directory.search_at = Some(now + interval);
         }
         is_due
     }
