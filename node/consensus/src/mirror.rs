@@ -144,6 +144,8 @@ struct GroupView {
     /// The arrival time of the last update, and its age at that time.
     last_update: Option<(Instant, Duration)>,
     source: Option<NodeId>,
+    /// The last term in which this node looked for another source than the leader.
+    left_leader_in: Option<u64>,
     saved: Option<(Instant, u64)>,
     roster: usize,
     /// How often the time for a response is doubled.
@@ -253,9 +255,15 @@ impl Mirror {
         }
     }
 
-    /// Returns the member that sent the last fresh update, if it is still known.
+    /// Returns the member that sent the last fresh update, if it is still known. Once per term it
+    /// passes over the leader: a poll that waits at a dead leader would not learn of its successor.
     fn source(&self) -> Option<Peer> {
-        let known = lock(&self.known);
+        let mut known = lock(&self.known);
+        let term = known.group.term;
+        let is_leader = known.group.leader == Some(known.source?);
+        if is_leader && known.left_leader_in.replace(term) != Some(term) {
+            return None;
+        }
         let mut trusted = known.trusted();
         trusted.find(|p| known.source == Some(p.node)).cloned()
     }
@@ -355,15 +363,15 @@ impl Mirror {
         }
     }
 
-    /// Returns the preferred sources (the last one used, then members that gossip reports alive)
-    /// and the remaining members.
+    /// Returns the preferred sources (the last one used and members that gossip reports alive) and
+    /// the remaining members. The leader comes last.
     fn sources(&self, alive: &[Peer], me: &NodeId) -> (Vec<Peer>, Vec<Peer>) {
         let known = lock(&self.known);
         let mut all: Vec<Peer> = known.trusted().cloned().collect();
         let mut seen = std::collections::BTreeSet::from([*me]);
         all.retain(|p| seen.insert(p.node));
         shuffle(&mut all);
-        all.sort_by_key(|p| known.source != Some(p.node));
+        all.sort_by_key(|p| known.group.leader == Some(p.node));
         let is_preferred =
             |p: &Peer| known.source == Some(p.node) || alive.iter().any(|a| a.node == p.node);
         all.into_iter().partition(is_preferred)

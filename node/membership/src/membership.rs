@@ -391,10 +391,14 @@ impl Membership {
             self.forward(to, &packet, out);
         }
         while let Some((after, timer)) = self.runtime.to_schedule() {
-            // `probes` runs the probe cycle.
-            if !matches!(timer, foca::Timer::ProbeRandomMember(_)) {
-                self.timers.set(self.now + after, Alarm::Foca(timer));
-            }
+            let after = match timer {
+                // `probes` runs the probe cycle.
+                foca::Timer::ProbeRandomMember(_) => continue,
+                // A slow node sends fewer and fuller packets, instead of adding to the overload.
+                foca::Timer::PeriodicGossip(_) => after.mul_f64(self.timeout_factor()),
+                _ => after,
+            };
+            self.timers.set(self.now + after, Alarm::Foca(timer));
         }
         for notification in notifications {
             self.handle_notification(notification, out);

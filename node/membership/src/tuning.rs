@@ -1,6 +1,7 @@
 //! Gossip timing, scaled by the cluster's size.
 
 use crate::membership::MAX_PACKET_BYTES;
+use crate::neighbors::MAX_NEIGHBORS;
 use foca::{Config, PeriodicParams};
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
@@ -81,13 +82,13 @@ impl Tuning {
                 num_members: at_least_one(n),
             })
         };
+        // An update needs O(log n) transmissions (SWIM section 4.1), but no more than 1 per neighbor.
+        let transmissions = MAX_NEIGHBORS.min((4.0 * (magnitude(size) + 1.0)) as usize);
         Config {
             probe_period: self.probe_period,
             probe_rtt: self.probe_rtt,
             num_indirect_probes: at_least_one(3),
-            // An update needs O(log n) transmissions (SWIM section 4.1).
-            max_transmissions: NonZeroU8::new((4.0 * (magnitude(size) + 1.0)) as u8)
-                .unwrap_or(NonZeroU8::MIN),
+            max_transmissions: NonZeroU8::new(transmissions as u8).unwrap_or(NonZeroU8::MIN),
             suspect_to_down_after: self.suspicion_timeout(size),
             remove_down_after: Some(self.forget_after),
             max_packet_size: at_least_one(MAX_PACKET_BYTES),

@@ -4,10 +4,10 @@
 use super::{NodeInfo, Shared};
 use crate::support::next_tick;
 use hale_consensus::LedgerEvent;
-use hale_membership::{Contact, Event};
+use hale_membership::{Contact, Event, Profile};
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
@@ -24,6 +24,9 @@ const MAX_CONTACTS: usize = 8;
 const DISCONNECT_DELAY: Duration = Duration::from_millis(300);
 /// Interval at which the profile and the address book are refreshed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(6);
+/// The minimum interval between advertisements of the audit log's head, per member. Every node
+/// verifies and forwards each one.
+const HEAD_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(400);
 
 pub(super) fn spawn(on: &Handle, shared: &Arc<Shared>, info: &NodeInfo) {
     on.spawn(discover_peers(Arc::downgrade(shared)));
@@ -148,23 +151,32 @@ async fn refresh(shared: Weak<Shared>, info: NodeInfo) {
             return;
         };
         let profile = info.profile(&shared.consensus);
-        if last.as_ref() != Some(&profile) {
+        let members = u32::try_from(shared.members.alive_count()).unwrap_or(u32::MAX);
+        let is_due = |(at, sent): &(Instant, Profile)| {
+            let is_head_due = at.elapsed() >= HEAD_INTERVAL_PER_MEMBER * members;
+            let mut expected = sent.clone();
+            if !is_head_due {
+                expected.chain = profile.chain;
+            }
+            expected != profile
+        };
+        if last.as_ref().is_none_or(is_due) {
             shared.gossip.send(Event::Profile(profile.clone())).await;
-            last = Some(profile);
+            last = Some((Instant::now(), profile));
         }
-        let consensus = &shared.consensus;
-        let roster = consensus.read_stale(|l| l.roster().count());
+        let roster = shared.consensus.read_stale(|l| l.roster().count());
         let revision = Some((shared.members.revision(), roster));
         if std::mem::replace(&mut saved, revision) == revision {
             continue;
         }
-        let seen = shared.members.others(&shared.key.node_id());
-        shared
-            .network
-            .book
-            .update(seen.into_iter().map(|c| (c.node, c.addr)), |node| {
-                consensus.read_stale(|l| l.is_enrolled(node))
-            });
+        // Saving syncs the disk, which must not hold up probes and heartbeats on this thread.
+        let saving = tokio::task::spawn_blocking(move || {
+            let seen = shared.members.others(&shared.key.node_id());
+            let is_enrolled = |node: &_| shared.consensus.read_stale(|l| l.is_enrolled(node));
+            let addresses = seen.into_iter().map(|c| (c.node, c.addr));
+            shared.network.book.update(addresses, is_enrolled);
+        });
+        drop(saving.await);
     }
 }
 

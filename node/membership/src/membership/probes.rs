@@ -239,8 +239,9 @@ impl Membership {
             self.send(&down, Message::TurnUndead, out);
             return self.apply(down, out);
         }
-        // Tell the member itself, so that it can refute at once (Lifeguard's "buddy system").
-        self.send(&member, Message::Gossip, out);
+        // The probe tells the member of the suspicion, and its acknowledgement carries the
+        // refutation (Lifeguard's "buddy system").
+        self.send(&member, Message::Ping(self.probes.number), out);
         let step = left.min(self.settings.tuning.probe_period);
         let (at, left) = (self.now + self.stretched(step, Some(&member)), left - step);
         self.timers.set(at, Alarm::Suspicion { member, left });
