@@ -93,7 +93,7 @@ pub async fn run(
     let mut hosts = Hosts::create(plan, &mut progress).await?;
     let start = Instant::now();
     progress("clients start writing and contending for leases");
-    let workload = Workload::start(&hosts);
+    let workload = Workload::start(&hosts, plan.wide_area);
     let sampler = audit::Sampler::start(&hosts, start);
     let (mut done, mut left_out) = (vec![], vec![]);
     for step in scenario::plan(plan.seed, plan.hosts, plan.pause, plan.scenario) {
@@ -133,6 +133,8 @@ pub async fn run(
         hosts.failed.extend(misplaced);
     }
     let seen = workload.end().await;
+    // The verdict downloads every host's whole audit log.
+    hosts.network.iter_mut().for_each(network::Network::gather);
     let mut verdict = verdict::of(&hosts, &seen, sampler, start).await?;
     verdict.violations.append(&mut hosts.failed);
     let log = std::mem::take(&mut verdict.log);

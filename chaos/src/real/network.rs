@@ -137,10 +137,16 @@ impl Network {
         format!("iifname \"{from}\" oifname \"{to}\" drop\n")
     }
 
-    /// Puts a wide-area network between all hosts, for as long as they exist.
+    /// Puts a wide-area network between all hosts, until [`Self::gather`].
     pub(super) fn spread_out(&mut self) -> Result<(), String> {
         self.is_wide_area = true;
         (0..self.hosts).try_for_each(|host| self.insert_link(host, WIDE_AREA_LINK))
+    }
+
+    /// Ends a wide-area network, and every other impairment.
+    pub(super) fn gather(&mut self) {
+        self.is_wide_area = false;
+        self.heal();
     }
 
     /// Adds impairments to a host's link until [`Self::heal`].

@@ -25,6 +25,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 const VIEW_PAUSE: Duration = Duration::from_millis(400);
 /// The pause between run requests to one host.
 const HOLD_PAUSE: Duration = Duration::from_millis(1_500);
+/// The same on a wide-area network, where a run takes seconds and a backlog would grow without end.
+const WIDE_AREA_HOLD_PAUSE: Duration = Duration::from_secs(15);
 /// The pause between scans for expired keys.
 const SWEEP_PAUSE: Duration = Duration::from_secs(5);
 
@@ -104,7 +106,11 @@ fn key(generation: u64) -> String {
 }
 
 impl Workload {
-    pub(super) fn start(hosts: &Hosts) -> Self {
+    pub(super) fn start(hosts: &Hosts, is_wide_area: bool) -> Self {
+        let hold_pause = match is_wide_area {
+            true => WIDE_AREA_HOLD_PAUSE,
+            false => HOLD_PAUSE,
+        };
         let shared = Arc::new(Shared {
             start: Instant::now(),
             clients: (0..hosts.all.len()).map(|n| hosts.client(n)).collect(),
@@ -118,7 +124,7 @@ impl Workload {
         tasks.extend((0..WRITERS).map(|k| tokio::spawn(write(k, share()))));
         tasks.extend((0..READERS).map(|k| tokio::spawn(read(k, share()))));
         for host in 0..hosts.all.len() {
-            tasks.push(tokio::spawn(hold(host, share())));
+            tasks.push(tokio::spawn(hold(host, hold_pause, share())));
             tasks.push(tokio::spawn(watch(host, share())));
         }
         Self { shared, tasks }
@@ -240,7 +246,7 @@ async fn sweep(shared: Arc<Shared>) {
 }
 
 /// Requests runs on a host, cycling through the leases.
-async fn hold(host: usize, shared: Arc<Shared>) {
+async fn hold(host: usize, pause: Duration, shared: Arc<Shared>) {
     for n in (host..).take_while(|_| shared.is_running()) {
         let name = LEASES[n % LEASES.len()];
         let path = format!("/v1/playbooks/hold_{name}/run");
@@ -248,7 +254,7 @@ async fn hold(host: usize, shared: Arc<Shared>) {
         if shared.clients[host].post(&path, &body).await.is_some() {
             lock(&shared.seen).runs += 1;
         }
-        tokio::time::sleep(HOLD_PAUSE).await;
+        tokio::time::sleep(pause).await;
     }
 }
 
