@@ -59,7 +59,8 @@ fn the_first_admin_administers_the_cluster_and_no_local_token_does() {
         Some(1)
     );
 
-    fleet.members.iter_mut().for_each(Member::stop);
+    // The voter stops last, so that it keeps its seat.
+    fleet.members.iter_mut().rev().for_each(Member::stop);
     let first = &mut fleet.members[0];
     cli(first, "recover --as-sole-voter --yes").succeeded();
     first.run();
