@@ -75,7 +75,7 @@ impl Survey {
     /// Returns whether a recovery would achieve nothing. A sole voter has its quorum, so it needs
     /// one only to exempt its local token after the last admin's token was lost.
     pub fn is_needless(&self) -> bool {
-        self.voters.len() == 1 && !(self.is_confined && self.voters[0].node == self.node)
+        self.voters.len() == 1 && self.voters[0].node == self.node && !self.is_confined
     }
 }
 
