@@ -450,7 +450,10 @@ impl RaftNetwork<Types> for Connection {
         let started = Instant::now();
         let appended = tokio::time::timeout(timeout, self.append(rpc, timeout));
         let timed_out = |_| RPCError::Network(NetworkError::new(&TransportError::TimedOut));
-        let reply = appended.await.unwrap_or_else(|e| Err(timed_out(e)));
+        let reply = match appended.await {
+            Ok(reply) => reply,
+            Err(elapsed) => Err(timed_out(elapsed)),
+        };
         match reply {
             Err(RPCError::Network(_)) if count > 0 => self.max_entries = count.div_ceil(2),
             Ok(AppendEntriesResponse::Success) if is_cut => {
