@@ -413,7 +413,10 @@ impl Membership {
 
     fn handle_notification(&mut self, notification: OwnedNotification<Id>, out: &mut Vec<Effect>) {
         match notification {
-            OwnedNotification::MemberUp(id) => out.push(Effect::Up(id.contact)),
+            OwnedNotification::MemberUp(id) => {
+                self.note_arrival(id.contact.node);
+                out.push(Effect::Up(id.contact));
+            }
             OwnedNotification::MemberDown(id) => {
                 out.push(Effect::Down(id.contact));
                 // The report may be false, and two nodes that consider each other down stop
@@ -422,8 +425,11 @@ impl Membership {
                     self.timers.set(self.now, Alarm::Announce(id.contact));
                 }
             }
-            OwnedNotification::Rename(before, after) if before.contact != after.contact => {
-                out.push(Effect::Up(after.contact));
+            OwnedNotification::Rename(before, after) => {
+                self.note_arrival(after.contact.node);
+                if before.contact != after.contact {
+                    out.push(Effect::Up(after.contact));
+                }
             }
             // Fetch the first peer's full state now. SWIM alone gives a new node only as many
             // members as fit in a few packets.

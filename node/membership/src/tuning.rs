@@ -8,6 +8,11 @@ use std::time::Duration;
 
 /// Above this many members, an idle cluster exchanges its full state less often.
 const MEMBERS_PER_EXCHANGE_PERIOD: f64 = 50.0;
+/// Up to this many members, a node starts quickly enough to need no grace period.
+const SMALL_CLUSTER: usize = 20;
+/// The grace period after a start, in probe periods for each further member.
+const GRACE_PER_MEMBER: f64 = 0.5;
+const MAX_GRACE_PERIODS: f64 = 120.0;
 
 /// The timing parameters of gossip.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -65,6 +70,13 @@ impl Tuning {
     pub(crate) fn suspicion_timeout(&self, size: usize) -> Duration {
         self.probe_period
             .mul_f64(self.suspicion * magnitude(size).max(1.0))
+    }
+
+    /// Returns how long a member that has just come up is not suspected. It has to load the ledger
+    /// and verify every other member, so it is at its slowest when it meets its neighbors.
+    pub(crate) fn start_grace(&self, size: usize) -> Duration {
+        let periods = size.saturating_sub(SMALL_CLUSTER) as f64 * GRACE_PER_MEMBER;
+        self.probe_period.mul_f64(periods.min(MAX_GRACE_PERIODS))
     }
 
     /// Returns the interval between exchanges in an idle cluster. An exchange lists every member,

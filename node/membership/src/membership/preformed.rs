@@ -28,6 +28,7 @@ impl Membership {
             while node.foca.custom_broadcast_backlog() > 0 && node.foca.num_members() > 0 {
                 node.drive(&mut effects, |f, r| f.gossip(r));
             }
+            node.probes.arrivals.clear();
             node.counts = super::Counts::default();
         }
     }

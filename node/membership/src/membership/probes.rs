@@ -39,6 +39,8 @@ pub(super) struct Probes {
     /// Whether the latest probe can still succeed in time.
     is_waiting: bool,
     unanswered: VecDeque<Probe>,
+    /// The members that came up recently, oldest first, each with the time at which it did.
+    pub(super) arrivals: VecDeque<(Duration, NodeId)>,
 }
 
 impl Membership {
@@ -51,6 +53,20 @@ impl Membership {
     fn stretched(&self, timeout: Duration, target: Option<&Member<Id>>) -> Duration {
         let node = target.map(|member| &member.id().contact.node);
         timeout.mul_f64(self.health.factor(self.now, node))
+    }
+
+    /// Starts the grace period of a member that has come up or restarted.
+    pub(super) fn note_arrival(&mut self, node: NodeId) {
+        let longest = self.settings.tuning.start_grace(usize::MAX);
+        let arrivals = &mut self.probes.arrivals;
+        arrivals.retain(|(at, other)| *other != node && *at + longest > self.now);
+        arrivals.push_back((self.now, node));
+    }
+
+    fn is_starting(&self, member: &Member<Id>) -> bool {
+        let grace = self.settings.tuning.start_grace(self.tuned_for);
+        let mut arrivals = self.probes.arrivals.iter();
+        arrivals.any(|(at, node)| *node == member.id().contact.node && *at + grace > self.now)
     }
 
     /// Returns the members for which this node runs a countdown.
@@ -116,7 +132,9 @@ impl Membership {
             {
                 self.health.penalize(self.now);
             }
-            self.suspect(&probe.target, out);
+            if !self.is_starting(&probe.target) {
+                self.suspect(&probe.target, out);
+            }
         }
         self.probe_next(out);
         let target = self.probes.unanswered.back().map(|probe| &probe.target);
@@ -146,6 +164,10 @@ impl Membership {
         let target = *probe.target.id();
         let mut others = self.neighbors.all();
         others.retain(|id| id.contact.node != target.contact.node);
+        // Each helper would cost a starting member another handshake.
+        if self.is_starting(&probe.target) {
+            others.clear();
+        }
         let mut helpers = vec![];
         for _ in 0..INDIRECT_PROBES.min(others.len()) {
             let helper = others.swap_remove(self.rng.below(others.len()));

@@ -196,6 +196,23 @@ fn one_slow_member_does_not_hide_the_death_of_another() {
 }
 
 #[test]
+fn a_member_that_starts_slowly_in_a_large_cluster_is_not_suspected_until_its_grace_ends() {
+    let mut fleet = Fleet::formed(60);
+    let joiner = key(60).node_id();
+    lock(&fleet.roster).insert(joiner);
+    let everyone = Vec::from_iter(fleet.hosts.keys().copied());
+    for node in everyone {
+        fleet.give(node, full_state(&[id(60)]));
+    }
+    let grace = Tuning::default().start_grace(61);
+    fleet.run(grace - secs(1));
+    let suspicions = |host: &Host| host.membership.counts().suspicions;
+    assert_eq!(fleet.hosts.values().map(suspicions).sum::<u64>(), 0);
+    fleet.run(secs(20));
+    assert_eq!(fleet.downs, [joiner].into());
+}
+
+#[test]
 fn a_pause_of_the_whole_cluster_causes_no_death() {
     for (phase, pause) in [(1, 4), (35, 30), (70, 600)] {
         let mut fleet = Fleet::formed(5);
