@@ -113,8 +113,12 @@ impl Context {
 
     /// Accepts an idle heartbeat from the leader if this node has applied the same entries.
     pub(crate) fn serve_idle(&self, running: &Running, from: &NodeId, last: LogId) -> Reply {
-        let applied = running.raft.metrics().borrow().last_applied;
-        if !running.leads(from) || applied != Some(last) {
+        let (leader, applied) = {
+            let metrics = running.raft.metrics();
+            let m = metrics.borrow();
+            (m.current_leader, m.last_applied)
+        };
+        if leader != Some(from.raft_id()) || applied != Some(last) {
             return Reply::Unable("this node is not in step with the sender".into());
         }
         self.role.record_leader_contact();

@@ -5,8 +5,11 @@
 //! Updates are accepted only from known members, according to the last update or this node's own
 //! log. A new membership is learned from them, or as `membership_hints` describes.
 
+mod copy;
 #[cfg(test)]
 mod tests;
+
+pub use copy::Copy;
 
 use crate::context::Context;
 use crate::ledger::{Ledger, LedgerEvent};
@@ -15,11 +18,10 @@ use crate::network::{LedgerUpdate, Reply, Request, RpcFailure, TransportError};
 use crate::recovery;
 use crate::store::event_bus::EventBus;
 use crate::store::live_ledger::LiveLedger;
-use crate::store::{StoreError, blocking, machine, read_file, write_file};
+use crate::store::{StoreError, blocking, machine};
 use crate::types::{Group, Peer};
+use hale_model::NodeId;
 use hale_model::sync::lock;
-use hale_model::{Digest, NodeId, wire};
-use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -58,80 +60,6 @@ const PAUSE_PER_MEMBER: Duration = Duration::from_millis(4);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Up to this many members, neither polls nor saves are delayed.
 const SMALL_ROSTER: usize = 20;
-
-const MAGIC: [u8; 4] = *b"HMIR";
-const VERSION: u8 = 1;
-const HEADER_BYTES: usize = 4 + 1 + 32;
-
-/// The ledger's state and Raft membership at a log index, as stored or sent to a joining node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Copy {
-    /// The last applied log index.
-    pub applied: u64,
-    /// The state, as [`Ledger::encode`] writes it.
-    pub state: Vec<u8>,
-    /// The Raft membership.
-    pub group: Group,
-}
-
-impl Copy {
-    /// Decodes the ledger.
-    ///
-    /// # Errors
-    /// Fails if the state is malformed, damaged or of a newer version.
-    pub fn ledger(&self) -> Result<Ledger, crate::StateError> {
-        Ledger::decode(&self.state)
-    }
-
-    /// Writes the copy to a node's ledger directory.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be written.
-    pub fn write(&self, dir: &Path) -> Result<(), StoreError> {
-        std::fs::create_dir_all(dir).map_err(StoreError::io(dir))?;
-        let path = dir.join("copy");
-        let bytes = self.to_bytes();
-        let bytes = bytes.map_err(|e| StoreError::damaged(&path, e))?;
-        write_file(&path, &bytes).map_err(StoreError::io(&path))
-    }
-
-    /// Encodes the file's contents.
-    pub(crate) fn to_bytes(&self) -> Result<Vec<u8>, wire::WireError> {
-        let body = wire::encode(self)?;
-        let sum = Digest::of(&body);
-        Ok([&MAGIC[..], &[VERSION], sum.as_bytes(), &body].concat())
-    }
-
-    /// Reads the copy in a directory, if there is one.
-    ///
-    /// # Errors
-    /// Fails if the file is unreadable or damaged.
-    pub fn read(dir: &Path) -> Result<Option<Self>, StoreError> {
-        let path = dir.join("copy");
-        let bytes = read_file(&path)?;
-        bytes.map(|bytes| Self::parse(&path, &bytes)).transpose()
-    }
-
-    /// Decodes the file's contents.
-    pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<Self, StoreError> {
-        let damaged = |what: &str| StoreError::damaged(path, what);
-        let (head, body) = bytes
-            .split_at_checked(HEADER_BYTES)
-            .ok_or_else(|| damaged("the file is truncated"))?;
-        if head[..4] != MAGIC {
-            return Err(damaged("the file is not a ledger copy"));
-        }
-        if head[4] != VERSION {
-            let found = format!("copy {}", head[4]);
-            let path = path.to_owned();
-            return Err(StoreError::Newer { path, found });
-        }
-        if Digest::of(body).as_bytes() != &head[5..] {
-            return Err(damaged("checksum mismatch"));
-        }
-        wire::decode(body).map_err(|e| StoreError::damaged(path, e))
-    }
-}
 
 #[derive(Default)]
 struct GroupView {
@@ -278,14 +206,17 @@ impl Mirror {
         })
     }
 
-    /// Adopts the state that this node applied as a Raft member, if that is newer.
-    fn catch_up_with(&self, own: &LiveLedger) {
-        if own.applied() > self.ledger.applied() {
+    /// Adopts the state that this node applied as a Raft member, if that is newer. Returns
+    /// whether it was.
+    fn catch_up_with(&self, own: &LiveLedger) -> bool {
+        let is_newer = own.applied() > self.ledger.applied();
+        if is_newer {
             let state = own.read().clone();
             let applied = own.applied();
             *self.ledger.write() = state;
             self.ledger.set_applied(applied);
         }
+        is_newer
     }
 
     /// Applies a member's update for the log indexes after `after`. Returns whether it was
@@ -515,8 +446,13 @@ pub(crate) async fn run(ctx: Arc<Context>) {
 
 /// Polls the known members in turn. Returns whether one sent a fresh update.
 async fn poll_members(ctx: &Context) -> bool {
-    ctx.mirror.catch_up_with(&ctx.ledger);
+    let is_log_newer = ctx.mirror.catch_up_with(&ctx.ledger);
     if let Ok(running) = ctx.running() {
+        // The last report predates the change that took this node out of the group, and would
+        // make it reject the new leader.
+        if is_log_newer {
+            ctx.mirror.learn(running.group());
+        }
         ctx.mirror.set_own_group(running.group());
     }
     // The list of live nodes is long, and needed only to find another source.

@@ -8,6 +8,7 @@ use crate::{Copy, StateError};
 use hale_model::NodeId;
 use hale_model::ledger::LedgerError;
 use hale_model::sync::lock;
+use openraft::ServerState;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -100,10 +101,13 @@ impl Running {
         membership.get_node(&m.current_leader?).cloned()
     }
 
-    /// Returns whether `node` is the leader according to the local log.
-    pub(crate) fn leads(&self, node: &NodeId) -> bool {
-        let leader = self.raft.metrics().borrow().current_leader;
-        leader == Some(node.raft_id())
+    /// Returns whether this node is the leader. One that has left the group and resigned hears of no
+    /// later term, so openraft would name it as the leader for ever.
+    pub(crate) fn leads(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let m = metrics.borrow();
+        let is_member = m.membership_config.membership().get_node(&m.id).is_some();
+        m.current_leader == Some(m.id) && (is_member || m.state == ServerState::Leader)
     }
 
     /// Returns whether `node` is a voter according to the local log; `None` if it is not a member.
@@ -171,7 +175,7 @@ impl Context {
         let Some(votes) = running.is_voter(&self.me.node) else {
             return false;
         };
-        running.leads(&self.me.node)
+        running.leads()
             || self.role.silence() < self.contact_timeout()
             || votes && running.group().voters.len() == 1
     }
@@ -219,7 +223,7 @@ impl Context {
 
     /// Returns whether this node is the leader.
     pub(crate) fn leads(&self) -> bool {
-        self.running().is_ok_and(|r| r.leads(&self.me.node))
+        self.running().is_ok_and(|r| r.leads())
     }
 
     /// Returns whether this node leads a group that has other members.

@@ -20,12 +20,15 @@ pub(super) fn assert_writes_and_verifies(fleet: &Fleet, node: usize, trust: &str
     wait_for("a write is committed", SETTLE_TIMEOUT, || {
         member.post_ok("/v1/budgets", &budget)
     });
-    let export = wait_for("the voters cosign the log", SETTLE_TIMEOUT, || {
-        Some(member.cli(&["audit", "export"])).filter(|output| output.success())
+    // During a change of the voters, an export ends with entries that are not cosigned yet.
+    let path = wait_for("the voters cosign the log", SETTLE_TIMEOUT, || {
+        let export = member.cli(&["audit", "export"]).stdout;
+        let path = fleet.scratch.write("export", export).display().to_string();
+        let verdict = member.cli(&["audit", "verify", &path, "--trust", trust]);
+        verdict.success().then_some(path)
     });
-    let path = fleet.scratch.write("export", export.stdout);
     if let Some(auditor) = Auditor::find("a log with changes of members") {
-        auditor.expect(0, "the export", &[path.to_str().unwrap(), "--trust", trust]);
+        auditor.expect(0, "the export", &[&path, "--trust", trust]);
     }
 }
 
@@ -36,7 +39,8 @@ fn stop_together(fleet: &mut Fleet, is_stopped: impl Fn(&Member) -> bool) {
         }
     });
     for member in &fleet.members {
-        assert!(!member.log().contains("timed out handing over"));
+        let log = member.log();
+        assert!(!log.contains("timed out handing over"), "{log}");
     }
 }
 
@@ -94,7 +98,9 @@ fn a_founder_that_may_not_vote_gives_up_its_seat_and_status_names_the_shortage()
         let roles = fleet.raft_roles(&fleet.members[2]);
         roles == Some((vec!["host-3".into()], vec!["host-2".into()]))
     });
-    assert_writes_and_verifies(&fleet, 2, &trust);
+    for node in [2, 1, 0] {
+        assert_writes_and_verifies(&fleet, node, &trust);
+    }
     let members = fleet.members[2].cli(&["members", "--json"]).json();
     assert_eq!(
         [0, 1, 2].map(|n| json!([members[n]["voter"], members[n]["ephemeral"]])),

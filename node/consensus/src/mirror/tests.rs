@@ -9,7 +9,7 @@ use crate::{ChainStore, recovery};
 use hale_model::chain::Entry;
 use hale_model::ledger::{Command, EntryKind, Signed};
 use hale_model::port::Later;
-use hale_model::{HostName, Keypair, canonical};
+use hale_model::{Digest, HostName, Keypair, canonical};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
