@@ -45,10 +45,11 @@ impl Host {
             .sum::<f64>() as u64
     }
 
+    /// Returns the allocated memory in use. Pages of the executable that are loaded later do not count.
     fn resident(&self) -> u64 {
         let status = format!("/proc/{}/status", self.process.pid());
         let status = std::fs::read_to_string(status).unwrap_or_default();
-        let line = status.lines().find(|l| l.starts_with("VmRSS:"));
+        let line = status.lines().find(|l| l.starts_with("RssAnon:"));
         let kib = line.and_then(|l| l.split_whitespace().nth(1)?.parse::<u64>().ok());
         kib.unwrap_or(0) << 10
     }
