@@ -12,6 +12,8 @@ from typing import Any
 import machine
 
 REQUEST_TIMEOUT = 10
+# The nodes share a kernel, so each would diagnose the load of all others as its own incident.
+HALE_CONFIG = '[[baseline.overrides]]\nseries = "*"\nignore = true\n'
 
 
 class Node:
@@ -112,8 +114,9 @@ class Hale(System):
             machine.directory(data)
             (data / "ballast").touch()
             (data / "ballast.last").touch()
+            (node.home / "hale.toml").write_text(HALE_CONFIG)
         flags = ["--data-dir", str(data), "--host", node.name, "--bind", node.address]
-        flags += ["--listen", node.api, "--mode", "observe"]
+        flags += ["--listen", node.api, "--mode", "observe", "--config", "hale.toml"]
         env = {"HALE_DISCOVER": "false"}
         if seed:
             env["HALE_JOIN_TOKEN"] = self.join_token
