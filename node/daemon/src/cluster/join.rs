@@ -32,8 +32,7 @@ const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first and the longest delay between passes over all seeds.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
-/// How long to wait for the port to be free again. Closed connections hold it while they drain, for
-/// 3 probe timeouts (RFC 9000 §10.2), which can be seconds on a slow path or host.
+/// How long to wait for the port to be free again.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An error in joining a cluster.
@@ -149,7 +148,7 @@ pub(crate) async fn join(params: JoinParams<'_>) -> Result<(), JoinError> {
     joined
 }
 
-/// Waits for the port. The transport's task releases it shortly after the last handle is dropped.
+/// Waits for the port. The transport's tasks release it shortly after it is closed.
 async fn wait_for_port(port: SocketAddr) {
     let started = Instant::now();
     while std::net::UdpSocket::bind(port).is_err() && started.elapsed() < PORT_RELEASE_TIMEOUT {
