@@ -387,5 +387,5 @@ async fn closing_frees_the_port_although_connections_still_exist() {
     let _link = a.link(peer(&b), Lane::Main).await.unwrap();
     let port = a.local_addr().unwrap();
     a.close().await;
-    until(|| std::net::UdpSocket::bind(port).is_ok()).await;
+    until(|| UdpSocket::bind(port).is_ok()).await;
 }
