@@ -380,11 +380,11 @@ async fn the_join_lane_can_be_closed_and_exports_a_shared_secret() {
 }
 
 #[tokio::test]
-async fn closing_frees_the_port_although_connections_still_exist() {
+async fn closing_frees_the_port_before_the_endpoint_is_dropped() {
     let members = roster(&[1, 2]);
     let (a, _arrivals) = start(config(1, &members));
     let b = start_echoing(config(2, &members));
-    let _link = a.link(peer(&b), Lane::Main).await.unwrap();
+    a.link(peer(&b), Lane::Main).await.unwrap();
     let port = a.local_addr().unwrap();
     a.close().await;
     until(|| UdpSocket::bind(port).is_ok()).await;
