@@ -3,11 +3,12 @@
 from .database import database_disk_full, database_host_dies, database_stopped
 from .day import ordinary_day
 from .fleet import bad_release_on_one_host, one_approval, useful_restart, useless_restart
-from .quorum import outage_without_quorum
+from .quorum import outage_without_quorum, scale_in
 
 ALL = [
     ordinary_day,
     outage_without_quorum,
+    scale_in,
     database_stopped,
     database_host_dies,
     database_disk_full,

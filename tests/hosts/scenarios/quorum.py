@@ -1,5 +1,6 @@
 """A node that cannot act must still page."""
 
+from host import wait_for
 from lab import each
 from traffic import status
 
@@ -22,3 +23,19 @@ def outage_without_quorum(lab):
     lab.wait_until_serving(survivor)
     for page in lab.receivers.pages():
         lab.wait_until_resolved(page)
+
+
+def scale_in(lab):
+    """Stopping 2 of 3 nodes cleanly sends no page, and the last one still fixes a crash."""
+    lab.start()
+    survivor, others = lab.web[0], [lab.db, lab.web[1]]
+    lab.step("stop 2 of the 3 nodes at once")
+    each(others, lambda host: host.run("systemctl stop hale"))
+    lab.step(f"the shop crashes on {survivor.name}")
+    survivor.crash("shop")
+    wait_for("a run is recorded", lambda: lab.runs(survivor))
+    lab.wait_until_serving(survivor)
+    lab.step("start the nodes")
+    each(others, lambda host: host.run("systemctl start hale"))
+    survivor.wait_until("hale voters | grep -q 'quorum 2 of 3'")
+    lab.expect(not lab.receivers.pages(), "a page was sent")
