@@ -278,8 +278,8 @@ impl Endpoint {
             .quinn
             .close(VarInt::from_u32(Reason::Stopping as u32), b"stopping");
         let _ = tokio::time::timeout(Duration::from_secs(1), self.0.quinn.wait_idle()).await;
-        // Closed connections drain for 3 probe timeouts (RFC 9000 §10.2), which can be a minute on
-        // an overloaded path, so they move to another port. quinn also keeps its previous socket.
+        // Closed connections hold the socket while they drain (RFC 9000 §10.2), so they move to
+        // another port. They move twice, because quinn also keeps its previous socket.
         for _ in 0..2 {
             let spare = UdpSocket::bind((self.0.config.bind.ip(), 0));
             let _ = spare.and_then(|socket| self.0.quinn.rebind(socket));

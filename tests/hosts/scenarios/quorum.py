@@ -1,4 +1,4 @@
-"""A node that cannot act must still page."""
+"""The last running node of three must either act or page."""
 
 from host import wait_for
 from lab import each
