@@ -107,6 +107,10 @@ pub(in crate::facts) fn row(line: &str) -> Option<&'static Row> {
     if line.contains("Can't open PID file") {
         return None;
     }
+    // nginx's last line after it has retried a port. Only the lines before it name the address.
+    if line.contains("still could not bind()") {
+        return None;
+    }
     let row = ROWS.iter().find(|row| row.meaning.matches(line))?;
     // A server removes its socket when it stops.
     if row.kind == Kind::MissingFile && CONNECTING.matches(line) && SOCKET.matches(line) {
@@ -164,6 +168,7 @@ mod tests {
             "shop.service: Main process exited, code=killed, status=9/KILL",
             "shop.service: Failed with result 'exit-code'.",
             "shop.service: Can't open PID file /run/shop.pid (yet?) after start: No such file or directory",
+            "nginx: [emerg] still could not bind()",
             "LOG:  database system is ready to accept connections",
             "ERROR 2006 (HY000): MySQL server has gone away",
             "psycopg2.InterfaceError: connection already closed",
