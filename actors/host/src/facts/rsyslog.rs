@@ -22,7 +22,7 @@ const LOG_BYTES: usize = 1 << 20;
 pub struct Rsyslog {
     /// The configured input sockets that are bound, but whose file was deleted; at most 20.
     pub deleted_sockets: Vec<String>,
-    /// Whether its latest message about forwarding says that it is suspended.
+    /// Whether its latest message about forwarding since its start says that it is suspended.
     pub is_suspended: bool,
     /// The servers that it is configured to forward to over TCP, checked as in `facts.peers`.
     pub destinations: Peers,
@@ -99,9 +99,12 @@ fn has_volatile_queue(config: &str) -> bool {
     is_set(r#"resumeRetryCount["=\s]*(-|0*[1-9])"#) && !is_set(r#"saveOnShutdown["=\s]*(on)"#)
 }
 
-/// Returns what the first message about the state of forwarding says.
+/// Returns what the first message about the state of forwarding says. A suspension ends with the process.
 fn is_suspended<'a>(mut newest_first: impl Iterator<Item = &'a str>) -> Option<bool> {
     newest_first.find_map(|line| {
+        if line.contains("[origin software=\"rsyslogd\"") && line.ends_with("] start") {
+            return Some(false);
+        }
         let (before, _) = line.split_once(" (module 'builtin:omfwd')")?;
         (before.ends_with("suspended") || before.ends_with("resumed"))
             .then(|| before.ends_with("suspended"))
@@ -163,5 +166,9 @@ mod tests {
             Some(true)
         );
         assert_eq!(is_suspended([resumed, suspended].into_iter()), Some(false));
+
+        let start = r#"[origin software="rsyslogd" swVersion="8.2302.0" x-pid="71"] start"#;
+        assert_eq!(is_suspended([start, suspended].into_iter()), Some(false));
+        assert_eq!(is_suspended([suspended, start].into_iter()), Some(true));
     }
 }
