@@ -1,7 +1,8 @@
 //! The variables available to playbook expressions, and the masking of secrets in stored data.
 
 use crate::journal::Phase;
-use hale_model::{Anomaly, Incident, LogLine};
+use hale_model::signal::SignalLabels;
+use hale_model::{Anomaly, Event, Incident, LogLine};
 use hale_playbooks::facts::FACTS;
 use hale_playbooks::{Env, Expr};
 use serde_json::{Map, Value, json};
@@ -103,7 +104,7 @@ pub fn of_incident(incident: &Incident) -> Value {
         "recurrence": incident.recurrence_30d,
         "metric": reading.map(|r| &r.series.metric),
         "series": reading.map(|r| r.series.to_string()),
-        "labels": reading.map(|r| json!(r.series.labels)).unwrap_or_else(|| json!({})),
+        "labels": labels(incident),
         "value": reading.map(|r| r.value),
         "sigma": reading.map(|r| r.sigma),
         "expected": reading.map(|r| r.baseline.expected),
@@ -113,10 +114,35 @@ pub fn of_incident(incident: &Incident) -> Value {
         "events": incident.events.iter().map(|e| json!({
             "kind": e.kind, "fields": e.fields, "source": e.source,
             "level": e.level, "template": e.template, "message": e.message,
-            "count": e.count, "origin": e.origin,
+            "count": e.count, "origin": e.origin, "labels": e.labels(),
         })).collect::<Vec<_>>(),
         "top_consumers": incident.top_consumers,
     })
+}
+
+/// Labels that name a process or a health check in Hale's series, and anything in a signal.
+const OWN_LABELS: [&str; 2] = ["name", "check"];
+
+/// Returns the labels of the leading series and of the first signal that has any. They describe one
+/// object, so a signal that contradicts the series adds nothing.
+fn labels(incident: &Incident) -> SignalLabels {
+    let of_series = incident.lead().map(|lead| &lead.reading.series.labels);
+    let of_series = of_series.into_iter().flat_map(|labels| labels.iter());
+    let mut labels: SignalLabels = of_series
+        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect();
+    let mut signals = incident.events.iter().map(Event::labels);
+    let mut reported = signals.find(|l| !l.is_empty()).unwrap_or_default();
+    for name in OWN_LABELS {
+        if let Some(value) = reported.remove(name) {
+            reported.insert(format!("exported_{name}"), value);
+        }
+    }
+    let agrees = |(name, value): (&String, &String)| labels.get(name).is_none_or(|v| v == value);
+    if reported.iter().all(agrees) {
+        labels.append(&mut reported);
+    }
+    labels
 }
 
 fn of_anomaly(anomaly: &Anomaly) -> (String, Value) {
@@ -231,6 +257,42 @@ mod tests {
             let held = Expr::parse(holds).unwrap().holds(&env);
             assert_eq!(held, Ok(true), "{holds}");
         }
+    }
+
+    fn alerted(mut incident: Incident, labels: &[(&str, &str)]) -> Value {
+        let alert = Event {
+            at: samples::OPENED,
+            source: hale_model::EventSource::Alert,
+            kind: hale_model::EventKind::Alert,
+            fields: BTreeMap::new(),
+            service: None,
+            level: hale_model::Level::Error,
+            template: "Busy".into(),
+            message: "Busy is firing".into(),
+            count: 1,
+            origin: "alertmanager Busy".into(),
+        };
+        let alert = alert.with_labels(labels.iter().copied());
+        incident.events.push(alert);
+        of_incident(&incident)["labels"].clone()
+    }
+
+    #[test]
+    fn a_signal_adds_its_labels_but_never_names_a_process_or_a_check() {
+        let labels = [("name", "sshd"), ("check", "*"), ("pod", "shop-0")];
+        assert_eq!(
+            alerted(samples::incident(), &labels),
+            json!({"mount": "/var", "exported_name": "sshd", "exported_check": "*", "pod": "shop-0"})
+        );
+    }
+
+    #[test]
+    fn a_signal_about_another_object_than_the_series_adds_no_labels() {
+        let labels = [("mount", "/srv"), ("device", "sdb")];
+        assert_eq!(
+            alerted(samples::incident(), &labels),
+            json!({"mount": "/var"})
+        );
     }
 
     proptest! {

@@ -1,6 +1,10 @@
 //! What Alertmanager, Kubernetes and AWS report about a host. Any node may receive or read such a
 //! report, so it travels through the ledger to the host that it names.
 
+mod labels;
+
+pub use labels::{MAX_LABELS_BYTES, SignalLabels, WORKLOAD_LABEL};
+
 use crate::id::ServiceName;
 use crate::redact;
 use crate::series::{Harm, Level, SeriesKey};
@@ -13,8 +17,6 @@ use std::collections::BTreeSet;
 pub const MAX_SIGNALS_PER_UPDATE: usize = 256;
 /// The maximum number of samples in one [`Update`].
 pub const MAX_SAMPLES_PER_UPDATE: usize = 500;
-/// Separates an alert's text, which has only single spaces, from the labels that follow it.
-pub const LABELS_SEPARATOR: &str = "  ";
 /// The maximum length of a cursor, in bytes.
 pub const MAX_CURSOR_BYTES: usize = 1024;
 
@@ -77,7 +79,7 @@ pub struct Signal {
     pub level: Level,
     /// A short name without variable parts, such as `DiskPressure`.
     pub name: String,
-    /// A description for people and for playbook matching.
+    /// A description for people and for playbook matching, followed by the labels.
     pub message: String,
 }
 

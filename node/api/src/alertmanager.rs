@@ -3,8 +3,8 @@
 use crate::call::now;
 use crate::problem::Problem;
 use crate::request::{Validate, object};
-use hale_model::signal::{LABELS_SEPARATOR, Signal, SignalState};
-use hale_model::{Digest, Level, ServiceName, Timestamp, redact};
+use hale_model::signal::{Signal, SignalState};
+use hale_model::{Digest, Level, ServiceName, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -105,7 +105,7 @@ impl AlertmanagerAlert {
         let severity = self.label("severity").unwrap_or_default().to_lowercase();
         let labels = self.labels.iter();
         let identity: Vec<String> = labels.map(|(k, v)| format!("{k:?}={v:?}")).collect();
-        let mut signal = Signal {
+        let signal = Signal {
             // Alertmanager's fingerprint is a hash of the labels too, but has only 64 bits.
             key: Digest::of(identity.concat().as_bytes()).to_string(),
             at: self.starts_at.unwrap_or_else(now),
@@ -122,8 +122,7 @@ impl AlertmanagerAlert {
             name: name.to_owned(),
             message: self.message(name),
         };
-        signal.sanitize();
-        signal
+        signal.with_labels(self.labels.iter().map(|(k, v)| (k.as_str(), v.as_str())))
     }
 
     fn service(&self, services: &[ServiceName]) -> Option<ServiceName> {
@@ -146,36 +145,10 @@ impl AlertmanagerAlert {
             .collect();
         parts.retain(|text| !text.is_empty());
         parts.dedup();
-        let text = match parts.is_empty() {
+        match parts.is_empty() {
             true => format!("{name} is firing"),
             false => format!("{name}: {}", parts.join(". ")),
-        };
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        match self.other_labels(&text).join(", ").as_str() {
-            "" => text,
-            labels => format!("{text}{LABELS_SEPARATOR}({labels})"),
         }
-    }
-
-    /// Returns the labels that a reader would otherwise not see, such as a mount point.
-    fn other_labels(&self, text: &str) -> Vec<String> {
-        let host = HOST_LABELS.iter().find(|name| self.label(name).is_some());
-        let is_shown = |name: &str, value: &str| {
-            ["alertname", "severity", "job", "service", "hale_service"].contains(&name)
-                || host == Some(&name) && !value.contains('/')
-                || text
-                    .split(' ')
-                    .any(|word| word.trim_end_matches(['.', ',', ':']) == value)
-        };
-        let others = self
-            .labels
-            .iter()
-            .filter(|(name, value)| !value.is_empty() && !is_shown(name, value));
-        let redacted = others.filter_map(|(name, value)| {
-            let value = redact::field(name, value.as_str().into());
-            Some(format!("{name}={}", value.as_str()?).replace(char::is_control, " "))
-        });
-        redacted.collect()
     }
 }
 
@@ -237,12 +210,11 @@ mod tests {
     }
 
     #[test]
-    fn labels_that_the_text_lacks_follow_it_without_secrets() {
+    fn labels_are_kept_without_secrets() {
         let labels = json!({"instance": "db-1:9100", "mountpoint": "/srv", "token": "hunter3"});
-        let message = signal(labels).message;
-        let (_, labels) = message.split_once(LABELS_SEPARATOR).unwrap();
-        assert!(labels.starts_with("(mountpoint=/srv, token="), "{labels}");
-        assert!(!labels.contains("hunter3"), "{labels}");
+        let signal = signal(labels);
+        assert_eq!(signal.labels()["mountpoint"], "/srv");
+        assert!(!signal.message.contains("hunter3"), "{}", signal.message);
     }
 
     #[test]
