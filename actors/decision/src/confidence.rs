@@ -3,8 +3,9 @@
 
 mod gates;
 pub(crate) mod last_resort;
+mod measurement;
 
-pub(crate) use gates::readings;
+pub(crate) use measurement::readings;
 
 use crate::catalogue::Entry;
 use crate::ranking::{Candidate, Ranking, features};
@@ -256,7 +257,7 @@ pub fn is_contradicted(input: &GateInput<'_>) -> bool {
         && is_imitated
         // A series from a collector without a token starts no run, but is reason enough to notify.
         && policy.unverified.is_empty()
-        && gates::measurement(input).is_none()
+        && measurement::measurement(input).is_none()
 }
 
 /// Returns whether no playbook matches, or the host's evidence does not confirm the best match.

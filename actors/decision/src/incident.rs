@@ -34,6 +34,7 @@ use std::time::Duration;
 use subject::Subject;
 pub use symptoms::Development;
 use symptoms::Tracker;
+pub(crate) use symptoms::ended_at;
 
 /// The thresholds for opening and resolving incidents.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

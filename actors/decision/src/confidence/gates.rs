@@ -1,15 +1,12 @@
 //! The gates, in evaluation order. Each one passes or lowers the route, and states what would
 //! change its result. A gate's value is shown to operators on its own, so it names its subject.
 
+use super::measurement::measurement;
 use super::{GateInput, ProbeStatus};
-use crate::ranking::evidence::is_measured_by;
 use crate::ranking::{Candidate, KINDS_NEEDED};
 use hale_model::briefing::reasons::LEVEL_BY_PLAYBOOK;
 use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE};
-use hale_model::{
-    Anomaly, Confidence, Event, EventKind, EventSource, Finding, Gate, Incident, IncidentState,
-    Level, Route, SeriesKey, Timestamp,
-};
+use hale_model::{Confidence, Event, EventSource, Finding, Gate, IncidentState, Route};
 
 pub(super) const EVIDENCE: &str = "evidence";
 pub(super) const DIAGNOSIS: &str = "diagnosis";
@@ -162,6 +159,11 @@ fn lack_of_support(g: &GateInput<'_>) -> Option<&'static str> {
     if evidence.is_refuted {
         return Some("a probe contradicts the closest candidate");
     }
+    let is_of_workload =
+        g.incident.service.is_none() && g.incident.events.iter().any(|e| e.workload().is_some());
+    if is_of_workload && g.policy.needs_measurement && !g.entries[first.entry].is_for_kubernetes() {
+        return Some("the closest candidate acts on this host, not on the Kubernetes workload");
+    }
     let is_report = |e: &Event| {
         matches!(
             e.source,
@@ -231,56 +233,11 @@ fn evidence(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-/// Returns the pushed series from which an event is derived.
-fn series_of(event: &Event) -> Option<SeriesKey> {
-    (event.kind == EventKind::RequestsFailing).then(|| SeriesKey::of_traces(event.service.as_ref()))
-}
-
-/// Returns the series behind an incident's anomalies and events, each with the time of its reading.
-pub(crate) fn readings(incident: &Incident) -> Vec<(SeriesKey, Timestamp)> {
-    let anomalies = incident
-        .anomalies
-        .iter()
-        .map(|a| (a.reading.series.clone(), a.reading.at));
-    let events = incident
-        .events
-        .iter()
-        .filter_map(|e| Some((series_of(e)?, e.at)));
-    anomalies.chain(events).collect()
-}
-
-/// Describes how the first playbook's fault was measured, if it was.
-pub(super) fn measurement(g: &GateInput<'_>) -> Option<String> {
-    let first = g.first()?;
-    let entry = &g.entries[first.entry];
-    let mut events = g.incident.events.iter().filter(|e| e.level >= Level::Error);
-    let of_events = events.find_map(|event| match event.source {
-        _ if series_of(event).is_some_and(|series| g.policy.unverified.contains(&series)) => None,
-        EventSource::Health => Some("a failing check"),
-        EventSource::Unit => Some("a unit's state"),
-        EventSource::Sensor => Some("a sensor reading"),
-        // The API accepts alerts only from an operator.
-        EventSource::Alert => Some("an alerting rule"),
-        // Any member can take the lease to relay these, and any tenant can cause an event.
-        EventSource::Condition | EventSource::Platform => None,
-        EventSource::Log | EventSource::Kernel => None,
-    });
-    let is_verified = |a: &&Anomaly| !g.policy.unverified.contains(&a.reading.series);
-    let mut verified = g.incident.anomalies.iter().filter(is_verified);
-    let has_trusted_series = g.policy.unverified.is_empty()
-        || verified.any(|anomaly| is_measured_by(entry, &anomaly.into()));
-    let of_series = (first.evidence.has_measured_series && has_trusted_series)
-        .then_some("a series in the playbook's signature");
-    let mut found = first.findings.iter().filter(|f| f.found == Some(true));
-    let probe = found.find(|f| entry.measuring.contains(&f.probe));
-    let of_probe = || probe.map(|f| format!("probe {}", f.probe));
-    of_events.or(of_series).map(str::to_owned).or_else(of_probe)
-}
-
 /// Anyone who can send a request can write to a log, so log text alone starts no built-in playbook.
 fn measured(g: &GateInput<'_>) -> (Route, Gate) {
     let how = measurement(g);
     let passed = how.is_some() || !g.policy.needs_measurement;
+    let is_alert = |e: &Event| e.source == EventSource::Alert;
     let none = match passed {
         true => "the fault was not measured, which is allowed for a custom playbook",
         false
@@ -291,6 +248,9 @@ fn measured(g: &GateInput<'_>) -> (Route, Gate) {
                 && g.policy.unverified.is_empty() =>
         {
             "only log text shows the fault"
+        }
+        false if g.incident.events.iter().any(is_alert) => {
+            "no probe or reading of this host confirms the alert"
         }
         false => "only log text or unverified reports show the fault",
     };

@@ -210,6 +210,23 @@ impl Open {
     }
 }
 
+/// Returns when the symptom of one of an incident's events ended, if it has.
+pub(crate) fn ended_at(incident: &Incident, event: &Event) -> Option<Timestamp> {
+    // The cycle affects a sign's urgency and end, but not its key.
+    let cycle = Observed {
+        at: event.at,
+        host: incident.host.clone(),
+        anomalies: vec![],
+        cleared: vec![],
+        values: vec![],
+        events: vec![],
+        snapshot: serde_json::Value::Null,
+        is_extra: false,
+    };
+    let key = of_event(event, &cycle).key;
+    incident.symptoms.iter().find(|s| s.key == key)?.ended_at
+}
+
 /// Returns a sort key that puts the worst symptom first.
 fn rank(symptom: &Symptom) -> (Reverse<Urgency>, u8) {
     let kind = match (symptom.urgency, symptom.kind) {

@@ -47,8 +47,6 @@ pub struct Evidence {
     pub probes: f64,
     /// Whether a strong probe contradicts it.
     pub is_refuted: bool,
-    /// One of the matching series is not derived from logs.
-    pub has_measured_series: bool,
 }
 
 impl Evidence {
@@ -155,7 +153,6 @@ fn for_entry(query: &Query, lines: &Lines<'_>, entry: &Entry) -> Evidence {
         logs,
         service: is_observed && is_for_service(query, entry),
         consumer: is_observed && is_about_consumer(query, entry),
-        has_measured_series: series > 0 && query.moved.iter().any(|m| is_measured_by(entry, m)),
         ..Evidence::default()
     }
 }

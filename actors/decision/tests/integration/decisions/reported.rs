@@ -1,4 +1,4 @@
-//! Which reports from other systems count as a measurement of the fault.
+//! Which events and reports count as a measurement of the fault.
 
 use super::*;
 use hale_model::{EventKind, SeriesKey};
@@ -14,21 +14,76 @@ fn is_measured(ranker: &Ranker, incident: &Incident, unverified: &[&SeriesKey]) 
     gates.iter().find(|g| g.name == "measured").unwrap().passed
 }
 
+/// Returns a ranker whose only playbook has these series and a log pattern.
+fn only_playbook(metrics: &[&str]) -> Ranker {
+    let pattern = |metric: &&str| SeriesPattern {
+        metric: (*metric).into(),
+        direction: None,
+    };
+    let mut entry = library().remove(0);
+    entry.series = metrics.iter().map(pattern).collect();
+    Ranker::build(Embedder::embedded().unwrap(), vec![entry])
+}
+
+fn fault(kind: EventKind, source: EventSource) -> Event {
+    let event = event(source, Some("postgresql"), Level::Critical, "it fails");
+    Event { kind, ..event }
+}
+
+fn logged() -> Event {
+    let text = "FATAL: too many clients already";
+    event(EventSource::Log, Some("postgresql"), Level::Error, text)
+}
+
 #[test]
-fn an_alert_is_a_measurement_and_a_relayed_report_is_not() {
-    for (source, expected) in [
-        (EventSource::Alert, true),
-        (EventSource::Condition, false),
-        (EventSource::Platform, false),
+fn a_report_of_another_system_is_no_measurement() {
+    for source in [
+        EventSource::Alert,
+        EventSource::Condition,
+        EventSource::Platform,
     ] {
         let report = event(source, Some("shop"), Level::Critical, "the shop hangs");
         let incident = incident_of(vec![], vec![report], vec![]);
-        assert_eq!(
-            is_measured(ranker(), &incident, &[]),
-            expected,
-            "{source:?}"
-        );
+        assert!(!is_measured(ranker(), &incident, &[]), "{source:?}");
     }
+}
+
+#[test]
+fn an_event_measures_only_the_fault_that_it_reports() {
+    use EventSource::{Health, Sensor, Unit};
+    let unrelated = only_playbook(&["log.errors", "database.dead_tuples"]);
+    for (kind, source, metric) in [
+        (EventKind::DatabaseUnavailable, Sensor, "database.up"),
+        (EventKind::WalArchivingFailed, Sensor, "database.archiver_*"),
+        (EventKind::HealthCheckFailed, Health, "health.up"),
+        (EventKind::CheckFailed, Health, "check.state"),
+        (EventKind::UnitFailed, Unit, "systemd.units_failed"),
+    ] {
+        let incident = incident_of(vec![], vec![fault(kind, source), logged()], vec![]);
+        let related = only_playbook(&[metric]);
+        assert!(is_measured(&related, &incident, &[]), "{kind:?}");
+        assert!(!is_measured(&unrelated, &incident, &[]), "{kind:?}");
+    }
+}
+
+#[test]
+fn an_outage_that_is_over_does_not_vouch_for_later_log_lines() {
+    let ranker = only_playbook(&["database.up"]);
+    let down = anomaly("database.up", Some("postgresql"), 0.0, 1.0, -20.0);
+    let outage = fault(EventKind::DatabaseUnavailable, EventSource::Sensor);
+    let mut correlator = Correlator::new(Settings::default());
+    let mut is_measured_in = |observed: hale_model::Observed| {
+        correlator.on_guarded(observed.at, &observed, |_, _| false);
+        is_measured(&ranker, correlator.open().next().unwrap(), &[])
+    };
+    let recovered = |second| hale_model::Observed {
+        values: vec![(SeriesKey::new("database.up"), 1.0)],
+        ..cycle(second, vec![], vec![logged()])
+    };
+    assert!(is_measured_in(cycle(0, vec![down], vec![outage.clone()])));
+    assert!(is_measured_in(recovered(1)), "it may only be a pause");
+    assert!(!is_measured_in(recovered(30)));
+    assert!(is_measured_in(cycle(31, vec![], vec![outage])));
 }
 
 #[test]
@@ -65,6 +120,7 @@ fn errors_in_unverified_traces_are_no_measurement() {
     failing.kind = EventKind::RequestsFailing;
     let traces = SeriesKey::of_traces(failing.service.as_ref());
     let incident = incident_of(vec![], vec![failing], vec![]);
-    assert!(is_measured(ranker(), &incident, &[]));
-    assert!(!is_measured(ranker(), &incident, &[&traces]));
+    let ranker = only_playbook(&["health.up"]);
+    assert!(is_measured(&ranker, &incident, &[]));
+    assert!(!is_measured(&ranker, &incident, &[&traces]));
 }
