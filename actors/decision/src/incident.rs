@@ -2,6 +2,7 @@
 //! takes a collection cycle and returns changes.
 
 mod admission;
+mod alerts;
 pub mod describe;
 mod ending;
 mod evidence;
@@ -254,6 +255,8 @@ impl Correlator {
         observed: &Observed,
         may_end: impl FnMut(&IncidentId, &Quiet) -> bool,
     ) -> Vec<Change> {
+        let assigned = self.with_alerts_assigned(observed);
+        let observed = &*assigned;
         self.leftovers.expire(now);
         self.count_anomalous_cycles(observed);
         self.remember_events(now, observed);

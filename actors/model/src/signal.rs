@@ -2,8 +2,10 @@
 //! report, so it travels through the ledger to the host that it names.
 
 mod labels;
+mod symptoms;
 
 pub use labels::{MAX_LABELS_BYTES, SignalLabels, WORKLOAD_LABEL};
+pub use symptoms::{ALERT_SYMPTOMS, AlertSymptom, SymptomScope};
 
 use crate::id::ServiceName;
 use crate::redact;

@@ -10,18 +10,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-/// The labels that can name the host. Only the first that is present counts: `instance` is often an
-/// exporter on another host.
-const HOST_LABELS: &[&str] = &[
-    "hale_host",
-    "host",
-    "hostname",
-    "node",
-    "nodename",
-    "instance",
-];
-/// The labels that can name the service, if the host has a service of that name.
-const SERVICE_LABELS: &[&str] = &["hale_service", "service", "job", "app", "unit", "name"];
 /// The annotations that describe an alert.
 const DESCRIPTIONS: &[&str] = &["summary", "description", "message"];
 /// The values of `severity` that make an incident critical.
@@ -93,15 +81,16 @@ impl AlertmanagerAlert {
         value.filter(|value| !value.is_empty())
     }
 
-    /// Returns the names of the host, without scheme, port and path.
-    pub fn hosts(&self) -> Vec<String> {
-        let label = HOST_LABELS.iter().find_map(|name| self.label(name));
-        label.map(host_part).into_iter().collect()
+    /// Returns the alert's name.
+    pub fn name(&self) -> &str {
+        self.label("alertname").unwrap_or("alert")
     }
 
-    /// Converts the alert. `services` are those of the host that it names.
-    pub fn signal(&self, services: &[ServiceName]) -> Signal {
-        let name = self.label("alertname").unwrap_or("alert");
+    /// Converts the alert. `host` is the value of the label that names its host, which `hale_host`
+    /// overrides. That host finds the service, unless a label names it.
+    pub fn signal(&self, host: Option<&str>) -> Signal {
+        let (name, host) = (self.name(), self.label("hale_host").or(host));
+        let service = self.label("hale_service").or(self.label("service"));
         let severity = self.label("severity").unwrap_or_default().to_lowercase();
         let labels = self.labels.iter();
         let identity: Vec<String> = labels.map(|(k, v)| format!("{k:?}={v:?}")).collect();
@@ -113,8 +102,8 @@ impl AlertmanagerAlert {
                 AlertmanagerStatus::Firing => SignalState::Firing,
                 AlertmanagerStatus::Resolved => SignalState::Resolved,
             },
-            hosts: self.hosts(),
-            service: self.service(services),
+            hosts: host.map(host_part).into_iter().collect(),
+            service: service.and_then(|name| ServiceName::new(name).ok()),
             level: match CRITICAL.contains(&severity.as_str()) {
                 true => Level::Critical,
                 false => Level::Error,
@@ -122,18 +111,11 @@ impl AlertmanagerAlert {
             name: name.to_owned(),
             message: self.message(name),
         };
-        signal.with_labels(self.labels.iter().map(|(k, v)| (k.as_str(), v.as_str())))
-    }
-
-    fn service(&self, services: &[ServiceName]) -> Option<ServiceName> {
-        let values = SERVICE_LABELS.iter().filter_map(|name| self.label(name));
-        let mut names = values.map(|value| value.strip_suffix(".service").unwrap_or(value));
-        let known = |name: &str| services.iter().find(|s| s.as_str() == name).cloned();
-        // An explicit label wins, even if it names a service that the host does not have.
-        match self.label("hale_service").or(self.label("service")) {
-            Some(name) => ServiceName::new(name).ok(),
-            None => names.find_map(known),
-        }
+        // If not all fit, long values are the least likely to name an object.
+        let mut labels = Vec::from_iter(self.labels.iter().map(|(k, v)| (k.as_str(), v.as_str())));
+        labels.retain(|(name, _)| !["alertname", "severity"].contains(name));
+        labels.sort_by_key(|(name, value)| (!name.starts_with("hale_"), value.len()));
+        signal.with_labels(labels)
     }
 
     fn message(&self, name: &str) -> String {
@@ -178,31 +160,27 @@ mod tests {
             "endsAt": "0001-01-01T00:00:00Z",
         });
         let alert: AlertmanagerAlert = serde_json::from_value(alert).unwrap();
-        alert.signal(&["shop".parse().unwrap()])
+        alert.signal(alert.label("instance"))
     }
 
     #[test]
-    fn the_first_host_label_names_the_host() {
+    fn a_host_is_named_without_scheme_port_and_path() {
         for (labels, host) in [
             (json!({"instance": "db-1.internal:9100"}), "db-1.internal"),
             (json!({"instance": "[2001:db8::1]:9100"}), "2001:db8::1"),
             (json!({"instance": "2001:db8::1"}), "2001:db8::1"),
             (json!({"instance": "https://u:p@web-1:8443/up"}), "web-1"),
-            (json!({"host": "db-9", "instance": "db-1:9187"}), "db-9"),
-            (json!({"host": "", "node": "db-2"}), "db-2"),
+            (json!({"hale_host": "db-9", "instance": "db-1:91"}), "db-9"),
+            (json!({"hale_host": "", "instance": "db-2"}), "db-2"),
         ] {
             assert_eq!(signal(labels).hosts, [host]);
         }
     }
 
     #[test]
-    fn a_job_is_the_service_only_if_the_host_has_it() {
+    fn only_an_explicit_label_names_the_service() {
         let service = |labels| signal(labels).service.map(String::from);
         assert_eq!(service(json!({"job": "node"})), None);
-        assert_eq!(
-            service(json!({"job": "node", "name": "shop.service"})).unwrap(),
-            "shop"
-        );
         assert_eq!(
             service(json!({"job": "shop", "service": "cart"})).unwrap(),
             "cart"

@@ -2,6 +2,7 @@
 //! are rejected.
 
 pub(crate) mod access;
+pub(crate) mod alerts;
 pub mod audit;
 mod declared;
 mod discovery;
@@ -48,6 +49,8 @@ pub struct Config {
     pub cluster: ClusterConfig,
     /// Sensors.
     pub telemetry: TelemetryConfig,
+    /// What the names and labels of alerts mean, in addition to the built-in rows.
+    pub(crate) alerts: Vec<alerts::AlertRow>,
     /// Anomaly detection.
     pub baseline: BaselineConfig,
     /// Mode, confidence thresholds and autonomy.

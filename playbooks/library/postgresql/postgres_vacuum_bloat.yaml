@@ -57,6 +57,7 @@ diagnose:
   - use: postgres_vacuum_is_due
     name: vacuum_is_due
     with: { dead_rows: "${params.dead_rows}", elsewhere: "${params.reported}", freeze: "${params.freeze}" }
+    measures: true
     recheck: true
   - name: bloat_has_an_effect
     type: condition

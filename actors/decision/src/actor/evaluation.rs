@@ -102,7 +102,7 @@ impl Evaluation {
             None => searching.await?,
         };
         let restore = restore.filter(|restore| !selection.precedes(&choice, restore, &logged));
-        let mut bases = vec![Basis::Holder, Basis::Unblocked];
+        let mut bases = vec![Basis::Report, Basis::Holder, Basis::Unblocked];
         bases.retain(|basis| selection.yields_to(&choice, *basis));
         let other = self.nominated(query, &measurement, &bases).await;
         for nominated in other.into_iter().chain(restore) {
@@ -326,9 +326,15 @@ pub(super) async fn measure(incident: Incident, ports: &Ports) -> Measurement {
 async fn consumers(incident: &Incident, ports: &Ports) -> Vec<Consumer> {
     let mut found: Vec<Consumer> = vec![];
     let deadline = tokio::time::Instant::now() + CONSUMERS_TIMEOUT;
-    for anomaly in incident.anomalies.iter().take(MAX_CONSUMER_SERIES) {
+    let mut all = Vec::from_iter(incident.anomalies.iter().map(|a| a.reading.series.clone()));
+    for series in incident.events.iter().filter_map(|e| e.alerted_resource()) {
+        if !all.contains(&series) {
+            all.push(series);
+        }
+    }
+    for series in all.into_iter().take(MAX_CONSUMER_SERIES) {
         let response = (ports.consumers)(ConsumersAsked {
-            series: anomaly.reading.series.clone(),
+            series,
             service: incident.service.clone(),
         });
         let Ok(response) = tokio::time::timeout_at(deadline, response).await else {

@@ -50,6 +50,7 @@ fn metrics_of(event: &Event) -> &'static [&'static str] {
         (K::FilesystemReadOnly, _) => &["node_filesystem_readonly"],
         (K::LinkDown, _) => &["node_network_up"],
         (K::RequestsFailing, _) => &["health.up", "trace.error_percent"],
+        (K::Alert, _) => event.alert_symptom().map_or(&[], |symptom| symptom.metrics),
         (_, EventSource::Health) => &["health.up"],
         (_, EventSource::Unit) => &["health.up", "systemd.unit_active", "systemd.units_failed"],
         _ => &[],
@@ -63,6 +64,9 @@ fn method(event: &Event) -> Option<&'static str> {
         EventSource::Health => Some("a failing check"),
         EventSource::Unit => Some("a unit's state"),
         EventSource::Sensor => Some("a sensor reading"),
+        EventSource::Alert if event.fields.contains_key("measured_percent") => {
+            Some("a reading that confirms the alert")
+        }
         // An alert may be stale, name the wrong host, or rest on log text.
         EventSource::Alert => None,
         // Any member can take the lease to relay these, and any tenant can cause an event.
@@ -101,7 +105,7 @@ pub(super) fn measurement(g: &GateInput<'_>) -> Option<String> {
     // An incident keeps the last anomalous reading of a check that has passed since.
     let is_stale = |series: &SeriesKey| {
         let metric = series.metric.as_str();
-        let shows = |event: &&Event| metrics_of(event).contains(&metric);
+        let shows = |e: &&Event| e.kind != EventKind::Alert && metrics_of(e).contains(&metric);
         over.iter().any(shows) && !lasting.iter().any(shows)
     };
     let measures = |anomaly: &Anomaly| {

@@ -130,6 +130,9 @@ fn series_in_words(incident: &Incident, anomaly: &Anomaly) -> String {
 }
 
 fn event_in_words(event: &Event) -> String {
+    if let Some(symptom) = event.alert_symptom() {
+        return symptom.words.to_owned();
+    }
     let text = if event.message.is_empty() {
         &event.template
     } else {

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 /// For this long, any deviation of the subject and the outage's own log lines are leftovers.
 const WARM_UP_PERIOD: Duration = Duration::from_secs(60);
-/// For this long, the series that still deviated at its end are, unless they head for a limit.
+/// For this long, its alerts are, and the series that still deviated at its end unless they head
+/// for a limit.
 const CATCH_UP_PERIOD: Duration = Duration::from_secs(300);
 
 /// The outages that have ended most recently, at most one per subject.
@@ -20,13 +21,16 @@ struct Ended {
     subject: Subject,
     series: BTreeSet<SeriesKey>,
     templates: BTreeSet<String>,
+    harm: Vec<Symptom>,
     relief: Relief,
 }
 
 impl Leftovers {
     /// Remembers an incident that has ended, if it did harm.
     pub(super) fn add(&mut self, now: Timestamp, open: &Open) {
-        if !open.incident.symptoms.iter().any(Symptom::is_measured_harm) {
+        let mut harm = open.incident.symptoms.clone();
+        harm.retain(Symptom::is_measured_harm);
+        if harm.is_empty() {
             return;
         }
         self.0.retain(|ended| ended.subject != open.subject);
@@ -40,6 +44,7 @@ impl Leftovers {
                 .iter()
                 .map(|e| e.template.clone())
                 .collect(),
+            harm,
             relief: open.relief.for_successor(),
         });
         self.0.truncate(MAX_OPEN);
@@ -71,11 +76,24 @@ impl Leftovers {
     }
 
     pub(super) fn has_event(&self, subject: &Subject, event: &Event) -> bool {
+        if event.source == EventSource::Alert {
+            return self.has_alert(subject, event);
+        }
         let trails = |ended: &Ended| {
             ended.subject == *subject
                 && event.at.since(ended.at) < WARM_UP_PERIOD
                 && ended.templates.contains(&event.template)
         };
         event.source == EventSource::Log && self.0.iter().any(trails)
+    }
+
+    /// Returns whether an alert has arrived too late for the outage that it reports.
+    fn has_alert(&self, subject: &Subject, event: &Event) -> bool {
+        let patterns = event.restated_keys();
+        let is_of_resource = event.alerted_resource().is_some();
+        self.0.iter().any(|ended| {
+            (is_of_resource || ended.subject == *subject)
+                && (ended.harm.iter()).any(|own| symptoms::is_restated(own, &patterns))
+        })
     }
 }

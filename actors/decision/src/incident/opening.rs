@@ -132,7 +132,11 @@ impl Correlator {
         let mut own = anomalies
             .filter(|a| Subject::of_series(&a.reading) == *subject)
             .peekable();
-        own.peek().is_some() && own.all(|a| self.open.iter().any(|o| o.takes_anomaly(a)))
+        // An alert that has joined no incident must not be lost.
+        let is_alert = |(of, e): &(Subject, Event)| of == subject && e.source == EventSource::Alert;
+        own.peek().is_some()
+            && own.all(|a| self.open.iter().any(|o| o.takes_anomaly(a)))
+            && !self.recent.iter().any(is_alert)
     }
 
     fn begin(

@@ -1,7 +1,7 @@
 //! Assigns each signal to a service or to a resource of the host.
 
 use crate::text::words;
-use hale_model::{Event, EventSource, Incident, Reading, ServiceName};
+use hale_model::{Event, EventSource, Incident, Reading, SeriesKey, ServiceName};
 use serde::{Deserialize, Serialize};
 
 /// What an incident is about.
@@ -77,17 +77,19 @@ const MENTIONS: &[(&str, &[&str])] = &[
 
 impl Subject {
     pub(super) fn of_series(reading: &Reading) -> Self {
-        if let Some(service) = &reading.service {
-            return Self::Service(service.clone());
+        match &reading.service {
+            Some(service) => Self::Service(service.clone()),
+            None => Self::of_host_series(&reading.series),
         }
-        let (group, name) = reading
-            .series
+    }
+
+    fn of_host_series(series: &SeriesKey) -> Self {
+        let (group, name) = series
             .metric
             .split_once('.')
-            .unwrap_or(("", &reading.series.metric));
+            .unwrap_or(("", &series.metric));
         let label = |name: &str| {
-            reading
-                .series
+            series
                 .labels
                 .get(name)
                 .map(|l| format!(" {l}"))
@@ -114,6 +116,9 @@ impl Subject {
     pub(super) fn of_event(event: &Event) -> Self {
         if let Some(service) = &event.service {
             return Self::Service(service.clone());
+        }
+        if let Some(series) = event.alerted_resource() {
+            return Self::of_host_series(&series);
         }
         let words = words::split(&event.template);
         let is = |resource: &&(&str, &[&str])| words.iter().any(|w| resource.1.contains(&w));

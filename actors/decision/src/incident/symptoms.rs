@@ -5,6 +5,7 @@
 
 mod capacity;
 mod events;
+mod restated;
 mod series;
 mod sign;
 mod statement;
@@ -12,6 +13,7 @@ mod statement;
 mod tests;
 
 pub(super) use events::of_event;
+pub(super) use restated::is_restated;
 pub(super) use series::of_anomaly;
 pub(super) use sign::{End, Sign};
 
@@ -136,6 +138,8 @@ impl Tracker {
     /// Applies a cycle's signs, and returns the symptoms: lasting ones first, then the worst.
     fn update(&mut self, now: Timestamp, signs: Vec<Sign>, observed: &Observed) -> Vec<Symptom> {
         let seen: BTreeSet<String> = signs.iter().map(|sign| sign.key.clone()).collect();
+        let alerts = signs.iter().filter(|sign| !sign.restates.is_empty());
+        let alerts = Vec::from_iter(alerts.map(|sign| (sign.key.clone(), sign.restates.clone())));
         signs.into_iter().for_each(|sign| self.record(now, sign));
         for Tracked {
             symptom,
@@ -149,6 +153,9 @@ impl Tracker {
             {
                 symptom.ended_at = Some(now);
             }
+        }
+        for (key, patterns) in &alerts {
+            self.defer_to_measurement(now, key, patterns);
         }
         let mut all: Vec<Symptom> = self.tracked.values().map(|t| t.symptom.clone()).collect();
         all.sort_by_key(|s| (s.ended_at.is_some(), rank(s), s.since));

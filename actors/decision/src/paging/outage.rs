@@ -167,6 +167,18 @@ impl Outage {
         self.0.insert(symptom.key.clone(), new);
     }
 
+    /// Passes an alert's deadline and page to the measured harm that has just taken its place.
+    pub(super) fn hand_over(&mut self, now: Timestamp, alert: &str) {
+        let Some(alert) = self.0.remove(alert) else {
+            return;
+        };
+        let is_successor = |h: &&mut Harm| h.kind != SymptomKind::Alert && h.seen_at == now;
+        for harm in self.0.values_mut().filter(is_successor) {
+            harm.since = harm.since.min(alert.since);
+            harm.is_paged |= alert.is_paged;
+        }
+    }
+
     /// Records the result of a measurement. `is_failing` says whether it found a fault.
     pub(super) fn explain(&mut self, found: Option<Explanation>, is_failing: bool) {
         // The person who has the page for a check may stop the service to repair it.

@@ -253,6 +253,14 @@ fn more_harm_pages_again_and_other_symptoms_of_the_outage_do_not() {
 }
 
 #[test]
+fn harm_that_takes_the_place_of_an_alert_keeps_its_page() {
+    let alert = |urgency| Show("alert:ShopDown", Alert, urgency);
+    let paged = [(0, alert(Urgency::Page)), (6, ESCALATE)];
+    let replaced = [(40, alert(Urgency::None)), (40, FAIL)];
+    check(&[paged, replaced].concat(), "page:escalated@8");
+}
+
+#[test]
 fn a_crash_long_after_a_failing_check_pages_again_and_a_stop_does_not() {
     let down = Show("unit", Down, Urgency::Page);
     let after = |more: &[(i64, Step)], expected: &str| {

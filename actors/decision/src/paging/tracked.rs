@@ -171,7 +171,14 @@ impl<M: Clone> Tracked<M> {
                 self.warnings.insert(symptom.key.clone(), since);
             }
         }
-        self.outage.observe(now, &harm)
+        let has_appeared = self.outage.observe(now, &harm);
+        // An alert has no urgency while Hale measures the same harm.
+        let is_restating =
+            |s: &&Symptom| s.kind == SymptomKind::Alert && s.urgency == Urgency::None;
+        for alert in symptoms.iter().filter(is_restating) {
+            self.outage.hand_over(now, &alert.key);
+        }
+        has_appeared
     }
 
     pub(super) fn on(&mut self, now: Timestamp, event: Event<M>) {

@@ -69,11 +69,33 @@ impl From<&Incident> for Query {
                 });
             }
         }
+        // So does an alert, for the series and the event with which Hale would report its symptom.
+        let mut events = incident.events.clone();
+        let software = incident.service.as_ref().map(|service| service.as_str());
+        for alert in &incident.events {
+            let Some(symptom) = alert.alert_symptom() else {
+                continue;
+            };
+            for metric in symptom.metrics_of(software) {
+                if !moved.iter().any(|m| m.metric == metric) {
+                    moved.push(Moved {
+                        metric: metric.to_owned(),
+                        direction: None,
+                        severity: incident.severity,
+                    });
+                }
+            }
+            events.extend(symptom.event.map(|kind| Event {
+                kind,
+                fields: Default::default(),
+                ..alert.clone()
+            }));
+        }
+        events.retain(|event| event.kind.is_structured());
         let logs = incident
             .events
             .iter()
             .flat_map(|e| [e.template.clone(), e.message.clone()]);
-        let structured = incident.events.iter().filter(|e| e.kind.is_structured());
         Self {
             text: describe(incident),
             service: incident
@@ -83,7 +105,7 @@ impl From<&Incident> for Query {
                 .or_else(|| incident.tags.get("service").cloned()),
             is_own_service: incident.service.is_some(),
             moved,
-            events: structured.cloned().collect(),
+            events,
             logs: logs.filter(|l| !l.is_empty()).collect(),
             consumers: incident
                 .top_consumers

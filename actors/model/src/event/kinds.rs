@@ -105,11 +105,13 @@ kinds! {
             field("unit", Text),
             field("type", Text),
             field("cause", OneOf(&["exited", "stopped", "stopping"])),
+            optional("init_script", Boolean),
         ],
         samples: [
             "systemd unit shop.service is down: it was stopped, is enabled, and nobody starts it again",
             "systemd unit shop.service is down: its process ended by itself with success, and nothing starts it again",
             "systemd unit shop.service is down: it is deactivating and does not come to its end",
+            "systemd unit shop.service is down: its daemon has died, and nothing starts it again",
         ],
         phrases: [
             "unit * is down",
@@ -133,6 +135,22 @@ kinds! {
         ],
         samples: ["systemd unit shop.service runs out of file descriptors: its process 4711 has 1024 of 1024 open"],
         phrases: ["runs out of file descriptors"],
+    }
+    ContainerFailed "container_failed" "A Docker or Podman container exited, is unhealthy, or fails after each automatic restart." {
+        fields: [
+            field("container", Text),
+            field("engine", OneOf(&["docker", "podman"])),
+            field("cause", OneOf(&["exited", "oom_killed", "restart_loop", "unhealthy", "stopped"])),
+            optional("exit_status", Integer),
+        ],
+        samples: [
+            "docker container shop has exited with status 137",
+            "docker container shop is unhealthy: its health check fails",
+            "docker container shop ran out of memory",
+            "podman container shop keeps crashing",
+            "docker container shop is stopped",
+        ],
+        phrases: [],
     }
     HealthCheckFailed "health_check_failed" "A health check of a service failed." {
         fields: [
@@ -179,7 +197,7 @@ kinds! {
         ],
         phrases: ["check * fails", "^check ", "fails: ", "did not end within", "it says nothing"],
     }
-    FilesystemUnresponsive "filesystem_unresponsive" "A file system has not responded for 2 s." {
+    FilesystemUnresponsive "filesystem_unresponsive" "A file system has not responded for 2 s, or its NFS mount is stale." {
         fields: [field("mount", Text)],
         samples: ["the file system at /mnt/share does not answer"],
         phrases: ["file system at * does not answer"],
@@ -262,12 +280,18 @@ kinds! {
         phrases: ["traces show that"],
     }
     Alert "alert" "An alert from Alertmanager is firing." {
-        fields: [field("name", Text), optional("id", Text), optional("labels", Text)],
+        fields: [
+            field("name", Text),
+            optional("id", Text),
+            optional("labels", Text),
+            optional("symptom", Text),
+            optional("measured_percent", Integer),
+        ],
         samples: [],
         phrases: [],
     }
     Kubernetes "kubernetes" "Kubernetes reported an event or a condition." {
-        fields: [field("name", Text), optional("id", Text)],
+        fields: [field("name", Text), optional("id", Text), optional("labels", Text)],
         samples: [],
         phrases: [],
     }

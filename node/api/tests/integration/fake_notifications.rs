@@ -99,7 +99,7 @@ impl Notifications for Fake {
         &self,
         message: hale_api::AlertmanagerMessage,
     ) -> Reply<hale_api::AlertsAccepted> {
-        let signals = message.alerts.iter().map(|alert| alert.signal(&[]));
+        let signals = message.alerts.iter().map(|alert| alert.signal(None));
         Ok(hale_api::AlertsAccepted {
             routed: signals.filter(|s| s.is_within_limits()).count() as u64,
             unrouted: 0,

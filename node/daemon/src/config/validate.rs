@@ -21,6 +21,7 @@ impl Config {
         self.decision.check()?;
         self.breakers.check()?;
         self.heartbeat.check()?;
+        super::alerts::check(&self.alerts)?;
         self.audit.check()?;
         self.oidc.iter().try_for_each(|oidc| oidc.check())?;
         self.redaction.compile()?;

@@ -1,10 +1,12 @@
 //! Relays signals from Alertmanager, Kubernetes and AWS through the ledger: `reader` stores what this
 //! node reads for the cluster, and `inbox` delivers what is meant for this host.
 
+pub(super) mod alerts;
 mod aliases;
 mod inbox;
 mod lease;
 mod reader;
+pub(crate) mod workloads;
 
 pub(super) use inbox::{Inbox, event};
 

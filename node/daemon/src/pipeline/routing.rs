@@ -29,6 +29,7 @@ impl Context {
         batch.events.extend(self.fork_event(batch.at));
         let (consensus, node) = (&self.deps.consensus, self.deps.key.node_id());
         consensus.read_stale(|ledger| self.inbox.deliver(ledger, &node, &mut batch));
+        super::relay::alerts::interpret(&self.deps.config.current(), &mut batch);
         self.known_good.mask(&mut batch.events).await;
         self.deps.cache.store_samples(&batch, MAX_CACHED_SERIES);
         self.map.observe(&batch.samples);

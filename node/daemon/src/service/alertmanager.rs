@@ -1,6 +1,9 @@
 //! Stores the alerts that Alertmanager posts.
 
 use super::NodeState;
+use crate::config::Config;
+use crate::config::alerts::Role;
+use crate::pipeline::relay::workloads;
 use crate::support::now;
 use hale_api::{
     AlertmanagerAlert, AlertmanagerMessage, AlertsAccepted, Consistency, Problem, Reply,
@@ -20,8 +23,9 @@ impl NodeState {
         caller: &Caller,
         message: AlertmanagerMessage,
     ) -> Reply<AlertsAccepted> {
+        let config = self.config.current();
         let convert = |l: &Ledger| {
-            let signals = message.alerts.iter().map(|alert| signal(l, alert));
+            let signals = message.alerts.iter().map(|alert| signal(l, &config, alert));
             (l.rules(), signals.collect::<Vec<_>>())
         };
         let (rules, mut signals) = self.ledger(Consistency::Linearizable, convert).await?;
@@ -57,9 +61,11 @@ impl NodeState {
     }
 }
 
-fn signal(ledger: &Ledger, alert: &AlertmanagerAlert) -> Signal {
-    let member = ledger.member_named(&alert.hosts());
-    alert.signal(member.map_or(&[], |(node, _)| ledger.services(node)))
+fn signal(ledger: &Ledger, config: &Config, alert: &AlertmanagerAlert) -> Signal {
+    // Only the first label counts: `instance` is often an exporter on another host.
+    let mapping = config.alert_mapping(alert.name(), &alert.labels);
+    let signal = alert.signal(mapping.value(Role::Host));
+    workloads::attribute(ledger, &alert.labels, signal)
 }
 
 fn outcome(ledger: &Ledger, signals: &[Signal]) -> Reply<AlertsAccepted> {

@@ -44,6 +44,10 @@ pub(in crate::incident) fn of_event(event: &Event, observed: &Observed) -> Sign 
                 polled("systemd.units_failed"),
             )
         }
+        K::ContainerFailed => {
+            let up = SeriesKey::new("process.container_up").with("container", origin);
+            sign("container", origin, Down, Page, End::Above(up, 1.0))
+        }
         K::UnitOpenFilesExhausted => sign("files", origin, Limit, Page, End::of_open_files(origin)),
         K::HealthCheckFailed | K::CheckFailed => {
             let urgency = page_if(event.level >= Level::Error);
@@ -65,13 +69,13 @@ pub(in crate::incident) fn of_event(event: &Event, observed: &Observed) -> Sign 
         K::Alert | K::Kubernetes | K::Aws => {
             let urgency = page_if(event.level >= Level::Critical || is_node_failing(event));
             match field(event, "id").filter(|_| event.source.is_resolved_upstream()) {
-                Some(id) => sign(
-                    "alert",
-                    &format!("{}#{id}", event.template),
-                    Alert,
-                    urgency,
-                    End::Absent,
-                ),
+                Some(id) => {
+                    let object = format!("{}#{id}", event.template);
+                    Sign {
+                        restates: event.restated_keys(),
+                        ..sign("alert", &object, Alert, urgency, End::Absent)
+                    }
+                }
                 None => sign(
                     "alert",
                     &event.template,

@@ -16,6 +16,8 @@ pub(in crate::incident) struct Sign {
     pub(super) delay: Duration,
     /// It replaces the description of a lasting symptom only if it is more urgent.
     pub(super) is_weak: bool,
+    /// For an alert, patterns for the keys of the measured symptoms that show the same fault.
+    pub(super) restates: Vec<String>,
 }
 
 impl Sign {
@@ -34,6 +36,7 @@ impl Sign {
             end,
             delay: Duration::ZERO,
             is_weak: false,
+            restates: vec![],
         }
     }
 }

@@ -4,6 +4,19 @@
 use super::sign::naming;
 use hale_model::quantity::{Quantity, Unit};
 use hale_model::{Event, EventKind, Level, Reading};
+use std::collections::BTreeSet;
+
+/// The labels that only repeat an incident's host and service, unless they are a URL.
+const ROUTING_LABELS: [&str; 8] = [
+    "hale_host",
+    "hale_service",
+    "host",
+    "hostname",
+    "instance",
+    "job",
+    "nodename",
+    "service",
+];
 
 pub(super) fn field<'a>(event: &'a Event, name: &str) -> Option<&'a str> {
     event.fields.get(name)?.as_str()
@@ -48,12 +61,24 @@ pub(super) fn of_event(event: &Event) -> String {
             None => format!("{owner} refuses clients: all connections are in use"),
         },
         EventKind::Kernel | EventKind::ProcessOomKilled => format!("the kernel reports: {message}"),
-        _ => match field(event, "labels") {
-            Some(labels) => format!("{message} {labels}"),
-            None => message.clone(),
+        _ => match unseen_labels(event).join(", ").as_str() {
+            "" => message.clone(),
+            labels => format!("{message} ({labels})"),
         },
     };
     naming(event.service.as_ref(), &text)
+}
+
+/// Returns the labels that tell a reader something new, such as a mount point.
+fn unseen_labels(event: &Event) -> Vec<String> {
+    let is_edge = |c: char| ".,:()\"".contains(c);
+    let words = event.message.split(' ').map(|w| w.trim_matches(is_edge));
+    let mut seen: BTreeSet<String> = words.map(str::to_owned).collect();
+    let unseen = event.labels().into_iter().filter(|(name, value)| {
+        let is_routing = ROUTING_LABELS.contains(&name.as_str()) && !value.contains('/');
+        !is_routing && seen.insert(value.clone())
+    });
+    unseen.map(|(k, v)| format!("{k}={v}")).collect()
 }
 
 fn health(event: &Event) -> String {
@@ -88,6 +113,7 @@ fn unit(event: &Event) -> String {
     let is_looping = event.fields.get("restart_loop").and_then(|v| v.as_bool()) == Some(true);
     match (event.kind, field(event, "cause")) {
         (EventKind::UnitSuspended, _) => format!("{name} is suspended by a signal"),
+        _ if event.fields.contains_key("init_script") => format!("{name} has no process left"),
         (EventKind::UnitDown, Some("exited")) => format!("{name} has exited with status 0"),
         (EventKind::UnitDown, Some("stopping")) => format!("{name} is stuck stopping"),
         (EventKind::UnitDown, _) => format!("{name} is stopped"),

@@ -49,6 +49,28 @@ fn a_report_of_another_system_is_no_measurement() {
 }
 
 #[test]
+fn an_alert_starts_a_playbook_only_once_the_host_confirms_it() {
+    let policy = Policy {
+        needs_measurement: true,
+        ..Policy::default()
+    };
+    let alert = Event {
+        kind: EventKind::Alert,
+        ..event(EventSource::Alert, None, Level::Error, "Rule17 is firing")
+    };
+    let alert = alert.with_labels([("mount", "/var")]);
+    let decide = |alert: Event| {
+        let incident = incident_of(vec![], vec![alert], runaway_log().1);
+        decide_after(ranker(), &incident, &policy, &[("disk_log_cleanup", true)])
+    };
+    assert_ne!(decide(alert.clone()).route, Route::Execute);
+    let mapped = alert.with("symptom", "disk_full");
+    assert_eq!(decide(mapped.clone()).route, Route::Ask);
+    let confirmed = mapped.with("measured_percent", 95);
+    runs(&decide(confirmed), "disk_log_cleanup");
+}
+
+#[test]
 fn an_event_measures_only_the_fault_that_it_reports() {
     use EventSource::{Health, Sensor, Unit};
     let unrelated = only_playbook(&["log.errors", "database.dead_tuples"]);

@@ -2,7 +2,7 @@
 
 use hale_consensus::Ledger;
 use hale_consensus::ledger::signals::{Feed, signal_id};
-use hale_model::signal::{LABELS_SEPARATOR, Signal, SignalState, Upstream};
+use hale_model::signal::{Signal, SignalState, Upstream};
 use hale_model::sync::lock;
 use hale_model::{Batch, Event, EventKind, EventSource, NodeId, Sample, SeriesKey, Timestamp};
 use std::collections::BTreeMap;
@@ -89,12 +89,14 @@ impl Delivered {
 }
 
 /// Converts a signal. Those of one name and no service share an origin, and thus an incident.
+/// So do all that are about one Kubernetes workload.
 pub(in crate::pipeline) fn event(upstream: Upstream, signal: &Signal, at: Timestamp) -> Event {
-    // Labels are shown, but do not rank playbooks.
-    let parts = signal.message.split_once(LABELS_SEPARATOR);
-    let (text, labels) = parts.filter(|_| upstream == Upstream::Alertmanager).unzip();
+    let (text, labels) = match upstream {
+        Upstream::Alertmanager | Upstream::Kubernetes => signal.text_and_labels(),
+        Upstream::Aws => (signal.message.as_str(), None),
+    };
     let is_firing = signal.state == SignalState::Firing;
-    Event {
+    let mut event = Event {
         at,
         source: match (upstream, signal.state) {
             (Upstream::Alertmanager, _) => EventSource::Alert,
@@ -110,7 +112,7 @@ pub(in crate::pipeline) fn event(upstream: Upstream, signal: &Signal, at: Timest
         service: signal.service.clone(),
         level: signal.level,
         template: signal.name.clone(),
-        message: text.unwrap_or(&signal.message).to_owned(),
+        message: text.to_owned(),
         count: 1,
         origin: format!("{} {}", upstream.as_str(), signal.name),
     }
@@ -119,5 +121,9 @@ pub(in crate::pipeline) fn event(upstream: Upstream, signal: &Signal, at: Timest
         "id",
         is_firing.then(|| signal_id(upstream, &signal.key).short()),
     )
-    .with("labels", labels)
+    .with("labels", labels);
+    if let Some(workload) = event.workload() {
+        event.origin = format!("kubernetes {workload}");
+    }
+    event
 }
