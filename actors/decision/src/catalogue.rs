@@ -127,6 +127,12 @@ impl Entry {
         })
     }
 
+    /// Returns whether it acts through the Kubernetes API.
+    pub(crate) fn is_for_kubernetes(&self) -> bool {
+        let mut services = self.services.iter();
+        services.any(|service| ["kubernetes", "argocd", "flux"].contains(&service.as_str()))
+    }
+
     fn plain(name: PlaybookName, description: String) -> Self {
         Self {
             name,

@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The setting with which playbooks reach Kubernetes.
+pub const KUBECTL_OPTIONS: &str = "kubectl_options";
+
 /// The section `executor` of a node's configuration.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -50,6 +53,9 @@ pub struct ExecutorConfig {
     /// The node sets it. If it is empty, commands never run in transient units.
     #[serde(skip)]
     pub step_helper: Vec<String>,
+    /// The setting `kubectl_options` of an incident whose service has none. The node sets it.
+    #[serde(skip)]
+    pub kubectl_options: Option<Value>,
     /// The snapshots of the services. The node sets it.
     #[serde(skip)]
     pub known_good: hale_host::known_good::Store,
@@ -85,6 +91,7 @@ impl Default for ExecutorConfig {
             monitored: Monitored::default(),
             max_hosts_percent: None,
             step_helper: Vec::new(),
+            kubectl_options: None,
             known_good: Default::default(),
         }
     }

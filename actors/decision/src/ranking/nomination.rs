@@ -7,7 +7,7 @@ use crate::catalogue::Entry;
 use crate::catalogue::log_pattern::Lines;
 use crate::text::words;
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
-use hale_model::{Finding, Incident, Route};
+use hale_model::{Event, EventKind, Finding, Incident, Level, Route};
 use hale_playbooks::Remedy;
 use std::collections::BTreeMap;
 
@@ -30,6 +30,8 @@ const BLOCKERS: [Meaning; 10] = [
 pub(crate) enum Basis {
     /// Evidence ties a change to the fault.
     Change,
+    /// Kubernetes, an alert or a container engine reports a fault of an object that probes can read.
+    Report,
     /// A resource is exhausted and has a holder.
     Holder,
     /// The service is down, and what made it fail is gone.
@@ -54,7 +56,8 @@ pub(crate) fn nominees(
 ) -> Vec<Nominee> {
     let nominate = |(at, entry): (usize, &Entry)| {
         let (basis, reason) = basis_of(entry, incident, is_unblocked)?;
-        let applies = entry.services.is_empty() || is_for_service(query, entry);
+        let applies =
+            basis == Basis::Report || entry.services.is_empty() || is_for_service(query, entry);
         (entry.is_ranked && applies).then_some(Nominee {
             entry: at,
             basis,
@@ -83,6 +86,15 @@ fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(B
         let reason = format!("the fault is tied to the change of {}", change.subject);
         return Some((Basis::Change, reason));
     }
+    if let Some(event) = report_for(entry, incident) {
+        return Some((Basis::Report, format!("{} is reported", event.template)));
+    }
+    let is_its_container = |event: &Event| {
+        event.kind == EventKind::ContainerFailed && entry.events.iter().any(|p| p.matches(event))
+    };
+    if incident.events.iter().any(is_its_container) {
+        return Some((Basis::Report, "the service's container has failed".into()));
+    }
     let mut holders = incident.holders.iter();
     let is_listed = |word: &str| entry.holders.iter().any(|listed| listed == word);
     if let Some(holder) = holders.find(|h| is_listed(&h.resource) || is_listed(h.holder_kind())) {
@@ -96,6 +108,16 @@ fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(B
             Basis::Unblocked,
             "what made the service fail is gone".into(),
         )
+    })
+}
+
+/// Returns the outside report that the signature of a playbook for Kubernetes lists.
+fn report_for<'i>(entry: &Entry, incident: &'i Incident) -> Option<&'i Event> {
+    incident.events.iter().find(|event| {
+        matches!(event.kind, EventKind::Kubernetes | EventKind::Alert)
+            && event.level >= Level::Error
+            && entry.is_for_kubernetes()
+            && entry.events.iter().any(|pattern| pattern.matches(event))
     })
 }
 

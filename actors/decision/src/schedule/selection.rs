@@ -91,6 +91,7 @@ impl<'a> Selection<'a> {
         let is_restart = matched.is_some_and(Entry::is_restart);
         match basis {
             Basis::Change => true,
+            Basis::Report => !is_plan || by_text.decision.route != Route::Execute,
             // A restart frees nothing that another program holds.
             // If an operator must approve either plan, the request is for the one that treats the cause.
             Basis::Holder => !is_plan || is_restart || by_text.decision.route != Route::Execute,

@@ -320,7 +320,15 @@ impl Shared {
             .service
             .as_ref()
             .and_then(|s| self.config.services.get(s));
-        env::base(incident, params, tags, facts)
+        let mut env = env::base(incident, params, tags, facts);
+        // A workload's incident has no service.
+        if let Some(options) = &self.config.kubectl_options
+            && let Some(Value::Object(service)) = env.get_mut("service")
+        {
+            let own = service.entry(crate::config::KUBECTL_OPTIONS);
+            own.or_insert_with(|| options.clone());
+        }
+        env
     }
 
     /// Returns the probe environment of each playbook. An error means that its parameters cannot be

@@ -1,14 +1,16 @@
-//! Reads node conditions and Warning events from the Kubernetes API by list and watch.
+//! Reads node conditions, Warning events and the states of workloads from the Kubernetes API.
 
 mod config;
 mod events;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
+mod labels;
 mod nodes;
 mod objects;
 mod sensor;
 #[cfg(test)]
 mod tests;
+mod workloads;
 
 pub use config::KubernetesConfig;
 pub use sensor::run;

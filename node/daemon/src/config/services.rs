@@ -4,7 +4,7 @@
 use super::declared::DeclaredSensors;
 use super::error::ConfigError;
 use super::{Config, SecretSource};
-use hale_executor::config::DatabaseConfig;
+use hale_executor::config::{DatabaseConfig, KUBECTL_OPTIONS};
 use hale_model::ledger::MAX_SERVICES;
 use hale_model::{ConfigDuration, ServiceName};
 use serde_json::Value;
@@ -47,6 +47,7 @@ impl Config {
     pub(super) fn share_with_executor(&mut self) {
         self.share_databases();
         self.share_addresses();
+        self.share_kubectl_options();
         for sensor in &self.telemetry.redis {
             let (Some(service), Some(source)) = (
                 &sensor.service,
@@ -83,6 +84,24 @@ impl Config {
                     .or_insert(options.into());
             }
         }
+    }
+
+    /// Passes what other sections say about playbooks to the section from which they are loaded.
+    pub(super) fn share_with_library(&mut self) {
+        let rules = self.decision.rules.iter();
+        self.playbooks.ruled = rules.filter_map(|rule| rule.playbook.clone()).collect();
+        let services = self.services.iter();
+        self.playbooks.service_keys = services
+            .map(|(name, facts)| (name.clone(), facts.keys().cloned().collect()))
+            .collect();
+    }
+
+    fn share_kubectl_options(&mut self) {
+        let source = self.telemetry.kubernetes.as_ref();
+        let of_source = source.and_then(|source| source.kubectl_options.clone());
+        let service = self.services.get("kubernetes");
+        let of_service = service.and_then(|facts| facts.get(KUBECTL_OPTIONS).cloned());
+        self.executor.kubectl_options = of_service.or(of_source.map(Value::from));
     }
 
     fn share_addresses(&mut self) {

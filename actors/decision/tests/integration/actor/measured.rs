@@ -213,3 +213,31 @@ async fn no_restart_is_offered_against_probes_or_rules_or_after_one_was_tried() 
     advance(60).await;
     node.expect_nothing();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_workloads_report_leads_only_to_a_confirmed_playbook_for_kubernetes() {
+    let kind = hale_model::EventKind::Kubernetes;
+    let text = "the service is down: its health check fails with connection refused";
+    let report = Event {
+        kind,
+        ..event(EventSource::Condition, None, Level::Error, text)
+    };
+    let report = report.with_labels([("namespace", "shop"), ("workload", "Deployment/web")]);
+    for (refuted, route) in [(&[][..], Route::Ask), (&["undo"][..], Route::Escalate)] {
+        let mut setup = setup(&[RESTART, "undo"], refuted);
+        setup.policy.needs_measurement = true;
+        setup.added.push(Entry {
+            services: vec!["kubernetes".into()],
+            events: vec![hale_playbooks::EventPattern {
+                kinds: vec![kind],
+                fields: BTreeMap::new(),
+            }],
+            ..entry("undo")
+        });
+        let mut node = start(setup).await;
+        node.cycles(0..2, &[], std::slice::from_ref(&report)).await;
+        advance(21).await;
+        let decision = node.expect(route).decision;
+        assert!(route == Route::Escalate || decision.proposed().unwrap().as_str() == "undo");
+    }
+}

@@ -1,15 +1,16 @@
 //! The section `[telemetry.kubernetes]`.
 
 use crate::error::Error;
-use crate::sensors::reader::plain_url;
+use crate::sensors::reader::{is_name, plain_url};
 use core::net::IpAddr;
+use hale_model::event::matches_wildcard;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// How to reach the API server. Without `url`, the pod's service account supplies the defaults.
-#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KubernetesConfig {
     /// The API server.
@@ -22,10 +23,41 @@ pub struct KubernetesConfig {
     pub cert_file: Option<PathBuf>,
     /// The client certificate's key, as PEM.
     pub key_file: Option<PathBuf>,
+    /// The namespaces whose workloads open incidents. `*` stands for any text.
+    pub namespaces: Vec<String>,
+    /// The options with which playbooks run `kubectl`, unless the incident's service has its own.
+    pub kubectl_options: Option<Vec<String>>,
+}
+
+impl Default for KubernetesConfig {
+    fn default() -> Self {
+        Self {
+            url: None,
+            token_file: None,
+            ca_file: None,
+            cert_file: None,
+            key_file: None,
+            namespaces: vec!["*".into()],
+            kubectl_options: None,
+        }
+    }
 }
 
 impl KubernetesConfig {
+    pub(super) fn watches(&self, namespace: &str) -> bool {
+        let mut patterns = self.namespaces.iter();
+        patterns.any(|pattern| matches_wildcard(pattern, namespace))
+    }
+
     pub(crate) fn validate(&self) -> Result<(), Error> {
+        let mut namespaces = self.namespaces.iter();
+        if let Some(bad) = namespaces.find(|name| !is_name(&name.replace('*', "x"))) {
+            let (problem, expected) = (
+                format!("{bad:?} is not the name of a namespace"),
+                "names or patterns, such as [\"shop\", \"team-*\"]",
+            );
+            return Err(Error::config("kubernetes.namespaces", problem, expected));
+        }
         if self.cert_file.is_some() != self.key_file.is_some() {
             let problem = "only one of cert_file and key_file is set";
             return Err(Error::config("kubernetes", problem, "both or neither"));

@@ -1,6 +1,7 @@
 //! Turns Warning events into signals. The core API also serves the events that were written through
 //! `events.k8s.io`; those have `eventTime` and `series` instead of `lastTimestamp` and `count`.
 
+use super::labels::{self, Labels, Owner};
 use super::nodes::Nodes;
 use super::objects::Object;
 use crate::sensors::reader::{is_name, text};
@@ -48,14 +49,34 @@ pub(super) fn summary(event: &Object) -> String {
     }
 }
 
+/// Returns the labels of an event on a node. `owner` is that of its pod, if it is known.
+pub(super) fn labels_of(event: &Object, node: &str, owner: Option<Owner>) -> Labels {
+    let object = &event.involved_object;
+    let mut all = labels::of_object(&object.namespace, &object.kind, &object.name);
+    let part = object.field_path.split_once('{');
+    let container = part.and_then(|(_, rest)| rest.strip_suffix('}'));
+    all.extend(container.map(|name| ("container", name.to_owned())));
+    all.push(("node", node.to_owned()));
+    if object.kind != "Node" && !object.namespace.is_empty() {
+        let itself = || (object.kind.clone(), object.name.clone());
+        all.extend(labels::of_owner(&owner.unwrap_or_else(itself)));
+    }
+    all
+}
+
 /// Returns `None` if the event has no UID to identify it.
-pub(super) fn signal(event: &Object, hosts: Vec<String>, now: Timestamp) -> Option<Signal> {
+pub(super) fn signal(
+    event: &Object,
+    hosts: Vec<String>,
+    labels: &Labels,
+    now: Timestamp,
+) -> Option<Signal> {
     let uid = Some(&event.metadata.uid).filter(|uid| is_name(uid))?;
     let series = event.series.as_ref();
     let count = event.count.max(series.map_or(1, |s| s.count)).max(1);
     let observed = series.and_then(|s| s.last_observed_time);
     let at = observed.max(event.last_timestamp).max(event.event_time);
-    Some(Signal {
+    let signal = Signal {
         key: format!("event/{uid}"),
         at: at.map_or(now, |at| at.min(now)),
         state: SignalState::Occurred(u32::try_from(count).unwrap_or(u32::MAX)),
@@ -64,7 +85,8 @@ pub(super) fn signal(event: &Object, hosts: Vec<String>, now: Timestamp) -> Opti
         level: level(event),
         name: reason(event).to_owned(),
         message: text(&format!("Kubernetes {}: {}", summary(event), event.message)),
-    })
+    };
+    Some(labels::attach(signal, labels))
 }
 
 fn reason(event: &Object) -> &str {

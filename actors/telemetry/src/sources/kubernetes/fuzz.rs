@@ -1,12 +1,13 @@
 //! The fuzz target for the API server's responses.
 
-use super::events;
 use super::nodes::{MAX_HOST_NAMES, Nodes};
 use super::objects::{Change, Page};
+use super::workloads::{Kind, Workloads};
+use super::{events, labels};
 use crate::sensors::reader::MAX_MESSAGE_BYTES;
 use hale_hostile::Parser;
 use hale_model::Timestamp;
-use hale_model::signal::SignalState;
+use hale_model::signal::{Signal, SignalState};
 use std::collections::BTreeSet;
 
 pub(crate) const PARSER: Parser = Parser {
@@ -22,7 +23,7 @@ pub(crate) const PARSER: Parser = Parser {
     feed,
 };
 
-/// Signals stay within their limits, and every condition that fires resolves with its node.
+/// Signals stay within their limits, and each that fires resolves with its object.
 fn feed(bytes: &[u8]) {
     let now = Timestamp::from_secs(1_800_000_000);
     let page = serde_json::from_slice::<Page>(bytes).map(|page| page.items);
@@ -33,15 +34,25 @@ fn feed(bytes: &[u8]) {
     let (mut nodes, mut signals) = (Nodes::default(), Vec::new());
     for object in objects.iter().flatten() {
         signals.extend(nodes.apply(object, now).unwrap_or_default());
-        let hosts = events::node(object, &nodes).map(|node| nodes.hosts(node));
-        signals.extend(hosts.and_then(|hosts| events::signal(object, hosts, now)));
+        if let Some(node) = events::node(object, &nodes) {
+            let labels = events::labels_of(object, node, labels::owner(object));
+            signals.extend(events::signal(object, nodes.hosts(node), &labels, now));
+        }
     }
     signals.extend(nodes.retain(&BTreeSet::new(), now));
+    let has_hosts = |signal: &Signal| (1..=MAX_HOST_NAMES).contains(&signal.hosts.len());
+    assert!(signals.iter().all(has_hosts));
+    for kind in Kind::ALL {
+        let mut workloads = Workloads::new(kind, &BTreeSet::new());
+        for object in objects.iter().flatten() {
+            signals.extend(workloads.apply(object, now).unwrap_or_default());
+        }
+        signals.extend(workloads.retain(|_| false, now));
+    }
     let mut firing = BTreeSet::new();
     for signal in &signals {
         assert!(signal.message.len() <= MAX_MESSAGE_BYTES);
         assert!(!signal.message.contains(char::is_control));
-        assert!((1..=MAX_HOST_NAMES).contains(&signal.hosts.len()));
         match signal.state {
             SignalState::Firing => drop(firing.insert(&signal.key)),
             SignalState::Resolved => assert!(firing.remove(&signal.key)),

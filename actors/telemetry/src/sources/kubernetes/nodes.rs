@@ -1,5 +1,6 @@
 //! Turns node conditions into signals that fire and resolve, and keeps each node's other names.
 
+use super::labels;
 use super::objects::{Condition, Object};
 use crate::sensors::reader::{is_name, text};
 use core::net::IpAddr;
@@ -95,7 +96,9 @@ impl Nodes {
     }
 
     fn signal(&self, node: &str, kind: &str, fires: bool, at: Timestamp, what: &str) -> Signal {
-        Signal {
+        let mut labels = labels::of_object("", "Node", node);
+        labels.push(("condition", kind.to_owned()));
+        let signal = Signal {
             key: format!("node/{node}/{kind}"),
             at,
             state: match fires {
@@ -110,7 +113,8 @@ impl Nodes {
                 _ => kind.to_owned(),
             },
             message: text(&format!("Kubernetes node {node} {what}")),
-        }
+        };
+        labels::attach(signal, &labels)
     }
 }
 

@@ -1,15 +1,16 @@
 //! Decodes the API's responses. Only the fields that Hale uses are kept, and most can be null.
 
 use hale_model::Timestamp;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
-/// A Node, an Event, a Pod or a bookmark. They have no conflicting fields, so one type decodes all.
+/// A watched object or a bookmark. Their fields do not conflict, so one type decodes all.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Object {
     pub(super) metadata: Metadata,
     pub(super) spec: Spec,
-    pub(super) status: NodeStatus,
+    pub(super) status: ObjectStatus,
     pub(super) involved_object: Reference,
     pub(super) reason: String,
     pub(super) message: String,
@@ -26,7 +27,11 @@ pub(super) struct Object {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Metadata {
     pub(super) name: String,
+    pub(super) namespace: String,
     pub(super) uid: String,
+    pub(super) labels: KnownLabels,
+    pub(super) owner_references: Vec<Reference>,
+    pub(super) deletion_timestamp: Option<Timestamp>,
     resource_version: String,
     #[serde(rename = "continue")]
     pub(super) next_page: String,
@@ -40,19 +45,64 @@ impl Metadata {
 }
 
 #[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub(super) struct KnownLabels {
+    pub(super) pod_template_hash: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Spec {
     #[serde(rename = "providerID")]
     pub(super) provider_id: String,
     #[serde(rename = "nodeName")]
     pub(super) node_name: String,
+    pub(super) paused: bool,
+    pub(super) suspend: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ObjectStatus {
+    pub(super) addresses: Vec<Address>,
+    pub(super) conditions: Vec<Condition>,
+    pub(super) phase: String,
+    pub(super) container_statuses: Vec<ContainerStatus>,
+    pub(super) init_container_statuses: Vec<ContainerStatus>,
+    /// A CronJob's running Jobs.
+    pub(super) active: Vec<IgnoredAny>,
+    pub(super) last_schedule_time: Option<Timestamp>,
+    pub(super) last_successful_time: Option<Timestamp>,
+}
+
+impl ObjectStatus {
+    pub(super) fn condition(&self, kind: &str) -> Option<&Condition> {
+        self.conditions.iter().find(|c| c.kind == kind)
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ContainerStatus {
+    pub(super) name: String,
+    pub(super) image: String,
+    pub(super) restart_count: i64,
+    pub(super) state: ContainerState,
+    pub(super) last_state: ContainerState,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct NodeStatus {
-    pub(super) addresses: Vec<Address>,
-    pub(super) conditions: Vec<Condition>,
+pub(super) struct ContainerState {
+    pub(super) waiting: StateDetail,
+    pub(super) terminated: StateDetail,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct StateDetail {
+    pub(super) reason: String,
+    pub(super) exit_code: i64,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -72,13 +122,17 @@ pub(super) struct Condition {
     pub(super) last_transition_time: Option<Timestamp>,
 }
 
+/// The object of an event, or an owner.
 #[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct Reference {
     pub(super) kind: String,
     pub(super) namespace: String,
     pub(super) name: String,
     pub(super) uid: String,
+    /// The part of the object, such as `spec.containers{web}`.
+    pub(super) field_path: String,
+    pub(super) controller: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -33,11 +33,17 @@ fn event(version: u64) -> Value {
 async fn read(url: String, resume: Resume, done: impl Fn(&Update) -> bool) -> Update {
     let config = KubernetesConfig {
         url: Some(url),
+        namespaces: vec!["shop".into()],
         ..KubernetesConfig::default()
     };
     let ledger = Ledger::refusing(1);
     let reader = Box::pin(run(config, resume, ledger.port()));
     ledger.until(reader, done).await
+}
+
+fn is_for_workloads(request: &str) -> bool {
+    let lists = ["/pods?", "/deployments?", "/cronjobs?"];
+    lists.iter().any(|path| request.contains(path))
 }
 
 fn from(version: u64) -> Resume {
@@ -50,6 +56,7 @@ fn from(version: u64) -> Resume {
 #[tokio::test]
 async fn recorded_nodes_and_events_become_signals_on_their_hosts() {
     let url = serve(|request| match request {
+        r if is_for_workloads(r) => None,
         r if r.contains("/pods/shop-3") => Some((200, r#"{"spec":{"nodeName":"node-2"}}"#.into())),
         r if r.contains("/nodes") => (!r.contains("watch=")).then(|| (200, NODES.into())),
         r if r.contains("resourceVersion=7&") => Some((200, format!("{EVENTS}garbage\n"))),
@@ -67,16 +74,16 @@ async fn recorded_nodes_and_events_become_signals_on_their_hosts() {
     };
     let stored = read(url.await, resume, |all| all.dropped == 2).await;
     expect![[r#"
-        Firing Error DiskPressure [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes node node-1 has DiskPressure=True: KubeletHasDiskPressure: kubelet has disk pressure
-        Resolved Error MemoryPressure [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes node node-1 has MemoryPressure=False: KubeletHasSufficientMemory
-        Firing Error NodeNotReady [node-2] Kubernetes node node-2 is not ready: NodeStatusUnknown: Kubelet stopped posting node status.
-        Firing Error KernelDeadlock [node-2] Kubernetes node node-2 has KernelDeadlock=True: DockerHung: task docker:7 blocked for more than 120 seconds.
-        Resolved Error NodeNotReady [gone] Kubernetes node gone was deleted
-        Occurred(1) Error SystemOOM [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes SystemOOM on Node node-1: System OOM encountered, victim process: java, pid: 4711
-        Occurred(1) Warning BackOff [node-2] Kubernetes BackOff on Pod default/shop-1: Back-off restarting failed container shop
-        Occurred(5) Warning BackOff [node-2] Kubernetes BackOff on Pod default/shop-1: Back-off restarting failed container shop
-        Occurred(3) Warning Unhealthy [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes Unhealthy on Pod default/shop-2: Readiness probe failed
-        Occurred(1) Warning FailedAttachVolume [node-2] Kubernetes FailedAttachVolume on Pod default/shop-3: Multi-Attach error for volume data
+        Firing Error DiskPressure [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes node node-1 has DiskPressure=True: KubeletHasDiskPressure: kubelet has disk pressure  (condition=DiskPressure, kind=Node, node=node-1)
+        Resolved Error MemoryPressure [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes node node-1 has MemoryPressure=False: KubeletHasSufficientMemory  (condition=MemoryPressure, kind=Node, node=node-1)
+        Firing Error NodeNotReady [node-2] Kubernetes node node-2 is not ready: NodeStatusUnknown: Kubelet stopped posting node status.  (condition=Ready, kind=Node, node=node-2)
+        Firing Error KernelDeadlock [node-2] Kubernetes node node-2 has KernelDeadlock=True: DockerHung: task docker:7 blocked for more than 120 seconds.  (condition=KernelDeadlock, kind=Node, node=node-2)
+        Resolved Error NodeNotReady [gone] Kubernetes node gone was deleted  (condition=Ready, kind=Node, node=gone)
+        Occurred(1) Error SystemOOM [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes SystemOOM on Node node-1: System OOM encountered, victim process: java, pid: 4711  (kind=Node, node=node-1)
+        Occurred(1) Warning BackOff [node-2] Kubernetes BackOff on Pod default/shop-1: Back-off restarting failed container shop  (kind=Pod, namespace=default, node=node-2, pod=shop-1, workload=Pod/shop-1)
+        Occurred(5) Warning BackOff [node-2] Kubernetes BackOff on Pod default/shop-1: Back-off restarting failed container shop  (kind=Pod, namespace=default, node=node-2, pod=shop-1, workload=Pod/shop-1)
+        Occurred(3) Warning Unhealthy [node-1,i-0123456789abcdef0,192.0.2.11,web-1] Kubernetes Unhealthy on Pod default/shop-2: Readiness probe failed  (kind=Pod, namespace=default, node=node-1, pod=shop-2, workload=Pod/shop-2)
+        Occurred(1) Warning FailedAttachVolume [node-2] Kubernetes FailedAttachVolume on Pod default/shop-3: Multi-Attach error for volume data  (kind=Pod, namespace=default, node=node-2, pod=shop-3, workload=Pod/shop-3)
     "#]].assert_eq(&lines(&stored.signals));
     let remark = &stored.status.last().unwrap().detail;
     expect!["warnings without a node: 1, latest FailedGetResourceMetric on HorizontalPodAutoscaler default/shop"].assert_eq(remark);
@@ -94,6 +101,7 @@ async fn every_form_of_410_leads_to_a_list_of_only_the_missed_events() {
     let check = async |expired: (u16, &'static str)| {
         let is_token_expired = Mutex::new(true);
         let url = serve(move |request| match request {
+            r if is_for_workloads(r) => None,
             r if r.contains("/events") && r.contains("resourceVersion=10&") => {
                 Some((expired.0, expired.1.into()))
             }
@@ -124,6 +132,7 @@ async fn a_cursor_from_the_future_is_replaced() {
 #[tokio::test]
 async fn refusals_name_the_missing_permission() {
     let url = serve(|request| match request {
+        r if is_for_workloads(r) => None,
         r if r.contains("/events") && !r.contains("watch=") => list(7, "", &[]),
         r if r.contains("/events") => Some((403, String::new())),
         _ => Some((403, include_str!("fixtures/forbidden.json").into())),
@@ -142,6 +151,56 @@ async fn refusals_name_the_missing_permission() {
             .detail
             .contains("permission to watch events")
     );
+}
+
+#[tokio::test]
+async fn workloads_are_read_in_the_configured_namespaces_and_only_if_permitted() {
+    let url = serve(|request| {
+        let stuck = |namespace: &str| {
+            let condition = json!({"type": "Progressing", "reason": "ProgressDeadlineExceeded"});
+            let metadata = json!({"namespace": namespace, "name": "web"});
+            json!({"metadata": metadata, "status": {"conditions": [condition]}})
+        };
+        match request {
+            r if r.contains("watch=") => None,
+            r if r.contains("/apis/apps/v1/") => list(7, "", &[stuck("shop"), stuck("other")]),
+            r if r.contains("/api/v1/pods?") => Some((403, String::new())),
+            _ => list(7, "", &[]),
+        }
+    });
+    let firing = ["Deployment shop/gone", "Pod shop/web-1"];
+    let resume = Resume {
+        cursor: None,
+        firing: firing.map(String::from).into(),
+    };
+    let stored = read(url.await, resume, |all| all.signals.len() >= 3).await;
+    let mut states = Vec::from_iter(stored.signals.iter().map(|s| (s.key.as_str(), s.state)));
+    states.sort_by_key(|(key, _)| *key);
+    let expected = [
+        ("Deployment shop/gone", SignalState::Resolved),
+        ("Deployment shop/web", SignalState::Firing),
+        ("Pod shop/web-1", SignalState::Resolved),
+    ];
+    assert_eq!(states, expected);
+    let pods = stored.status.iter().find(|s| s.target == "pods").unwrap();
+    assert_eq!(pods.state, SourceState::Working);
+    assert!(pods.detail.contains("permission to list pods"));
+}
+
+#[test]
+fn an_event_carries_its_object_as_plain_names() {
+    let labels = |name: &str| {
+        let mut event = event(1);
+        event["involvedObject"] = json!({
+            "kind": "Pod", "namespace": "shop", "name": name, "fieldPath": "spec.containers{app}",
+        });
+        let event: Object = serde_json::from_value(event).unwrap();
+        let labels = events::labels_of(&event, "node-1", Some(("StatefulSet".into(), "db".into())));
+        let signal = events::signal(&event, vec![], &labels, NOW).unwrap();
+        signal.text_and_labels().1.unwrap().to_owned()
+    };
+    expect!["(container=app, kind=Pod, namespace=shop, node=node-1, pod=db-0, statefulset=db, workload=StatefulSet/db)"].assert_eq(&labels("db-0"));
+    assert!(!labels("--all").contains("pod="));
 }
 
 #[test]
@@ -181,7 +240,8 @@ fn routine_node_warnings_do_not_open_incidents() {
     ] {
         let mut event: Object = serde_json::from_value(event(1)).unwrap();
         (event.reason, event.message) = (reason.into(), message.into());
-        assert_eq!(events::signal(&event, vec![], NOW).unwrap().level, level);
+        let signal = events::signal(&event, vec![], &vec![], NOW);
+        assert_eq!(signal.unwrap().level, level);
     }
 }
 
@@ -220,6 +280,7 @@ fn bad_settings_and_files_are_named() {
         ),
         (json!({"url": "http://k8s"}), "only allowed on loopback"),
         (json!({"cert_file": "/a"}), "both or neither"),
+        (json!({"namespaces": ["a, b"]}), "name of a namespace"),
     ] {
         let error = parse(config).validate().unwrap_err().to_string();
         assert!(

@@ -1,6 +1,7 @@
 //! Runs the reader of an upstream while it is configured and this node holds its lease.
 
 use super::lease::{Candidate, HOLDER_TERM, RENEWAL_INTERVAL};
+use super::workloads;
 use crate::pipeline::Dependencies;
 use crate::support::now;
 use hale_consensus::ledger::RULES_WITH_SIGNALS;
@@ -162,6 +163,12 @@ impl Lease {
 
     async fn store(self, mut update: Update) -> Result<(), String> {
         update.signals.iter_mut().for_each(Signal::sanitize);
+        if self.upstream == Upstream::Kubernetes {
+            let own = Vec::from_iter(self.consensus.read_stale(workloads::reader));
+            for signal in update.signals.iter_mut().filter(|s| s.hosts.is_empty()) {
+                signal.hosts.clone_from(&own);
+            }
+        }
         let count = update.samples.len();
         update.samples.iter_mut().for_each(|s| s.series.redact());
         update.samples.retain(|s| s.series.is_within_limits());

@@ -22,6 +22,8 @@ pub(super) enum Failure {
     #[error("a response exceeds {MAX_RESPONSE_BYTES} bytes")]
     TooLarge,
     #[error("{0}")]
+    Forbidden(String),
+    #[error("{0}")]
     Other(String),
 }
 
@@ -36,7 +38,7 @@ impl Permission {
             _ if status.is_expired() => Failure::Expired,
             404 => Failure::NotFound,
             401 => self.failed("the credentials were rejected (HTTP 401); check token_file"),
-            403 => Failure::Other(format!(
+            403 => Failure::Forbidden(format!(
                 "missing RBAC permission to {verb} {resource}; grant it in a ClusterRole: {message}"
             )),
             _ => self.failed(&format!("HTTP {code} {message}")),
@@ -69,7 +71,7 @@ impl Api {
         Ok(Self { url, config, http })
     }
 
-    /// Returns the response to a GET below `/api/v1/`. The timeout includes its body.
+    /// Returns the response to a GET. The timeout includes its body.
     pub(super) async fn open(
         &self,
         permission: Permission,
@@ -77,7 +79,7 @@ impl Api {
         query: &[(&str, &str)],
         timeout: Duration,
     ) -> Result<Response, Failure> {
-        let url = Url::parse_with_params(&format!("{}/api/v1/{path}", self.url), query);
+        let url = Url::parse_with_params(&format!("{}/{path}", self.url), query);
         let url = url.map_err(|e| permission.failed(&format!("{}: {e}", self.url)))?;
         let mut request = self.http.get(url).timeout(timeout);
         // The kubelet rotates the token, so the file is read for each request.

@@ -1,12 +1,13 @@
 //! Follows one resource by list and watch, and stores the signals in batches.
 
 use super::api::{Api, Failure, Permission};
-use super::pods::Pods;
+use super::pods::{Placement, Pods};
 use crate::lines::Splitter;
 use crate::sensors::reader::{Backoff, Outbox, cause};
 use crate::sensors::{lock, now};
 use crate::sources::kubernetes::nodes::{MAX_NODES, Nodes};
 use crate::sources::kubernetes::objects::{Change, Object, Page};
+use crate::sources::kubernetes::workloads::{Kind, Workloads};
 use crate::sources::kubernetes::{KubernetesConfig, events};
 use hale_model::signal::Signal;
 use std::collections::BTreeSet;
@@ -23,6 +24,8 @@ const MIN_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const BATCH_DELAY: Duration = Duration::from_millis(500);
 /// The pause after a full batch, which limits the load on the ledger.
 const FULL_BATCH_DELAY: Duration = Duration::from_millis(200);
+/// The pause after the server has refused to show workloads.
+const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 const PAGE_SIZE: usize = 250;
 const MAX_PAGES: usize = 10_000;
 /// Exceeds the largest object that etcd stores by default.
@@ -32,6 +35,7 @@ const MAX_LINE_BYTES: usize = 4 << 20;
 pub(super) enum Resource {
     Nodes,
     Events,
+    Workloads(Kind),
 }
 
 impl Resource {
@@ -39,12 +43,31 @@ impl Resource {
         match self {
             Self::Nodes => "nodes",
             Self::Events => "events",
+            Self::Workloads(Kind::Pod) => "pods",
+            Self::Workloads(Kind::Deployment) => "deployments",
+            Self::Workloads(Kind::CronJob) => "cronjobs",
         }
+    }
+
+    pub(super) fn kind(self) -> Option<Kind> {
+        match self {
+            Self::Workloads(kind) => Some(kind),
+            Self::Nodes | Self::Events => None,
+        }
+    }
+
+    fn path(self) -> String {
+        let group = match self.kind() {
+            Some(Kind::Deployment) => "apis/apps",
+            Some(Kind::CronJob) => "apis/batch",
+            Some(Kind::Pod) | None => "api",
+        };
+        format!("{group}/v1/{}", self.name())
     }
 
     fn selector(self) -> (&'static str, &'static str) {
         match self {
-            Self::Nodes => ("fieldSelector", ""),
+            Self::Nodes | Self::Workloads(_) => ("fieldSelector", ""),
             Self::Events => ("fieldSelector", "type=Warning"),
         }
     }
@@ -54,6 +77,8 @@ pub(super) struct Watcher<'a> {
     resource: Resource,
     config: &'a KubernetesConfig,
     nodes: &'a Mutex<Nodes>,
+    /// The firing signals, if the resource is a kind of workload.
+    workloads: Option<Workloads>,
     outbox: Outbox,
     /// Every change up to this resource version is in the outbox or stored.
     version: Option<u64>,
@@ -69,6 +94,7 @@ impl<'a> Watcher<'a> {
         resource: Resource,
         config: &'a KubernetesConfig,
         nodes: &'a Mutex<Nodes>,
+        workloads: Option<Workloads>,
         outbox: Outbox,
         version: Option<u64>,
     ) -> Self {
@@ -76,6 +102,7 @@ impl<'a> Watcher<'a> {
             resource,
             config,
             nodes,
+            workloads,
             outbox,
             version,
             is_expired: false,
@@ -95,12 +122,21 @@ impl<'a> Watcher<'a> {
     }
 
     pub(super) async fn run(&mut self) {
+        if self.workloads.is_some() && self.config.namespaces.is_empty() {
+            return self.stop_watching("`namespaces` is empty").await;
+        }
         loop {
             let started_at = Instant::now();
+            self.resolve_workloads(|workloads| workloads.expire(now()));
             match self.attempt().await {
                 Ok(()) => {}
                 // A watch expires in normal operation; twice in a row is a failure.
                 Err(Failure::Expired) if !self.is_expired => self.is_expired = true,
+                // The permission is optional: the role of earlier releases lacks it.
+                Err(Failure::Forbidden(cause)) if self.workloads.is_some() => {
+                    self.stop_watching(&cause).await;
+                    sleep(FORBIDDEN_RETRY_DELAY).await;
+                }
                 Err(failure) => {
                     self.fail(&failure).await;
                     self.backoff.wait().await;
@@ -109,6 +145,18 @@ impl<'a> Watcher<'a> {
             self.flush().await;
             sleep_until(started_at + MIN_WATCH_INTERVAL).await;
         }
+    }
+
+    async fn stop_watching(&mut self, cause: &str) {
+        self.version = None;
+        self.resolve_workloads(|workloads| workloads.retain(|_| false, now()));
+        self.outbox.report(Ok(&format!("not watched: {cause}")));
+        self.flush().await;
+    }
+
+    fn resolve_workloads(&mut self, resolve: impl FnOnce(&mut Workloads) -> Vec<Signal>) {
+        let resolved = self.workloads.as_mut().map(resolve).unwrap_or_default();
+        self.outbox.pending.signals.extend(resolved);
     }
 
     async fn fail(&mut self, failure: &Failure) {
@@ -136,15 +184,14 @@ impl<'a> Watcher<'a> {
 
     /// Returns a page and the resource version of its list.
     async fn page(&self, api: &Api, query: &[(&str, &str)]) -> Result<(Page, u64), Failure> {
-        let name = self.resource.name();
-        let permission = Permission("list", name);
-        let body = api.get(permission, name, query).await?;
+        let permission = Permission("list", self.resource.name());
+        let body = api.get(permission, &self.resource.path(), query).await?;
         let page = serde_json::from_slice::<Page>(&body).ok();
         let page = page.and_then(|page| page.metadata.version().map(|version| (page, version)));
         page.ok_or_else(|| permission.failed("the response is not a Kubernetes list"))
     }
 
-    /// Applies every node, or the events that were written after the known version.
+    /// Applies every node or workload, or the events that were written after the known version.
     async fn list(&mut self, api: &Api) -> Result<(), Failure> {
         let (mut size, mut next, mut listed) = (PAGE_SIZE, String::new(), BTreeSet::new());
         for _ in 0..MAX_PAGES {
@@ -169,8 +216,13 @@ impl<'a> Watcher<'a> {
                 if self.resource == Resource::Nodes && listed.len() < MAX_NODES {
                     listed.insert(item.metadata.name.clone());
                 }
-                if self.resource == Resource::Nodes || item.metadata.version() > self.version {
+                if self.resource != Resource::Events || item.metadata.version() > self.version {
                     self.apply(api, &item).await;
+                }
+                if let Some(workloads) = &self.workloads
+                    && self.config.watches(&item.metadata.namespace)
+                {
+                    listed.extend(Some(workloads.key(&item)).filter(|k| workloads.is_firing(k)));
                 }
             }
             next = page.metadata.next_page;
@@ -179,6 +231,7 @@ impl<'a> Watcher<'a> {
                     let resolved = lock(self.nodes).retain(&listed, now());
                     self.outbox.pending.signals.extend(resolved);
                 }
+                self.resolve_workloads(|all| all.retain(|key| listed.contains(key), now()));
                 self.version = Some(version);
                 return Ok(());
             }
@@ -189,8 +242,8 @@ impl<'a> Watcher<'a> {
 
     /// Follows the changes until the server ends the watch.
     async fn watch(&mut self, api: &Api) -> Result<(), Failure> {
-        let name = self.resource.name();
-        let permission = Permission("watch", name);
+        let path = self.resource.path();
+        let permission = Permission("watch", self.resource.name());
         let version = self.version.unwrap_or_default().to_string();
         let seconds = WATCH_TIMEOUT.as_secs().to_string();
         let query = [
@@ -200,7 +253,7 @@ impl<'a> Watcher<'a> {
             ("resourceVersion", &version),
             ("timeoutSeconds", &seconds),
         ];
-        let opened = api.open(permission, name, &query, WATCH_TIMEOUT + WATCH_GRACE);
+        let opened = api.open(permission, &path, &query, WATCH_TIMEOUT + WATCH_GRACE);
         let mut response = opened.await?;
         let mut splitter = Splitter::new(MAX_LINE_BYTES);
         // The source counts as working once the watch has lasted until its first batch.
@@ -250,7 +303,14 @@ impl<'a> Watcher<'a> {
                 self.outbox.pending.signals.extend(resolved);
                 node
             }
-            Some(Change::Deleted(object) | Change::Bookmark(object)) => object,
+            Some(Change::Deleted(object)) => {
+                self.resolve_workloads(|workloads| {
+                    let deleted = workloads.key(&object);
+                    workloads.retain(|key| key != deleted, now())
+                });
+                object
+            }
+            Some(Change::Bookmark(object)) => object,
         };
         self.version = self.version.max(object.metadata.version());
         Ok(())
@@ -264,6 +324,8 @@ impl<'a> Watcher<'a> {
         let signals = match self.resource {
             Resource::Nodes => lock(self.nodes).apply(object, now()),
             Resource::Events => self.warning(api, object).await.map(|signal| vec![signal]),
+            Resource::Workloads(_) if !self.config.watches(&object.metadata.namespace) => return,
+            Resource::Workloads(_) => self.workloads.as_mut().and_then(|w| w.apply(object, now())),
         };
         match signals {
             Some(signals) => self.outbox.pending.signals.extend(signals),
@@ -272,15 +334,17 @@ impl<'a> Watcher<'a> {
     }
 
     async fn warning(&mut self, api: &Api, event: &Object) -> Option<Signal> {
-        let mut node = events::node(event, &lock(self.nodes)).map(str::to_owned);
-        if node.is_none() && events::is_about_scheduled_pod(event) {
-            node = self.pods.node(api, &event.involved_object).await;
-        }
-        let Some(node) = node else {
+        let named = events::node(event, &lock(self.nodes)).map(str::to_owned);
+        let Placement { node, owner } = match events::is_about_scheduled_pod(event) {
+            true => self.pods.find(api, &event.involved_object).await,
+            false => Placement::default(),
+        };
+        let Some(node) = named.or(node) else {
             self.unattributed = (self.unattributed.0 + 1, events::summary(event));
             return None;
         };
-        events::signal(event, lock(self.nodes).hosts(&node), now())
+        let labels = events::labels_of(event, &node, owner);
+        events::signal(event, lock(self.nodes).hosts(&node), &labels, now())
     }
 
     fn report_working(&mut self) {
