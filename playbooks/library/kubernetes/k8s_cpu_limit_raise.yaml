@@ -1,6 +1,6 @@
 metadata:
   name: k8s_cpu_limit_raise
-  version: "2.0.0"
+  version: "2.1.0"
   alias_of: k8s_pod_memory_limit_raise
   replace_diagnose: true
   summary: Double the CPU limit of a throttled container and follow the rollout.
@@ -18,6 +18,8 @@ metadata:
     series:
       - { metric: "container_cpu_cfs_throttled_*", direction: above }
       - { metric: "*cpu_throttl*", direction: above }
+    events:
+      - { kind: alert, name: "*CPUThrottl*" }
     logs:
       - "cputhrottlinghigh"
       - "throttling of cpu"
@@ -32,7 +34,6 @@ metadata:
 parameters:
   resource: { default: cpu }
   new_limit: { from: service.cpu_limit, default: "", pattern: "|[1-9][0-9]*m?" }
-  usual_limits: { default: [100m, 200m, 250m, 300m, 400m, 500m, 750m, "1", 1500m, "2", "4"] }
 
 diagnose:
   - { name: node_has_idle_cpu, type: metric_check, series: system.cpu_percent, condition: value < 80.0, weight: weak }

@@ -1,6 +1,6 @@
 metadata:
   name: k8s_hpa_max_raise
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Raise the maxReplicas of an autoscaler that has reached it, up to a cap.
   description: >
     A HorizontalPodAutoscaler stands at its ceiling: KubeHpaMaxedOut fires, current replicas equal maxReplicas for long,
@@ -16,6 +16,8 @@ metadata:
     series:
       - { metric: "kube_horizontalpodautoscaler_status_*_replicas", direction: above }
       - { metric: kube_horizontalpodautoscaler_status_condition, direction: above }
+    events:
+      - { kind: alert, labels: "*workload=HorizontalPodAutoscaler/*" }
     logs:
       - "kubehpamaxedout"
       - "desired replica count is more than the maximum"
@@ -63,7 +65,7 @@ diagnose:
       "jsonpath={.status.conditions[?(@.type==\"ScalingLimited\")].status}:\
       {.status.conditions[?(@.type==\"ScalingLimited\")].reason}"]
     expect: result.stdout == 'True:TooManyReplicas'
-    timeout: 3500ms
+    timeout: 7s
 
 pre_execution_checks:
   - use: severity_warrants_action
@@ -75,6 +77,11 @@ pre_execution_checks:
     expect: result.stdout == 'True:TooManyReplicas'
     timeout: 20s
     reason: The limit may have passed, or may be the minimum instead.
+  - use: k8s_may_write
+    with:
+      cluster: "${params.cluster}"
+      namespace: "${params.namespace}"
+      resource: "horizontalpodautoscalers.autoscaling/${params.hpa}"
   - name: maximum
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, hpa, "${params.hpa}", -o,

@@ -1,6 +1,6 @@
 metadata:
   name: k8s_image_pull_fix
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Delete a pod that is backing off from a failed image pull, so that its replacement pulls at once.
   description: >
     A Kubernetes pod can't get its image: ImagePullBackOff or ErrImagePull, "Failed to pull image", "Back-off pulling
@@ -17,6 +17,9 @@ metadata:
     series:
       - { metric: kube_pod_container_status_waiting_reason, direction: above }
       - { metric: "kubelet_runtime_operations_errors_total", direction: above }
+    events:
+      - { kind: kubernetes, name: ImagePullBackOff }
+      - { kind: alert, labels: "*workload=Pod/*" }
     logs:
       - "imagepullbackoff|errimagepull"
       - "failed to pull image"
@@ -52,13 +55,13 @@ diagnose:
       -o, "jsonpath={.status.containerStatuses[*].state.waiting.reason}
       {.status.initContainerStatuses[*].state.waiting.reason}"]
     expect: result.stdout.contains('ImagePull')
-    timeout: 3500ms
+    timeout: 7s
   - name: image_exists
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}", -o,
       "jsonpath={.status.containerStatuses[*].state.waiting.message}"]
     expect: "!result.stdout.matches('not found|manifest unknown|InvalidImageName')"
-    timeout: 3500ms
+    timeout: 7s
 
 pre_execution_checks:
   - use: severity_warrants_action
@@ -84,6 +87,12 @@ pre_execution_checks:
     expect: result.stdout.matches('^[1-9][0-9]*$')
     timeout: 20s
     fail_action: escalate
+  - use: k8s_may_write
+    with:
+      cluster: "${params.cluster}"
+      namespace: "${params.namespace}"
+      verb: delete
+      resource: "pods/${params.pod}"
   - name: node
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}", -o,

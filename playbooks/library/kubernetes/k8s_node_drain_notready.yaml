@@ -1,6 +1,6 @@
 metadata:
   name: k8s_node_drain_notready
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Cordon and drain a node that is not ready, so that its workloads start elsewhere.
   description: >
     A Kubernetes node is NotReady: "Kubelet stopped posting node status", KubeNodeNotReady or KubeNodeUnreachable fires,
@@ -14,6 +14,9 @@ metadata:
   not_when: [all nodes notready, kube-apiserver down, memorypressure]
   signature:
     series: [{ metric: kube_node_status_condition }, { metric: kube_node_spec_unschedulable, direction: above }]
+    events:
+      - { kind: kubernetes, name: NodeNotReady }
+      - { kind: alert, name: ["Kube*NodeNotReady", "Kube*NodeUnreachable"] }
     logs:
       - "kubelet stopped posting node status"
       - "node .* status is now: NodeNotReady"
@@ -51,7 +54,7 @@ parameters:
 diagnose:
   - use: k8s_node_is_not_ready
     with: { cluster: "${params.cluster}", node: "${params.node}" }
-    timeout: 3500ms
+    timeout: 7s
 
 pre_execution_checks:
   - use: severity_warrants_action
@@ -68,6 +71,10 @@ pre_execution_checks:
     timeout: 20s
     fail_action: escalate
     reason: Without nodes to take the pods, the fault affects the whole cluster.
+  - use: k8s_may_write
+    with:
+      cluster: "${params.cluster}"
+      resource: "nodes/${params.node}"
   - name: was_cordoned
     type: command
     argv: [kubectl, "${params.cluster}", get, node, "${params.node}", -o, "jsonpath={.spec.unschedulable}"]
@@ -75,6 +82,7 @@ pre_execution_checks:
 steps:
   - name: cordon
     type: command
+    when: checks.was_cordoned.stdout != 'true'
     argv: [kubectl, "${params.cluster}", cordon, "${params.node}"]
   - name: drain
     type: command
@@ -109,6 +117,5 @@ verification:
 rollback:
   - name: uncordon
     type: command
-    when: checks.was_cordoned.stdout != 'true'
     argv: [kubectl, "${params.cluster}", uncordon, "${params.node}"]
     undoes: cordon

@@ -1,6 +1,6 @@
 metadata:
   name: k8s_node_pressure_evict
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Evict movable pods from a node under pressure, delete its failed pods, and uncordon it afterwards.
   description: >
     A Kubernetes node is under pressure: MemoryPressure, DiskPressure or PIDPressure is True, the eviction manager is
@@ -18,6 +18,9 @@ metadata:
       - { metric: kube_node_status_condition, direction: above }
       - { metric: "kubelet_evictions*", direction: above }
       - { metric: kube_pod_status_reason, direction: above }
+    events:
+      - { kind: kubernetes, name: [MemoryPressure, DiskPressure, PIDPressure] }
+      - { kind: alert, labels: "*condition=*Pressure*node=*" }
     logs:
       - "eviction manager: attempting to reclaim"
       - "the node was low on resource"
@@ -59,7 +62,7 @@ diagnose:
     argv: [kubectl, "${params.cluster}", get, node, "${params.node}", -o,
       'jsonpath={.status.conditions[?(@.type=="${params.pressure}")].status}']
     expect: result.stdout == 'True'
-    timeout: 3500ms
+    timeout: 7s
 
 pre_execution_checks:
   - use: severity_warrants_action
@@ -76,6 +79,23 @@ pre_execution_checks:
     timeout: 20s
     fail_action: escalate
     reason: An operator who cordoned the node may be working on it.
+  - use: k8s_may_write
+    with:
+      cluster: "${params.cluster}"
+      resource: "nodes/${params.node}"
+  - name: movable
+    type: command
+    argv: [kubectl, "${params.cluster}", get, pods, --all-namespaces, "--field-selector=spec.nodeName=${params.node}",
+      "--selector=${params.movable}", -o, name]
+    timeout: 20s
+  - name: failed
+    type: command
+    argv: [kubectl, "${params.cluster}", get, pods, --all-namespaces,
+      "--field-selector=spec.nodeName=${params.node},status.phase=Failed", -o, name]
+    expect: result.stdout != '' || checks.movable.stdout != ''
+    timeout: 20s
+    fail_action: escalate
+    reason: The node has no pod that is marked as movable and no failed pod, so nothing would be freed.
 
 steps:
   - name: evict_movable_pods
@@ -86,6 +106,7 @@ steps:
     reason: The drain cordons the node and respects disruption budgets.
   - name: delete_failed_pods
     type: command
+    when: checks.failed.stdout != ''
     argv: [kubectl, "${params.cluster}", delete, pods, --all-namespaces,
       "--field-selector=spec.nodeName=${params.node},status.phase=Failed", --ignore-not-found]
     timeout: 2m

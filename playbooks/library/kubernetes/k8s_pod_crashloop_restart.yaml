@@ -1,6 +1,6 @@
 metadata:
   name: k8s_pod_crashloop_restart
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Delete a pod in CrashLoopBackOff, so that its controller replaces it without the back-off.
   description: >
     A Kubernetes pod is in CrashLoopBackOff: "Back-off restarting failed container", the container's
@@ -9,7 +9,7 @@ metadata:
     so that its controller makes a fresh one at once without the back-off, and watches whether it
     stays ready.
   tags: [kubernetes, pod, crashloop, backoff]
-  impact: routine
+  impact: change
   idempotent: true
   services: [kubernetes]
   aliases: [openshift, k3s]
@@ -21,6 +21,9 @@ metadata:
     series:
       - { metric: kube_pod_container_status_restarts_total, direction: above }
       - { metric: kube_pod_container_status_waiting_reason, direction: above }
+    events:
+      - { kind: kubernetes, name: CrashLoopBackOff }
+      - { kind: alert, labels: "*workload=Pod/*" }
     logs:
       - "back-off restarting failed container"
       - "crashloopbackoff"
@@ -52,13 +55,15 @@ diagnose:
   - name: is_in_back_off
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}",
-      -o, "jsonpath={.status.containerStatuses[*].state.waiting.reason}"]
+      -o, "jsonpath={.status..state.waiting.reason}"]
     expect: result.stdout.contains('CrashLoopBackOff')
+    timeout: 7s
   - name: was_not_oom_killed
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}",
       -o, "jsonpath={.status.containerStatuses[*].lastState.terminated.reason}"]
     expect: "!result.stdout.contains('OOMKilled')"
+    timeout: 7s
 
 pre_execution_checks:
   - name: is_still_in_back_off
@@ -79,12 +84,33 @@ pre_execution_checks:
       -o, "jsonpath={.spec.replicas}{.status.desiredNumberScheduled}"]
     expect: result.stdout.matches('^[1-9][0-9]*$')
     fail_action: escalate
+  - name: deployment
+    type: command
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${checks.controller.stdout}",
+      -o, 'jsonpath={.metadata.ownerReferences[?(@.kind=="Deployment")].name}']
+  - name: no_rollout_is_in_progress
+    type: command
+    when: checks.deployment.stdout != ''
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, deployment, "${checks.deployment.stdout}",
+      -o, 'jsonpath={.status.conditions[?(@.type=="Progressing")].reason}']
+    expect: result.stdout in ['', 'NewReplicaSetAvailable', 'DeploymentPaused']
+    fail_action: escalate
+    reason: The pod's rollout has not completed, so a new pod would probably fail in the same way.
+  - use: k8s_may_write
+    with:
+      cluster: "${params.cluster}"
+      namespace: "${params.namespace}"
+      verb: delete
+      resource: "pods/${params.pod}"
+  - name: pod
+    type: command
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}", -o, name]
 
 steps:
   - name: delete_pod
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}",
-      delete, pod, "${params.pod}", --ignore-not-found, --wait=true, --timeout=90s]
+      delete, "${checks.pod.stdout}", --ignore-not-found, --wait=true, --timeout=90s]
     timeout: 2m
 
 verification:

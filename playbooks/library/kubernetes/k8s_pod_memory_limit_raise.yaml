@@ -1,6 +1,6 @@
 metadata:
   name: k8s_pod_memory_limit_raise
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Double the memory limit of a container that was OOM-killed and follow the rollout.
   description: >
     A container of a Kubernetes pod was OOMKilled: it exited with code 137 at its own memory limit, working set bytes
@@ -17,6 +17,9 @@ metadata:
       - { metric: kube_pod_container_status_last_terminated_reason, direction: above }
       - { metric: container_oom_events_total, direction: above }
       - { metric: container_memory_working_set_bytes, direction: above }
+    events:
+      - { kind: kubernetes, name: OOMKilled }
+      - { kind: alert, name: ["*oom*", "*crash*", "*memory*"], labels: "*container=*pod=*" }
     logs:
       - "oomkilled"
       - "terminated.*exit code:? 137"
@@ -58,25 +61,23 @@ parameters:
     pattern: "|[1-9][0-9]*(Ki|Mi|Gi|k|M|G)"
   usual_limits:
     type: text_list
-    description: The limits that may be doubled without `new_limit`.
-    default: [64Mi, 128Mi, 256Mi, 512Mi, 1Gi, 2Gi, 4Gi, 100M, 200M, 250M, 500M, 1G, 2G]
+    description: The limits that may be doubled without `new_limit`. If empty, any may.
+    default: []
 
 diagnose:
   - name: was_oom_killed
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}",
-      -o, "jsonpath={.status.containerStatuses[*].lastState.terminated.reason}
-      {.status.containerStatuses[*].state.terminated.reason}"]
+      -o, 'jsonpath={.status.containerStatuses[?(@.name=="${params.container}")]..terminated.reason}']
     expect: result.stdout.contains('OOMKilled')
-    timeout: 3500ms
+    timeout: 7s
 
 pre_execution_checks:
   - use: severity_warrants_action
   - name: pod_is_affected
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}",
-      -o, "jsonpath={.status.phase} {.status.containerStatuses[*].lastState.terminated.reason}
-      {.status.containerStatuses[*].state.terminated.reason}"]
+      -o, 'jsonpath={.status.phase} {.status.containerStatuses[?(@.name=="${params.container}")]..terminated.reason}']
     expect: "params.resource == 'memory' ? result.stdout.contains('OOMKilled') : result.stdout.startsWith('Running')"
   - name: pod_owner
     type: command
@@ -96,17 +97,27 @@ pre_execution_checks:
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${checks.workload.name}", -o,
       'jsonpath={.spec.template.spec.containers[?(@.name=="${params.container}")].resources.limits.${params.resource}}']
-    expect: result.stdout != '' && (params.new_limit != '' || result.stdout in params.usual_limits)
+    expect: >-
+      result.stdout.matches('^[0-9]+[A-Za-z]*$') &&
+      (params.new_limit != '' || size(params.usual_limits) == 0 || result.stdout in params.usual_limits)
     fail_action: escalate
-    reason: A container without a limit has another fault. Set `new_limit` if its limit is of an unusual size.
+    reason: The container has no limit, or one that `usual_limits` does not list.
+  - name: pod_has_that_limit
+    type: command
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pod, "${params.pod}", -o,
+      'jsonpath={.spec.containers[?(@.name=="${params.container}")].resources.limits.${params.resource}}']
+    expect: result.stdout == checks.limit.stdout
+    reason: The workload's limit has changed since this pod was created.
+  - use: k8s_is_not_managed_by_gitops
+    with: { cluster: "${params.cluster}", namespace: "${params.namespace}", workload: "${checks.workload.name}" }
+  - use: k8s_may_write
+    with: { cluster: "${params.cluster}", namespace: "${params.namespace}", resource: "${checks.workload.name}" }
   - name: raised
     type: value
     values:
       doubled: string(2 * int(checks.limit.stdout.capture('^[0-9]+'))) + checks.limit.stdout.capture('[A-Za-z]+$')
       limit: "params.new_limit != '' ? params.new_limit : result.doubled"
     fail_action: escalate
-  - use: k8s_is_not_managed_by_gitops
-    with: { cluster: "${params.cluster}", namespace: "${params.namespace}", workload: "${checks.workload.name}" }
 
 steps:
   - name: raise_limit

@@ -1,6 +1,6 @@
 metadata:
   name: k8s_pvc_expand
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Request a larger size for a persistent volume claim that is filling up.
   description: >
     A Kubernetes persistent volume runs full: KubePersistentVolumeFillingUp fires, available bytes of a claim
@@ -18,6 +18,8 @@ metadata:
       - { metric: kubelet_volume_stats_available_bytes, direction: below }
       - { metric: kubelet_volume_stats_used_bytes, direction: above }
       - { metric: "*persistentvolume*usage*", direction: above }
+    events:
+      - { kind: alert, name: [KubePersistentVolumeFillingUp, "KubernetesVolume*Space", "KubernetesVolumeFull*"] }
     logs:
       - "kubepersistentvolumefillingup"
       - "persistentvolume claimed by .* is only .* free"
@@ -52,10 +54,8 @@ parameters:
     pattern: "|[1-9][0-9]*(Gi|Ti)"
   size_steps:
     type: text_list
-    description: The next size for each usual one, as `CURRENT=NEXT`.
-    default: [1Gi=2Gi, 2Gi=4Gi, 4Gi=8Gi, 5Gi=10Gi, 8Gi=12Gi, 10Gi=15Gi, 15Gi=20Gi, 16Gi=24Gi, 20Gi=30Gi, 25Gi=40Gi,
-      30Gi=45Gi, 32Gi=48Gi, 40Gi=60Gi, 50Gi=75Gi, 64Gi=96Gi, 75Gi=100Gi, 100Gi=150Gi, 128Gi=192Gi, 150Gi=200Gi,
-      200Gi=300Gi, 250Gi=350Gi, 256Gi=384Gi, 300Gi=400Gi, 400Gi=550Gi, 500Gi=700Gi, 512Gi=768Gi, 1Ti=1536Gi]
+    description: The next size for particular ones, as `CURRENT=NEXT`. Any other grows by half.
+    default: []
     pattern: "[0-9]+[GT]i=[0-9]+[GT]i"
 
 diagnose:
@@ -63,7 +63,7 @@ diagnose:
     type: command
     argv: [kubectl, "${params.cluster}", get, storageclasses, -o, "jsonpath={.items[*].allowVolumeExpansion}"]
     expect: result.stdout.contains('true')
-    timeout: 3500ms
+    timeout: 7s
     weight: weak
 
 pre_execution_checks:
@@ -75,20 +75,29 @@ pre_execution_checks:
     expect: result.stdout == 'Bound'
     timeout: 20s
     fail_action: escalate
+  - use: k8s_may_write
+    with:
+      cluster: "${params.cluster}"
+      namespace: "${params.namespace}"
+      resource: "persistentvolumeclaims/${params.claim}"
   - name: capacity
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,
       "jsonpath={.status.capacity.storage}"]
+    expect: result.stdout.matches('^[0-9]+[A-Za-z]*$')
     timeout: 20s
     fail_action: escalate
   - name: size
     type: value
     values:
       matching: params.size_steps.filter(s, s.startsWith(checks.capacity.stdout + '='))
-      next: "params.new_size != '' ? params.new_size : result.matching.join(' ').capture('=([0-9]+[GT]i)')"
-    expect: result.next != ''
+      listed: result.matching.join(' ').capture('=([0-9]+[GT]i)')
+      amount: int(checks.capacity.stdout.capture('^[0-9]+'))
+      unit: checks.capacity.stdout.capture('[A-Za-z]+$')
+      grown: >-
+        result.unit == 'Ti' ? string(result.amount * 1536) + 'Gi' : string((3 * result.amount + 1) / 2) + result.unit
+      next: "params.new_size != '' ? params.new_size : (result.listed != '' ? result.listed : result.grown)"
     fail_action: escalate
-    reason: Set `new_size` for a claim of an unusual size.
   - name: no_expansion_is_pending
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, pvc, "${params.claim}", -o,

@@ -1,6 +1,6 @@
 metadata:
   name: k8s_rollout_rollback
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Roll a deployment whose rollout is stuck back to its previous revision.
   description: >
     A Kubernetes rollout is stuck: "ReplicaSet has timed out progressing", ProgressDeadlineExceeded,
@@ -18,6 +18,9 @@ metadata:
       - { metric: kube_deployment_status_condition }
       - { metric: kube_deployment_status_replicas_unavailable, direction: above }
       - { metric: kube_deployment_status_replicas_updated, direction: below }
+    events:
+      - { kind: kubernetes, name: ProgressDeadlineExceeded }
+      - { kind: alert, labels: "*workload=Deployment/*" }
     logs:
       - "progressdeadlineexceeded"
       - "has timed out progressing"
@@ -52,7 +55,8 @@ diagnose:
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, deployment, "${params.deployment}", -o,
       'jsonpath={.status.conditions[?(@.type=="Progressing")].reason}']
     expect: result.stdout == 'ProgressDeadlineExceeded'
-    timeout: 3500ms
+    timeout: 7s
+    weight: decisive
 
 pre_execution_checks:
   - use: severity_warrants_action
@@ -76,11 +80,29 @@ pre_execution_checks:
       cluster: "${params.cluster}"
       namespace: "${params.namespace}"
       workload: "deployment/${params.deployment}"
+  - use: k8s_may_write
+    with:
+      cluster: "${params.cluster}"
+      namespace: "${params.namespace}"
+      resource: "deployments.apps/${params.deployment}"
+  - name: history
+    type: command
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, history, "deployment/${params.deployment}"]
+    timeout: 20s
+  - name: previous
+    type: value
+    values:
+      older: checks.history.stdout.captures('(?m)^[0-9]+').map(r, int(r)).filter(r, r < int(checks.revision.stdout))
+      revision: "size(result.older) > 0 ? max(result.older) : 0"
+    expect: result.revision > 0
+    fail_action: escalate
+    reason: The deployment has kept no earlier revision.
 
 steps:
   - name: roll_back
     type: command
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, undo, "deployment/${params.deployment}"]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, undo, "deployment/${params.deployment}",
+      "--to-revision=${checks.previous.revision}"]
 
 verification:
   - name: rollout_completes
@@ -88,6 +110,9 @@ verification:
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, status, "deployment/${params.deployment}",
       --timeout=8m]
     timeout: 9m
+    retries: 2
+    retry_delay: 2s
+    reason: The controller can report the exceeded deadline for a moment after the rollback.
   - name: stays_available
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, deployment, "${params.deployment}", -o,

@@ -1,6 +1,6 @@
 metadata:
   name: gitops_sync_retry
-  version: "2.0.0"
+  version: "2.1.0"
   summary: Retry a failed Argo CD sync or Flux reconciliation.
   description: >
     A GitOps deployment does not get through: an Argo CD application is OutOfSync with sync failed or an operation
@@ -11,16 +11,11 @@ metadata:
   impact: change
   idempotent: true
   services: [argocd, flux]
-  not_when:
-    - manifest invalid schema
-    - authentication required repository
-    - merge conflict
+  not_when: [manifest invalid schema, authentication required repository, merge conflict]
   signature:
-    series:
-      - { metric: argocd_app_info }
-      - { metric: "argocd_app_sync_total", direction: above }
-      - { metric: "gotk_reconcile_condition" }
-      - { metric: "gotk_resource_info" }
+    series: [{ metric: argocd_app_info }, { metric: argocd_app_sync_total, direction: above },
+      { metric: gotk_reconcile_condition }, { metric: gotk_resource_info }]
+    events: [{ kind: alert, name: ["ArgoCD*App*", "Flux*"] }]
     logs:
       - "argocd ?app(outofsync|unhealthy|syncfailed)"
       - "reconciliationfailed|reconciliation failed"
@@ -43,7 +38,7 @@ parameters:
     description: The controller that deploys the application.
     from: >-
       has(service.gitops_engine) ? service.gitops_engine :
-      (incident.metric != null && incident.metric.startsWith('gotk_') ? 'flux' : 'argocd')
+      (has(incident.labels.kind) || has(incident.labels.customresource_kind) ? 'flux' : 'argocd')
     default: argocd
     one_of: [argocd, flux]
   namespace:
@@ -55,12 +50,14 @@ parameters:
   name:
     type: text
     description: Its name.
-    from: "has(service.gitops_app) ? service.gitops_app : incident.labels.name"
+    from: >-
+      has(service.gitops_app) ? service.gitops_app :
+      (has(incident.labels.exported_name) ? incident.labels.exported_name : incident.labels.name)
     pattern: "[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?"
   flux_kind:
     type: text
     description: Its kind, for Flux.
-    from: "has(incident.labels.kind) && incident.labels.kind == 'HelmRelease' ? 'helmrelease' : 'kustomization'"
+    from: incident.labels.?kind.orValue(incident.labels.?customresource_kind.orValue('Kustomization')).lowerAscii()
     default: kustomization
     one_of: [kustomization, helmrelease]
 
@@ -82,50 +79,50 @@ diagnose:
 
 pre_execution_checks:
   - use: severity_warrants_action
-  - name: argo_state
-    type: command
-    when: params.engine == 'argocd'
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, applications.argoproj.io, "${params.name}",
-      -o, "jsonpath={.status.sync.status}/{.status.operationState.phase}"]
-    expect: result.stdout != 'Synced/Succeeded'
   - name: flux_is_neither_ready_nor_suspended
     type: command
     when: params.engine == 'flux'
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${params.flux_kind}", "${params.name}",
       -o, 'jsonpath={.status.conditions[?(@.type=="Ready")].status}/{.spec.suspend}']
     expect: result.stdout != 'True/' && !result.stdout.endsWith('/true')
-  - name: argo_sync_is_automated
+  - use: k8s_may_write
+    with: { cluster: "${params.cluster}", namespace: "${params.namespace}",
+      resource: "${params.engine == 'flux' ? params.flux_kind : 'applications.argoproj.io'}" }
+  - name: argo_state
     type: command
     when: params.engine == 'argocd'
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, applications.argoproj.io, "${params.name}",
-      -o, "jsonpath={.spec.syncPolicy.automated}"]
-    expect: result.stdout != ''
-    fail_action: escalate
+      -o, "jsonpath={.status.sync.status}/{.status.operationState.phase} {.spec.syncPolicy.automated}"]
+    expect: "!result.stdout.startsWith('Synced/Succeeded') && result.stdout.contains('{')"
+    reason: The application is in sync, or is synced only by hand.
 
 steps:
   - name: terminate_running_sync
     type: command
-    when: params.engine == 'argocd' && checks.argo_state.stdout.endsWith('/Running')
-    argv: [argocd, app, terminate-op, "${params.name}", --core, --app-namespace, "${params.namespace}"]
-    env: { ARGOCD_NAMESPACE: "${params.namespace}" }
-    timeout: 60s
+    when: params.engine == 'argocd' && checks.argo_state.stdout.contains('/Running')
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, applications.argoproj.io, "${params.name}",
+      --type=json, -p, '[{"op":"test","path":"/status/operationState/phase","value":"Running"},
+      {"op":"replace","path":"/status/operationState/phase","value":"Terminating"}]']
     fail_action: warn # It may have ended by itself.
-  - name: refresh_from_repository
+  - name: no_sync_is_running
     type: command
     when: params.engine == 'argocd'
-    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", annotate, applications.argoproj.io,
-      "${params.name}", argocd.argoproj.io/refresh=hard, --overwrite]
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, applications.argoproj.io, "${params.name}",
+      -o, "jsonpath={.operation}"]
+    expect: result.stdout == ''
+    retries: 60
   - name: sync_without_pruning
     type: command
     when: params.engine == 'argocd'
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", patch, applications.argoproj.io, "${params.name}",
-      --type=merge, -p, '{"operation":{"initiatedBy":{"username":"hale"},"sync":{"syncStrategy":{"hook":{}}}}}']
+      --type=merge, -p, '{"metadata":{"annotations":{"argocd.argoproj.io/refresh":"hard"}},
+      "operation":{"initiatedBy":{"username":"hale"},"sync":{"syncStrategy":{"hook":{}}}}}']
   - name: reconcile
     type: command
     when: params.engine == 'flux'
-    argv: [flux, reconcile, "${params.flux_kind}", "${params.name}", -n, "${params.namespace}", --with-source,
-      --timeout=8m]
-    timeout: 9m
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", annotate, "${params.flux_kind}", "${params.name}",
+      --overwrite, "reconcile.fluxcd.io/requestedAt=${incident.id}", "reconcile.fluxcd.io/resetAt=${incident.id}"]
+    reason: Without `resetAt`, a HelmRelease whose retries are exhausted is not tried again.
 
 verification:
   - name: argo_is_in_sync
@@ -143,7 +140,7 @@ verification:
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, "${params.flux_kind}", "${params.name}",
       -o, 'jsonpath={.status.conditions[?(@.type=="Ready")].status}']
     expect: result.stdout == 'True'
-    retries: 30
+    retries: 60
     retry_delay: 10s
     hold: 30s
 
