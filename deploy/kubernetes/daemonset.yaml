@@ -29,10 +29,11 @@ data:
     token_file = "/run/hale/container/run/secrets/hale/token"
     [telemetry]
     interval = "30s"
-    # One pod at a time reads node conditions and Warning events, with the role in rbac.yaml.
+    # One pod at a time reads nodes, workloads and Warning events, with the role in rbac.yaml.
     [telemetry.kubernetes]
     token_file = "/run/hale/container/run/secrets/kubernetes.io/serviceaccount/token"
     ca_file = "/run/hale/container/run/secrets/kubernetes.io/serviceaccount/ca.crt"
+    kubectl_options = ["--kubeconfig=/run/hale/kubeconfig", "--cache-dir=/run/hale/kube-cache"]
 ---
 apiVersion: apps/v1
 kind: DaemonSet

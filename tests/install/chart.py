@@ -183,6 +183,7 @@ def test_chart(world: World) -> None:
     founder = kubernetes.start_pod(first, trust)
     eventually(lambda: require(requested.is_set(), "no heartbeat arrived"))
     check_conditions(kubernetes, founder, "KernelDeadlock")
+    require("tokenFile" in first.sh("cat /run/hale/kubeconfig"), "playbooks have no credentials")
     denied = "auth can-i --list --as system:serviceaccount:hale:hale"
     require("secrets" not in kubernetes.kubectl(denied), "the account can read Secrets")
 

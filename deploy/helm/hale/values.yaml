@@ -33,10 +33,14 @@ playbooks: {}
 # A Secret whose keys become environment variables, for `env` and `*_env` keys.
 envSecret: ""
 
-# Read node conditions and Warning events from the API server.
+# Read nodes, workloads and Warning events from the API server, and let playbooks reach it.
 watchKubernetes: true
+# The namespaces whose workloads open incidents. `*` stands for any text.
+watchNamespaces: ["*"]
 rbac:
   create: true
+  # Let playbooks change workloads and nodes in all namespaces. The account can then run any pod.
+  write: false
 
 # Directories on the hosts. The second one must allow programs to run.
 dataDir: /var/lib/hale

@@ -28,6 +28,10 @@ token_file = "/run/hale/container/run/secrets/hale/token"
 [telemetry.kubernetes]
 token_file = "/run/hale/container/run/secrets/kubernetes.io/serviceaccount/token"
 ca_file = "/run/hale/container/run/secrets/kubernetes.io/serviceaccount/ca.crt"
+kubectl_options = ["--kubeconfig=/run/hale/kubeconfig", "--cache-dir=/run/hale/kube-cache"]
+{{- if hasKey .Values "watchNamespaces" }}
+namespaces = {{ toJson .Values.watchNamespaces }}
+{{- end }}
 {{- end }}
 {{- if .Values.playbooks }}
 
