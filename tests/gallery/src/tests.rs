@@ -231,6 +231,39 @@ fn a_case_keeps_its_own_webhook() {
 }
 
 #[test]
+fn one_fix_tolerates_no_second_incident_or_record() {
+    let at = hale_model::Timestamp::from_secs;
+    let (shop, kernel) = (json!({ "title": "shop" }), json!({ "title": "kernel" }));
+    let earlier = json!({ "title": "slow", "resolved_at": at(5) });
+    let records = ["success", "escalated"].map(|status| record("restart", status, status));
+    let surplus =
+        |count: usize, incidents: &[Value]| seen(&records[..count], &[]).surplus(incidents, at(9));
+    assert_eq!(surplus(1, &[earlier, shop.clone()]), None);
+    assert!(
+        surplus(1, &[shop.clone(), kernel])
+            .unwrap()
+            .contains("kernel")
+    );
+    assert!(surplus(2, &[shop]).unwrap().contains("escalated"));
+}
+
+#[test]
+fn a_virtual_machine_runs_only_on_request_and_ci_needs_only_the_base_image() {
+    for (args, expected) in [
+        ("", "base servers"),
+        ("--vm", "base servers vm"),
+        ("nfs", "base servers vm"),
+        ("--rollback", "base"),
+    ] {
+        let args: Vec<String> = args.split_whitespace().map(Into::into).collect();
+        let options = Options::parse(&args).unwrap();
+        let mut images = vec!["base", "servers", "vm"];
+        images.retain(|image| options.selects(&case("a", &format!("{PERSON}\nimage = '{image}'"))));
+        assert_eq!(images.join(" "), expected, "{args:?}");
+    }
+}
+
+#[test]
 fn a_skipped_case_fails_only_in_ci() {
     for ci in [false, true] {
         let mut report = report();
@@ -570,6 +603,11 @@ fn all_cases_and_fixtures_are_valid() {
             .keys()
             .map(|name| format!("the expected failure {name} is not a case")),
     );
+    // These playbooks need a Kubernetes cluster, which has a suite of its own.
+    let scenarios = hale_harness::repository().join("tests/kubernetes/scenarios.py");
+    let scenarios = std::fs::read_to_string(scenarios).unwrap();
+    let mut playbooks = playbooks;
+    playbooks.retain(|name, _| !scenarios.contains(&format!("\ndef prove_{name}(")));
     problems.extend(validate::unproven(&cases, &playbooks));
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
