@@ -18,5 +18,8 @@ Channels = [
     Consumers + Unacked > 0
 ],
 Stopped = [Vhost || Running, Vhost <- rabbit_vhost:list_names(), not rabbit_vhost_sup_sup:is_vhost_alive(Vhost)],
-Report = #{is_running => Running, stopped_vhosts => Stopped, queues => Queues, channels => Channels},
+DiskLimit = lists:sum([Bytes || Running, Bytes <- [catch rabbit_disk_monitor:get_disk_free_limit()], is_integer(Bytes)]),
+Report = #{
+    is_running => Running, disk_limit => DiskLimit, stopped_vhosts => Stopped, queues => Queues, channels => Channels
+},
 io:format("~ts~n", [iolist_to_binary(rabbit_json:encode(Report))]).

@@ -22,6 +22,8 @@ const HANDSHAKE_BYTES: u64 = 2048;
 pub struct Rabbitmq {
     /// Whether the broker has booted and runs.
     pub is_running: bool,
+    /// The free disk space below which it blocks publishers; 0 if it does not monitor its disk.
+    pub disk_limit_bytes: u64,
     /// The virtual hosts that are down on this node.
     pub stopped_vhosts: Vec<String>,
     /// The target's `queue` in its `vhost`, or else the queues that a failing check names.
@@ -53,6 +55,7 @@ pub struct Queue {
 #[derive(Deserialize)]
 struct Report {
     is_running: bool,
+    disk_limit: u64,
     stopped_vhosts: Vec<String>,
     queues: Vec<Queue>,
     channels: Vec<Channel>,
@@ -126,6 +129,7 @@ fn parse(output: &str, vhost: Option<&str>, own: &[&Connection]) -> Result<Rabbi
         own_unacknowledged: channels().fold(0, |n, c| c.unacknowledged.saturating_add(n)),
         is_publisher: sent > 2 * received + HANDSHAKE_BYTES,
         is_running: report.is_running,
+        disk_limit_bytes: report.disk_limit,
         stopped_vhosts: report.stopped_vhosts,
         queues: report.queues,
     })
@@ -138,7 +142,7 @@ mod tests {
     use serde_json::json;
 
     /// From RabbitMQ 3.10.
-    const OUTPUT: &str = r#"{"channels":[{"consumers":1,"name":"127.0.0.1:42588 -> 127.0.0.1:5672 (1)","unacknowledged":10}],"is_running":true,"queues":[{"consumers":1,"name":"labels","ready":39,"unacknowledged":10,"vhost":"/"}],"stopped_vhosts":[]}
+    const OUTPUT: &str = r#"{"channels":[{"consumers":1,"name":"127.0.0.1:42588 -> 127.0.0.1:5672 (1)","unacknowledged":10}],"disk_limit":50000000,"is_running":true,"queues":[{"consumers":1,"name":"labels","ready":39,"unacknowledged":10,"vhost":"/"}],"stopped_vhosts":[]}
 ok
 "#;
 
@@ -153,6 +157,7 @@ ok
         );
         assert!(consumer.is_running && !consumer.is_publisher);
         assert_eq!(consumer.queues[0].consumers, 1);
+        assert_eq!(consumer.disk_limit_bytes, 50_000_000);
 
         let other = parse(OUTPUT, Some("elsewhere"), &[]).unwrap();
         assert_eq!((other.own_consumers, other.queues.len()), (0, 0));
