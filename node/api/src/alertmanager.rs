@@ -123,7 +123,7 @@ impl AlertmanagerAlert {
         let mut parts: Vec<&str> = DESCRIPTIONS
             .iter()
             .filter_map(annotation)
-            .map(|text| text.trim().trim_end_matches('.'))
+            .map(|text| without_dump(text).trim().trim_end_matches('.'))
             .collect();
         parts.retain(|text| !text.is_empty());
         parts.dedup();
@@ -132,6 +132,12 @@ impl AlertmanagerAlert {
             false => format!("{name}: {}", parts.join(". ")),
         }
     }
+}
+
+/// Removes the labels that the rules of awesome-prometheus-alerts append to every description.
+fn without_dump(description: &str) -> &str {
+    let parts = description.split_once("LABELS = map[");
+    parts.map_or(description, |(text, _)| text)
 }
 
 /// Returns the host in `host`, `host:port`, `[::1]:port` or a URL.
@@ -193,6 +199,12 @@ mod tests {
         let signal = signal(labels);
         assert_eq!(signal.labels()["mountpoint"], "/srv");
         assert!(!signal.message.contains("hunter3"), "{}", signal.message);
+    }
+
+    #[test]
+    fn a_description_does_not_repeat_the_labels() {
+        let text = without_dump("Probe failed\n  VALUE = 0\n  LABELS = map[job:blackbox]");
+        assert_eq!(text.trim(), "Probe failed\n  VALUE = 0");
     }
 
     #[test]
