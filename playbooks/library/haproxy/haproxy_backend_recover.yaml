@@ -11,10 +11,9 @@ metadata:
   tags: [haproxy, backend, server, down, health check, "503"]
   impact: change
   idempotent: true
-  proof: linted
+  proof: proven
   services: [haproxy]
   not_when:
-    - servers of the backend refuse connections
     - planned maintenance
   signature:
     series:
@@ -84,6 +83,11 @@ diagnose:
     expect: "!result.stdout.matches('(?m)^' + params.backend + ',([^,]*,){16}(MAINT|DRAIN|(UP|no check)[^,]*,0,)')"
     timeout: 3500ms
   - { use: upstream_url_responds, name: servers_respond }
+  - name: servers_can_be_tested
+    type: condition
+    when: "!has(service.upstream_url) && incident.events.exists(e, e.message.matches('(?i)connection refused'))"
+    condition: has(service.upstream_url)
+    reason: The log shows why the servers were taken out, and only `upstream_url` can show that they are back.
 
 pre_execution_checks:
   - use: severity_warrants_action
