@@ -10,7 +10,7 @@ metadata:
   tags: [mysql, mariadb, connections, blocked, host]
   impact: change
   idempotent: true
-  proof: linted
+  proof: proven
   services: [mysql, mariadb]
   aliases: [percona, aurora]
   not_when:
