@@ -9,7 +9,7 @@ metadata:
   tags: [process, cpu, runaway, loop, thread, nice]
   impact: change
   idempotent: true
-  proof: linted
+  proof: proven
   services: []
   not_when:
     - the load is spread over many processes
