@@ -11,7 +11,7 @@ metadata:
   tags: [network, tcp, backlog, somaxconn, syn]
   impact: change
   idempotent: true
-  proof: linted
+  proof: proven
   services: []
   not_when:
     - an attack or a flood from few addresses
@@ -43,8 +43,16 @@ diagnose:
   - name: queues_overflowed
     measures: true
     type: command
+    when: "!has(facts.port)"
     argv: [nstat, -a, -s, -z, TcpExtListenOverflows]
     expect: result.stdout.matches('TcpExtListenOverflows +[1-9]')
+  - name: own_queue_overflowed
+    measures: true
+    type: command
+    when: has(facts.port)
+    # The last field of `skmem` counts the connections that this listener has dropped.
+    argv: [ss, -Hltnm, "sport = :${facts.port.number}"]
+    expect: result.stdout.matches(',d[1-9][0-9]*[)]')
 
 pre_execution_checks:
   - name: limit_is_still_low
@@ -53,6 +61,13 @@ pre_execution_checks:
     expect: int(result.value) < params.somaxconn
     fail_action: escalate
     reason: If a long queue overflows, the service is too slow.
+  - name: limit_caps_the_queue
+    type: command
+    when: has(facts.port)
+    argv: [ss, -Hltn, "sport = :${facts.port.number}"]
+    expect: result.stdout.lines().exists(line, int(line.words()[2]) == int(checks.limit_is_still_low.value))
+    fail_action: escalate
+    reason: The service asks for a shorter queue than the kernel allows, so its own setting must be raised.
   - { name: syn_backlog, type: sysctl, key: net.ipv4.tcp_max_syn_backlog }
   - name: restart_loses_nothing
     type: systemd_unit
@@ -72,6 +87,15 @@ steps:
   - { name: restart, type: service, operation: restart, timeout: 90s }
 
 verification:
+  - name: overflows_have_stopped
+    type: command
+    when: has(facts.port)
+    argv: [ss, -Hltnm, "sport = :${facts.port.number}"]
+    expect: result.stdout.captures(',d([0-9]+)[)]').distinct() == ['0']
+    retries: 40
+    retry_delay: 500ms
+    hold: 10s
+    reason: A longer queue absorbs bursts. It does not help a service that is too slow.
   - name: service_responds
     type: http_check
     when: has(service.health_url)
@@ -88,3 +112,4 @@ verification:
     retries: 10
     retry_delay: 500ms
     hold: 2s
+  - use: check_passes
