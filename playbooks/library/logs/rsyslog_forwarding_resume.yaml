@@ -10,7 +10,7 @@ metadata:
   tags: [logs, rsyslog, syslog, forwarding, omfwd, suspended]
   impact: routine
   idempotent: true
-  proof: linted
+  proof: proven
   services: [rsyslog]
   not_when:
     - the disk of the logs is full
@@ -33,6 +33,13 @@ diagnose:
     type: condition
     condition: has(facts.rsyslog) && facts.rsyslog.is_suspended && !facts.rsyslog.has_damaged_queue
   - { name: rsyslog_runs, type: condition, condition: has(facts.unit) && facts.unit.is_active }
+  - name: server_is_back_but_nothing_arrives
+    type: condition
+    recheck: true
+    condition: >-
+      has(facts.rsyslog) && facts.rsyslog.destinations.unavailable == []
+      && incident.events.exists(e, e.kind == 'check_failed')
+    reason: rsyslog logs the suspension at once, and usually resumes by itself. Only a check shows that it has not.
 
 pre_execution_checks:
   - name: a_check_can_verify_it
