@@ -29,7 +29,7 @@ metadata:
       - "[0-9<*>]+ unack(ed|nowledged)"
   scope: service
   max_duration: 55m
-  proof: linted
+  proof: proven
   references:
     - https://www.rabbitmq.com/docs/consumers
     - https://www.rabbitmq.com/docs/man/rabbitmqctl.8#list_queues
@@ -54,6 +54,11 @@ diagnose:
       has(facts.rabbitmq) && facts.rabbitmq.queues.exists(q, q.ready > 0
       && (q.consumers == 0 || facts.?activity.?stands_still.orValue(false)))
     timeout: 7s
+  - name: consumer_is_deadlocked
+    type: condition
+    weight: decisive
+    when: has(service.consumer_unit) && has(facts.worker) && facts.worker.state == 'deadlocked'
+    condition: "facts.worker.broker == 'rabbitmq' ? true : null"
 
 pre_execution_checks:
   - name: consumer_is_configured
