@@ -7,7 +7,7 @@ use super::stop;
 use super::verdict::{self, Seen};
 use hale_model::Timestamp;
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long the operator takes to respond. The node evaluates the incident again meanwhile.
 pub(crate) const RESPONSE_DELAY: Duration = Duration::from_secs(20);
@@ -19,7 +19,24 @@ const FOLLOW_UP_PERIOD: Duration = Duration::from_secs(20);
 /// Returns the earliest request for the case's playbook or, once that has succeeded, for another
 /// that the case allows.
 pub(crate) fn first_request<'a>(case: &Case, seen: &'a Seen) -> Option<&'a Value> {
-    let requests = seen.approvals.values().filter(|request| {
+    earliest(case, seen, |_| true)
+}
+
+/// Returns the earliest such request that a notification names, or else the first. One that was
+/// replaced before its announcement has reached no operator.
+pub(crate) fn first_announced<'a>(
+    case: &Case,
+    seen: &'a Seen,
+    notifications: &[String],
+) -> Option<&'a Value> {
+    let is_named = |id: &str| notifications.iter().any(|text| text.contains(id));
+    let is_announced = |request: &Value| request["id"].as_str().is_some_and(is_named);
+    earliest(case, seen, is_announced).or_else(|| first_request(case, seen))
+}
+
+fn earliest<'a>(case: &Case, seen: &'a Seen, counts: impl Fn(&Value) -> bool) -> Option<&'a Value> {
+    let requests = seen.approvals.values().filter(|request| counts(request));
+    let requests = requests.filter(|request| {
         let playbook = request["playbook"].as_str().unwrap_or_default();
         case.wanted().is_none_or(|name| playbook == name)
             || seen.success(case).is_some() && case.allows(playbook)
@@ -44,7 +61,8 @@ pub(crate) fn approve(node: &Node<'_>, request: &Value) -> Result<Value, String>
     if !ended.success() {
         return Err(format!("cannot approve {id}: {}", ended.output.trim()));
     }
-    stop::wait_for("the approved run is recorded", RUN_TIMEOUT, || {
+    let timeout = node.host.stretch(RUN_TIMEOUT);
+    stop::wait_for("the approved run is recorded", timeout, || {
         node.records().ok()?.into_iter().find(|record| {
             record["incident_id"] == request["incident"]
                 && record["decision"]["approved_by"].is_string()
@@ -52,10 +70,10 @@ pub(crate) fn approve(node: &Node<'_>, request: &Value) -> Result<Value, String>
     })
 }
 
-/// Returns whether the incident of a request is open.
-pub(crate) fn is_open(node: &Node<'_>, request: &Value) -> Result<bool, String> {
+/// Returns whether the incident with this ID is open.
+pub(crate) fn is_open(node: &Node<'_>, incident: &Value) -> Result<bool, String> {
     let open = node.list("/v1/incidents?state=open&limit=100", "incidents")?;
-    Ok(open.iter().any(|row| row["id"] == request["incident"]))
+    Ok(open.iter().any(|row| row["id"] == *incident))
 }
 
 /// Approves a request. Fails unless its run succeeds and ends the incident.
@@ -65,20 +83,27 @@ pub(crate) fn fix(node: &Node<'_>, request: &Value, seen: &mut Seen) -> Result<(
     if status != "success" {
         return Err(format!("the approved run ended as {status}: {reason}"));
     }
-    let fixed_at = Instant::now();
+    settle(node, &record)?;
+    seen.poll(node)
+}
+
+/// Waits until the incident of a successful run is resolved. Fails if anything follows the run.
+pub(crate) fn settle(node: &Node<'_>, record: &Value) -> Result<(), String> {
+    let fixed_at = node.host.now()?;
     let mut later = Seen::default();
     let mut is_settled = || {
         later.poll(node)?;
-        if let Some(what) = sequel(&record, &later) {
-            return Err(format!("after the approved run: {what}"));
+        if let Some(what) = sequel(record, &later) {
+            return Err(format!("after the successful run: {what}"));
         }
-        let is_idle = fixed_at.elapsed() >= FOLLOW_UP_PERIOD && later.running.is_empty();
-        Ok(is_idle && !is_open(node, request)?)
+        let has_waited = node.host.now()?.since(fixed_at) >= FOLLOW_UP_PERIOD;
+        Ok(has_waited && later.running.is_empty() && !is_open(node, &record["incident_id"])?)
     };
-    stop::wait_for("the incident is resolved", RESOLUTION_TIMEOUT, || {
+    let timeout = node.host.stretch(RESOLUTION_TIMEOUT);
+    stop::wait_for("the incident is resolved", timeout, || {
         Some(is_settled()).filter(|settled| *settled != Ok(false))
-    })??;
-    seen.poll(node)
+    })?
+    .map(drop)
 }
 
 /// Describes a request, escalation or run that follows a record, for its incident or its service.

@@ -1,5 +1,6 @@
 //! A case: its `case.toml` and its files.
 
+use super::image::Image;
 use super::layout::{self, Files};
 use super::messages::Pattern;
 use super::mode::Mode;
@@ -54,6 +55,9 @@ pub(crate) struct Spec {
     /// The fixtures whose files the case uses. A later one overrides an earlier one.
     #[serde(default)]
     pub(crate) fixtures: Vec<String>,
+    /// The image of the host.
+    #[serde(default)]
+    pub(crate) image: Image,
     pub(crate) expect: Expect,
     /// The playbook that must run, or that the approval request or escalation must name.
     pub(crate) playbook: Option<String>,
@@ -78,6 +82,9 @@ pub(crate) struct Spec {
     /// Whether the playbook of a resolved case is run a second time.
     #[serde(default = "default_replay")]
     pub(crate) replay: bool,
+    /// Whether the fault must cause exactly one incident and one record.
+    #[serde(default)]
+    pub(crate) one_fix: bool,
     /// Whether `--smoke` selects the case.
     #[serde(default)]
     pub(crate) smoke: bool,

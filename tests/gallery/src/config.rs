@@ -1,6 +1,7 @@
 //! Builds a node's configuration from the case's `hale.toml` and the gallery's defaults.
 
 use super::case::{Case, Expect};
+use super::image::Image;
 use super::mode::Mode;
 use super::plan::Run;
 use super::rollback;
@@ -33,9 +34,13 @@ pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
         return Err("hale.toml: the gallery sets [node]; put tags in case.toml".into());
     }
     all.insert("node".into(), Value::Table(node(case)));
+    let interval = match case.spec.image {
+        Image::Base | Image::Servers => "1s",
+        Image::Vm => "10s",
+    };
     section(&mut all, "telemetry")?
         .entry("interval")
-        .or_insert("1s".into());
+        .or_insert(interval.into());
     section(&mut all, "decision")?
         .entry("learn_first")
         .or_insert(learn_first(case).into());

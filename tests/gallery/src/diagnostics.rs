@@ -7,7 +7,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
-const LOG_LINES: usize = 40;
+const LOG_LINES: &str = "40";
 
 /// Returns the notifications, each incident's decision, the audit records and the end of the log.
 pub(crate) fn of(host: &Host, notifications: &[String]) -> String {
@@ -28,7 +28,7 @@ pub(crate) fn of(host: &Host, notifications: &[String]) -> String {
     section(
         &mut diagnostics,
         "end of the node's log",
-        &host.tail(LOG, LOG_LINES),
+        &output(host, &["tail", "--lines", LOG_LINES, LOG]),
     );
     let failed = output(host, &["systemctl", "--failed", "--no-legend", "--plain"]);
     section(&mut diagnostics, "failed units", &failed);

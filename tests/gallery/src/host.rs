@@ -1,38 +1,59 @@
-//! A gallery host: a container with systemd and a private network. Dropping it destroys it.
+//! A gallery host: a container or a virtual machine, with systemd and a private network. Dropping it
+//! destroys it.
 
+use super::image::Image;
 use super::stop;
 use hale_harness::{Guarded, Scratch};
+use hale_model::Timestamp;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// Allows for a busy machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the host's control groups may take to become empty.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of a command that only reads or writes a file.
+const FILE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How many times longer than in a container the runner waits for an emulated machine.
+const VM_SLOWDOWN: u32 = 10;
+/// The pause before each request to a node in a virtual machine, which polling would otherwise occupy.
+const VM_REQUEST_DELAY: Duration = Duration::from_secs(1);
+/// The address at which a guest reaches QEMU's loopback interface.
+const VM_GATEWAY: &str = "10.0.2.2";
 const CGROUPS: &str = "/sys/fs/cgroup";
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The inputs that all hosts share.
 #[derive(Debug, Clone)]
 pub(crate) struct Parts {
-    /// The root file system below the temporary overlay.
-    pub(crate) image: PathBuf,
+    /// The directory of each image that a case needs, or the reason why it cannot be built.
+    pub(crate) images: BTreeMap<Image, Result<PathBuf, String>>,
     /// The program under test.
     pub(crate) hale: PathBuf,
     /// Playbooks that override the built-in ones.
     pub(crate) library: Option<PathBuf>,
 }
 
+impl Parts {
+    pub(crate) fn image(&self, image: Image) -> Result<PathBuf, String> {
+        let built = self.images.get(&image).cloned();
+        built.unwrap_or_else(|| Err("the image was not built".into()))
+    }
+}
+
 /// A running host.
 #[derive(Debug)]
 pub(crate) struct Host {
     name: String,
+    is_vm: bool,
+    /// The container's systemd, or QEMU.
     leader: u32,
     // Dropped before `scratch`, which holds its root directory.
-    container: Guarded,
+    process: Guarded,
     scratch: Scratch,
 }
 
@@ -52,89 +73,148 @@ impl ProcessOutput {
 }
 
 impl Host {
-    /// Boots a host with a disk of this size and the directory `case` mounted at `/case`.
-    pub(crate) fn boot(parts: &Parts, case: &Path, disk: &str) -> Result<Self, String> {
+    /// Boots a host with the directory `case` mounted at `/case`. `disk` is the size of a container's disk.
+    pub(crate) fn boot(
+        parts: &Parts,
+        image: Image,
+        case: &Path,
+        disk: &str,
+    ) -> Result<Self, String> {
         static CREATED: AtomicUsize = AtomicUsize::new(0);
         let n = CREATED.fetch_add(1, Ordering::Relaxed);
         let name = format!("hale-gallery-{}x{n}", std::process::id());
         let scratch = Scratch::new();
         fs::create_dir(scratch.path("root")).map_err(|e| e.to_string())?;
         let console = fs::File::create(scratch.path("console")).map_err(|e| e.to_string())?;
-        let here = hale_harness::repository().join("tests/gallery/boot");
-        let mut command = Command::new(here);
+        let (is_vm, image) = (image == Image::Vm, parts.image(image)?);
+        let mut command = Command::new(script(if is_vm { "vm/boot" } else { "boot" }));
+        if is_vm {
+            command.arg(image);
+        } else {
+            command.arg(&name).arg(image).arg(disk);
+        }
         command
-            .arg(&name)
-            .arg(&parts.image)
-            .arg(disk)
             .arg(scratch.path("root"))
             .arg(case)
             .arg(&parts.hale)
             .args(&parts.library)
             .stdout(console.try_clone().map_err(|e| e.to_string())?)
             .stderr(console);
-        let container = Guarded::spawn(&mut command);
+        let process = Guarded::spawn(&mut command);
         let mut host = Self {
             name,
+            is_vm,
             leader: 0,
-            container,
+            process,
             scratch,
         };
-        host.leader = host.wait_for_leader()?;
-        host.wait_for_systemd()?;
-        fs::create_dir(host.path("/gallery"))
-            .map_err(|e| format!("cannot create /gallery: {e}"))?;
+        host.leader = host.wait_until("the host has started", Self::find_leader)?;
+        host.wait_until("the host has booted", |host| {
+            host.has_booted().then_some(())
+        })?;
+        host.shell("mkdir /gallery", &[])?;
         Ok(host)
     }
 
-    fn wait_for_leader(&mut self) -> Result<u32, String> {
-        let mut ended = None;
-        let found = stop::wait_for("the container's systemd has started", BOOT_TIMEOUT, || {
-            ended = self.container.exit_status();
-            if ended.is_some() {
-                return Some(None);
+    /// Waits for a stage of the boot. Fails with the console's output.
+    fn wait_until<T>(&mut self, what: &str, poll: fn(&Self) -> Option<T>) -> Result<T, String> {
+        let found = stop::wait_for(what, self.stretch(BOOT_TIMEOUT), || {
+            match self.process.exit_status() {
+                Some(_) => Some(Err("the host exited".to_owned())),
+                None => poll(self).map(Ok),
             }
-            descendants(self.container.pid())
-                .into_iter()
-                .find(|p| is_systemd(*p))
-                .map(Some)
         });
-        match found {
-            Ok(Some(leader)) => Ok(leader),
-            Ok(None) => Err(format!("the container exited\n{}", self.console())),
-            Err(why) => Err(format!("{why}\n{}", self.console())),
+        found
+            .and_then(|found| found)
+            .map_err(|why| format!("{why}\n{}", self.scratch.read("console")))
+    }
+
+    fn find_leader(&self) -> Option<u32> {
+        if self.is_vm {
+            let pid = fs::read_to_string(self.scratch.path("root/pid")).ok()?;
+            return pid.trim().parse().ok();
+        }
+        let all = descendants(self.process.pid());
+        all.into_iter().find(|pid| is_systemd(*pid))
+    }
+
+    fn has_booted(&self) -> bool {
+        let state = self.run(&["systemctl", "is-system-running", "--wait"], BOOT_TIMEOUT);
+        state.is_ok_and(|state| ["running", "degraded"].contains(&state.output.trim()))
+    }
+
+    /// Returns the real time that the host may need for a period on its own clock.
+    pub(crate) fn stretch(&self, time: Duration) -> Duration {
+        if self.is_vm { time * VM_SLOWDOWN } else { time }
+    }
+
+    /// Returns the time on the host's clock. That of a virtual machine falls behind while it computes.
+    pub(crate) fn now(&self) -> Result<Timestamp, String> {
+        if !self.is_vm {
+            let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+            return Ok(Timestamp::from_millis(
+                since.map_or(0, |s| s.as_millis() as i64),
+            ));
+        }
+        let millis = self.shell("date +%s%3N", &[])?.trim().parse();
+        let millis = millis.map_err(|e| format!("cannot read the host's clock: {e}"))?;
+        Ok(Timestamp::from_millis(millis))
+    }
+
+    /// Waits for a period on the host's clock.
+    pub(crate) fn sleep(&self, time: Duration) -> Result<(), String> {
+        let (started, mut left) = (self.now()?, time);
+        while !left.is_zero() {
+            stop::sleep(left)?;
+            left = time.saturating_sub(self.now()?.since(started));
+        }
+        Ok(())
+    }
+
+    /// Returns the pause before each request to the host's node.
+    pub(crate) fn request_delay(&self) -> Duration {
+        if self.is_vm {
+            VM_REQUEST_DELAY
+        } else {
+            Duration::ZERO
         }
     }
 
-    fn wait_for_systemd(&self) -> Result<(), String> {
-        let ask = ["systemctl", "is-system-running", "--wait"];
-        stop::wait_for("the host has booted", BOOT_TIMEOUT, || {
-            let state = self.run(&ask, BOOT_TIMEOUT).ok()?;
-            ["running", "degraded"]
-                .contains(&state.output.trim())
-                .then_some(())
-        })
+    /// Returns the URL at which the host reaches a server that this thread has started on loopback.
+    pub(crate) fn url_of(&self, local: &str) -> String {
+        match self.is_vm {
+            true => local.replace("127.0.0.1", VM_GATEWAY),
+            false => local.to_owned(),
+        }
     }
 
-    fn console(&self) -> String {
-        self.scratch.read("console")
+    /// Returns the content of a file in the host.
+    pub(crate) fn read(&self, path: &str) -> Result<String, String> {
+        self.shell(r#"cat "$1""#, &[path])
     }
 
-    /// Translates a path in the host to a path on this machine.
-    pub(crate) fn path(&self, inside: &str) -> PathBuf {
-        PathBuf::from(format!("/proc/{}/root{inside}", self.leader))
+    /// Creates a file in the host, with its directory.
+    pub(crate) fn write(&self, path: &str, text: &str) -> Result<(), String> {
+        let script = r#"mkdir -p "${1%/*}" && printf %s "$2" >"$1""#;
+        self.shell(script, &[path, text]).map(drop)
     }
 
-    /// Returns the last lines of a file in the host.
-    pub(crate) fn tail(&self, inside: &str, lines: usize) -> String {
-        let text = fs::read(self.path(inside)).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
-        let all: Vec<&str> = text.lines().collect();
-        all[all.len().saturating_sub(lines)..].join("\n")
+    /// Returns the output of a short script that must succeed.
+    fn shell(&self, script: &str, args: &[&str]) -> Result<String, String> {
+        let ended = self.run(&[&["sh", "-c", script, "sh"], args].concat(), FILE_TIMEOUT)?;
+        match ended.success() {
+            true => Ok(ended.output),
+            false => Err(format!("`{script}` failed: {}", ended.output.trim())),
+        }
     }
 
-    /// Returns the command that opens a shell in the host.
+    /// Returns the command with which a person runs programs in the host.
     pub(crate) fn enter_command(&self) -> String {
-        format!("nsenter --target {} --all", self.leader)
+        let (shell, root) = (script("vm/shell"), self.scratch.path("root"));
+        match self.is_vm {
+            true => format!("{} {} 'COMMAND'", shell.display(), root.display()),
+            false => format!("nsenter --target {} --all", self.leader),
+        }
     }
 
     /// Moves this thread, and the processes that it starts, into the host's network namespace.
@@ -157,11 +237,9 @@ impl Host {
         let file = format!("output-{}", RUN.fetch_add(1, Ordering::Relaxed));
         // A file, not a pipe: a background process may keep the output open.
         let out = fs::File::create(self.scratch.path(&file)).map_err(|e| e.to_string())?;
-        let mut command = Command::new("nsenter");
+        let seconds = timeout.as_secs().to_string();
+        let mut command = self.command(&[&["timeout", "--kill-after=5", &seconds], argv].concat());
         command
-            .args(["--target", &self.leader.to_string(), "--all", "--wd"])
-            .args(["timeout", "--kill-after=5", &timeout.as_secs().to_string()])
-            .args(argv)
             .env_clear()
             .envs([
                 ("PATH", PATH),
@@ -174,9 +252,8 @@ impl Host {
             .stdin(Stdio::null());
         let mut process = Guarded::spawn(&mut command);
         let (what, started) = (format!("{} has exited", argv[0]), std::time::Instant::now());
-        let ended = stop::wait_for(&what, timeout + Duration::from_secs(10), || {
-            process.exit_status()
-        });
+        let limit = self.stretch(timeout + Duration::from_secs(10));
+        let ended = stop::wait_for(&what, limit, || process.exit_status());
         let output = self.scratch.read(&file);
         fs::remove_file(self.scratch.path(&file)).ok();
         match ended {
@@ -195,12 +272,31 @@ impl Host {
             Err(why) => Err(format!("{why}\n{output}")),
         }
     }
+
+    fn command(&self, argv: &[&str]) -> Command {
+        if self.is_vm {
+            let words = argv.iter().map(|word| word.replace('\'', r"'\''"));
+            let words: Vec<String> = words.map(|word| format!("'{word}'")).collect();
+            let mut command = Command::new(script("vm/shell"));
+            command.arg(self.scratch.path("root")).arg(words.join(" "));
+            return command;
+        }
+        let mut command = Command::new("nsenter");
+        command
+            .args(["--target", &self.leader.to_string(), "--all", "--wd"])
+            .args(argv);
+        command
+    }
+}
+
+fn script(name: &str) -> PathBuf {
+    hale_harness::repository().join("tests/gallery").join(name)
 }
 
 impl Drop for Host {
     fn drop(&mut self) {
         // This also kills every process in its PID namespace.
-        self.container.kill();
+        self.process.kill();
         let until = std::time::Instant::now() + CLEANUP_TIMEOUT;
         while !remove_groups(&self.name) && std::time::Instant::now() < until {
             hale_harness::pause(Duration::from_millis(20));

@@ -1,5 +1,5 @@
-//! The gallery: faults of real software in containers, which a real node must either resolve or
-//! leave alone. `tests/gallery/README.md` describes the cases.
+//! The gallery: faults of real software in containers and virtual machines, which a real node must
+//! either resolve or leave alone. `tests/gallery/README.md` describes the cases.
 //!
 //! As a test it checks the runner and validates the cases; `tests/gallery/run` runs them.
 
@@ -11,6 +11,7 @@ mod config;
 mod diagnostics;
 mod expected_failures;
 mod host;
+mod image;
 mod layout;
 mod messages;
 mod mode;
@@ -35,11 +36,12 @@ mod verdict;
 use case::Case;
 use expected_failures::ExpectedFailures;
 use host::{Host, Parts};
+use image::Image;
 use options::Options;
 use plan::Run;
 use report::{Report, Results, say};
-use std::path::PathBuf;
-use std::process::{Command, ExitCode, Stdio};
+use std::collections::BTreeSet;
+use std::process::ExitCode;
 use std::sync::Mutex;
 
 /// How often a case is started at most. On a busy machine a healthy host can appear unhealthy.
@@ -66,7 +68,7 @@ fn run(options: &Options) -> Result<bool, String> {
     let names = layout::select(&layout::case_names(&options.cases)?, &options.names)?;
     let read = |name: &String| Case::read(&options.cases, name).map_err(|e| format!("{name}: {e}"));
     let mut cases = names.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-    cases.retain(|c| !options.smoke || c.spec.smoke);
+    cases.retain(|case| options.selects(case));
     if options.rollback {
         rollback::select(&mut cases);
         if cases.is_empty() {
@@ -90,7 +92,7 @@ fn run(options: &Options) -> Result<bool, String> {
     stop::listen();
     host::sweep();
     let results = Results::new(options);
-    match parts(options) {
+    match parts(&cases, options) {
         Ok(parts) => {
             let has_modes = !options.peer && mode::is_supported_by(&parts.hale)?;
             if !has_modes && !options.peer {
@@ -107,7 +109,7 @@ fn run(options: &Options) -> Result<bool, String> {
 }
 
 /// Returns the inputs of a host, or the reason why this machine cannot boot one.
-fn parts(options: &Options) -> Result<Parts, String> {
+fn parts(cases: &[Case], options: &Options) -> Result<Parts, String> {
     if !rustix::process::geteuid().is_root() {
         return Err("containers need root".into());
     }
@@ -115,12 +117,18 @@ fn parts(options: &Options) -> Result<Parts, String> {
     let hale = hale
         .canonicalize()
         .map_err(|e| format!("cannot open the binary {}: {e}", hale.display()))?;
+    let needed: BTreeSet<Image> = cases.iter().map(|case| case.spec.image).collect();
+    let images = needed.iter().map(|image| (*image, image.build()));
     let parts = Parts {
-        image: image()?,
+        images: images.collect(),
         hale,
         library: options.library.clone(),
     };
-    match Host::boot(&parts, &layout::default_cases(), "64m") {
+    let is_container = |image: &Image| *image != Image::Vm && parts.image(*image).is_ok();
+    let Some(container) = needed.into_iter().find(is_container) else {
+        return Ok(parts);
+    };
+    match Host::boot(&parts, container, &layout::default_cases(), "64m") {
         Ok(_) => Ok(parts),
         Err(why) => {
             if !stop::is_interrupted() {
@@ -129,30 +137,6 @@ fn parts(options: &Options) -> Result<Parts, String> {
             Err("cannot boot a container on this machine".into())
         }
     }
-}
-
-/// Returns the hosts' root file system, and builds it if it is missing.
-fn image() -> Result<PathBuf, String> {
-    let here = hale_harness::repository().join("tests/gallery/image");
-    let mut command = Command::new(here);
-    let output = command
-        .stdin(Stdio::null())
-        .output()
-        .map_err(|e| format!("cannot run tests/gallery/image: {e}"))?;
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    if !stderr.is_empty() {
-        say(stderr.trim());
-    }
-    if !output.status.success() {
-        return Err(stderr
-            .lines()
-            .next()
-            .unwrap_or("cannot build the image")
-            .to_owned());
-    }
-    Ok(PathBuf::from(
-        String::from_utf8_lossy(&output.stdout).trim(),
-    ))
 }
 
 fn skip_all(cases: &[Case], why: &str, options: &Options, results: &Results<'_>) {

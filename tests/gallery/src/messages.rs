@@ -2,7 +2,6 @@
 
 use super::case::Case;
 use super::node::Node;
-use super::runner::now;
 use super::stop;
 use super::verdict::{Seen, seconds_between};
 use hale_model::Timestamp;
@@ -126,9 +125,9 @@ pub(crate) fn check(case: &Case, node: &Node<'_>, seen: &Seen) -> Result<Vec<Str
     if node.inbox.url().is_none() {
         return Ok(vec![]);
     }
-    let withheld_for = until_deadline(&node.incidents()?, now());
+    let withheld_for = until_deadline(&node.incidents()?, node.host.now()?);
     let is_due = seen.has_acted() || withheld_for.is_some();
-    let timeout = withheld_for.unwrap_or_default() + DELIVERY_TIMEOUT;
+    let timeout = withheld_for.unwrap_or_default() + node.host.stretch(DELIVERY_TIMEOUT);
     let has_arrived = || {
         let texts = node.inbox.texts();
         (missing(case, &texts).is_empty() && !(is_due && texts.is_empty())).then_some(())

@@ -22,7 +22,7 @@ pub(crate) const LOG: &str = "/gallery/node.log";
 /// A node. It is reachable only from a thread that has joined its host's network.
 #[derive(Debug)]
 pub(crate) struct Node<'a> {
-    host: &'a Host,
+    pub(crate) host: &'a Host,
     client: Client,
     pub(crate) inbox: &'a Inbox,
 }
@@ -35,29 +35,23 @@ impl<'a> Node<'a> {
         run: Run<'_>,
         with_library: bool,
     ) -> Result<Self, String> {
-        let write = |path: &str, text: &str| {
-            let path = host.path(path);
-            fs::create_dir_all(path.parent().unwrap_or(&path))
-                .and_then(|()| fs::write(&path, text))
-                .map_err(|e| format!("cannot write {}: {e}", path.display()))
-        };
         let unit = hale_harness::repository().join("deploy/systemd/hale.service");
         let unit = fs::read_to_string(&unit)
             .map_err(|e| format!("cannot read {}: {e}", unit.display()))?;
         let mut config = config::of(run, with_library)?;
         if let Some(url) = inbox.url() {
-            config = config::with_webhook(run, &config, url)?;
+            config = config::with_webhook(run, &config, &host.url_of(url))?;
         }
         if let Some(url) = inbox.recorder_url() {
-            config = config::with_signed_webhook(&config, "transcript", url)?;
+            config = config::with_signed_webhook(&config, "transcript", &host.url_of(url))?;
         }
-        write("/etc/hale/hale.toml", &config)?;
+        host.write("/etc/hale/hale.toml", &config)?;
         if run.case.spec.expect == Expect::RolledBack {
             let (name, text) = rollback::playbook(run.case)?;
-            write(&format!("{}/{name}", rollback::PLAYBOOKS), &text)?;
+            host.write(&format!("{}/{name}", rollback::PLAYBOOKS), &text)?;
         }
-        write("/etc/systemd/system/hale.service", &unit)?;
-        write(
+        host.write("/etc/systemd/system/hale.service", &unit)?;
+        host.write(
             "/etc/systemd/system/hale.service.d/gallery.conf",
             &drop_in(),
         )?;
@@ -77,12 +71,13 @@ impl<'a> Node<'a> {
             inbox,
             client: Client { addr, token: None },
         };
-        stop::wait_for("the node is ready", READY_TIMEOUT, || {
+        stop::wait_for("the node is ready", host.stretch(READY_TIMEOUT), || {
+            stop::sleep(host.request_delay()).ok()?;
             let response = node.client.send("GET", "/readyz", &[], b"").ok()?;
             (response.status == 200).then_some(())
         })?;
-        let known = fs::read(host.path("/var/lib/hale/api.json")).map_err(|e| e.to_string())?;
-        let known: Value = serde_json::from_slice(&known).map_err(|e| e.to_string())?;
+        let known = host.read("/var/lib/hale/api.json")?;
+        let known: Value = serde_json::from_str(&known).map_err(|e| e.to_string())?;
         node.client.token = known["token"].as_str().map(str::to_owned);
         Ok(node)
     }
@@ -92,8 +87,9 @@ impl<'a> Node<'a> {
         // Retries, because some faults drop connections and a busy node responds with 503.
         let response = stop::wait_for(
             &format!("the node responds to GET {path}"),
-            RESPONSE_TIMEOUT,
+            self.host.stretch(RESPONSE_TIMEOUT),
             || {
+                stop::sleep(self.host.request_delay()).ok()?;
                 self.client
                     .send("GET", path, &[], b"")
                     .ok()

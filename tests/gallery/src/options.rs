@@ -1,5 +1,7 @@
 //! The command line of `tests/gallery/run`.
 
+use super::case::Case;
+use super::image::Image;
 use super::layout;
 use super::mode::Mode;
 use std::collections::BTreeSet;
@@ -13,6 +15,8 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
 
   NAME…               Run these cases: PRODUCT/FAULT, PRODUCT or a unique FAULT (default: all)
   --smoke             Run only the cases with `smoke = true`
+  --vm                Also run the cases that need a virtual machine, which otherwise run only
+                      if a NAME selects them
   --sample N          Run a random sample of N of the selected cases, and print its seed
   --seed S            Draw the sample with this seed
   --mode MODE[,MODE]  Run each case in each of these modes, regardless of its own:
@@ -52,6 +56,7 @@ pub(crate) struct Options {
     pub(crate) keep: bool,
     pub(crate) stories: bool,
     pub(crate) smoke: bool,
+    pub(crate) vm: bool,
     pub(crate) approve: bool,
     pub(crate) rollback: bool,
     /// Whether the restarting watchdog takes the place of the node.
@@ -76,6 +81,7 @@ impl Options {
             keep: false,
             stories: false,
             smoke: false,
+            vm: false,
             approve: false,
             rollback: false,
             peer: false,
@@ -99,6 +105,7 @@ impl Options {
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
                 "--smoke" => this.smoke = true,
+                "--vm" => this.vm = true,
                 "--approve" => this.approve = true,
                 "--rollback" => this.rollback = true,
                 "--peer" => match value()?.as_str() {
@@ -135,6 +142,18 @@ impl Options {
             seed: seed.unwrap_or_else(random_seed),
         });
         Ok(this)
+    }
+
+    /// Returns whether a case that matches the names is run.
+    pub(crate) fn selects(&self, case: &Case) -> bool {
+        let is_named = !self.names.is_empty();
+        let has_image = match case.spec.image {
+            Image::Base => true,
+            // CI runs all rollbacks, and builds only the base image.
+            Image::Servers => is_named || !self.rollback,
+            Image::Vm => is_named || self.vm,
+        };
+        has_image && (case.spec.smoke || !self.smoke)
     }
 }
 

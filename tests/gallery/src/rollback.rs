@@ -75,14 +75,14 @@ pub(crate) fn check(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> R
         return Err(format!("the run ended as {status}: {reason}"));
     }
     let mut differences = Ok(vec![]);
-    let restored = stop::wait_for("the host is restored", SETTLE_TIMEOUT, || {
+    let restored = stop::wait_for("the host is restored", host.stretch(SETTLE_TIMEOUT), || {
         differences = compare(case, host, &before);
         differences.as_ref().is_ok_and(Vec::is_empty).then_some(())
     });
     let differences = differences?.join("\n");
     restored.map_err(|why| format!("{why}\n{differences}"))?;
-    stop::sleep(OPEN_PERIOD)?;
-    match approval::is_open(node, request)? {
+    host.sleep(OPEN_PERIOD)?;
+    match approval::is_open(node, &request["incident"])? {
         true => Ok(()),
         false => Err("the incident ended although its fault is back".into()),
     }

@@ -6,6 +6,7 @@ use super::case::{Case, Expect};
 use super::config;
 use super::diagnostics;
 use super::host::{Host, Parts};
+use super::image::Image;
 use super::layout;
 use super::messages::{self, Inbox};
 use super::node::Node;
@@ -20,7 +21,8 @@ use super::verdict::{self, Health, Outcome, Seen, judge, seconds_between};
 use hale_harness::Scratch;
 use hale_model::Timestamp;
 use serde_json::Value;
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Applies to each script other than `prepare`.
@@ -51,15 +53,22 @@ impl From<String> for Broken {
 
 /// Runs one case.
 pub(crate) fn run(run: Run<'_>, parts: &Parts, options: &Options) -> Report {
-    let started = Instant::now();
+    /// Each virtual machine occupies a core.
+    static VM: Mutex<()> = Mutex::new(());
     let case = run.case;
+    let _turn = (case.spec.image == Image::Vm).then(|| VM.lock());
+    let started = Instant::now();
     let mut report = Report::of(run);
     report.is_peer = options.peer;
+    if let Err(why) = parts.image(case.spec.image) {
+        report.skip(why, options.ci);
+        return report;
+    }
     let mut inbox = Inbox::default();
     let scratch = Scratch::new();
     let dir = scratch.path("case");
     let composed = layout::compose(&case.files, &dir);
-    match composed.and_then(|()| Host::boot(parts, &dir, &case.spec.disk)) {
+    match composed.and_then(|()| Host::boot(parts, case.spec.image, &dir, &case.spec.disk)) {
         Ok(host) => {
             match run_phases(run, &host, options, &mut inbox, &mut report) {
                 Ok(()) => {}
@@ -107,7 +116,7 @@ fn run_phases(
     }
     let node = Node::start(host, inbox, run, options.library.is_some())?;
     warm_up(case, host, &node)?;
-    let (fault, mut seen) = (now(), Seen::default());
+    let (fault, mut seen) = (host.now()?, Seen::default());
     require_success(host, "break", SCRIPT_TIMEOUT)?;
     if let Err(error) = after_fault(case, host, &node, fault, &mut seen, report) {
         let (check, unharmed) = (failed(host, "check"), harm(case, host));
@@ -146,7 +155,8 @@ fn after_fault(
         report.outcome = Outcome::RolledBack;
         return Ok(());
     }
-    let request = approval::first_request(case, seen).filter(|_| case.approves());
+    let request = approval::first_announced(case, seen, &node.inbox.texts());
+    let request = request.filter(|_| case.approves());
     if let Some(request) = request.cloned()
         && needs_approval(case, host, seen)?
     {
@@ -157,9 +167,11 @@ fn after_fault(
         // The node may repair further services, but gets no second approval.
         case.spec.approve = Some(false);
         watch(&case, host, node, seen)?;
-        return judged(&case, host, seen, report);
+        judged(&case, host, seen, report)?;
+        return require_one_fix(&case, node, fault, seen, report);
     }
     judged(case, host, seen, report)?;
+    require_one_fix(case, node, fault, seen, report)?;
     if case.spec.expect == Expect::Resolved && !report.is_failed() {
         if case.spec.replay {
             report.rerun = Some(rerun(case, host, node, seen)?);
@@ -168,6 +180,24 @@ fn after_fault(
         judged(case, host, seen, report)?;
         in_time(case, report);
     }
+    Ok(())
+}
+
+/// Applies `one_fix` to a case that has passed so far.
+fn require_one_fix(
+    case: &Case,
+    node: &Node<'_>,
+    fault: Timestamp,
+    seen: &mut Seen,
+    report: &mut Report,
+) -> Result<(), String> {
+    let is_due = case.spec.one_fix && !report.is_failed();
+    let Some(record) = seen.success(case).filter(|_| is_due) else {
+        return Ok(());
+    };
+    approval::settle(node, record)?;
+    seen.poll(node)?;
+    report.why = seen.surplus(&node.incidents()?, fault);
     Ok(())
 }
 
@@ -191,8 +221,10 @@ fn prepare(case: &Case, host: &Host) -> Result<(), Broken> {
             )));
         }
     }
-    if let Some(path) = case.spec.paths.iter().find(|p| !host.path(p).exists()) {
-        return Err(Broken::Skipped(format!("the host has no {path}")));
+    for path in &case.spec.paths {
+        if !host.run(&["test", "-e", path], SCRIPT_TIMEOUT)?.success() {
+            return Err(Broken::Skipped(format!("the host has no {path}")));
+        }
     }
     host.join_network()?;
     Ok(require_success(host, "prepare", PREPARE_TIMEOUT)?)
@@ -200,7 +232,7 @@ fn prepare(case: &Case, host: &Host) -> Result<(), Broken> {
 
 /// Lets the node learn its baseline, during which it must stay quiet.
 fn warm_up(case: &Case, host: &Host, node: &Node<'_>) -> Result<(), Broken> {
-    stop::sleep(case.spec.learn)?;
+    host.sleep(case.spec.learn)?;
     require_success(host, "check", SCRIPT_TIMEOUT)?;
     let mut early = Seen::default();
     early.poll(node)?;
@@ -212,11 +244,6 @@ fn warm_up(case: &Case, host: &Host, node: &Node<'_>) -> Result<(), Broken> {
         return Err(Broken::Failed(why));
     }
     Err(Broken::Disturbed(why))
-}
-
-pub(crate) fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    Timestamp::from_millis(since.map_or(0, |s| s.as_millis() as i64))
 }
 
 /// Runs a script that must succeed.
@@ -251,16 +278,17 @@ fn harm(case: &Case, host: &Host) -> Result<Option<String>, String> {
 
 /// Watches the node until the outcome is known or the time limit has passed.
 fn watch(case: &Case, host: &Host, node: &Node<'_>, seen: &mut Seen) -> Result<(), String> {
-    let started = Instant::now();
+    let started = host.now()?;
     let (mut expected_at, mut asked_at) = (None, None);
     let mut is_done = || -> Result<bool, String> {
         seen.poll(node)?;
         if seen.is_spoiled(case) {
             return Ok(true);
         }
-        let expected_for = held_for(&mut expected_at, seen.is_as_expected(case));
+        let now = host.now()?;
+        let expected_for = held_for(&mut expected_at, now, seen.is_as_expected(case));
         let is_asked = case.approves() && approval::first_request(case, seen).is_some();
-        let asked_for = held_for(&mut asked_at, is_asked);
+        let asked_for = held_for(&mut asked_at, now, is_asked);
         if !seen.running.is_empty() {
             return Ok(false);
         }
@@ -279,7 +307,7 @@ fn watch(case: &Case, host: &Host, node: &Node<'_>, seen: &mut Seen) -> Result<(
         let is_over = match asked_for {
             Some(time) if is_unannounced => time >= messages::PAGING_DEADLINE,
             Some(time) => time >= approval::RESPONSE_DELAY,
-            None => started.elapsed() >= case.spec.within,
+            None => now.since(started) >= case.spec.within,
         };
         if !is_known && !is_over {
             return Ok(false);
@@ -290,16 +318,16 @@ fn watch(case: &Case, host: &Host, node: &Node<'_>, seen: &mut Seen) -> Result<(
     };
     stop::wait_for(
         "the outcome is known",
-        case.spec.within + RUN_TIMEOUT,
+        host.stretch(case.spec.within + RUN_TIMEOUT),
         || Some(is_done()).filter(|done| *done != Ok(false)),
     )??;
     Ok(())
 }
 
 /// Returns the time since a condition first held.
-fn held_for(since: &mut Option<Instant>, holds: bool) -> Option<Duration> {
-    *since = since.or(holds.then(Instant::now));
-    since.map(|at| at.elapsed())
+fn held_for(since: &mut Option<Timestamp>, now: Timestamp, holds: bool) -> Option<Duration> {
+    *since = since.or(holds.then_some(now));
+    since.map(|at| now.since(at))
 }
 
 /// Returns whether no other service is left to repair after a successful run.
@@ -386,7 +414,7 @@ fn rerun(case: &Case, host: &Host, node: &Node<'_>, seen: &Seen) -> Result<Strin
     if !incident.is_string() {
         return Err(format!("cannot rerun the playbook: {output}"));
     }
-    let record = stop::wait_for("the rerun has finished", RUN_TIMEOUT, || {
+    let record = stop::wait_for("the rerun has finished", host.stretch(RUN_TIMEOUT), || {
         let records = node.records().unwrap_or_default();
         records.into_iter().find(|r| r["incident_id"] == *incident)
     })?;

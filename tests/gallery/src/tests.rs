@@ -214,6 +214,22 @@ fn with_any_playbook_the_first_request_is_approved_and_other_repairs_may_follow(
 }
 
 #[test]
+fn a_request_that_was_announced_precedes_an_earlier_one() {
+    let case = case("a", "expect = 'asked'\nplaybook = 'any'");
+    let mut seen = seen(&[], &["purge", "revert"]);
+    for (request, n) in seen.approvals.values_mut().zip([1, 2]) {
+        request["id"] = json!(format!("apr_{n}"));
+        request["asked_at"] = json!(hale_model::Timestamp::from_millis(n));
+    }
+    let id = |text: &str| {
+        let request = approval::first_announced(&case, &seen, &[text.to_owned()]);
+        request.unwrap()["id"].clone()
+    };
+    assert_eq!(id("hale approve apr_2"), "apr_2");
+    assert_eq!(id("the disk is full"), "apr_1");
+}
+
+#[test]
 fn a_case_keeps_its_own_webhook() {
     let case = case("a", PERSON);
     let run = Run {

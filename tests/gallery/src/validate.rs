@@ -2,6 +2,7 @@
 
 use super::case::{ANY, Case, Expect};
 use super::config;
+use super::image::Image;
 use super::layout;
 use super::negation;
 use super::plan::Run;
@@ -12,7 +13,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// Keeps a whole run short enough to be repeated.
-pub(crate) const MAX_CASES: usize = 450;
+pub(crate) const MAX_CASES: usize = 520;
 
 /// Maps the name of each playbook to whether it declares `proof: proven`.
 pub(crate) type Playbooks = BTreeMap<String, bool>;
@@ -51,6 +52,12 @@ pub(crate) fn case(case: &Case, playbooks: &Playbooks) -> Vec<String> {
     }
     if case.approves() && matches!(spec.expect, Expect::Escalated | Expect::Nothing) {
         problems.push("case.toml: `approve` needs a case that can request approval".into());
+    }
+    if spec.smoke && spec.image != Image::Base {
+        problems.push("case.toml: `smoke` needs the base image".into());
+    }
+    if spec.one_fix && spec.expect != Expect::Resolved && !case.approves() {
+        problems.push("case.toml: `one_fix` needs a case that is resolved or approved".into());
     }
     if spec.rollback.is_some() {
         problems.extend(rollback::playbook(case).err());

@@ -181,6 +181,21 @@ impl Seen {
         }
     }
 
+    /// Describes the incidents and records since a fault, unless there is exactly one of each.
+    pub(crate) fn surplus(&self, incidents: &[Value], fault: Timestamp) -> Option<String> {
+        let ended_before =
+            |row: &&Value| seconds_between(fault, &row["resolved_at"]).is_some_and(|s| s < 0.0);
+        let incidents = incidents.iter().filter(|row| !ended_before(row));
+        let titles: Vec<_> = incidents.map(|row| row["title"].to_string()).collect();
+        let statuses: Vec<_> = self.records.iter().map(status).collect();
+        (titles.len() != 1 || statuses.len() != 1).then(|| {
+            let (titles, statuses) = (titles.join(", "), statuses.join(", "));
+            format!(
+                "expected one incident and one record; incidents: {titles}; records: {statuses}"
+            )
+        })
+    }
+
     /// Returns whether the case can no longer pass.
     pub(crate) fn is_spoiled(&self, case: &Case) -> bool {
         !self.wrong(case).is_empty() || self.spoiled(case).is_some()
