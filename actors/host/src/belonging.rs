@@ -9,7 +9,7 @@ mod pid_file;
 mod process;
 
 pub use account::{User, service_account};
-pub use control_group::unit_of;
+pub use control_group::{unit_of, unit_of_group};
 pub use path::{ForeignPath, Places};
 pub use peer::account_of_peer;
 pub use pid_file::{PidFile, PidFileError};

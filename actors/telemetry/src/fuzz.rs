@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use crate::config::{LimitsConfig, ServiceConfig};
+use crate::config::LimitsConfig;
 use crate::fold::{Folder, MAX_MESSAGE_BYTES, Origin};
 use crate::lines::Splitter;
 use crate::sensors::Found;
@@ -11,7 +11,7 @@ use crate::system_log::SystemLog;
 use crate::template::MAX_TEMPLATE_BYTES;
 use crate::{log_line, snapshot};
 use hale_hostile::Parser;
-use hale_model::{ConfigDuration, HostName, Level, ServiceName, Timestamp, redact};
+use hale_model::{ConfigDuration, HostName, Level, Timestamp, redact};
 
 /// The targets.
 pub const PARSERS: &[Parser] = &[
@@ -196,13 +196,9 @@ fn answers(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let info = hale_host::clients::redis::parse_info(&text);
     assert!(info.values().filter_map(|v| v.as_f64()).all(f64::is_finite));
-    if let Some((_, message)) = kernel::sensor::record(&text) {
-        let services = [ServiceConfig {
-            name: ServiceName::new("postgresql").unwrap(),
-            processes: vec!["postgres".into()],
-            unit: None,
-        }];
-        let _ = kernel::sensor::victim(&message, &services);
+    let mut reports = kernel::report::Reports::default();
+    for record in text.lines() {
+        let _ = reports.push(record);
     }
     if let Ok(span) = text.parse::<ConfigDuration>() {
         assert_eq!(span.to_string().parse(), Ok(span));

@@ -20,7 +20,7 @@ impl ProcessDir {
     }
 
     /// Returns the path of its group in systemd's hierarchy.
-    pub(crate) fn systemd_group(self) -> Result<String, ReadError> {
+    pub fn systemd_group(self) -> Result<String, ReadError> {
         Ok(path(&self.cgroup_table()?).unwrap_or("/").to_owned())
     }
 
@@ -43,6 +43,12 @@ pub fn unit_of(pid: i32) -> Option<String> {
     proc::of(pid).unit().ok()?
 }
 
+/// Returns the system's unit that contains a control group, such as a service or a scope.
+pub fn unit_of_group(path: &str) -> Option<&str> {
+    let unit = units_of_group(path, &ROOT).last();
+    unit.filter(|name| matches!(name.rsplit_once('.'), Some((_, kind)) if kind != "slice"))
+}
+
 /// Returns the path in systemd's hierarchy, given the text of `/proc/PID/cgroup`.
 fn path(groups: &str) -> Option<&str> {
     let in_hierarchy = |name| {
@@ -59,7 +65,13 @@ fn root_of(groups_of_init: &str) -> &str {
 
 /// Returns the slices that contain a process, and then its unit.
 fn units<'a>(groups: &'a str, root: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    let below = path(groups).and_then(|path| path.strip_prefix(root)?.strip_prefix('/'));
+    units_of_group(path(groups).unwrap_or_default(), root)
+}
+
+fn units_of_group<'a>(path: &'a str, root: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let below = path
+        .strip_prefix(root)
+        .and_then(|path| path.strip_prefix('/'));
     let names = below.unwrap_or_default().split_terminator('/');
     let is_slice = |name: &&str| name.rsplit('.').next() == Some("slice");
     let slices = names.clone().take_while(is_slice).count();

@@ -1,6 +1,7 @@
 //! The kernel's messages: OOM kills, disk errors and hung tasks.
 
-pub(crate) mod sensor;
+pub(crate) mod report;
+mod sensor;
 
 use super::{Info, Schedule, Source, Spec};
 use crate::TelemetryConfig;
@@ -21,9 +22,10 @@ impl Source for Definition {
     }
 
     fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
-        let settings = config.kernel.then(|| config.services.clone());
-        Spec::each(settings, |services, _| async move {
-            Ok(sensor::Kernel::new(services))
-        })
+        let owners = || (config.services.clone(), config.containers.clone());
+        Spec::each(
+            config.kernel.then(owners),
+            |(services, containers), _| async move { Ok(sensor::Kernel::new(services, containers)) },
+        )
     }
 }
