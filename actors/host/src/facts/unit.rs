@@ -1,5 +1,6 @@
 //! `facts.unit`: the state of the service's systemd unit, and how its last run ended.
 
+mod daemon;
 mod history;
 
 pub(super) use history::History;
@@ -49,7 +50,7 @@ pub struct Unit {
     pub user: String,
     /// The time since it became active; 0 if it is not.
     pub uptime_seconds: u64,
-    /// Whether it is active.
+    /// Whether it is active. The unit of an init script whose daemon has died counts as failed instead.
     pub is_active: bool,
     /// Whether it has failed and systemd does not restart it.
     pub is_failed: bool,
@@ -94,6 +95,8 @@ pub struct Unit {
     /// Its `MemoryMax`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_max_bytes: Option<u64>,
+    #[serde(skip)]
+    pub(super) has_lost_daemon: bool,
     #[serde(skip)]
     pub(super) shown: Properties,
     #[serde(skip)]
@@ -194,6 +197,10 @@ pub(super) async fn read(facts: &Facts) -> Read<Unit> {
     }
     let now = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
     let mut unit = Unit::of(shown, Duration::try_from(now).unwrap_or_default());
+    if daemon::is_lost(&unit, facts).await? {
+        (unit.is_active, unit.uptime_seconds) = (false, 0);
+        (unit.is_failed, unit.has_lost_daemon) = (true, true);
+    }
     let is_young = unit.uptime_seconds < last_run::STARTUP_PERIOD.as_secs();
     if unit.is_down() || is_young && unit.restarts > 0 {
         unit.history = History::read(&unit.name).await?;

@@ -35,6 +35,12 @@ impl Properties {
         self.get("Type") == "oneshot"
     }
 
+    /// Returns whether the unit stays active without its daemon, as those do that systemd
+    /// generates for SysV init scripts.
+    pub fn outlives_its_daemon(&self) -> bool {
+        self.get("Type") == "forking" && self.get("RemainAfterExit") == "yes"
+    }
+
     /// Returns whether the unit has not reported readiness yet, or is still shutting down.
     pub fn is_in_transition(&self) -> bool {
         matches!(self.get("ActiveState"), "activating" | "deactivating")

@@ -26,9 +26,12 @@ pub(super) fn classify(evidence: &Evidence) -> Cause {
     let has_port =
         evidence.port.is_some() && matches!(evidence.database, None | Some(State::Refused));
     let is_observable = evidence.health.is_some() || has_port;
-    let mut cause = match &evidence.unit {
-        Some(unit) if unit.is_down() => of_stopped_unit(unit, evidence),
-        None if !evidence.service.is_running && is_observable && is_gone(evidence) => {
+    let container = evidence.container.as_ref();
+    let of_container = container.and_then(|c| super::containers::classify(c, evidence));
+    let mut cause = match (&evidence.unit, of_container) {
+        (_, Some(cause)) => cause,
+        (Some(unit), _) if unit.is_down() => of_stopped_unit(unit, evidence),
+        (None, _) if !evidence.service.is_running && is_observable && is_gone(evidence) => {
             let logged = evidence.logged(|finding| finding.is_final);
             logged
                 .or_else(|| full_disk(evidence))
@@ -82,7 +85,7 @@ fn of_stopped_unit(unit: &Unit, evidence: &Evidence) -> Cause {
         "not-found" => return Cause::measured(Kind::Unknown).because(state()),
         _ => return Cause::measured(Kind::BadConfig).because(state()),
     }
-    let has_failed = unit.result != "success";
+    let has_failed = unit.result != "success" || unit.has_lost_daemon;
     if unit.result == "oom-kill" || has_failed && unit.signal == SIGKILL && evidence.was_oom_killed
     {
         return Cause::measured(Kind::OutOfMemory).because("the kernel killed it");
@@ -132,6 +135,7 @@ fn of_clean_exit(unit: &Unit, evidence: &Evidence) -> Cause {
 
 fn ending(unit: &Unit) -> String {
     match (unit.result.as_str(), unit.signal) {
+        _ if unit.has_lost_daemon => "its unit has no process left".to_owned(),
         ("exit-code", 0) => format!("exit status {}", unit.exit_status),
         // A stop command that fails after a kill determines the result.
         ("signal" | "core-dump" | "exit-code", signal) => format!("signal {signal}"),
@@ -250,7 +254,7 @@ fn of_database(evidence: &Evidence) -> Option<Cause> {
 }
 
 /// Returns a cause that a running service would still have after a restart.
-fn outside_cause(evidence: &Evidence) -> Option<Cause> {
+pub(super) fn outside_cause(evidence: &Evidence) -> Option<Cause> {
     let peer = evidence.dependencies.down.first();
     evidence
         .load
@@ -371,7 +375,7 @@ fn taken_port(evidence: &Evidence) -> Option<Cause> {
         .then(|| cause.because(detail))
 }
 
-fn full_disk(evidence: &Evidence) -> Option<Cause> {
+pub(super) fn full_disk(evidence: &Evidence) -> Option<Cause> {
     Some(Cause {
         path: Some(evidence.full_path.as_ref()?.to_string_lossy().into_owned()),
         ..Cause::measured(Kind::DiskFull)

@@ -83,6 +83,7 @@ impl Units {
     async fn query(&self) -> Result<(Vec<String>, Vec<Unit>), hale_host::Error> {
         let systemd = Systemd::new(runner());
         let mut failed = systemd.list_units("failed").await?;
+        failed.retain(|unit| !hale_host::container::is_health_check_unit(unit));
         failed.truncate(MAX_FAILED);
         let monitored = self.services.iter().filter_map(|s| s.unit.clone());
         let all = monitored.chain(failed.iter().chain(self.triggers.keys()).cloned());

@@ -21,6 +21,8 @@ pub(super) struct History {
     restarts_when_stable: Option<f64>,
     /// Whether the last exit happened without a stop request, if the journal was queried.
     pub(super) has_exited: Option<bool>,
+    /// The polls at which an init script's unit has had a process, since it became active.
+    daemon_polls: u32,
     /// When the unit started deactivating.
     stopping_since: Option<Instant>,
     /// The result of the last failure. systemd resets it at each start.
@@ -60,6 +62,7 @@ impl History {
         {
             unit.down = None;
         }
+        self.track_daemon(unit, counts);
         let is_stable = is_active && unit.restarts == self.restarts;
         self.stable_polls = if is_stable {
             self.stable_polls.saturating_add(counts.into())
@@ -79,6 +82,16 @@ impl History {
         if recent_restarts >= MAX_RESTARTS && !self.result.is_empty() && unit.active != "failed" {
             (unit.result, unit.status) = (self.result.clone(), self.status.clone());
             unit.down = Some(Down::RestartLoop);
+        }
+    }
+
+    /// A script that only sets something up has no process, or one that soon exits.
+    fn track_daemon(&mut self, unit: &mut Unit, counts: bool) {
+        match unit.has_daemon {
+            None => self.daemon_polls = 0,
+            Some(true) => self.daemon_polls = self.daemon_polls.saturating_add(counts.into()),
+            Some(false) if self.daemon_polls >= STABLE_POLLS => unit.down = Some(Down::DaemonLost),
+            Some(false) => {}
         }
     }
 }

@@ -7,7 +7,7 @@ use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, 
 /// The properties that [`parse`] reads.
 pub(super) const PROPERTIES: &str = "Id,ActiveState,Result,NRestarts,ExecMainStatus,Type,UnitFileState,TriggeredBy,\
                      ExecMainExitTimestampMonotonic,ActiveExitTimestampMonotonic,MainPID,ControlGroup,\
-                     LoadState";
+                     LoadState,SubState,RemainAfterExit";
 
 /// The reason why a unit that should run is down, although systemd does not list it as failed.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -16,6 +16,8 @@ pub(super) enum Down {
     RestartLoop,
     /// The process exited successfully without a stop request, so systemd does not restart it.
     Exited,
+    /// The daemon of an init script has died, and systemd keeps the unit active.
+    DaemonLost,
     /// The unit was stopped.
     Stopped,
     /// The unit is stuck deactivating.
@@ -37,6 +39,8 @@ pub(super) struct Unit {
     pub(super) group: String,
     /// Whether it runs to completion, unlike a daemon.
     pub(super) is_oneshot: bool,
+    /// Whether it has a process, if it is a unit that stays active without one.
+    pub(super) has_daemon: Option<bool>,
     /// Whether it was created for one run, as by `systemd-run`.
     pub(super) is_transient: bool,
     /// Whether systemd has no unit file for it.
@@ -81,6 +85,7 @@ impl Unit {
         let down = |cause: &str| of_kind(EventKind::UnitDown).with("cause", cause);
         match self.down {
             Some(Down::Exited) => down("exited"),
+            Some(Down::DaemonLost) => down("exited").with("init_script", true),
             Some(Down::Stopped) => down("stopped"),
             Some(Down::Stopping) => down("stopping"),
             Some(Down::RestartLoop) | None => of_kind(EventKind::UnitFailed)
@@ -105,6 +110,9 @@ impl Unit {
                 return down(
                     "its process ended by itself with success, and nothing starts it again",
                 );
+            }
+            Some(Down::DaemonLost) => {
+                return down("its daemon has died, and nothing starts it again");
             }
             Some(Down::Stopped) => {
                 return down("it was stopped, is enabled, and nobody starts it again");
@@ -156,6 +164,8 @@ pub(super) fn parse(blocks: &[Properties]) -> Vec<Unit> {
                 _ => {}
             }
         }
+        unit.has_daemon = (unit.active == "active" && block.outlives_its_daemon())
+            .then(|| block.get("SubState") != "exited");
         // After a stop request, the unit leaves the active state before its process exits.
         let exited_first = (1..=left_active).contains(&process_exited);
         let is_inactive = unit.active == "inactive" && unit.result == "success";

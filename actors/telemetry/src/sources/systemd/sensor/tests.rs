@@ -70,6 +70,30 @@ fn a_service_that_exited_is_down_but_a_stopped_one_is_not() {
 }
 
 #[test]
+fn an_init_script_is_down_only_after_it_has_lost_a_lasting_process() {
+    let reported = |kind: &str, running_polls: u32| {
+        let mut sensor = monitored();
+        let mut poll = |state: &str| {
+            let text = format!(
+                "Id=db.service\nActiveState=active\nSubState={state}\nType={kind}\nRemainAfterExit=yes\n"
+            );
+            sensor
+                .report(Timestamp::from_secs(1), &[], &parse(&text), true)
+                .events
+        };
+        assert!((0..running_polls).all(|_| poll("running").is_empty()));
+        let events = poll("exited");
+        assert!(events.iter().all(|e| e.check_against_kind().is_ok()));
+        assert!(poll("running").is_empty());
+        events.len()
+    };
+    assert_eq!(reported("forking", STABLE_POLLS), 1);
+    assert_eq!(reported("forking", 0), 0);
+    assert_eq!(reported("forking", 2), 0);
+    assert_eq!(reported("oneshot", STABLE_POLLS), 0);
+}
+
+#[test]
 fn only_inactive_disabled_services_are_looked_up_in_the_journal() {
     let is_candidate = |id: &str, more: &str| {
         let text = format!("Id={id}\nActiveState=inactive\nResult=success\n{more}\n");
