@@ -59,6 +59,11 @@ pub fn file_system(path: &Path) -> Result<StatVfs, ReadError> {
     rustix::fs::statvfs(path).map_err(|e| ReadError::io(path.display(), &e.into()))
 }
 
+/// Returns whether a network file system's server no longer knows the mount. This blocks too.
+pub fn is_stale(path: &Path) -> bool {
+    matches!(rustix::fs::statvfs(path), Err(rustix::io::Errno::STALE))
+}
+
 /// Reads the magic number that identifies the type of a file system (statfs(2)).
 pub fn file_system_type(path: &Path) -> Result<u32, ReadError> {
     let found = rustix::fs::statfs(path).map_err(|e| ReadError::io(path.display(), &e.into()))?;

@@ -49,9 +49,26 @@ const PSEUDO: [&str; 27] = [
 
 #[derive(Default)]
 pub(super) struct Mounts {
-    pending: BTreeMap<String, (Instant, JoinHandle<Option<StatVfs>>)>,
+    pending: BTreeMap<String, (Instant, JoinHandle<Response>)>,
     writable: BTreeSet<String>,
     stuck: BTreeSet<String>,
+}
+
+enum Response {
+    Usage(StatVfs),
+    /// The NFS server rejects every request until the file system is mounted again.
+    Stale,
+    Unreadable,
+}
+
+impl Response {
+    fn of(path: &Path) -> Self {
+        match system::file_system(path) {
+            Ok(usage) => Self::Usage(usage),
+            Err(_) if system::is_stale(path) => Self::Stale,
+            Err(_) => Self::Unreadable,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +96,7 @@ impl Mounts {
             self.report_read_only(mount, at, &mut found);
             if !self.pending.contains_key(&mount.point) {
                 let path = mount.path.clone();
-                let query = tokio::task::spawn_blocking(move || system::file_system(&path).ok());
+                let query = tokio::task::spawn_blocking(move || Response::of(&path));
                 let pending = (Instant::now(), query);
                 self.pending.insert(mount.point.clone(), pending);
             }
@@ -96,21 +113,25 @@ impl Mounts {
             match tokio::time::timeout_at(deadline, pending).await {
                 Ok(response) => {
                     self.pending.remove(&mount.point);
-                    self.stuck.remove(&mount.point);
                     has_response = true;
-                    if let Ok(Some(usage)) = response {
+                    if matches!(response, Ok(Response::Stale)) {
+                        late.push((&mount.point, ": Stale file handle"));
+                        continue;
+                    }
+                    self.stuck.remove(&mount.point);
+                    if let Ok(Response::Usage(usage)) = response {
                         found.samples.extend(samples(&mount.point, &usage));
                     }
                 }
                 // The thread stays blocked, and no new query starts until it returns.
-                Err(_) if since.elapsed() >= UNRESPONSIVE_DELAY => late.push(&mount.point),
+                Err(_) if since.elapsed() >= UNRESPONSIVE_DELAY => late.push((&mount.point, "")),
                 Err(_) => {}
             }
         }
         // If none responds, the cause is an overloaded host.
-        for point in late.into_iter().filter(|_| has_response) {
+        for (point, cause) in late.into_iter().filter(|_| has_response) {
             if self.stuck.insert(point.clone()) {
-                let message = format!("the file system at {point} does not answer");
+                let message = format!("the file system at {point} does not answer{cause}");
                 let kind = EventKind::FilesystemUnresponsive;
                 found.events.push(mount_event(at, kind, &message, point));
             }
@@ -210,7 +231,7 @@ mod tests {
             return;
         };
         // A query that never returns simulates a frozen disk.
-        let hang = tokio::spawn(std::future::pending::<Option<StatVfs>>());
+        let hang = tokio::spawn(std::future::pending::<Response>());
         let since = Instant::now() - UNRESPONSIVE_DELAY;
         mounts.pending.insert(root.clone(), (since, hang));
         let first = mounts.read(Timestamp::from_secs(1)).await;
