@@ -157,7 +157,7 @@ impl Findings {
 }
 
 /// Returns the most similar known name, if `name` could be a misspelling of it.
-pub(crate) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // The cost is quadratic, so only the start of a long name counts.
     let start = |text: &str| String::from_iter(text.chars().take(128));
     let distance = |n: &str| strsim::levenshtein(&start(name), &start(n));

@@ -10,6 +10,7 @@ use flate2::Compression;
 use flate2::bufread::{DeflateDecoder, DeflateEncoder};
 use hale_model::{Digest, PlaybookName, Route};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 
 /// A playbook without its parameters and steps.
@@ -39,6 +40,12 @@ pub struct Header {
     pub max_route: Route,
     /// See [`Playbook::proof`].
     pub proof: Proof,
+    /// See [`Playbook::is_experimental`].
+    pub is_experimental: bool,
+    /// Whether it is a general restart with the checks of certain products.
+    pub is_product_restart: bool,
+    /// See [`Playbook::service_keys`].
+    pub service_keys: BTreeSet<String>,
     /// See [`Playbook::effective_impact`].
     pub impact: Impact,
     /// See [`Playbook::remedy`].
@@ -85,6 +92,7 @@ impl From<&Playbook> for Header {
             let wanted = p.diagnose.iter().filter(|probe| is_wanted(probe));
             wanted.map(|probe| probe.step.name.clone()).collect()
         };
+        let base_remedy = p.alias_of.as_deref().and_then(crate::library::remedy_of);
         Self {
             name: p.name.clone(),
             digest: p.digest,
@@ -98,6 +106,9 @@ impl From<&Playbook> for Header {
             idempotent: p.idempotent,
             max_route: p.max_route,
             proof: p.proof,
+            is_experimental: p.is_experimental,
+            is_product_restart: !p.services.is_empty() && base_remedy == Some("generic_restart"),
+            service_keys: p.service_keys(),
             impact: p.effective_impact(),
             remedy: p.remedy,
             is_ranked: p.is_ranked,

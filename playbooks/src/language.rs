@@ -45,8 +45,11 @@ pub struct Playbook {
     /// The timeout of the whole run.
     pub max_duration: Duration,
     /// How thoroughly the playbook was tested.
-    #[serde(skip_serializing_if = "Proof::is_linted")]
+    #[serde(skip_serializing_if = "Proof::is_unproven")]
     pub proof: Proof,
+    /// Whether it is a built-in playbook that acts and that no test has run. Not part of the digest.
+    #[serde(skip)]
+    pub is_experimental: bool,
     /// How much its steps can change. Like `reverses` and `measures`, this decides who may start a
     /// run and not what the run does, so it is not part of the digest.
     #[serde(skip)]
@@ -140,22 +143,25 @@ keywords! {
         /// It was only checked statically, so it needs approval until it has earned autonomy.
         #[default]
         Linted = "linted",
+        /// A test runs it against the real fault, but does not prove it. It counts as linted, except
+        /// that a built-in playbook is not experimental.
+        Tested = "tested",
         /// A test caused the real fault in the real product and saw it resolved.
         Proven = "proven",
     }
 }
 
 impl Proof {
-    /// Returns its name in playbooks and responses.
+    /// Returns its name in responses, which only distinguish proven playbooks.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::Linted => "linted",
+            Self::Linted | Self::Tested => "linted",
             Self::Proven => "proven",
         }
     }
 
-    fn is_linted(&self) -> bool {
-        *self == Self::Linted
+    fn is_unproven(&self) -> bool {
+        *self != Self::Proven
     }
 }
 

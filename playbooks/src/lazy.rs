@@ -2,7 +2,7 @@
 //!
 //! An incident needs only a few of the built-in playbooks, and an idle node none.
 
-use crate::{Header, Playbook, library, parse_linted};
+use crate::{Header, Playbook, library};
 use hale_model::sync::lock;
 use hale_model::{Digest, PlaybookName};
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ impl Cache {
         self.is_used = true;
         self.unpacked.get_or_insert_with(library::unpacked);
         if !self.parsed.contains_key(name) {
-            let playbook = parse_linted(&library::built_in(name.as_str())?)?;
+            let playbook = library::parse_built_in(&library::built_in(name.as_str())?)?;
             self.parsed.insert(name.clone(), Arc::new(playbook));
         }
         self.parsed.get(name).cloned()
@@ -93,6 +93,7 @@ impl From<Playbook> for LazyPlaybook {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::parse_linted;
 
     #[test]
     fn a_playbook_is_released_after_a_period_without_use_and_parsed_again() {

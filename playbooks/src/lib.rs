@@ -30,6 +30,7 @@ mod review;
 mod safety;
 mod schema;
 pub mod scripts;
+pub mod service_keys;
 mod settle;
 mod shape;
 pub mod steps;
@@ -39,7 +40,7 @@ mod typed;
 pub use events::EventPattern;
 pub use expr::{Env, EvalError, Expr, Prepared, Template};
 pub use facts::target_settings;
-pub use finding::{Finding, FindingSeverity, Place};
+pub use finding::{Finding, FindingSeverity, Place, nearest};
 pub use header::Header;
 pub use language::{
     Action, FailAction, Impact, Parameter, ParameterType, Playbook, Probe, Proof, Remedy,

@@ -1,6 +1,6 @@
 //! The built-in playbooks and shared steps, which `build.rs` packs into one compressed stream.
 
-use crate::{Playbook, parse_linted};
+use crate::{Playbook, Proof, parse_linted};
 use flate2::bufread::DeflateDecoder;
 use hale_model::sync::lock;
 use std::io::Read;
@@ -72,7 +72,15 @@ pub fn built_in_playbooks() -> impl Iterator<Item = Playbook> {
     files.sort_by_key(|file| file.0);
     files
         .into_iter()
-        .filter_map(move |file| parse_linted(&text(&bytes, file)))
+        .filter_map(move |file| parse_built_in(&text(&bytes, file)))
+}
+
+/// Parses the text of a built-in playbook. Only such a playbook can be experimental: Hale cannot
+/// know how a custom one was tested.
+pub(crate) fn parse_built_in(text: &str) -> Option<Playbook> {
+    let mut playbook = parse_linted(text)?;
+    playbook.is_experimental = playbook.proof == Proof::Linted && !playbook.steps.is_empty();
+    Some(playbook)
 }
 
 fn text(bytes: &[u8], Packed(_, range): &Packed) -> String {

@@ -236,7 +236,8 @@ const METADATA: &[Field] = &[
         "proof",
         Proof::WANT,
         "`proven` if a test caused the real fault and saw it resolved. `linted`, the default, \
-         needs approval until it has earned autonomy.",
+         needs approval until it has earned autonomy. So does `tested`, which a test runs but does \
+         not prove.",
     ),
     may(
         "impact",

@@ -71,6 +71,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
         scope: meta.field("scope").unwrap_or(ScopeKind::Host),
         max_duration: meta.duration("max_duration").unwrap_or(DEFAULT_RUN),
         proof: meta.field("proof").unwrap_or_default(),
+        is_experimental: false,
         impact: impact(meta).unwrap_or_default(),
         remedy: remedy(meta),
         is_ranked: meta.field("ranked").unwrap_or(true),

@@ -1,6 +1,7 @@
 //! The autonomy level that a playbook has earned on a service and in an environment. It depends only
 //! on the signed outcomes in the ledger and the operator's rules, so it can be recomputed.
 
+use hale_model::briefing::reasons::NEVER_TESTED;
 use hale_model::ledger::History;
 pub use hale_model::ledger::Level;
 use serde::{Deserialize, Serialize};
@@ -11,8 +12,10 @@ use std::fmt;
 pub enum Origin {
     /// Built in, and tested against the real fault.
     Proven,
-    /// Built in, but never tested on the real software. It earns at most `ask`.
+    /// Built in, but not proven by a test. It earns at most `ask`.
     Linted,
+    /// Like `Linted`, and no test has ever run it.
+    Experimental,
     /// A custom playbook, which earns its level on the operator's hosts.
     Own,
 }
@@ -84,13 +87,16 @@ pub struct Place<'a> {
     pub environment: &'a str,
 }
 
+/// Returns whether a name matches a pattern of the configuration.
+pub fn is_match(pattern: &str, name: &str) -> bool {
+    glob_match::glob_match(pattern, name)
+}
+
 impl Rule {
     /// Returns whether the rule applies.
     pub fn fits(&self, place: &Place<'_>) -> bool {
         let is = |pattern: &Option<String>, name: &str| {
-            pattern
-                .as_deref()
-                .is_none_or(|p| glob_match::glob_match(p, name))
+            pattern.as_deref().is_none_or(|p| is_match(p, name))
         };
         is(&self.playbook, place.playbook)
             && is(&self.service, place.service.unwrap_or_default())
@@ -111,13 +117,14 @@ pub fn ruled(rules: &[Rule], place: &Place<'_>) -> Rule {
 
 /// Returns the level that a history earns, and the reason.
 pub fn level(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
-    match by_evidence(autonomy, origin, history) {
-        (Level::Ask | Level::Auto, _) if origin == Origin::Linted => {
-            let why = "the playbook is not proven by a test; a rule under `[[decision.rules]]` can allow more";
-            (Level::Ask, why.into())
-        }
-        earned => earned,
-    }
+    let earned = by_evidence(autonomy, origin, history);
+    let why = match origin {
+        Origin::Linted if earned.0 >= Level::Ask => "the playbook is not proven by a test",
+        Origin::Experimental if earned.0 >= Level::Ask => NEVER_TESTED,
+        _ => return earned,
+    };
+    let why = format!("{why}; a rule under `[[decision.rules]]` can allow more");
+    (Level::Ask, why)
 }
 
 fn by_evidence(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
@@ -257,8 +264,10 @@ mod tests {
         #[test]
         fn a_linted_playbook_never_runs_unattended(successes: u32, failures in 0u64..3) {
             let autonomy = Autonomy { new: Level::Auto, ..Autonomy::default() };
-            let (level, _) = level(&autonomy, Origin::Linted, history(successes.into(), failures));
-            prop_assert_eq!(level, Level::Ask);
+            for origin in [Origin::Linted, Origin::Experimental] {
+                let (level, _) = level(&autonomy, origin, history(successes.into(), failures));
+                prop_assert_eq!(level, Level::Ask);
+            }
         }
     }
 }

@@ -62,6 +62,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         impact: hale_playbooks::Impact::Routine,
         remedy: hale_playbooks::Remedy::default(),
         is_ranked: true,
+        is_experimental: false,
         idempotent,
         services: vec![],
         aliases: vec![],

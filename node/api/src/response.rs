@@ -380,9 +380,16 @@ pub struct PlaybookRow {
     /// The steps that need approval even in an unattended run.
     #[serde(default)]
     pub steps_needing_approval: Vec<String>,
-    /// `proven` if tested end to end, `linted` if only statically checked.
+    /// `proven` if a test saw it resolve the real fault, otherwise `linted`.
     #[schemars(extend("enum" = ["linted", "proven"]))]
     pub proof: String,
+    /// Whether it is a built-in playbook that acts and was never tested on the real software.
+    #[serde(default)]
+    pub experimental: bool,
+    /// Whether this node ranks it for incidents. An experimental playbook is ranked only if the
+    /// node opts in. Nodes up to 0.10.0 omit it.
+    #[serde(default)]
+    pub ranked: Option<bool>,
     /// The configured or earned autonomy level on this node: the lowest among `levels`.
     #[schemars(with = "Level")]
     pub level: String,

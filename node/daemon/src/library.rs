@@ -2,7 +2,9 @@
 //! one replaces a published one, which replaces a built-in one.
 
 mod directory;
+mod experimental;
 mod published;
+mod service_keys;
 #[cfg(test)]
 mod tests;
 
@@ -18,7 +20,7 @@ use hale_model::{Digest, PlaybookName, sync};
 use hale_playbooks::{Finding, Header, Impact, LazyPlaybook, Playbook, Proof};
 use published::PUBLISHED_SOURCE;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, RwLock};
 
@@ -39,6 +41,12 @@ pub struct LoadedPlaybook {
     pub version: String,
     /// Whether it is routine or a change.
     pub impact: Impact,
+    /// Whether it is built in, acts and was never tested.
+    pub is_experimental: bool,
+    /// Whether it is experimental and the configuration does not opt in, so that it is not ranked.
+    is_set_aside: bool,
+    is_product_restart: bool,
+    service_keys: Arc<BTreeSet<String>>,
     declared_proof: Proof,
     /// What ranking needs, so that it parses no playbook.
     entry: Arc<Entry>,
@@ -61,9 +69,15 @@ impl LoadedPlaybook {
     pub fn origin(&self) -> Origin {
         match self.proof() {
             Proof::Proven => Origin::Proven,
-            Proof::Linted if self.source == BUILT_IN_SOURCE => Origin::Linted,
-            Proof::Linted => Origin::Own,
+            _ if self.is_experimental => Origin::Experimental,
+            _ if self.source == BUILT_IN_SOURCE => Origin::Linted,
+            _ => Origin::Own,
         }
+    }
+
+    /// Returns whether it can be chosen for an incident by its own signature.
+    pub fn is_ranked(&self) -> bool {
+        self.entry.is_ranked && !self.is_set_aside
     }
 
     fn is_local(&self) -> bool {
@@ -77,12 +91,16 @@ impl LoadedPlaybook {
         text.or_else(built_in).unwrap_or_default()
     }
 
-    fn built_in(header: Header) -> Self {
+    fn built_in(mut header: Header) -> Self {
         Self {
             playbook: LazyPlaybook::built_in(&header),
             source: BUILT_IN_SOURCE.to_owned(),
             version: header.version.clone(),
             impact: header.impact,
+            is_experimental: header.is_experimental,
+            is_set_aside: false,
+            is_product_restart: header.is_product_restart,
+            service_keys: Arc::new(std::mem::take(&mut header.service_keys)),
             declared_proof: header.proof,
             entry: Arc::new(header.into()),
             text: None,
@@ -121,6 +139,7 @@ impl LoadedPlaybook {
                 error_finding(&format!("[playbooks.params.{name}]"), why, instead)
             })?;
         }
+        // A parameter with a configured value no longer reads the service's key.
         Ok(Self::new(playbook, &self.text(), &self.source))
     }
 }
@@ -132,10 +151,8 @@ fn obsolete_settings(playbook: &Playbook, config: &PlaybooksConfig) -> Vec<Findi
     let messages = params
         .flatten()
         .filter_map(|(p, _)| playbook.obsolete_warning(p));
-    let warning = |message| Finding {
-        severity: hale_playbooks::FindingSeverity::Warning,
-        ..error_finding(&section, message, "remove it from the configuration".into())
-    };
+    let warning =
+        |message| warning_finding(&section, message, "remove it from the configuration".into());
     messages.map(warning).collect()
 }
 
@@ -201,7 +218,7 @@ impl Library {
     /// Rereads the custom directory. A playbook keeps its previous version if its file is
     /// unreadable, is invalid or rejects the configured parameters. An editing mistake therefore
     /// neither removes a playbook nor restores the built-in one that it overrides.
-    pub(crate) fn reload(&self, config: &PlaybooksConfig) -> (Self, LoadReport) {
+    pub fn reload(&self, config: &PlaybooksConfig) -> (Self, LoadReport) {
         self.with_published(Arc::clone(&self.published), config)
     }
 
@@ -251,6 +268,8 @@ impl Library {
                 next.active.extend(loaded.map(|loaded| (name, loaded)));
             }
         }
+        next.set_aside_experimental(config, &mut report);
+        report.findings.extend(next.unread_keys(config));
         (next, report)
     }
 
@@ -294,10 +313,9 @@ impl Library {
             let instead = "`hale playbook ls` lists the playbooks".into();
             if self.published.names.iter().any(is_named) {
                 let why = format!("playbook `{name}` was published, but is not loaded now");
-                report.findings.push(Finding {
-                    severity: hale_playbooks::FindingSeverity::Warning,
-                    ..error_finding(&section, why, instead)
-                });
+                report
+                    .findings
+                    .push(warning_finding(&section, why, instead));
             } else {
                 let why = format!("unknown playbook `{name}`");
                 report
@@ -375,6 +393,12 @@ impl Library {
             .collect()
     }
 
+    /// Returns whether two libraries have equal playbooks, and rank the same ones.
+    pub(crate) fn has_same_playbooks(&self, other: &Self) -> bool {
+        let state = |k: &LoadedPlaybook| (k.playbook.clone(), k.is_ranked());
+        self.all().map(state).eq(other.all().map(state))
+    }
+
     /// Returns every playbook, for the executor.
     pub fn playbooks(&self) -> Vec<LazyPlaybook> {
         self.all().map(|k| k.playbook.clone()).collect()
@@ -382,7 +406,11 @@ impl Library {
 
     /// Returns the playbooks as catalogue entries for ranking.
     pub fn entries(&self) -> Vec<Entry> {
-        self.all().map(|k| Entry::clone(&k.entry)).collect()
+        let entry = |k: &LoadedPlaybook| Entry {
+            is_ranked: k.is_ranked(),
+            ..Entry::clone(&k.entry)
+        };
+        self.all().map(entry).collect()
     }
 }
 
@@ -422,6 +450,13 @@ fn error_finding(section: &str, message: String, instead: String) -> Finding {
         severity: hale_playbooks::FindingSeverity::Error,
         message,
         instead,
+    }
+}
+
+fn warning_finding(section: &str, message: String, instead: String) -> Finding {
+    Finding {
+        severity: hale_playbooks::FindingSeverity::Warning,
+        ..error_finding(section, message, instead)
     }
 }
 

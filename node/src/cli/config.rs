@@ -28,7 +28,8 @@ Examples:
   hale config check && systemctl reload hale
 
 Environment variables that the file names, such as `webhook_url_env`, must be set. A problem in a
-playbook file is a warning, because a node skips that file.
+playbook file is a warning, because a node skips that file. So is a key of a service that nothing
+reads.
 
 Exits with 1 if the configuration is invalid.")]
 pub(crate) struct CheckArgs {
@@ -71,6 +72,11 @@ pub(super) fn run(ConfigCommand::Check(args): ConfigCommand, globals: &Globals, 
 }
 
 fn check(config: &Config, published: Option<PublishedFiles>) -> Result<Vec<Finding>, NodeError> {
+    daemon::check(config, &shared_library(config, published))
+}
+
+/// Returns the built-in and the published playbooks, to which no configuration is applied yet.
+pub(super) fn shared_library(config: &Config, published: Option<PublishedFiles>) -> Library {
     let data_dir = config
         .node
         .data_dir
@@ -80,5 +86,5 @@ fn check(config: &Config, published: Option<PublishedFiles>) -> Result<Vec<Findi
     let defaults = PlaybooksConfig::default();
     let (built_in, _) = Library::load(&defaults);
     let (library, _) = built_in.with_published(Arc::new(published.unwrap_or_default()), &defaults);
-    daemon::check(config, &library)
+    library
 }

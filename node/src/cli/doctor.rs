@@ -118,6 +118,7 @@ async fn examine(args: DoctorArgs, globals: &Globals) -> Vec<Row> {
     let checks = [
         ("system", system::check().await),
         ("config", vec![loaded]),
+        ("config", config.iter().flat_map(unread_keys).collect()),
         ("notify", notify::check(config.as_ref(), &data_dir)),
         ("node", node.check(&data_dir)),
         ("privileges", privileges::check(node.pid)),
@@ -153,6 +154,21 @@ fn load(file: Option<PathBuf>, globals: &Globals) -> (Option<Config>, Finding) {
             (None, Finding::new(Verdict::Failed, error.summary(), fix))
         }
     }
+}
+
+/// Warns about each key of a service that nothing reads.
+fn unread_keys(config: &Config) -> Vec<Finding> {
+    let (library, _) = super::config::shared_library(config, None).reload(&config.playbooks);
+    let unread = library.unread_keys(&config.playbooks).into_iter();
+    unread
+        .map(|k| {
+            Finding::new(
+                Verdict::Warning,
+                format!("{}: {}", k.file, k.message),
+                k.instead,
+            )
+        })
+        .collect()
 }
 
 /// Returns the finding of a check that needs the configuration, which could not be loaded.

@@ -34,7 +34,8 @@ Examples:
   hale playbook ls --json | jq -r '.[] | select(.unattended) | .name'
 
 Columns:
-  PROOF       proven: tested end to end; linted: only checked statically
+  PROOF       proven: a test saw it resolve the real fault; linted: not proven; never tested:
+              experimental, and ranked only if `experimental` in [playbooks] selects it
   AUTONOMY    highest automation level that the playbook allows and has earned
   IMPACT      how much the playbook can change
   UNATTENDED  whether it may run without approval on this host; `partly` means that some steps need
@@ -187,7 +188,7 @@ async fn list(client: &Client, out: &Out) -> Exit {
         );
         table.row([
             plain(&p.name),
-            plain(&p.proof),
+            plain(proof(p)),
             plain(autonomy),
             plain(&p.impact),
             plain(unattended(p)),
@@ -210,6 +211,13 @@ fn purpose(row: &PlaybookRow) -> Option<String> {
     let alias = (row.alias_of.as_ref()).map(|base| format!("Alias of {base}."));
     let sentences = alias.into_iter().chain(row.summary.clone());
     sentences.reduce(|alias, summary| format!("{alias} {summary}"))
+}
+
+fn proof(row: &PlaybookRow) -> &str {
+    match row.experimental {
+        true => "never tested",
+        false => &row.proof,
+    }
 }
 
 fn unattended(row: &PlaybookRow) -> &'static str {
@@ -239,7 +247,7 @@ async fn show(name: &str, expanded: bool, client: &Client, out: &Out) -> Exit {
             "{} {} from {}\n{}",
             row.name, row.version, row.source, row.digest
         ),
-        format!("{}; {}", row.proof, row.level_reason),
+        format!("{}; {}", proof(row), row.level_reason),
         match row.steps_needing_approval.join(", ") {
             steps if steps.is_empty() => {
                 format!("impact: {}; unattended: {}", row.impact, unattended(row))
@@ -252,6 +260,12 @@ async fn show(name: &str, expanded: bool, client: &Client, out: &Out) -> Exit {
         history(&row.history),
     ] {
         comment(&about, out)?;
+    }
+    if row.experimental && row.ranked == Some(false) {
+        comment(
+            "experimental, and not ranked for incidents on this host",
+            out,
+        )?;
     }
     for on in &row.levels {
         let service = on.service.as_ref().map_or("the host", ServiceName::as_str);

@@ -10,6 +10,7 @@ metadata:
     socket.
   tags: [haproxy, backend, server, maint, drain, ready, "503"]
   impact: change
+  proof: tested
   idempotent: true
   services: [haproxy]
   not_when:

@@ -11,7 +11,7 @@ metadata:
   tags: [logs, rsyslog, queue, spool, crash, qi]
   impact: change
   idempotent: true
-  proof: linted
+  proof: tested
   services: [rsyslog]
   not_when: [the log server is down, the disk of the logs is full]
   signature:
@@ -39,6 +39,7 @@ diagnose:
     type: condition
     condition: has(facts.rsyslog) && facts.rsyslog.has_damaged_queue
     measures: true
+    weight: decisive
   - { name: is_running, type: condition, when: "!facts.service.is_running", condition: facts.service.is_running }
 
 pre_execution_checks:

@@ -25,9 +25,9 @@ metadata:
       - "(nftables|firewall|iptables|ruleset).*(empty|missing|flush|differs|not loaded|failed)"
       - "(dropped|blocked|rejected) by (the )?(firewall|nftables|netfilter)"
   max_route: ask
-  proof: linted
+  proof: tested
   scope: host
-  max_duration: 3m
+  max_duration: 4m
   references:
     - https://wiki.nftables.org/wiki-nftables/index.php/Atomic_rule_replacement
 
@@ -89,6 +89,7 @@ steps:
 verification:
   - { name: rules_are_loaded, type: command, argv: [nft, list, ruleset], expect: result.stdout != '', hold: 2s }
   - use: health_check_recovers
+  - use: check_passes
 
 rollback:
   - name: restore_rules

@@ -9,7 +9,7 @@ metadata:
   tags: [postgresql, index, reindex, power cut]
   impact: change
   idempotent: true
-  proof: linted
+  proof: tested
   services: [postgresql]
   not_when:
     - a table's own page is invalid, or a checksum is wrong
@@ -57,6 +57,25 @@ diagnose:
     expect: result.row_count == 1
     timeout: 3500ms
     reason: A standby gets its indexes from its primary.
+  - name: reported_page_is_zeroed
+    type: sql_query
+    measures: true
+    when: params.told.matches('unexpected zero page at block [0-9]') && has(facts.postgres.busiest_database)
+    as_owner: true
+    dbname: ${facts.postgres.busiest_database}
+    # An index is stored in segments of `segment_size` blocks, and only the first has no suffix.
+    query: >
+      SELECT 1 FROM pg_class, pg_settings,
+        LATERAL (SELECT $2::text::bigint, setting::bigint, current_setting('block_size')::int) AS at (block, span, bytes)
+      WHERE relname = $1 AND relkind = 'i' AND name = 'segment_size' AND decode(repeat('00', bytes), 'hex') =
+        pg_read_binary_file(concat_ws('.', pg_relation_filepath(oid), nullif(block / span, 0)), block % span * bytes,
+                            bytes, true)
+    bind:
+      - ${params.told.capture('index "([^"]+)" contains ')}
+      - ${params.told.capture('zero page at block ([0-9]{1,10})')}
+    expect: "result.row_count == 1 ? true : null"
+    timeout: 3500ms
+    reason: Other damage, or an index in another database, is known only from the log and needs approval.
 
 pre_execution_checks:
   - use: severity_warrants_action
@@ -124,5 +143,6 @@ verification:
     query: SELECT 1 FROM pg_index WHERE indexrelid = $1::regclass AND indisvalid
     bind: ["${checks.index.name}"]
     expect: result.row_count == 1
+  - use: check_passes
 
 no_rollback_reason: The new index is built from the table, and the damaged one is of no use.

@@ -9,6 +9,7 @@ metadata:
     consumer has to be set up anew.
   tags: [postgresql, wal, replication, slot, disk]
   impact: change
+  proof: tested
   idempotent: true
   services: [postgresql]
   not_when:

@@ -10,7 +10,7 @@ metadata:
   tags: [process, threads, leak, restart]
   impact: routine
   idempotent: true
-  proof: linted
+  proof: tested
   services: []
   not_when:
     - fork rejected by pids controller
@@ -41,6 +41,13 @@ diagnose:
     type: condition
     recheck: true
     condition: has(facts.process) && facts.process.max_threads >= params.min_threads
+  - name: has_used_up_its_limit
+    type: condition
+    measures: true
+    # Threads can also fail for lack of memory, so no shortage is no objection.
+    condition: >-
+      facts.holders.items.exists(h, h.resource == 'processes' && h.name == facts.unit.name && h.percent >= 90)
+      ? true : null
   - name: cannot_start_threads
     type: condition
     condition: facts.log.lines.exists(line, line.matches('(?i)start new thread|create.*thread|pthread_create'))

@@ -29,7 +29,7 @@ metadata:
   max_route: execute
   scope: service
   max_duration: 5m
-  proof: linted
+  proof: tested
   references:
     - https://www.rabbitmq.com/docs/disk-alarms
     - https://www.rabbitmq.com/docs/alarms
@@ -42,10 +42,10 @@ target:
 
 diagnose:
   - name: limit_is_implausible
-    type: command
-    argv: [rabbitmqctl, -q, status, --formatter, json]
-    expect: >-
-      result.stdout.json().disk_free_limit > facts.disk.free_bytes +
+    type: condition
+    measures: true
+    condition: >-
+      has(facts.rabbitmq) && facts.rabbitmq.disk_limit_bytes > facts.disk.free_bytes +
       (facts.disk.used_percent < 50.0 ? 0 : facts.disk.used_bytes)
     timeout: 7s
 

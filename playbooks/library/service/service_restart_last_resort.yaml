@@ -10,7 +10,7 @@ metadata:
   ranked: false
   impact: routine
   idempotent: true
-  proof: linted
+  proof: tested
   max_route: ask
   scope: service
   max_duration: 12m

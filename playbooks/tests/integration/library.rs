@@ -3,7 +3,8 @@
 use hale_model::Route;
 use hale_playbooks::steps::command::CommandStep;
 use hale_playbooks::{
-    Action, Env, FailAction, Playbook, library, lint_for_library, load_all, parse_linted, schema,
+    Action, Env, FailAction, Playbook, Proof, library, lint_for_library, load_all, parse_linted,
+    schema,
 };
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -236,4 +237,34 @@ fn the_digests_of_the_built_in_playbooks_are_pinned() {
     let line = |playbook: Playbook| format!("{} {}\n", playbook.name, playbook.digest);
     let lines: String = hale_playbooks::built_in_playbooks().map(line).collect();
     expect_test::expect_file!["../digests.txt"].assert_eq(&lines);
+}
+
+#[test]
+fn only_an_untested_built_in_playbook_that_acts_is_experimental() {
+    let text = hale_playbooks::built_in("service_restart").unwrap();
+    let with = |proof: &str| parse_linted(&text.replace("proof: proven", proof)).unwrap();
+    let (linted, tested) = (with("proof: linted"), with("proof: tested"));
+    assert!(!linted.is_experimental, "a custom playbook never is");
+    assert_eq!(linted.digest, tested.digest);
+    for (playbook, (_, text)) in playbooks().iter().zip(library()) {
+        let has_case = text.contains("\n  proof: proven") || text.contains("\n  proof: tested");
+        let expected = !has_case && !playbook.steps.is_empty();
+        assert_eq!(playbook.is_experimental, expected, "{}", playbook.name);
+    }
+}
+
+/// The gallery checks the stronger claim `proof: proven`.
+#[test]
+fn a_playbook_that_claims_a_test_is_named_by_one() {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests");
+    let entries = |path| std::fs::read_dir(path).into_iter().flatten().flatten();
+    let products = entries(tests.join("gallery/cases"));
+    let cases = products.flat_map(|product| entries(product.path()));
+    let files = cases.map(|case| case.path().join("case.toml"));
+    let files = files.chain([tests.join("kubernetes/scenarios.py")]);
+    let text = String::from_iter(files.flat_map(std::fs::read_to_string));
+    let mut claims = playbooks();
+    claims.retain(|p| p.proof == Proof::Tested && !text.contains(p.name.as_str()));
+    let names = Vec::from_iter(claims.iter().map(|p| p.name.as_str()));
+    assert!(names.is_empty(), "remove `proof: tested` from {names:?}");
 }

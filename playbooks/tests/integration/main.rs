@@ -13,6 +13,7 @@ mod requirements;
 mod review;
 mod safety;
 mod scripts;
+mod service_keys;
 mod settle;
 mod testing;
 mod thresholds;

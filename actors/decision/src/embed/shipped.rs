@@ -1,6 +1,6 @@
 //! Precomputed vectors of the built-in texts, which save seconds at each start.
 //!
-//! `examples/library_vectors.rs` writes `model/library.bin`: [`MAGIC`], then one record per text,
+//! `tests/integration/shipped.rs` writes `model/library.bin`: [`MAGIC`], then one record per text,
 //! sorted by key. A record has the first [`KEY`] bytes of the text's SHA-256, a little-endian `f32`
 //! scale and [`DIMENSIONS`] components as `i8`.
 

@@ -3,24 +3,40 @@
 use hale_decision::embed::Embedder;
 use hale_decision::ranking::Ranker;
 
-const AGAIN: &str = "run `cargo run --release -p hale-decision --example library_vectors` again";
+const AGAIN: &str = "run `UPDATE_EXPECT=1 cargo test -p hale-decision shipped`";
+const FILE: &[u8] = include_bytes!("../../model/library.bin");
+const MIN_COSINE: f32 = 0.999;
+
+fn size_of_file(texts: &[String]) -> usize {
+    8 + texts.len() * (16 + 4 + 384)
+}
 
 #[test]
 fn every_library_text_has_an_up_to_date_vector() {
     let embedder = Embedder::embedded().unwrap();
+    let cosine = |text: &str| embedder.embed(text).cosine(&embedder.compute(text));
     let mut texts = Ranker::shipped_texts().unwrap();
     assert!(texts.len() > 100, "only {} texts", texts.len());
     texts.sort();
     texts.dedup();
+    if std::env::var_os("UPDATE_EXPECT").is_some() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/model/library.bin");
+        let is_current = FILE.len() == size_of_file(&texts)
+            && texts.iter().all(|text| Embedder::is_shipped(text));
+        // Vectors differ slightly between processors, so a file is replaced only if it must be.
+        if !is_current || !texts.iter().all(|text| cosine(text) > MIN_COSINE) {
+            std::fs::write(path, embedder.shipped(&texts)).unwrap();
+        }
+        return;
+    }
     for text in &texts {
         assert!(Embedder::is_shipped(text), "no vector of {text:?}: {AGAIN}");
-        let cosine = embedder.embed(text).cosine(&embedder.compute(text));
-        assert!(cosine > 0.999, "{cosine} for {text:?}: {AGAIN}");
+        let cosine = cosine(text);
+        assert!(cosine > MIN_COSINE, "{cosine} for {text:?}: {AGAIN}");
     }
-    let file = include_bytes!("../../model/library.bin");
     assert_eq!(
-        file.len(),
-        8 + texts.len() * (16 + 4 + 384),
+        FILE.len(),
+        size_of_file(&texts),
         "obsolete vectors: {AGAIN}"
     );
 }

@@ -6,6 +6,7 @@ use super::{Message, State};
 use crate::guards::replace_start_hazards;
 use crate::journal::{Asked, JournalRecord, JournalWrite, approval_key, without_run};
 use crate::plan;
+use hale_model::briefing::reasons::NEVER_TESTED;
 use hale_model::briefing::{Activity, Briefing, Reasons};
 use hale_model::execution::Mode;
 use hale_model::ledger::{Answer, Approval, ApprovalState, Command, EntryKind, Refusal};
@@ -215,6 +216,10 @@ pub(super) fn build_request(
             .reasons
             .add("an approval policy applies to manual runs here");
     }
+    let untested = setup.playbook.is_experimental.then_some(NEVER_TESTED);
+    if let Some(warning) = untested {
+        review.reasons.add(warning);
+    }
     review.reasons.has_hazard = !hazards.is_empty();
     for reason in hazards.iter().map(|gate| &gate.value).chain(&renewal) {
         review
@@ -233,10 +238,10 @@ pub(super) fn build_request(
     // A manual run has no gates, and a long rationale is cut before its last ones.
     let unnamed = hazards
         .iter()
-        .filter(|gate| !rationale.contains(&gate.value));
-    let warnings: Vec<_> = unnamed
-        .map(|gate| format!("Warning: {}. ", gate.value))
-        .collect();
+        .map(|gate| gate.value.as_str())
+        .chain(untested)
+        .filter(|warning| !rationale.contains(*warning));
+    let warnings: Vec<_> = unnamed.map(|text| format!("Warning: {text}. ")).collect();
     let rationale = plan::cut(&(warnings.concat() + &rationale), plan::MAX_RATIONALE_BYTES);
     let rationale = match &renewal {
         Some(why) => plan::cut(&format!("{why} {rationale}"), plan::MAX_RATIONALE_BYTES),

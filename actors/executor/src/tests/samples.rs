@@ -108,6 +108,7 @@ pub(crate) fn playbook() -> Playbook {
         impact: hale_playbooks::Impact::Routine,
         remedy: hale_playbooks::Remedy::default(),
         is_ranked: true,
+        is_experimental: false,
         idempotent: true,
         services: vec![],
         aliases: vec![],

@@ -461,6 +461,7 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
         impact: hale_playbooks::Impact::Routine,
         remedy: hale_playbooks::Remedy::default(),
         is_ranked: true,
+        is_experimental: false,
         idempotent: true,
         services: vec!["shop".into()],
         aliases: vec![],

@@ -13,6 +13,10 @@ pub const LEVEL_BY_RULE: &str = "set in `[[decision.rules]]`";
 pub const LEVEL_BY_ASK_MODE: &str = "the node is in `ask` mode";
 /// In the value of the gate `level`: the node asks for changes.
 pub const LEVEL_BY_SAFE_MODE: &str = "a change in `safe` mode";
+/// In the value of the gate `level`: a general restart stands in for a product's experimental one.
+pub const LEVEL_BY_PRODUCT: &str = "a general restart lacks this product's own safety checks";
+/// The warning about an experimental playbook. It is also in the value of the gate `level`.
+pub const NEVER_TESTED: &str = "the playbook is experimental and was never tested";
 
 pub(super) const NO_FIX: &str = "it knows no fix that applies";
 const UNSURE: &str = "it is not sure that this is the right fix";
@@ -119,6 +123,8 @@ fn level(gate: &Gate, decision: &Decision) -> String {
         Route::Escalate if is(LEVEL_BY_PLAYBOOK) => {
             format!("this kind of fault needs a person (see `hale playbook show {name}`)")
         }
+        _ if is(NEVER_TESTED) => NEVER_TESTED.into(),
+        _ if is(LEVEL_BY_PRODUCT) => LEVEL_BY_PRODUCT.into(),
         _ if is(LEVEL_BY_PLAYBOOK) => "this fix never runs unattended".into(),
         _ if is(LEVEL_BY_RULE) => format!("a rule in the configuration restricts {name}"),
         _ if is(LEVEL_BY_ASK_MODE) => LEVEL_BY_ASK_MODE.into(),

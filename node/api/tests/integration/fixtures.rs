@@ -255,6 +255,8 @@ pub(crate) fn playbook_row() -> PlaybookRow {
         idempotent: true,
         max_route: Route::Execute,
         proof: "proven".into(),
+        experimental: false,
+        ranked: Some(true),
         level: "auto".into(),
         level_reason: "auto, proven by test".into(),
         levels: vec![ServiceLevel {

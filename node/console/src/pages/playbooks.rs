@@ -88,9 +88,18 @@ pub(super) fn traits(v: &Visit, row: &PlaybookRow) -> Markup {
                 (_, "shadow") => (badge(Tone::Neutral, "Only recorded")),
                 _ => (badge(Tone::Neutral, "Needs approval")),
             }
-            span { @if row.proof == "proven" { "tested end to end" } @else { "only linted" } }
+            span { (proof(row)) }
             @if row.history != History::default() { span { (track_record(&row.history)) } }
         }
+    }
+}
+
+fn proof(row: &PlaybookRow) -> &'static str {
+    match (row.experimental, row.ranked) {
+        (true, Some(false)) => "experimental, never tested, not ranked here",
+        (true, _) => "experimental, never tested",
+        _ if row.proof == "proven" => "tested end to end",
+        _ => "not proven by a test",
     }
 }
 

@@ -18,10 +18,12 @@ impl Config {
 
     /// Parses the contents of a configuration file. `path` is used only in errors.
     pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        toml::from_str(text).map_err(|source| ConfigError::Parse {
+        let mut config: Self = toml::from_str(text).map_err(|source| ConfigError::Parse {
             path: path.to_owned(),
             source: Box::new(source),
-        })
+        })?;
+        config.share_with_library();
+        Ok(config)
     }
 
     /// Returns whether `test` holds for any environment variable that a readable file names.

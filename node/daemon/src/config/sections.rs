@@ -2,7 +2,7 @@
 
 use super::embeddings::EmbeddingsConfig;
 use crate::support::logging::LogFormat;
-use hale_decision::autonomy::{Autonomy, Rule};
+use hale_decision::autonomy::{Autonomy, Rule, is_match};
 use hale_model::ledger::{Participation, VoterPreference};
 use hale_model::{ConfigDuration, HostName, NodeMode};
 use serde::Deserialize;
@@ -164,6 +164,46 @@ pub struct PlaybooksConfig {
     pub(crate) disabled: Vec<String>,
     /// Parameters by playbook: `[playbooks.params.postgres_connection_pool_reset]`.
     pub params: BTreeMap<String, BTreeMap<String, Value>>,
+    /// The experimental playbooks to rank. If unset, it depends on the data directory's age.
+    pub(crate) experimental: Option<Experimental>,
+    /// The `playbook` of each of the `[[decision.rules]]`.
+    #[serde(skip)]
+    pub(crate) ruled: Vec<String>,
+    /// The services of the file, each with its keys, without what discovery adds.
+    #[serde(skip)]
+    pub(crate) service_keys: BTreeMap<String, Vec<String>>,
+}
+
+/// The value of `playbooks.experimental`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(
+    untagged,
+    expecting = "expected true, false or a list of playbook names, such as [\"k8s_*\"]"
+)]
+pub(crate) enum Experimental {
+    All(bool),
+    /// Names or globs.
+    Only(Vec<String>),
+}
+
+impl PlaybooksConfig {
+    /// Returns the names and globs that `experimental` lists.
+    pub(crate) fn experimental_patterns(&self) -> &[String] {
+        match &self.experimental {
+            Some(Experimental::Only(patterns)) => patterns,
+            _ => &[],
+        }
+    }
+
+    /// Returns whether an experimental playbook is ranked. A rule or a parameter for exactly this
+    /// playbook shows that the operator relies on it.
+    pub(crate) fn opts_in(&self, playbook: &str) -> bool {
+        let mut patterns = self.experimental_patterns().iter();
+        matches!(self.experimental, Some(Experimental::All(true)))
+            || patterns.any(|pattern| is_match(pattern, playbook))
+            || self.ruled.iter().any(|name| name == playbook)
+            || self.params.contains_key(playbook)
+    }
 }
 
 /// The source of a secret on this host. Exactly one field must be set.

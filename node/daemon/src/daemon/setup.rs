@@ -5,7 +5,7 @@ use super::discovery::{self, Discovery};
 use crate::cluster::address_book::{Settings, own_ip};
 use crate::cluster::join::JoinError;
 use crate::config::error::invalid;
-use crate::config::{Config, ConfigError};
+use crate::config::{Config, ConfigError, Experimental};
 use crate::service::INHERITED_MODE;
 use crate::storage::data_dir::{self, DataDir};
 use hale_membership::join::{JoinToken, NotAToken};
@@ -140,6 +140,10 @@ fn with_overrides(overrides: Overrides) -> Result<Config, ConfigError> {
         None => Config::default(),
     };
     config.node.data_dir = overrides.data_dir.or(config.node.data_dir);
+    if data_dir::predates_experimental(&data_dir_of(&config)) {
+        let experimental = &mut config.playbooks.experimental;
+        experimental.get_or_insert(Experimental::All(true));
+    }
     if let Some(listen) = overrides.listen {
         config.node.listen = listen;
     }

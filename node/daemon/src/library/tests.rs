@@ -181,3 +181,117 @@ fn the_packed_headers_are_those_of_the_parsed_playbooks() {
         assert_eq!(Header::from(&*playbook), header);
     }
 }
+
+/// Loads a configuration with 4 built-in playbooks, whatever proof the library gives them today.
+/// `etcd_member_restart` and `zfs_pool_recover` are experimental.
+fn load(toml: &str) -> (Library, LoadReport) {
+    let config = crate::config::Config::parse("hale.toml".as_ref(), toml).unwrap();
+    let experimental = ["etcd_member_restart", "zfs_pool_recover"];
+    let tested = ["service_restart", "disk_log_cleanup"];
+    let headers = Header::unpack(BUILT_IN_HEADERS).unwrap().into_iter();
+    let built_in = headers.filter_map(|mut header| {
+        header.is_experimental = experimental.contains(&header.name.as_str());
+        let is_wanted = header.is_experimental || tested.contains(&header.name.as_str());
+        is_wanted.then(|| LoadedPlaybook::built_in(header))
+    });
+    let library = Library {
+        built_in: built_in.collect(),
+        ..Library::default()
+    };
+    library.reload(&config.playbooks)
+}
+
+fn unranked(toml: &str) -> String {
+    let (library, report) = load(toml);
+    assert_eq!(report.config_errors, []);
+    let entries = library.entries();
+    assert_eq!(entries.len(), 4, "every name must resolve");
+    let unranked = entries.iter().filter(|entry| !entry.is_ranked);
+    Vec::from_iter(unranked.map(|entry| entry.name.as_str())).join(" ")
+}
+
+#[test]
+fn an_experimental_playbook_is_ranked_only_if_the_configuration_opts_in() {
+    let (both, etcd) = (
+        "etcd_member_restart zfs_pool_recover",
+        "etcd_member_restart",
+    );
+    for (toml, expected) in [
+        ("", both),
+        ("playbooks.experimental = false", both),
+        ("playbooks.experimental = true", ""),
+        (
+            "playbooks.experimental = ['zfs_*', 'service_restart']",
+            etcd,
+        ),
+        ("playbooks.params.zfs_pool_recover = {}", etcd),
+        (
+            "decision.rules = [{playbook = 'zfs_pool_recover', level = 'ask'}]",
+            etcd,
+        ),
+        ("decision.rules = [{playbook = '*', level = 'auto'}]", both),
+    ] {
+        assert_eq!(unranked(toml), expected, "{toml}");
+    }
+    let (with, without) = (load("playbooks.experimental = true").0, load("").0);
+    assert!(!with.has_same_playbooks(&without), "a reload must apply it");
+}
+
+#[test]
+fn a_misspelled_experimental_playbook_is_an_error() {
+    let (_, report) = load("playbooks.experimental = ['zfs_pool_recovr']");
+    assert_eq!(
+        report.config_errors[0].instead,
+        "did you mean `zfs_pool_recover`?"
+    );
+}
+
+#[test]
+fn a_general_restart_stands_in_only_for_a_product_whose_restart_is_set_aside() {
+    let stands_in = |toml, playbook: &str, software| {
+        load(toml).0.stands_in(&playbook.parse().unwrap(), software)
+    };
+    assert!(stands_in("", "service_restart", "etcd"));
+    assert!(stands_in("", "service_restart", "etcd@2.service"));
+    assert!(!stands_in("", "service_restart", "shop"));
+    assert!(!stands_in("", "service_restart", "zfs"));
+    assert!(!stands_in("", "disk_log_cleanup", "etcd"));
+    let opted_in = "playbooks.experimental = true";
+    assert!(!stands_in(opted_in, "service_restart", "etcd"));
+}
+
+fn warnings(toml: &str) -> Vec<String> {
+    let findings = load(toml).1.findings.into_iter();
+    findings
+        .map(|f| format!("{}; {}", f.message, f.instead))
+        .collect()
+}
+
+#[test]
+fn a_service_key_that_nothing_reads_is_a_warning() {
+    assert_eq!(
+        warnings("[services.shop]\nunit = 'shop'\nshop_conf = '/a'\nhelth_url = 'x'\nteam = 'y'"),
+        [
+            "nothing reads `helth_url`; did you mean `health_url`?",
+            "nothing reads `team`; remove it, or add a playbook that reads it"
+        ]
+    );
+    let pool = "services.tank.pool = 'tank'\n";
+    assert!(warnings(pool)[0].contains(r#"`experimental = ["zfs_pool_recover"]`"#));
+    assert!(warnings(&format!("{pool}playbooks.experimental = true")).is_empty());
+    let disabled = warnings(&format!("{pool}playbooks.disabled = ['zfs_pool_recover']"));
+    assert!(disabled[0].contains("`zfs_pool_recover` is disabled"));
+}
+
+#[test]
+fn a_custom_playbook_is_a_reader_and_never_experimental() {
+    let dir = tempfile::tempdir().unwrap();
+    let reader = text("1.0.0", "limit").replace("default: 9", "from: service.team, default: 9");
+    fs::write(dir.path().join("repair.yaml"), reader).unwrap();
+    let directory = dir.path().display();
+    let toml = format!("services.shop.team = 1\nplaybooks.directory = '{directory}'");
+    let (library, report) = load(&toml);
+    assert_eq!(report.findings, []);
+    let custom = library.get(&"repair".parse().unwrap()).unwrap();
+    assert!(custom.is_ranked() && !custom.is_experimental);
+}

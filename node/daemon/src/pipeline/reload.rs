@@ -81,7 +81,7 @@ impl Context {
         let mut changed_at = self.changed_at.lock().await;
         let (previous, mut digests) = (self.deps.library.snapshot().digests(), library.digests());
         // `impact`, `reverses` and `measures` are not part of a digest.
-        let is_same = self.deps.library.snapshot().playbooks() == library.playbooks();
+        let is_same = self.deps.library.snapshot().has_same_playbooks(&library);
         self.deps.library.replace(Arc::clone(&library));
         if is_same {
             return;

@@ -6,6 +6,7 @@ use hale_api::{PlannedStep, Problem, Reply, RunRequest, RunView};
 use hale_executor::actor::{Draft, DryRun, Manual, ManualAnswer, Message, Start};
 use hale_executor::journal::Phase;
 use hale_model::access::{AccessEvent, Caller};
+use hale_model::briefing::reasons::NEVER_TESTED;
 use hale_model::{ApprovalId, PlaybookName, StepStatus};
 use ractor::RpcReplyPort;
 use std::sync::Arc;
@@ -45,6 +46,7 @@ pub(crate) async fn run(
         true => dry_run(n, caller, &draft, &request).await?,
         false => start(n, draft).await?,
     };
+    (view.warnings).extend(playbook.is_experimental.then(|| NEVER_TESTED.to_owned()));
     let given = request.params.keys();
     (view.warnings).extend(given.filter_map(|param| playbook.obsolete_warning(param)));
     for warning in view.warnings.iter().filter(|_| !request.dry_run) {

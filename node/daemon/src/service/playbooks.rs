@@ -142,6 +142,8 @@ fn row(levels: Levels<'_>, loaded: &LoadedPlaybook, p: &Playbook) -> PlaybookRow
         unattended,
         steps_needing_approval: held.map(|step| step.name.clone()).collect(),
         proof: loaded.proof().as_str().into(),
+        experimental: loaded.is_experimental,
+        ranked: Some(loaded.is_ranked()),
         level: lowest.level,
         level_reason: lowest.reason,
         digest: p.digest,

@@ -20,6 +20,14 @@ const SAFE_BY_DEFAULT: &str = "safe-by-default";
 const DISCOVER_BY_DEFAULT: &str = "discover-by-default";
 /// An empty file that a data directory has unless a version without urgency created its data.
 const URGENCY_BY_DEFAULT: &str = "urgency-by-default";
+/// An empty file that a data directory has unless a version that ranked every playbook created it.
+const TESTED_BY_DEFAULT: &str = "tested-by-default";
+
+/// Returns whether a node with this data directory, which need not exist yet, ranks experimental
+/// playbooks by default.
+pub(crate) fn predates_experimental(path: &Path) -> bool {
+    !path.join(TESTED_BY_DEFAULT).exists() && path.join("cluster.id").exists()
+}
 
 /// Returns whether a node with this data directory, which need not exist yet, sends every anomaly
 /// by default.
@@ -118,6 +126,7 @@ impl DataDir {
             data.adopt_modes()?;
             write_private(&data.join(DISCOVER_BY_DEFAULT), b"")?;
             write_private(&data.join(URGENCY_BY_DEFAULT), b"")?;
+            write_private(&data.join(TESTED_BY_DEFAULT), b"")?;
         }
         Ok(data)
     }
@@ -302,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_older_data_sends_every_anomaly_and_does_so_after_restarts() {
+    fn only_older_data_keeps_the_older_defaults_and_does_so_after_restarts() {
         for is_old in [false, true] {
             let dir = tempfile::tempdir().unwrap();
             if is_old {
@@ -314,6 +323,7 @@ mod tests {
                     .cluster_or_create()
                     .unwrap();
                 assert_eq!(predates_urgency(dir.path()), is_old);
+                assert_eq!(predates_experimental(dir.path()), is_old);
             }
         }
     }

@@ -9,7 +9,9 @@ use hale_consensus::ledger::RULES_WITH_LEVELS;
 use hale_decision::autonomy::{self, Autonomy, Level, Origin, Place, Rule};
 use hale_decision::confidence::Policy;
 use hale_executor::guards::Permit;
-use hale_model::briefing::reasons::{LEVEL_BY_ASK_MODE, LEVEL_BY_RULE, LEVEL_BY_SAFE_MODE};
+use hale_model::briefing::reasons::{
+    LEVEL_BY_ASK_MODE, LEVEL_BY_PRODUCT, LEVEL_BY_RULE, LEVEL_BY_SAFE_MODE,
+};
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
@@ -57,7 +59,12 @@ impl Levels<'_> {
         let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
         let (level, why) = match ruled.level {
             Some(level) => (level, LEVEL_BY_RULE.to_owned()),
-            None => self.within_safe_mode(playbook, service),
+            None => match self.within_safe_mode(playbook, service) {
+                (Level::Auto, _) if self.stands_in(playbook, service) => {
+                    (Level::Ask, LEVEL_BY_PRODUCT.into())
+                }
+                earned => earned,
+            },
         };
         let (level, why) = match decision.mode() {
             NodeMode::Ask if level > Level::Ask => (Level::Ask, LEVEL_BY_ASK_MODE.into()),
@@ -109,6 +116,15 @@ impl Levels<'_> {
             service: service.map(ServiceName::as_str),
             environment: self.environment(),
         }
+    }
+
+    /// Returns whether a general restart replaces an experimental one of the service's product.
+    fn stands_in(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
+        service.is_some_and(|service| {
+            let software = self.config.software().remove(service);
+            let software = software.as_deref().unwrap_or(service.as_str());
+            self.library.stands_in(playbook, software)
+        })
     }
 
     fn is_change(&self, playbook: &PlaybookName) -> bool {
