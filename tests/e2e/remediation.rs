@@ -3,6 +3,7 @@
 mod autonomy;
 mod connection_pool;
 mod embeddings;
+mod experimental;
 mod failures;
 mod killed_node;
 mod library;

@@ -432,9 +432,22 @@ impl LoadReport {
         for finding in &self.findings {
             match finding.is_error() {
                 true => tracing::error!("playbook: {finding}"),
+                false if is_about_a_section(finding) => tracing::warn!("{}", describe(finding)),
                 false => tracing::warn!("playbook: {finding}"),
             }
         }
+    }
+}
+
+fn is_about_a_section(finding: &Finding) -> bool {
+    finding.file.starts_with('[')
+}
+
+/// Formats a finding. One about a section of the configuration has no position.
+pub fn describe(finding: &Finding) -> String {
+    match is_about_a_section(finding) {
+        true => format!("{}: {}; {}", finding.file, finding.message, finding.instead),
+        false => finding.to_string(),
     }
 }
 

@@ -6,7 +6,7 @@ use super::{CliError, Exit};
 use clap::{Args, Subcommand};
 use hale_node::config::{Config, PlaybooksConfig};
 use hale_node::daemon::{self, ConfigSource, NodeError, Overrides};
-use hale_node::library::{Library, PublishedFiles};
+use hale_node::library::{Library, PublishedFiles, describe};
 use hale_node::storage::data_dir::default_data_dir;
 use hale_playbooks::Finding;
 use serde_json::json;
@@ -62,7 +62,7 @@ pub(super) fn run(ConfigCommand::Check(args): ConfigCommand, globals: &Globals, 
         .map_err(NodeError::from)
         .and_then(|c| Ok((check(&c, published)?, c.notify.warnings())));
     let (findings, mut warnings) = checked.map_err(|e| CliError::offline(e, ""))?;
-    warnings.extend(findings.iter().map(ToString::to_string));
+    warnings.extend(findings.iter().map(describe));
     out.value(&json!({"file": file.to_string_lossy(), "valid": true, "warnings": warnings}))?;
     if !out.json {
         warnings.iter().for_each(|warning| out.warn(warning));

@@ -10,7 +10,7 @@ metadata:
   tags: [systemd, deploy, permissions, execute, chmod]
   impact: change
   idempotent: true
-  proof: linted
+  proof: tested
   services: []
   not_when: [the file system is mounted noexec, the program is gone]
   signature:
