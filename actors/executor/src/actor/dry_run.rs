@@ -8,6 +8,7 @@ use crate::run::Setup;
 use hale_model::{Digest, LogLine, Plan};
 use hale_playbooks::language::{Action, Step};
 use hale_playbooks::steps::Preview;
+use hale_playbooks::{Expr, flow};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -54,12 +55,15 @@ pub(super) async fn describe(
     let (playbook, plan) = (&setup.playbook, setup.intent.plan.clone());
     let mut rehearsal = Rehearsal::new(shared, setup);
     let (mut checks, mut steps) = (Vec::<LogLine>::new(), vec![]);
+    let mut left = vec![];
     for check in &playbook.pre_execution_checks {
         let is_long =
             matches!(check.action, Action::Wait(ref wait) if wait.duration > MAX_DRY_RUN_WAIT);
-        match is_long || check.may_change() || !may_run(check) {
-            true => steps.push(describe_step(Phase::PreChecks, check, &rehearsal.env)),
-            false => checks.push(rehearsal.perform(check, check.timeout, false).await),
+        if is_long || check.may_change() || !may_run(check) || reads_any(check, &left) {
+            steps.push(describe_step(Phase::PreChecks, check, &rehearsal.env));
+            left.push(check);
+        } else {
+            checks.push(rehearsal.perform(check, check.timeout, false).await);
         }
     }
     if let Some(service) = &plan.service {
@@ -85,6 +89,17 @@ pub(super) async fn describe(
         checks,
         steps,
     })
+}
+
+/// Returns whether a check reads the result of one of the others.
+fn reads_any(check: &Step, others: &[&Step]) -> bool {
+    let mut reads = flow::of_result(check, None);
+    if let Action::Condition(step) = &check.action {
+        reads.extend(step.condition.paths());
+    }
+    reads.extend(check.when.iter().chain(&check.expect).flat_map(Expr::paths));
+    let is_read = |other: &&Step| reads.iter().any(|path| flow::is_result_of(path, other));
+    others.iter().any(is_read)
 }
 
 fn describe_step(phase: Phase, step: &Step, env: &hale_playbooks::Env) -> DryStep {

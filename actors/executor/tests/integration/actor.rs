@@ -169,6 +169,45 @@ async fn a_step_is_listed_while_it_runs_and_rolled_back_when_it_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_leaves_a_check_that_reads_the_result_of_one_that_it_left() {
+    let (_dir, file) = scratch();
+    let mut revive = playbook("revive", &file);
+    let lists = Expr::parse("checks.list.stdout != ''").unwrap();
+    revive.pre_execution_checks = vec![
+        step("list", command(&["echo", "route"])),
+        step("reads_it", condition(lists.as_str())),
+        step("reads_that", condition("checks.reads_it.holds")),
+        Step {
+            when: Some(lists),
+            ..step("depends_on_it", condition("true"))
+        },
+        step("is_independent", condition("false")),
+    ];
+    let world = World::start(vec![revive]).await;
+    let manual = Box::new(Manual {
+        playbook: PlaybookName::new("revive").unwrap(),
+        incident: None,
+        service: Some(ServiceName::new("shop").unwrap()),
+        params: BTreeMap::new(),
+        actor: hale_model::access::Actor::local(&"db-1".parse().unwrap()),
+    });
+    let draft = ractor::call!(world.actor, Message::DraftManual, manual).unwrap();
+    let answer = ractor::call!(
+        world.actor,
+        Message::RunManual,
+        draft.unwrap(),
+        Start::DryRun
+    );
+    let Ok(ManualAnswer::DryRun(dry_run)) = answer.unwrap() else {
+        panic!("a dry run")
+    };
+    let performed = Vec::from_iter(dry_run.checks.iter().map(|c| (&*c.step, c.status)));
+    assert_eq!(performed, [("is_independent", StepStatus::Failed)]);
+    let left = Vec::from_iter(dry_run.steps.iter().take(4).map(|step| &*step.name));
+    assert_eq!(left, ["list", "reads_it", "reads_that", "depends_on_it"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_describes_the_steps_without_running_them() {
     let (_dir, file) = scratch();
     let mut revive = playbook("revive", &file);
