@@ -51,7 +51,7 @@ fields! {
         parent: bool = may(Want::Bool),
         /// The maximum number of processes. If more match, the step fails without changing any.
         /// Default 10.
-        limit: u32 = may(Want::Whole(1, 10_000)) or 10,
+        limit: u32 = may(Want::Whole(1, 50_000)) or 10,
     }
 }
 

@@ -26,6 +26,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Beyond either limit, a plan describes a step's files as a [`FileSet`].
 const MAX_LISTED_PATHS: usize = 100;
 const MAX_LISTED_BYTES: usize = 6 << 10;
+/// With a higher `limit`, a plan describes the processes of a step by a rule.
+const MAX_LISTED_PROCESSES: u32 = 1000;
 
 /// The rule of a step that selects its files or processes when it runs.
 pub(crate) const ANY_MATCH: &str = "match";
@@ -235,8 +237,11 @@ impl Tools {
             Subject::Paths(change) if !rules.contains_key(change.path.as_str()) => {
                 resolved.files = real_paths(change, env).await?;
             }
-            // A job keeps starting runs, so its ID and a limit are bound instead of the processes.
-            Subject::Processes(matching) if matching.job.is_some() => {
+            // A job keeps starting runs, and a program with this many processes keeps forking. The
+            // criteria and a limit are therefore bound instead of the processes.
+            Subject::Processes(matching)
+                if matching.job.is_some() || matching.limit > MAX_LISTED_PROCESSES =>
+            {
                 let limit = process::targets(matching, env).await?.len() as u32;
                 let rule = TargetRule {
                     kind: RuleKind::Numbers,

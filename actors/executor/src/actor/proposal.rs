@@ -33,8 +33,8 @@ const MIN_LISTING_TIME: Duration = Duration::from_secs(5);
 const RESAMPLE_DELAY: Duration = Duration::from_secs(1);
 /// The lowest limit of a list that changes by the second. It may otherwise double.
 const MIN_RULE_ITEMS: u32 = 10;
-/// The same for the processes of a job, of which each new run adds several.
-const MIN_JOB_PROCESSES: u32 = 50;
+/// The same for processes, of which each new run of a job adds several.
+const MIN_RULE_PROCESSES: u32 = 50;
 /// The limit of a list that an earlier change produces.
 const MAX_DEFERRED_ITEMS: u32 = 100;
 
@@ -99,7 +99,7 @@ impl Proposal {
             };
             let mut bound = resolved.targets.clone();
             if let Some(&TargetRule { kind, limit }) = bound.rules.get(ANY_MATCH) {
-                let limit = limit.saturating_mul(2).max(MIN_JOB_PROCESSES);
+                let limit = limit.saturating_mul(2).max(MIN_RULE_PROCESSES);
                 rules
                     .entry(ANY_MATCH.into())
                     .or_insert(TargetRule { kind, limit });

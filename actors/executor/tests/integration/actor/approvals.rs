@@ -218,39 +218,63 @@ async fn an_approval_during_a_freeze_runs_no_check() {
     assert!(!dir.has("find.ran"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_process_that_was_not_shown_gets_no_signal() {
-    struct Job(Child);
-    impl Drop for Job {
-        fn drop(&mut self) {
-            let _ = self.0.kill().and_then(|()| self.0.wait());
-        }
-    }
-    let dir = Scratch::with(&["job"]);
-    let start = async || {
-        let job = Job(Command::new("tail")
+/// A process that follows the file `job` until it is dropped.
+struct Job(Child);
+
+impl Job {
+    async fn start(dir: &Scratch) -> Self {
+        let tail = Command::new("tail")
             .arg("-fn0")
             .arg(dir.path("job"))
-            .spawn()
-            .unwrap());
+            .spawn();
+        let job = Self(tail.unwrap());
         let has_started = || {
-            hale_host::proc::of(job.0.id() as i32)
-                .cmdline()
-                .unwrap()
-                .starts_with("tail")
+            let cmdline = hale_host::proc::of(job.0.id() as i32).cmdline();
+            cmdline.unwrap().starts_with("tail")
         };
         until("the job has its command line", has_started).await;
         job
-    };
-    let mut first = start().await;
+    }
+
+    fn has_ended(&mut self) -> bool {
+        self.0.try_wait().unwrap().is_some()
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_that_was_not_shown_gets_no_signal() {
+    let dir = Scratch::with(&["job"]);
+    let mut first = Job::start(&dir).await;
     let end =
         "{name: end, type: process, operation: signal, match: {cmdline: \"^tail .*DIR/job\"}}";
     let (world, request) = dir.ask("", end).await;
-    let second = start().await;
+    let second = Job::start(&dir).await;
     let renewed = renew(&world, &request, &format!("process {}", second.0.id())).await;
-    let mut third = start().await;
+    let mut third = Job::start(&dir).await;
     run(&world, &renewed, OutcomeStatus::Success).await;
-    assert!(first.0.try_wait().unwrap().is_some() && third.0.try_wait().unwrap().is_none());
+    assert!(first.has_ended() && !third.has_ended());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_for_too_many_processes_to_list_is_bound_by_a_rule() {
+    let dir = Scratch::with(&["job"]);
+    let mut first = Job::start(&dir).await;
+    let end = "{name: end, type: process, operation: signal, \
+               match: {cmdline: \"^tail .*DIR/job\", limit: 1001}}";
+    let (world, request) = dir.ask("", end).await;
+    assert_eq!(
+        Review::of(&request).targets,
+        ["end selects again when it runs, and takes at most 50 items"]
+    );
+    let mut second = Job::start(&dir).await;
+    run(&world, &request, OutcomeStatus::Success).await;
+    assert!(first.has_ended() && second.has_ended());
 }
 
 #[tokio::test(flavor = "multi_thread")]
