@@ -9,6 +9,9 @@ use std::time::Duration;
 
 /// The longest prefix of a command line that is matched, in bytes.
 const MAX_CMDLINE_BYTES: usize = 16 << 10;
+/// A lower limit leaves no descriptor beside the standard streams, so it is a sandbox and no
+/// shortage. sshd sets 1 for each connection until its client has authenticated.
+const MIN_OPEN_FILES_LIMIT: u64 = 4;
 
 /// A process at one time (proc_pid_stat(5)).
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -98,7 +101,7 @@ fn milliseconds(ticks: u64) -> u64 {
 /// The soft limits of a process; `None` means unlimited.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// `RLIMIT_NOFILE`
+    /// `RLIMIT_NOFILE`, unless it is a sandbox's ban on opening any file.
     pub open_files: Option<u64>,
     /// `RLIMIT_NPROC`
     pub processes: Option<u64>,
@@ -191,7 +194,7 @@ impl ProcessDir {
             LimitValue::Unlimited => None,
         };
         Ok(Limits {
-            open_files: soft(limits.max_open_files),
+            open_files: soft(limits.max_open_files).filter(|limit| *limit >= MIN_OPEN_FILES_LIMIT),
             processes: soft(limits.max_processes),
             address_space_bytes: soft(limits.max_address_space),
             data_bytes: soft(limits.max_data_size),
@@ -330,6 +333,17 @@ mod tests {
         child.wait().unwrap();
         assert_eq!(process.stat().optional(), Ok(None));
         assert_eq!(process.descriptors().optional(), Ok(None));
+    }
+
+    #[test]
+    fn a_sandbox_has_no_limit_on_open_files_to_run_out_of() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "ulimit -Sn 1; echo; read line"]);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+        assert_eq!(of(child.id() as i32).limits().unwrap().open_files, None);
+        child.wait().unwrap();
     }
 
     #[test]
