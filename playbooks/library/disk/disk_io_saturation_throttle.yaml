@@ -26,7 +26,7 @@ metadata:
       - "(rsync|restic|borg|tar|pg_dump|updatedb) .*(MB|kB|GB)/s"
   max_route: execute
   scope: host
-  max_duration: 3m
+  max_duration: 8m
   references:
     - https://man7.org/linux/man-pages/man1/ionice.1.html
 
@@ -89,6 +89,8 @@ verification:
     url: ${service.health_url}
     retries: 10
     hold: 2s
+  - use: anomaly_recedes
+  - { use: check_passes, fail_action: escalate }
 
 rollback:
   - name: restore_cpu_priority

@@ -32,7 +32,7 @@ metadata:
       - "frontend \\S+ .*(limit|maxconn)"
   max_route: execute
   scope: service
-  max_duration: 2m
+  max_duration: 4m
   references:
     - https://docs.haproxy.org/2.6/management.html#9.3
     - https://docs.haproxy.org/2.6/configuration.html#4.2-maxconn
@@ -105,14 +105,19 @@ steps:
   - use: test_and_reload
 
 verification:
-  - name: limit_is_raised
+  - name: frontend_has_free_sessions
     type: command
     argv: [socat, -t2, "-", "UNIX-CONNECT:${params.socket}"]
     stdin: "show stat -1 1 -1\n"
-    expect: result.stdout.matches('(?m)^' + params.frontend + ',FRONTEND,([^,]*,){4}' + string(params.raised) + ',')
+    # The columns are the current sessions, their peak and their limit.
+    expect: >-
+      int(result.stdout.capture('(?m)^' + params.frontend.quoteRegex() + ',FRONTEND,,,([0-9]+),[0-9]*,' +
+      string(params.raised) + ',')) < params.raised
     retries: 10
     retry_delay: 500ms
+    hold: 2s
   - use: service_is_healthy
+  - use: check_passes
 
 rollback:
   - { name: reload_old_config, type: service, operation: reload, timeout: 60s }

@@ -24,7 +24,7 @@ metadata:
   max_route: ask
   proof: linted
   scope: host
-  max_duration: 5m
+  max_duration: 8m
   references:
     - https://docs.kernel.org/admin-guide/pm/cpufreq.html
 
@@ -76,6 +76,8 @@ verification:
     expect: result.stdout == params.governor
     timeout: 5s
     hold: 2s
+  - use: anomaly_recedes
+  - { use: check_passes, fail_action: escalate }
 
 rollback:
   - name: restore_governor

@@ -25,7 +25,7 @@ metadata:
       - "consumer (group )?lag"
       - "lag .*(above|exceeds|over)"
   scope: service
-  max_duration: 5m
+  max_duration: 12m
   references:
     - https://kafka.apache.org/documentation/#basic_ops_consumer_lag
 
@@ -83,5 +83,7 @@ verification:
     retries: 12
     retry_delay: 5s
     hold: 15s
+  - use: anomaly_recedes
+  - { use: check_passes, fail_action: escalate }
 
 no_rollback_reason: Hale does not know the previous number of consumers. An operator scales the group in again.

@@ -96,10 +96,15 @@ steps:
     expect: result.stdout.startsWith('OK')
 
 verification:
-  - name: cache_is_larger
+  - name: stats_after
     type: command
     argv: [curl, -s, -m, "2", "gopher://${params.host}:${params.port}/_stats%0d%0aquit"]
-    expect: result.stdout.contains('limit_maxbytes ' + string(checks.megabytes.raised * 1048576))
+  - name: evictions_have_stopped
+    type: command
+    argv: [curl, -s, -m, "2", "gopher://${params.host}:${params.port}/_stats%0d%0aquit"]
+    expect: >-
+      result.stdout.contains('limit_maxbytes ' + string(checks.megabytes.raised * 1048576)) &&
+      result.stdout.capture('STAT evictions ([0-9]+)') == steps.stats_after.stdout.capture('STAT evictions ([0-9]+)')
     hold: 2s
   - { use: check_passes, retry_delay: 5s }
 

@@ -22,7 +22,7 @@ metadata:
   max_route: execute
   proof: linted
   scope: host
-  max_duration: 3m
+  max_duration: 4m
   references:
     - https://man7.org/linux/man-pages/man7/arp.7.html
 
@@ -63,5 +63,15 @@ steps:
     with: { key: net.ipv4.neigh.default.gc_thresh1, value: "${params.thresh3 / 4}" }
 
 verification:
-  - use: sysctl_is_raised
-    with: { key: net.ipv4.neigh.default.gc_thresh3, value: "${params.thresh3}" }
+  - { name: table, type: command, argv: [ip, -statistics, ntable, show, name, arp_cache] }
+  - name: table_has_room
+    type: condition
+    condition: int(steps.table.stdout.capture(' entries ([0-9]+)')) * 10 < params.thresh3 * 9
+  - name: overflows_have_stopped
+    type: command
+    argv: [ip, -statistics, ntable, show, name, arp_cache]
+    expect: result.stdout.capture('table_fulls ([0-9]+)') == steps.table.stdout.capture('table_fulls ([0-9]+)')
+    hold: 10s
+    reason: A scan of a large network fills the larger table too.
+  - use: health_check_recovers
+  - use: check_passes

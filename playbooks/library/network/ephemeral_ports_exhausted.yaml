@@ -28,7 +28,7 @@ metadata:
   max_route: execute
   proof: proven
   scope: host
-  max_duration: 3m
+  max_duration: 4m
   references:
     - https://docs.kernel.org/networking/ip-sysctl.html
 
@@ -95,9 +95,15 @@ steps:
   - { name: reuse_time_wait, type: sysctl, key: net.ipv4.tcp_tw_reuse, value: "1" }
 
 verification:
-  - name: range_stays_wide
-    type: sysctl
-    key: net.ipv4.ip_local_port_range
-    expect: result.value == params.range
+  # The filter leaves out inbound connections, and sockets in TIME_WAIT, which are reused from now on.
+  - name: ports_are_free
+    type: command
+    argv: [ss, --no-header, --tcp, --numeric, state, connected, exclude, time-wait,
+      "sport ge :${params.range.words()[0]} and sport le :${params.range.words()[1]}"]
+    expect: >-
+      (size(result.stdout) + result.?dropped_bytes.orValue(0)) / (size(result.stdout.capture('.*')) + 1) * 10 <
+      (int(params.range.words()[1]) - int(params.range.words()[0])) * 9
     hold: 2s
+    reason: A client that leaks connections takes the new ports too.
   - use: health_check_recovers
+  - use: check_passes

@@ -75,4 +75,5 @@ verification:
     interface: ${params.interface}
     expect: result.mtu == int(checks.configured.items[0])
     hold: 2s
+  - use: health_check_recovers
   - use: check_passes

@@ -37,7 +37,7 @@ metadata:
   max_route: execute
   proof: proven
   scope: host
-  max_duration: 3m
+  max_duration: 5m
   references:
     - https://www.freedesktop.org/software/systemd/man/latest/sysctl.d.html
 
@@ -122,3 +122,4 @@ verification:
     expect: result.value == checks.setting.value
     hold: 2s
   - use: health_check_recovers
+  - use: check_passes

@@ -24,7 +24,7 @@ metadata:
   max_route: ask
   proof: linted
   scope: host
-  max_duration: 3m
+  max_duration: 4m
   references:
     - https://man7.org/linux/man-pages/man7/tcp.7.html
 
@@ -69,5 +69,15 @@ steps:
   - { use: raise_sysctl, name: orphans, with: { key: net.ipv4.tcp_max_orphans, value: "${params.orphans}" } }
 
 verification:
-  - { name: is_doubled, type: sysctl, key: net.ipv4.tcp_mem, expect: result.value == checks.doubled.text, hold: 2s }
+  # The item is the number of orphans and the pages in use.
+  - name: tcp_has_memory
+    type: inspect
+    source: lines
+    path: /proc/net/sockstat
+    pattern: '^TCP: .* orphan (\d+) .* mem (\d+)'
+    select: item.groups.map(number, int(number))
+    expect: result.items[0][0] * 10 < params.orphans * 9 && result.items[0][1] * 10 < max(checks.doubled.pages) * 9
+    hold: 10s
+    reason: Sockets that nobody reads fill a higher limit too.
   - use: service_is_healthy
+  - use: check_passes

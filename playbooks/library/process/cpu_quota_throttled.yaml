@@ -84,6 +84,15 @@ steps:
     fail_action: rollback
 
 verification:
+  - { name: counters, type: command, argv: [cat, "/sys/fs/cgroup${checks.control_group.stdout}/cpu.stat"] }
+  - { name: observe, type: wait, duration: 10s }
+  - name: is_rarely_throttled
+    type: command
+    argv: [cat, "/sys/fs/cgroup${checks.control_group.stdout}/cpu.stat"]
+    expect: >-
+      int(result.stdout.capture('nr_throttled ([0-9]+)')) -
+      int(steps.counters.stdout.capture('nr_throttled ([0-9]+)')) < 25
+    reason: It was throttled in a quarter of the 100 periods, so it would use up any quota.
   - name: service_responds
     type: http_check
     when: has(service.health_url)

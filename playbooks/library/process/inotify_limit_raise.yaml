@@ -25,7 +25,7 @@ metadata:
   max_route: execute
   proof: linted
   scope: host
-  max_duration: 2m
+  max_duration: 5m
   references:
     - https://man7.org/linux/man-pages/man7/inotify.7.html
 
@@ -52,15 +52,25 @@ pre_execution_checks:
     expect: int(result.value) < params.instances || int(checks.watch_limit.value) < params.watches
     fail_action: escalate
     reason: A program that exhausts limits this high has a leak.
+  - { use: may_restart, when: has(facts.unit) && facts.unit.is_failed && !facts.unit.is_job }
 
 steps:
   - { use: raise_sysctl, name: watches, with: { key: fs.inotify.max_user_watches, value: "${params.watches}" } }
   - { use: raise_sysctl, name: instances, with: { key: fs.inotify.max_user_instances, value: "${params.instances}" } }
+  - name: start
+    type: service
+    when: has(facts.unit) && facts.unit.is_failed && !facts.unit.is_job
+    operation: start
+    timeout: 90s
 
 verification:
-  - use: sysctl_is_raised
-    name: watch_limit_is_raised
-    with: { key: fs.inotify.max_user_watches, value: "${params.watches}" }
-  - use: sysctl_is_raised
-    name: instance_limit_is_raised
-    with: { key: fs.inotify.max_user_instances, value: "${params.instances}" }
+  # The limits apply to each user. tail reports that it falls back to polling.
+  - name: file_can_be_watched
+    type: command
+    argv: [runuser, -u, "${facts.?unit.?user.orValue('') == '' ? 'root' : facts.unit.user}", --,
+      timeout, "1", tail, --follow, --lines=0, /etc/passwd]
+    expect_exit: [124]
+    expect: "!result.stderr.contains('inotify')"
+    hold: 5s
+  - use: health_check_recovers
+  - use: check_passes

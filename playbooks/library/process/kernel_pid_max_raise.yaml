@@ -26,7 +26,7 @@ metadata:
   max_route: ask
   proof: linted
   scope: host
-  max_duration: 2m
+  max_duration: 4m
   references:
     - https://docs.kernel.org/admin-guide/sysctl/kernel.html#pid-max
 
@@ -50,4 +50,14 @@ steps:
   - { use: raise_sysctl, with: { key: kernel.pid_max, value: "${params.pid_max}" } }
 
 verification:
-  - { use: sysctl_is_raised, with: { key: kernel.pid_max, value: "${params.pid_max}" } }
+  # The items are the number of threads and its two limits.
+  - name: ids_are_available
+    type: inspect
+    source: lines
+    path: [/proc/loadavg, /proc/sys/kernel/pid_max, /proc/sys/kernel/threads-max]
+    select: int(item.text.capture('(?:^|/)([0-9]+)(?:\\s|$)'))
+    expect: result.count == 3 && result.items[0] * 10 < min([result.items[1], result.items[2]]) * 8
+    hold: 10s
+    reason: kernel.threads-max may be the lower limit, or the number of threads keeps growing.
+  - use: health_check_recovers
+  - use: check_passes

@@ -27,7 +27,7 @@ metadata:
       - "runaway|CPU (WARNING|CRITICAL)"
   max_route: execute
   scope: host
-  max_duration: 2m
+  max_duration: 4m
   references:
     - https://man7.org/linux/man-pages/man2/setpriority.2.html
 
@@ -128,9 +128,12 @@ steps:
 verification:
   - name: has_lowest_priority
     type: command
-    argv: [ps, -o, "ni=", -C, "${params.process}"]
-    expect: result.stdout.contains('19')
+    argv: [ps, -L, -o, "ni=", -p, "${steps.lower_priority.pids}"]
+    expect: result.stdout.words().distinct() == ['19']
     hold: 2s
+  # A priority only ranks the processes of one scheduling group, so it may not relieve the others.
+  - { use: health_check_recovers, fail_action: escalate }
+  - { use: check_passes, fail_action: escalate }
 
 rollback:
   - name: restore_priority

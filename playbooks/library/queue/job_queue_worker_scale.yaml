@@ -27,7 +27,7 @@ metadata:
       - "jobs? (are )?(waiting|enqueued)"
       - "all workers (are )?busy"
   scope: service
-  max_duration: 5m
+  max_duration: 10m
   references:
     - https://docs.celeryq.dev/en/stable/userguide/workers.html#concurrency
     - https://github.com/sidekiq/sidekiq/wiki/Scaling-Sidekiq
@@ -71,5 +71,7 @@ verification:
     url: ${service.health_url}
     timeout: 5s
     retries: 5
+  - use: anomaly_recedes
+  - { use: check_passes, fail_action: escalate }
 
 no_rollback_reason: Hale does not know the previous number of workers. An operator scales them in again.

@@ -26,7 +26,7 @@ metadata:
   max_route: ask
   proof: linted
   scope: service
-  max_duration: 3m
+  max_duration: 4m
   references:
     - https://www.freedesktop.org/software/systemd/man/latest/systemd.resource-control.html#TasksMax=N
 
@@ -58,12 +58,14 @@ steps:
     argv: [systemctl, set-property, --runtime, --, "${service.unit}", "TasksMax=${params.tasks_max}"]
 
 verification:
-  - name: limit_is_raised
+  - name: unit_has_free_tasks
     type: command
-    argv: [systemctl, show, --property=TasksMax, --value, --, "${service.unit}"]
-    expect: result.stdout == string(params.tasks_max)
-    hold: 2s
+    argv: [systemctl, show, "--property=TasksCurrent,TasksMax", --, "${service.unit}"]
+    expect: int(result.stdout.capture('TasksCurrent=([0-9]+)')) * 10 < int(result.stdout.capture('TasksMax=([0-9]+)')) * 9
+    hold: 10s
+    reason: A leak reaches the new limit too.
   - use: service_is_healthy
+  - use: check_passes
 
 rollback:
   - name: restore_limit
