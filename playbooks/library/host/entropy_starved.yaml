@@ -1,7 +1,7 @@
 metadata:
   name: entropy_starved
   version: "2.0.0"
-  summary: Start the entropy daemon.
+  summary: Start the entropy daemon if reading /dev/random blocks, as it can before Linux 5.6.
   description: >
     The kernel has too little entropy: "random: crng init" is not done long after boot, "uninitialized
     urandom read", TLS handshakes, key generation, sshd or a JVM block for minutes after a start,
@@ -32,19 +32,22 @@ parameters:
     default: rngd.service
     one_of: [rngd.service, rng-tools.service, rng-tools-debian.service, haveged.service]
 
+# Since Linux 5.6, /dev/random blocks only early in the boot. Since 5.18, `entropy_avail` is constant after that.
 diagnose:
-  - name: entropy_is_low
+  - name: reading_blocks
     type: command
-    argv: [sysctl, -n, kernel.random.entropy_avail]
-    expect: int(result.stdout) < 200
+    argv: [timeout, "1", od, --read-bytes=8, /dev/random]
+    expect_exit: [0, 124]
+    expect: result.exit == 124
 
 pre_execution_checks:
   - use: severity_warrants_action
-  - name: entropy_is_still_low
+  - name: reading_still_blocks
     type: command
-    argv: [sysctl, -n, kernel.random.entropy_avail]
-    expect: int(result.stdout) < 256
-    timeout: 5s
+    argv: [timeout, "1", od, --read-bytes=8, /dev/random]
+    expect_exit: [0, 124]
+    expect: result.exit == 124
+    reason: The kernel supplies random numbers, so a daemon would change nothing.
 
 steps:
   - name: start_daemon
@@ -56,13 +59,10 @@ steps:
     fail_action: escalate
 
 verification:
-  - name: entropy_is_sufficient
+  - name: reading_succeeds
     type: command
-    argv: [sysctl, -n, kernel.random.entropy_avail]
-    expect: int(result.stdout) >= 256
-    timeout: 5s
+    argv: [timeout, "1", od, --read-bytes=64, /dev/random]
     retries: 20
-    retry_delay: 1s
     hold: 2s
 
 no_rollback_reason: The daemon only adds entropy, so it is left running.
