@@ -4,6 +4,9 @@
 #[allow(dead_code, reason = "the gallery uses the rest")]
 #[path = "../../gallery/src/host.rs"]
 mod host;
+#[allow(dead_code, reason = "the gallery uses the rest")]
+#[path = "../../gallery/src/image.rs"]
+mod image;
 mod rollback;
 #[allow(dead_code, reason = "the gallery uses the rest")]
 #[path = "../../gallery/src/stop.rs"]
@@ -11,12 +14,12 @@ mod stop;
 
 use hale_harness::{Playbook, Scratch, binary, check, command, pause, skipped};
 use host::{Host, Parts};
+use image::Image;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -58,14 +61,13 @@ impl Node {
             skipped("transient units", "containers need root");
             return None;
         }
-        let tests = hale_harness::repository().join("tests");
-        let image = Command::new(tests.join("gallery/image")).output().unwrap();
-        if !image.status.success() {
-            skipped("transient units", &String::from_utf8_lossy(&image.stderr));
+        let image = Image::Base.build();
+        if let Err(why) = &image {
+            skipped("transient units", why);
             return None;
         }
         let parts = Parts {
-            image: String::from_utf8(image.stdout).unwrap().trim().into(),
+            images: [(Image::Base, image)].into(),
             hale: binary().canonicalize().unwrap(),
             library: None,
         };
@@ -78,7 +80,7 @@ impl Node {
         );
         case.write("script", format!("#!/bin/bash\n{script}\n"));
         fs::set_permissions(case.path("script"), fs::Permissions::from_mode(0o755)).unwrap();
-        let host = Host::boot(&parts, case.dir(), "256m").unwrap();
+        let host = Host::boot(&parts, Image::Base, case.dir(), "256m").unwrap();
         let node = Self { host, _case: case };
         node.shell(INSTALL);
         node.wait_until("curl --fail --silent http://127.0.0.1:7117/readyz");
@@ -133,9 +135,7 @@ impl Node {
 
     /// Returns the PID of the container's systemd as seen from outside.
     fn systemd_pid(&self) -> i32 {
-        let root = self.host.path("");
-        let mut parts = root.iter();
-        parts.find_map(|part| part.to_str()?.parse().ok()).unwrap()
+        self.host.leader().try_into().unwrap()
     }
 
     /// Signals systemd from outside, because PID 1 ignores SIGSTOP from its own namespace.

@@ -199,6 +199,12 @@ impl Host {
         self.shell(script, &[path, text]).map(drop)
     }
 
+    /// Returns the PID of the container's systemd, or of QEMU, as seen from outside.
+    #[allow(dead_code, reason = "only the end-to-end tests signal it")]
+    pub(crate) fn leader(&self) -> u32 {
+        self.leader
+    }
+
     /// Returns the output of a short script that must succeed.
     fn shell(&self, script: &str, args: &[&str]) -> Result<String, String> {
         let ended = self.run(&[&["sh", "-c", script, "sh"], args].concat(), FILE_TIMEOUT)?;

@@ -1,6 +1,5 @@
 //! The images that a host can boot.
 
-use super::report::say;
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -32,7 +31,7 @@ impl Image {
             .map_err(|e| format!("cannot run {script}: {e}"))?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         if !stderr.is_empty() {
-            say(stderr.trim());
+            eprintln!("{}", stderr.trim());
         }
         if !output.status.success() {
             let why = stderr.lines().next();
