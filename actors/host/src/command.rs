@@ -30,6 +30,23 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Bounds the wait for output after the program has exited: a child may still hold the pipe.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// Completes a read for code that is not async.
+pub(crate) fn block_on<T: Send>(
+    read: impl Future<Output = T> + Send,
+) -> Result<T, crate::ReadError> {
+    let run = move || -> io::Result<T> {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        Ok(builder.enable_all().build()?.block_on(read))
+    };
+    // The caller's thread may already drive a runtime.
+    let result = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().spawn_scoped(scope, run)?;
+        let joined = thread.join();
+        joined.unwrap_or_else(|_| Err(io::Error::other("the thread panicked")))
+    });
+    result.map_err(|e| crate::ReadError::Unreadable(format!("internal error: {e}")))
+}
+
 /// Why a program produced no usable result.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -17,6 +17,7 @@ pub mod cause;
 pub mod certificate;
 pub mod changes;
 pub mod clock;
+pub mod container;
 pub mod core_dumps;
 pub mod cron;
 pub mod database;
@@ -115,6 +116,7 @@ facts! {
     certificate: Certificate,
     changes: Changes,
     clock: Clock,
+    container: Container,
     core_dumps: CoreDumps,
     cron: Cron,
     deleted_files: DeletedFiles,

@@ -11,6 +11,7 @@ pub mod clients;
 pub mod command;
 pub mod config_test;
 pub mod connections;
+pub mod container;
 mod error;
 pub mod facts;
 pub mod files;

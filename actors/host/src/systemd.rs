@@ -30,26 +30,10 @@ pub fn invocations() -> Result<BTreeMap<String, String>, ReadError> {
 
 /// Like [`Systemd::show`], for code that is not async. A name may be a pattern.
 pub fn show_blocking(units: &[String], properties: &str) -> Result<Vec<Properties>, ReadError> {
-    let failed = |e: std::io::Error| ReadError::Unreadable(format!("failed to query systemd: {e}"));
-    let show = || -> Result<Vec<Properties>, ReadError> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        let systemd = Systemd::new(
-            Runner::isolated()
-                .timeout(SHOW_TIMEOUT)
-                .max_output_bytes(MAX_SHOW_BYTES),
-        );
-        Ok(runtime
-            .map_err(failed)?
-            .block_on(systemd.show(units, properties))?)
-    };
-    // The caller's thread may already drive a runtime.
-    std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().spawn_scoped(scope, show);
-        let result = thread.map_err(failed)?.join();
-        result.map_err(|_| failed(std::io::Error::other("internal error")))?
-    })
+    let runner = Runner::isolated().timeout(SHOW_TIMEOUT);
+    let systemd = Systemd::new(runner.max_output_bytes(MAX_SHOW_BYTES));
+    let shown = crate::command::block_on(Box::pin(systemd.show(units, properties)))?;
+    Ok(shown?)
 }
 
 /// Returns the command prefix that runs a program in a scope of its own, outside the caller's

@@ -75,6 +75,8 @@ fn built_in(metric: &str) -> Option<(&'static str, Unit)> {
         "mysql.row_lock_waits" => ("row lock wait count", Number),
         "mysql.table_lock_waits" => ("table lock wait count", Number),
         "process.count" => ("process count", Number),
+        "process.container_restarts" => ("container restart count", Number),
+        "process.container_up" => ("container state", UpDown),
         "process.cpu_percent" => ("CPU usage", Percent),
         "process.instances" => ("process count", Number),
         "process.memory_bytes" => ("memory usage", Bytes),

@@ -3,6 +3,7 @@
 mod check;
 
 pub use crate::sources::checks::CheckConfig;
+pub use crate::sources::containers::ContainerConfig;
 pub use crate::sources::directories::DirectoryConfig;
 pub use crate::sources::health::HealthConfig;
 pub use crate::sources::logs::LogConfig;
@@ -52,6 +53,9 @@ pub struct TelemetryConfig {
     pub tags: BTreeMap<String, String>,
     /// The services to which processes and events are attributed.
     pub services: Vec<ServiceConfig>,
+    /// The containers of services, from `[services.NAME] container`.
+    #[serde(skip)]
+    pub containers: Vec<ContainerConfig>,
     /// PostgreSQL servers.
     pub postgres: Vec<PostgresConfig>,
     /// MariaDB and MySQL servers.
@@ -105,6 +109,7 @@ impl Default for TelemetryConfig {
             environment: "default".to_owned(),
             tags: BTreeMap::new(),
             services: Vec::new(),
+            containers: Vec::new(),
             postgres: Vec::new(),
             mysql: Vec::new(),
             redis: Vec::new(),

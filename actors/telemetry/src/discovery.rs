@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | [`servers`] | the configuration that watches each running database, cache or web server |
 //! | [`applications`] | the same for any other system unit that listens |
+//! | [`containers`] | the same for Docker and Podman containers |
 //! | [`instances`] | the service that a monitored database or cache belongs to |
 //! | [`monitored`] | the software, addresses and log files that the sensor configuration implies |
 //! | [`units`] | the unit that runs a service, and its software |
@@ -15,6 +16,7 @@
 
 pub mod addresses;
 pub mod applications;
+pub mod containers;
 pub mod instances;
 pub mod monitored;
 mod nats;

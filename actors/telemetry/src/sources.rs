@@ -5,6 +5,7 @@
 
 pub mod aws;
 pub(crate) mod checks;
+pub(crate) mod containers;
 pub(crate) mod directories;
 pub mod health;
 pub mod journal;
@@ -47,6 +48,7 @@ pub static ALL: &[&dyn Source] = &[
     &health::Definition,
     &checks::Definition,
     &systemd::Definition,
+    &containers::Definition,
     &kernel::Definition,
     &directories::Definition,
     &kubernetes::Definition,

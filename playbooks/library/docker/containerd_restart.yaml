@@ -54,8 +54,10 @@ target:
   data_dir: /var/lib/containerd
 
 diagnose:
+  - { name: is_not_a_container, type: condition, when: has(service.container), condition: "false" }
   - name: does_not_respond
     type: command
+    when: "!has(service.container)"
     measures: true
     argv: [timeout, "3", ctr, --address, "${params.socket}", version]
     expect_exit: [1, 124]
@@ -69,6 +71,10 @@ diagnose:
 pre_execution_checks:
   - use: service_is_product
     with: { names: "containerd|docker|kube" }
+  - name: service_is_not_a_container
+    type: condition
+    condition: "!has(service.container)"
+    reason: The fault of one container does not call for a restart of its engine.
   - name: still_does_not_respond
     type: command
     argv: [timeout, "10", ctr, --address, "${params.socket}", version]

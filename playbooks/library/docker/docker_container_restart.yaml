@@ -1,6 +1,6 @@
 metadata:
   name: docker_container_restart
-  version: "2.0.0"
+  version: "3.0.0"
   summary: Restart a container that has exited or is unhealthy.
   description: >
     A Docker container is unhealthy, has exited or hangs: docker ps shows "(unhealthy)", "Exited" or
@@ -22,12 +22,14 @@ metadata:
       - { metric: "engine_daemon_health_checks_failed_total", direction: above }
       - { metric: "*container_health*" }
       - { metric: health.up, direction: below }
+    events:
+      - { kind: container_failed }
     logs:
       - "health_status: unhealthy"
       - "container .* is unhealthy"
       - "container(killed|absent)"
   scope: service
-  max_duration: 8m
+  max_duration: 10m
   proof: linted
   references:
     - https://docs.docker.com/reference/cli/docker/container/restart/
@@ -40,48 +42,68 @@ parameters:
     from: "has(service.container) ? service.container : incident.labels.name"
     pattern: "[A-Za-z0-9][A-Za-z0-9_.-]*"
 
+target:
+  container: ${params.container}
+  # The unit of another service, such as the engine's, does not own the container.
+  unit: "${has(service.container) ? service.?unit.orValue('') : ''}"
+
 diagnose:
   - name: is_down_or_unhealthy
-    type: command
-    argv: [docker, container, inspect, "${params.container}", --format,
-      "{{.State.Status}} {{if .State.Health}}{{.State.Health.Status}}{{end}} oom={{.State.OOMKilled}}"]
-    expect: "!result.stdout.startsWith('running') || result.stdout.contains('unhealthy')"
+    type: condition
+    measures: true
+    condition: >-
+      has(facts.container) && !has(facts.container.owner) && !facts.container.is_job
+      && facts.cause.kind in ['crashed', 'hung', 'erroring', 'stopped', 'starting']
 
 pre_execution_checks:
   - name: state
-    type: command
-    argv: [docker, container, inspect, "${params.container}", --format,
-      "{{.State.Status}} {{if .State.Health}}{{.State.Health.Status}}{{end}} oom={{.State.OOMKilled}}"]
-    expect: "!result.stdout.contains('paused') && !result.stdout.contains('oom=true')"
+    type: condition
+    condition: has(facts.container) && facts.container.state != 'paused'
     fail_action: escalate
-    reason: A paused container was paused on purpose, and one that ran out of memory needs more.
+    reason: The container was removed or paused, or its engine does not run.
+  - name: has_no_owner
+    type: condition
+    condition: "!has(facts.container.owner) && !facts.container.is_job"
+    fail_action: escalate
+    reason: An orchestrator or a unit restarts its own containers, and a job must not run twice.
+  - name: not_starting
+    type: condition
+    condition: facts.cause.kind != 'starting' && facts.container.state != 'stopping'
+    fail_action: wait
+    max_wait: 60s
+    reason: Its restart policy or an operator may be restarting it already.
   - name: needs_restart
     type: condition
-    condition: >-
-      !checks.state.stdout.startsWith('running') || checks.state.stdout.contains('unhealthy') ||
-      incident.anomalies.exists(a, a.metric == 'health.up')
+    condition: facts.cause.kind != 'none'
+  - name: restart_treats_cause
+    type: condition
+    condition: facts.cause.kind in ['crashed', 'hung', 'erroring', 'stopped']
+    fail_action: escalate
+  - { name: before, type: facts }
 
 steps:
   - name: restart
     type: command
+    when: checks.before.facts.container.engine == 'docker'
     argv: [docker, container, restart, -t, "30", "${params.container}"]
+    timeout: 90s
+  - name: restart_with_podman
+    type: command
+    when: checks.before.facts.container.engine == 'podman'
+    # Podman would otherwise leave the container's monitor in the step's unit.
+    argv: [env, --unset=INVOCATION_ID, podman, container, restart, -t, "30", "${params.container}"]
     timeout: 90s
 
 verification:
   - name: runs_and_is_healthy
-    type: command
-    argv: [docker, container, inspect, "${params.container}", --format,
-      "{{.State.Status}} {{if .State.Health}}{{.State.Health.Status}}{{end}} oom={{.State.OOMKilled}}"]
-    expect: result.stdout.matches('^running (healthy)? oom')
+    type: condition
+    # A container in a crash loop runs for a moment after each automatic restart.
+    condition: >-
+      facts.container.state == 'running' && facts.container.health in ['none', 'healthy']
+      && facts.container.uptime_seconds >= 10
     retries: 60
     retry_delay: 3s
-    hold: 20s
-  - name: service_responds
-    type: http_check
-    when: has(service.health_url)
-    url: ${service.health_url}
-    timeout: 5s
-    retries: 30
-    hold: 2s
+  - use: service_is_healthy
+  - use: check_passes
 
 no_rollback_reason: The same container was started again, with its own file system.

@@ -3,6 +3,7 @@
 use super::{Guards, runner};
 use crate::actions::process;
 use hale_host::belonging::{self, PidFile};
+use hale_host::container::Reference;
 use hale_host::proc::{self, Process, net};
 use hale_host::unit::state;
 use hale_host::{Properties, ReadError, facts, systemd, work};
@@ -60,6 +61,12 @@ impl Subject {
 
     /// Returns the processes of its unit or service.
     pub(super) async fn pids(&self) -> Result<Vec<i32>, ReadError> {
+        // Without access to the engine, its port still shows whether the service runs.
+        if let Some(reference) = Reference::of(&self.config).filter(|_| self.unit.is_none())
+            && let Ok(container) = reference.inspect().await
+        {
+            return work::scan("its processes", move || container.pids()).await;
+        }
         let subject = self.clone();
         work::scan("its processes", move || subject.service_pids()).await
     }

@@ -2,6 +2,7 @@
 
 use super::subject::Subject;
 use super::{Guards, Reading, Steps, runner, stem, target_of};
+use hale_host::container::{Engine, Reference};
 use hale_host::proc::{self, net};
 use hale_host::unit::state::{self, Job};
 use hale_host::unit::{attribution, managers};
@@ -162,7 +163,10 @@ impl Guards<'_> {
             (_, Target::Container(engine, name)) => self.stopped_container(engine, name).await,
             (_, Target::Supervised(command, name)) => self.stopped_program(command, name).await,
             _ if subject.unit.is_some() => self.stopped_unit(&subject, past).await,
-            _ if is_first => shut_down(&subject).await,
+            _ if is_first => match Reference::of(&subject.config) {
+                Some(own) => Ok(self.withdrawn_container(&own).await.optional()?.flatten()),
+                None => shut_down(&subject).await,
+            },
             _ => Ok(None),
         }
     }
@@ -308,8 +312,27 @@ impl Guards<'_> {
         Ok(None)
     }
 
-    /// A stop request ends a container with 0, or by SIGTERM or SIGKILL without an OOM kill.
+    async fn withdrawn_container(&self, reference: &Reference) -> Reading<String> {
+        let (name, container) = (&reference.name, reference.inspect().await?);
+        let Some(state) = container.withdrawal() else {
+            return Ok(None);
+        };
+        let who = self.requested_by(&["stop", "kill", "pause"], name, None);
+        Ok(Some(format!("the container {name} {state}{}", who.await)))
+    }
+
+    /// The system's engines record a stop request. Any other shows only the exit status, which after
+    /// a request is 0, or that of SIGTERM or SIGKILL without an OOM kill.
     async fn stopped_container(&self, engine: &str, name: &str) -> Reading<String> {
+        let reference = Reference {
+            engine: Engine::named(engine.trim_start_matches("/usr/bin/")),
+            name: name.to_owned(),
+        };
+        if reference.engine.is_some()
+            && let Ok(found) = self.withdrawn_container(&reference).await
+        {
+            return Ok(found);
+        }
         let state = managers::container(engine, name, runner(&self.stop)).await;
         let state = state.optional()?.unwrap_or_default();
         let state = match state.split(' ').collect::<Vec<_>>()[..] {

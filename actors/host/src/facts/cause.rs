@@ -6,6 +6,7 @@
 
 mod attempts;
 mod classify;
+mod containers;
 mod databases;
 mod edits;
 mod evidence;
@@ -227,6 +228,8 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         snapshot,
         opened_at: log::opened_at(target),
         unit,
+        container: super::container::in_place_of_unit(facts).await.cloned(),
+        reports_restart_loop: reports(target, "container_failed", Some("restart_loop")),
         service: service?.cloned().unwrap_or_default(),
         health,
         checked_at,

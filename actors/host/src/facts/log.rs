@@ -6,6 +6,7 @@ use super::text::{Pattern, excerpt};
 use super::unit::Unit;
 use super::{Facts, Read, Target, blocking, journal};
 use crate::ReadError;
+use crate::container::{Container, State};
 use crate::journal::Query;
 use hale_model::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -29,8 +30,8 @@ static CLIENT_TEXT: Pattern = Pattern::new(
 static REQUEST_TARGET: Pattern = Pattern::new(r"\b((?-i)GET|HEAD|POST|PUT|PATCH|DELETE) +/\S*");
 static STACK_FRAME: Pattern = Pattern::new(r#"^\s+(at |File "|from |\.\.\. |[\^~]+\s*$)"#);
 
-/// The service's latest messages, from its unit's journal, its `log_path` and `log_dir`, and the
-/// files under `/var/log` that are named after it. They cover the end of its last run if it is down
+/// The service's latest messages, from its unit's journal or its container, its `log_path` and
+/// `log_dir`, and the files under `/var/log` that are named after it. They cover the end of its last run if it is down
 /// or in a crash loop, and otherwise the time since the incident began. It always applies.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -76,6 +77,14 @@ pub(crate) fn timestamp(time: SystemTime) -> Timestamp {
     Timestamp::from_millis(0).plus(elapsed.unwrap_or_default())
 }
 
+/// Returns the lines of a file's end that are at most `max_age` old, oldest first.
+pub(crate) fn lines_within(text: &str, modified: SystemTime, max_age: Duration) -> Vec<String> {
+    let now = timestamp(SystemTime::now());
+    let lines = files::dated(text, timestamp(modified)).into_iter();
+    let recent = lines.filter(|line| now.since(line.at) <= max_age);
+    recent.map(|line| line.text).collect()
+}
+
 pub(super) async fn read(facts: &Facts) -> Read<Log> {
     since_fault(facts).await.map(Some)
 }
@@ -92,13 +101,23 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
     let service = facts.service().await?.cloned().unwrap_or_default();
     let now = timestamp(SystemTime::now());
     let started = service.age.map(|age| now.minus(age));
-    let since = period_start(unit, started, opened_at(target), now);
-    let sources = files::Sources::of(target, &service.names);
-    let (in_files, in_journal) = tokio::join!(
+    let container = super::container::in_place_of_unit(facts).await;
+    let since = match container.filter(|c| matches!(c.state, State::Exited | State::Restarting)) {
+        Some(ended) => ended.finished_at.minus(LEAD_TIME).max(ended.started_at),
+        None => period_start(unit, started, opened_at(target), now),
+    };
+    // The host's files that are named after a container's product are another server's.
+    let names = match container {
+        Some(_) => vec![],
+        None => service.names.clone(),
+    };
+    let sources = files::Sources::of(target, &names);
+    let (in_files, in_journal, in_container) = tokio::join!(
         blocking(move || sources.read(since)),
-        journal_lines(unit, since)
+        journal_lines(unit, since),
+        container_lines(container, since)
     );
-    let mut logs = vec![in_journal?];
+    let mut logs = vec![in_journal?, in_container];
     logs.extend(in_files?);
     let frames = logs.iter().flatten().map(|line| &line.text);
     let frames = frames
@@ -168,6 +187,17 @@ async fn journal_lines(unit: Option<&Unit>, since: Timestamp) -> Result<Vec<Line
         );
     }
     Ok(lines)
+}
+
+/// Returns a container's output. Some logging drivers keep none.
+async fn container_lines(container: Option<&Container>, since: Timestamp) -> Vec<Line> {
+    let Some(container) = container else {
+        return vec![];
+    };
+    let lines = container.log(since, MAX_LINES).await.unwrap_or_default();
+    let author = Author::Service;
+    let line = |(at, text)| Line { at, author, text };
+    lines.into_iter().map(line).collect()
 }
 
 /// Returns the incident's log lines, which may have come from syslog or OTLP.

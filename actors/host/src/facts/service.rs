@@ -33,7 +33,7 @@ pub struct Service {
     pub is_running: bool,
     /// Whether all of its processes are stopped by a signal or a debugger, or frozen.
     pub is_suspended: bool,
-    /// Its processes: those of its unit, or else those behind its `pid_file` and port.
+    /// Its processes: those of its unit or container, or else those behind its `pid_file` and port.
     pub pids: Vec<i32>,
     /// The age of its oldest process.
     #[serde(skip)]
@@ -42,10 +42,12 @@ pub struct Service {
 
 pub(super) async fn read(facts: &Facts) -> Read<Service> {
     let (target, unit) = (facts.target(), facts.unit().await?);
-    let port = match unit {
-        Some(_) => None,
-        None => port::number(target).await,
+    let container = super::container::in_place_of_unit(facts).await;
+    let port = match (unit, container) {
+        (None, None) => port::number(target).await,
+        _ => None,
     };
+    let contained = container.cloned();
     let identity = identify(target);
     let name = unit.map(|unit| unit.name.clone());
     let pid_file = target.text("pid_file").map(str::to_owned);
@@ -53,7 +55,10 @@ pub(super) async fn read(facts: &Facts) -> Read<Service> {
         let listeners = port.map_or(Ok(vec![]), net::listeners_on)?;
         let mut all = proc::existing(&match name {
             Some(unit) => proc::in_unit(&unit)?,
-            None => pids_without_unit(pid_file, &listeners)?,
+            None => match contained {
+                Some(container) => container.pids()?,
+                None => pids_without_unit(pid_file, &listeners)?,
+            },
         })?;
         all.retain(proc::Process::is_running);
         let active: Vec<i32> = all
@@ -74,6 +79,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Service> {
     })
     .await??;
     service.can_restart = target.settings.contains_key("restart_command");
+    service.is_running |= container.is_some_and(|container| container.pid > 0);
     if let Some(unit) = unit {
         service.can_restart = unit.load_state != "not-found";
         service.is_running = !unit.is_down();

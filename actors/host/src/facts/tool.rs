@@ -23,10 +23,6 @@ pub enum Tool {
     DpkgShow,
     /// `rpm --query --file`
     RpmOwner,
-    /// `docker container inspect`
-    DockerInspect,
-    /// `podman container inspect`
-    PodmanInspect,
     /// `getent passwd`
     GetentPasswd,
     /// `chronyc sources`
@@ -45,8 +41,6 @@ impl Tool {
             Self::DpkgSearch => &["dpkg-query", "--search"],
             Self::DpkgShow => &["dpkg-query", "--show"],
             Self::RpmOwner => &["rpm", "--query", "--file"],
-            Self::DockerInspect => &["docker", "container", "inspect"],
-            Self::PodmanInspect => &["podman", "container", "inspect"],
             Self::GetentPasswd => &["getent", "passwd"],
             Self::ChronySources => &["chronyc", "-n", "-c", "sources", "-a"],
             Self::ChronyConfig => &["chronyd", "-p"],

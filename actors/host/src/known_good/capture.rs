@@ -94,6 +94,7 @@ impl Capture {
         next.role.clone_from(&old.role);
         next.package.clone_from(&old.package);
         next.image.clone_from(&old.image);
+        next.container.clone_from(&old.container);
         next.habits = old.habits;
         [good, pending].map(|all| all.into_iter().map(|(_, change)| change).collect())
     }
@@ -113,11 +114,14 @@ impl Capture {
         {
             next.package = versions::package(program).await;
         }
-        next.image = versions::image(facts, running).await.or(next.image.take());
+        let mut replaced = vec![];
+        if let Some(container) = versions::container(facts, running).await {
+            replaced = versions::of_container(service, old, &container);
+            (next.image, next.container) = (Some(container.image), Some(container.definition));
+        }
         let limit = (Part::Definition, "limit on open files");
         let changes = [
             versions::differing(service, versions::PACKAGE, &old.package, &next.package),
-            versions::differing(service, versions::IMAGE, &old.image, &next.image),
             versions::differing(
                 service,
                 limit,
@@ -125,7 +129,7 @@ impl Capture {
                 &next.open_files_limit,
             ),
         ];
-        for change in changes.into_iter().flatten() {
+        for change in changes.into_iter().flatten().chain(replaced) {
             next.taken_at = now();
             good.push(Change {
                 at: next.started_at,

@@ -80,7 +80,8 @@ impl Profiler {
     ) -> Result<Vec<PeerDifference>, ReadError> {
         let old = own_snapshot(facts).ok().flatten().map(|(_, old)| old);
         let running = Box::pin(Running::read(facts, None)).await?;
-        let image = Box::pin(versions::image(facts, &running)).await;
+        let container = Box::pin(versions::container(facts, &running)).await;
+        let image = container.map(|container| container.image);
         let (target, known) = (facts.target().clone(), old.clone());
         let mut scan = blocking(move || {
             let found = match running.main() {

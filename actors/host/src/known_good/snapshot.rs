@@ -52,6 +52,8 @@ pub struct Snapshot {
     pub package: Option<String>,
     /// The name and ID of its container's image.
     pub image: Option<String>,
+    /// The settings of its container.
+    pub container: Option<crate::container::Definition>,
     /// Its limit on open files.
     pub open_files_limit: Option<u64>,
     /// The ID and start ticks of the latest main process that was healthy.
@@ -103,6 +105,7 @@ impl Snapshot {
         earlier.files.keys().all(|p| self.has_same_file(earlier, p))
             && earlier.links.iter().all(has_link)
             && self.image == earlier.image
+            && (self.container == earlier.container || earlier.container.is_none())
             && (size(self) == size(earlier) || self.taken_at == earlier.taken_at)
     }
 }

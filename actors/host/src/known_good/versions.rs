@@ -1,13 +1,12 @@
-//! Reads the version of a service's package and the image of its container.
+//! Reads the version of a service's package and the image and settings of its container.
 
 use super::running::Running;
 use super::{Snapshot, compare, layout, sources};
+use crate::container::{Container, Reference, named_in};
 use crate::facts::{Facts, Tool};
 use hale_model::ServiceName;
 use hale_model::change::{Change, Part, State};
 use std::path::Path;
-
-const IMAGE_FORMAT: &str = r#"--format={{.Config.Image}} ({{printf "%.19s" .Image}})"#;
 
 async fn first_line(tool: Tool, arguments: &[&str]) -> Option<String> {
     let output = Box::pin(tool.run(arguments)).await.ok()?.checked().ok()?;
@@ -28,26 +27,30 @@ pub(super) async fn package(program: &Path) -> Option<String> {
     first_line(Tool::RpmOwner, &["--", program]).await
 }
 
-/// Returns the name of the container that a command line runs.
-fn container(command: &str) -> Option<&str> {
-    let words: Vec<&str> = command.split([' ', '=']).collect();
-    let is_engine = layout::is_in("docker podman", layout::name(Path::new(words.first()?)));
-    let name = match words.iter().position(|word| *word == "--name") {
-        Some(option) => words.get(option + 1),
-        None => words.last().filter(|_| words.contains(&"start")),
+/// Returns the container that the setting `container` or the unit names.
+pub(super) async fn container(facts: &Facts, running: &Running) -> Option<Container> {
+    if facts.target().text("container").is_some() {
+        return facts.container().await.ok().flatten().cloned();
+    }
+    let command = sources::command_line(running.property("ExecStart"));
+    let reference = Reference {
+        engine: None,
+        name: named_in(command)?.to_owned(),
     };
-    name.copied().filter(|_| is_engine)
+    reference.inspect().await.ok()
 }
 
-/// Returns the image of the container that the setting `container` or the unit names.
-pub(super) async fn image(facts: &Facts, running: &Running) -> Option<String> {
-    let command = sources::command_line(running.property("ExecStart"));
-    let name = facts.target().text("container").or(container(command))?;
-    let arguments = [IMAGE_FORMAT, "--", name];
-    match first_line(Tool::DockerInspect, &arguments).await {
-        None => first_line(Tool::PodmanInspect, &arguments).await,
-        found => found,
-    }
+/// Reports how a container's image and settings differ from a snapshot.
+pub(super) fn of_container(service: &ServiceName, old: &Snapshot, new: &Container) -> Vec<Change> {
+    let image = differing(service, IMAGE, &old.image, &Some(new.image.clone()));
+    let settings = old
+        .container
+        .iter()
+        .flat_map(|old| new.definition.changes_since(old));
+    let describe = |(subject, predicate): (String, String)| {
+        compare::change(service, Part::Definition, &subject, &predicate)
+    };
+    image.into_iter().chain(settings.map(describe)).collect()
 }
 
 /// Reports a value that differs, if both are known.
@@ -63,9 +66,9 @@ pub(super) fn differing<T: PartialEq + std::fmt::Display>(
 }
 
 pub(super) const PACKAGE: (Part, &str) = (Part::Release, "package");
-pub(super) const IMAGE: (Part, &str) = (Part::Definition, "container image");
+const IMAGE: (Part, &str) = (Part::Definition, "container image");
 
-/// Compares the image, and the package if the program is among the changed `files`.
+/// Compares the container, and the package if the program is among the changed `files`.
 pub(super) async fn changes(
     facts: &Facts,
     service: &ServiceName,
@@ -80,10 +83,11 @@ pub(super) async fn changes(
         let change = differing(service, PACKAGE, &old.package, &package(program).await);
         found.extend(change.map(|change| Change { at, ..change }));
     }
-    if old.image.is_some() {
-        let change = differing(service, IMAGE, &old.image, &image(facts, running).await);
-        let state = State::Unverified;
-        found.extend(change.map(|change| Change { state, ..change }));
+    if old.image.is_some()
+        && let Some(container) = container(facts, running).await
+    {
+        let (state, changes) = (State::Unverified, of_container(service, old, &container));
+        found.extend(changes.into_iter().map(|change| Change { state, ..change }));
     }
     found
 }
@@ -91,17 +95,4 @@ pub(super) async fn changes(
 pub(super) fn replaced_at(program: &Path, changes: &[Change]) -> Option<hale_model::Timestamp> {
     let is_it = |c: &&Change| c.part == Part::Release && Path::new(&c.subject) == program;
     changes.iter().find(is_it).map(|change| change.at)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_container_engine_names_a_container() {
-        assert_eq!(container("/usr/bin/docker run --name=a b:1"), Some("a"));
-        assert_eq!(container("podman start -a shop"), Some("shop"));
-        assert_eq!(container("/usr/bin/docker run b:1"), None);
-        assert_eq!(container("/usr/bin/gunicorn --name shop"), None);
-    }
 }

@@ -47,6 +47,7 @@ fn is_up(sample: &Sample) -> Option<bool> {
         "health.up" | "systemd.unit_active" | "database.up" | "redis.up" => {
             Some(sample.value > 0.0)
         }
+        "process.container_up" => Some(sample.value > 0.0),
         "check.state" => Some(sample.value == 0.0),
         _ => None,
     }

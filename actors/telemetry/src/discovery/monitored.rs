@@ -83,6 +83,15 @@ pub fn health_urls(config: &TelemetryConfig) -> impl Iterator<Item = (&ServiceNa
     http.chain(curl)
 }
 
+/// Returns whether a PostgreSQL, MySQL or Redis sensor reads `service`.
+pub fn has_database_sensor(config: &TelemetryConfig, service: &ServiceName) -> bool {
+    let postgres = config.postgres.iter().map(|p| &p.service);
+    let mysql = config.mysql.iter().map(|m| &m.service);
+    let redis = config.redis.iter().map(|r| &r.service);
+    let mut read = postgres.chain(mysql).chain(redis).flatten();
+    read.any(|name| name == service)
+}
+
 /// Returns whether a health check, a custom check, or a PostgreSQL or Redis sensor probes `service`.
 pub fn is_probed(config: &TelemetryConfig, service: &ServiceName) -> bool {
     let checks = config.checks.iter().map(|c| &c.service);

@@ -66,6 +66,15 @@ pub fn find_by_name<'a>(
     instances.next().is_none().then_some(first)
 }
 
+/// Returns the unit that is named after a service and runs a container.
+pub fn find_launcher<'a>(service: &str, running: &'a [RunningUnit]) -> Option<&'a RunningUnit> {
+    let launchers = ["docker", "podman", "conmon"];
+    running.iter().find(|unit| {
+        unit.name.strip_suffix(".service") == Some(service)
+            && launchers.iter().any(|name| unit.programs.contains(*name))
+    })
+}
+
 /// Returns the first unit that is named after the service, or that listens on its port and runs
 /// its software.
 pub fn find_by_hints<'a>(

@@ -34,6 +34,7 @@ fn source_of(kind: EventKind) -> EventSource {
         EventKind::HealthCheckFailed | EventKind::CheckFailed => EventSource::Health,
         EventKind::Kernel | EventKind::ProcessOomKilled => EventSource::Kernel,
         EventKind::UnitFailed
+        | EventKind::ContainerFailed
         | EventKind::UnitDown
         | EventKind::UnitSuspended
         | EventKind::UnitOpenFilesExhausted => EventSource::Unit,

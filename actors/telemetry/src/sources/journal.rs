@@ -114,6 +114,18 @@ impl Filter {
             severity: number("PRIORITY").map_or(Severity::Unknown, Severity::of_priority),
             program: program(entry),
         };
+        // An engine gives every line of a container's standard error the priority `err`.
+        if let Some(name) = container(entry) {
+            record.severity = Severity::Unknown;
+            if !matches!(writer, Writer::Remote { .. }) {
+                let service = self.router.services.of_container(name);
+                let of_unit = || self.router.services.of_unit(entry.field("_SYSTEMD_UNIT"));
+                // Docker's unit relays the lines of all containers.
+                let service =
+                    service.or_else(|| of_unit().filter(|_| entry.field("_COMM") == "conmon"));
+                writer = service.map_or(Writer::Program(name), Writer::Service);
+            }
+        }
         // Any user can log under any tag and priority, and must not open incidents in that way.
         if !matches!(writer, Writer::Service(_)) && is_of_user(entry) {
             writer = Writer::Program(USERS);
@@ -145,6 +157,13 @@ impl Filter {
         let service = services.of_unit(unit).or(services.of_process(process));
         Some(service.map_or(Writer::Program(program), Writer::Service))
     }
+}
+
+/// Returns the container whose output an engine that runs as root has relayed.
+fn container(entry: &Entry) -> Option<&str> {
+    let is_engine = matches!(entry.field("_COMM"), "dockerd" | "conmon");
+    let name = entry.field("CONTAINER_NAME");
+    (is_engine && entry.field("_UID") == "0" && !name.is_empty()).then_some(name)
 }
 
 fn is_unprivileged(entry: &Entry) -> bool {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Services {
     units: BTreeMap<String, ServiceName>,
+    containers: BTreeMap<String, ServiceName>,
     /// The processes of services that have no unit.
     processes: BTreeMap<String, ServiceName>,
     programs: BTreeMap<String, ServiceName>,
@@ -52,6 +53,10 @@ impl Services {
                 all.processes.extend(processes);
             }
         }
+        for watched in &config.containers {
+            let name = watched.container.name.clone();
+            all.containers.insert(name, watched.service.clone());
+        }
         let own_names = named.into_iter().map(|s| (s.to_string(), s.clone()));
         all.programs.extend(own_names);
         if let Some(syslog) = &config.syslog {
@@ -63,6 +68,11 @@ impl Services {
     /// Returns the service of a systemd unit.
     pub fn of_unit(&self, unit: &str) -> Option<&ServiceName> {
         self.units.get(unit)
+    }
+
+    /// Returns the service of a container.
+    pub fn of_container(&self, name: &str) -> Option<&ServiceName> {
+        self.containers.get(name)
     }
 
     /// Returns the service without a unit that has a process of this name.

@@ -3,10 +3,12 @@
 use super::Facts;
 use super::error::{ConfigError, invalid};
 use hale_executor::guards::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
+use hale_host::container::{Engine, Reference};
 use hale_model::ServiceName;
 use hale_model::duration;
 use hale_telemetry::config::{
-    DirectoryConfig, HealthConfig, LogConfig, Probe, ServiceConfig, TelemetryConfig,
+    ContainerConfig, DirectoryConfig, HealthConfig, LogConfig, Probe, ServiceConfig,
+    TelemetryConfig,
 };
 use hale_telemetry::discovery::addresses::curl_health_url;
 use serde_json::Value;
@@ -20,6 +22,7 @@ pub(super) struct DeclaredSensors {
     log_path: Option<String>,
     log_dir: Option<PathBuf>,
     unit: Option<String>,
+    container: Option<ContainerConfig>,
 }
 
 fn are_dependencies(list: &Value) -> bool {
@@ -92,8 +95,17 @@ impl DeclaredSensors {
                        http://127.0.0.1:8080/healthz";
             return Err(error("health_url", why));
         }
+        let unknown = || error("container_engine", r#"must be "docker" or "podman""#);
+        let engine = text("container_engine")?.map(|name| Engine::named(&name).ok_or_else(unknown));
+        let engine = engine.transpose()?;
+        let container = text("container")?.map(|name| ContainerConfig {
+            service: service.clone(),
+            container: Reference { engine, name },
+            keep_running: facts.get("keep_running") == Some(&Value::Bool(true)),
+        });
         Ok(Self {
             service,
+            container,
             health_url: text("health_url")?,
             pid_file: text("pid_file")?.map(PathBuf::from),
             log_path: text("log_path")?,
@@ -107,6 +119,10 @@ impl DeclaredSensors {
             let check = self.health_check(telemetry);
             telemetry.health.extend(check);
         }
+        // A unit that runs a container shows its state, and is what restarts it.
+        telemetry.containers.retain(|c| c.service != self.service);
+        let container = self.container.filter(|_| self.unit.is_none());
+        telemetry.containers.extend(container);
         if let Some(path) = self.log_path
             && !telemetry.logs.iter().any(|l| l.path == path)
         {

@@ -4,7 +4,7 @@
 use super::{Config, Facts};
 use hale_model::ServiceName;
 use hale_model::products::{self, MYSQL_PORT, Product};
-use hale_telemetry::config::{HealthConfig, MysqlConfig, ServiceConfig};
+use hale_telemetry::config::{ContainerConfig, HealthConfig, MysqlConfig, ServiceConfig};
 use hale_telemetry::discovery::addresses::{self, LOCALHOST};
 use hale_telemetry::discovery::instances::{self, DeclaredService};
 use hale_telemetry::discovery::running::RunningUnit;
@@ -27,6 +27,12 @@ impl Config {
                 Some((name.clone(), text(facts, SOFTWARE)?.to_owned()))
             });
         let mut software = monitored::software(&self.telemetry);
+        // A name such as `redis` must not select playbooks that act on a server of the host.
+        for ContainerConfig { service, .. } in &self.telemetry.containers {
+            if !monitored::has_database_sensor(&self.telemetry, service) {
+                software.insert(service.clone(), "docker".to_owned());
+            }
+        }
         software.extend(configured);
         software
     }
@@ -145,6 +151,9 @@ impl Config {
             let unit = match text(facts, "unit") {
                 Some(name) => units::find_by_name(name, hints.port, running),
                 None if facts.contains_key("restart_command") => None,
+                None if facts.contains_key("container") => {
+                    units::find_launcher(service.as_str(), running)
+                }
                 None => units::find_by_hints(hints, running),
             };
             if let Some(unit) = unit {
@@ -196,6 +205,7 @@ impl Config {
         }
         tracing::info!(%service, unit, "discovered the service's unit");
         facts.insert("unit".into(), unit.into());
+        self.telemetry.containers.retain(|c| c.service != *service);
         let unit = Some(unit.to_owned());
         let monitored = &mut self.telemetry.services;
         match monitored.iter_mut().find(|s| s.name == *service) {

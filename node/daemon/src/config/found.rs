@@ -6,6 +6,7 @@ use super::{Config, ConfigError, Facts};
 use hale_model::{ServiceName, products};
 use hale_telemetry::discovery::addresses::is_local_host;
 use hale_telemetry::discovery::applications::Application;
+use hale_telemetry::discovery::containers;
 use hale_telemetry::discovery::servers::Server;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -76,6 +77,28 @@ impl Config {
             .filter_map(|f| text(f, "upstream_unit"));
         upstreams.any(|unit| unit == application.unit || unit == application.name())
             || services.any(|service| self.is_same_application(&service, application))
+    }
+
+    /// Like [`Self::covers`], for a container.
+    pub(crate) fn covers_container(&self, found: &containers::Known) -> bool {
+        let no_facts = Facts::new();
+        self.local_services().iter().any(|service| {
+            let facts = self.executor.services.get(service).unwrap_or(&no_facts);
+            if let Some(container) = text(facts, "container") {
+                return container == found.name;
+            }
+            let command = facts.get("restart_command").and_then(Value::as_array);
+            let address = port(facts).map(|port| (text(facts, "host").map(str::to_owned), port));
+            let url = text(facts, "url").and_then(host_and_port);
+            let url = url.map(|(host, port)| (Some(host), u64::from(port)));
+            let is_reached = address.into_iter().chain(url).any(|(host, port)| {
+                found.ports.iter().any(|own| u64::from(*own) == port)
+                    && self.is_local(host.as_deref(), &BTreeSet::new())
+            });
+            is_reached
+                || service.as_str() == found.name
+                || command.is_some_and(|words| words.iter().any(|word| *word == found.name))
+        })
     }
 
     fn is_same_application(&self, service: &ServiceName, found: &Application) -> bool {
@@ -285,6 +308,30 @@ mod tests {
         ] {
             let config = config(&format!("[services.store]\n{setting}"));
             assert_eq!(config.covers_application(&shop), is_covered, "{setting}");
+        }
+    }
+
+    #[test]
+    fn a_container_implies_its_sensor_and_product_unless_the_configuration_describes_it() {
+        let cache = containers::Known {
+            service: "redis".into(),
+            name: "redis".into(),
+            ports: [7000].into(),
+            log: Some("/var/lib/docker/containers/0f/*-json.log".into()),
+            ..containers::Known::default()
+        };
+        let found = config("").with_found(&[cache.sections()]).unwrap();
+        assert!(matches!(&found.telemetry.containers[..], [c] if c.container.name == "redis"));
+        assert_eq!(Vec::from_iter(found.software().into_values()), ["docker"]);
+        for (setting, is_covered) in [
+            ("container = 'redis'", true),
+            ("port = 7000", true),
+            ("restart_command = ['docker', 'restart', 'redis']", true),
+            ("health_url = 'http://web-2:7000/up'", false),
+            ("container = 'shop'", false),
+        ] {
+            let config = config(&format!("[services.store]\n{setting}"));
+            assert_eq!(config.covers_container(&cache), is_covered, "{setting}");
         }
     }
 

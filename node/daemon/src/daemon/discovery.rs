@@ -6,6 +6,7 @@ use crate::storage::data_dir::{self, DataDir};
 use crate::support::now;
 use hale_model::ledger::MAX_SERVICES;
 use hale_telemetry::discovery::applications::{Application, MAX_APPLICATIONS};
+use hale_telemetry::discovery::containers::{self, MAX_CONTAINERS};
 use hale_telemetry::discovery::scan::{self, Candidate, Listeners};
 use hale_telemetry::discovery::servers::Inventory;
 use hale_telemetry::sources::journal;
@@ -31,6 +32,7 @@ pub struct Discovery {
     /// The result of the last inspection, while it need not be repeated.
     inspected: Option<(Instant, Vec<Candidate>)>,
     listeners: Listeners,
+    engines: containers::Scanner,
 }
 
 /// Returns whether a node discovers. One whose data an earlier version wrote must opt in, so that
@@ -81,6 +83,7 @@ impl Discovery {
         self.scan_applications(configured);
         let delay = configured.telemetry.forget_after.0;
         self.inventory.forget_removed(delay, now());
+        self.scan_containers(configured);
         // The journal and the file disappear for a moment during a restart or a rotation.
         let system_log = system_log(configured).or(self.system_log.take());
         self.system_log = system_log.filter(|_| !configured.has_system_log());
@@ -105,6 +108,26 @@ impl Discovery {
         }
     }
 
+    fn scan_containers(&mut self, configured: &Config) {
+        let mut known = std::mem::take(&mut self.inventory.containers);
+        let mut taken: Vec<String> = self.inventory.names().map(str::to_owned).collect();
+        taken.extend(configured.local_services().iter().map(ToString::to_string));
+        let is_taken = |name: &str| taken.iter().any(|other| other == name);
+        let delay = configured.telemetry.forget_after.0;
+        let mut notes = self.engines.scan(&mut known, is_taken, delay, now());
+        known.retain(|container| !configured.covers_container(container));
+        let limit = MAX_CONTAINERS.min(MAX_SERVICES.saturating_sub(taken.len()));
+        for containers::Known { name, .. } in known.split_off(limit.min(known.len())) {
+            notes.push(format!(
+                "skipped the container {name}: the limit is {limit}; configure it to have it watched"
+            ));
+        }
+        self.inventory.containers = known;
+        for note in notes {
+            self.note(note);
+        }
+    }
+
     fn note(&mut self, note: String) {
         if !self.notes.contains(&note) {
             tracing::debug!("{note}");
@@ -123,6 +146,12 @@ impl Discovery {
             .map(Application::sections);
         servers
             .chain(applications)
+            .chain(
+                self.inventory
+                    .containers
+                    .iter()
+                    .map(containers::Known::sections),
+            )
             .chain(self.system_log.clone())
             .collect()
     }

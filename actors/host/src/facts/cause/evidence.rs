@@ -39,6 +39,10 @@ pub(super) static UNCAUGHT: Pattern = Pattern::new(
 pub(super) struct Evidence {
     pub(super) service: Service,
     pub(super) unit: Option<Unit>,
+    /// Its container, if it has no unit.
+    pub(super) container: Option<crate::container::Container>,
+    /// Whether the incident reports that the container keeps crashing.
+    pub(super) reports_restart_loop: bool,
     pub(super) health: Option<Health>,
     /// When the health check began.
     pub(super) checked_at: Timestamp,

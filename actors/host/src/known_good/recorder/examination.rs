@@ -2,7 +2,8 @@
 
 use super::probation::{Probation, Trial};
 use super::{Outcome, Recorder};
-use crate::facts::{Facts, blocking, health};
+use crate::container::Health;
+use crate::facts::{Facts, blocking, container, health};
 use crate::known_good::adopt::Loads;
 use crate::known_good::capture::{Capture, was_rejected};
 use crate::known_good::running::{CLOCK_TOLERANCE, Running, identity, start_of};
@@ -35,6 +36,13 @@ impl Recorder {
             "" if is_checked || running.main().is_some() => {}
             "" | "inactive" | "failed" => return Ok(Outcome::Idle),
             _ => return Ok(Outcome::Unsettled),
+        }
+        match container::in_place_of_unit(facts).await {
+            Some(container) if container.health == Health::Starting => {
+                return Ok(Outcome::Unsettled);
+            }
+            Some(container) if !container.is_up() => return Ok(Outcome::Idle),
+            _ => {}
         }
         let has_exited =
             running.main().is_none() && !matches!(running.property("MainPID"), "" | "0");

@@ -30,6 +30,9 @@ pub struct Inventory {
     /// The other units that listen, in the same order.
     #[serde(default)]
     pub applications: Vec<Application>,
+    /// The containers, in the same order.
+    #[serde(default)]
+    pub containers: Vec<crate::discovery::containers::Known>,
 }
 
 impl Inventory {
@@ -93,7 +96,9 @@ impl Inventory {
     /// Returns the names of all services.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let servers = self.servers.iter().map(|known| known.name.as_str());
-        servers.chain(self.applications.iter().map(Application::name))
+        let containers = self.containers.iter().map(|known| known.service.as_str());
+        let applications = self.applications.iter().map(Application::name);
+        servers.chain(applications).chain(containers)
     }
 
     /// Forgets the servers that were uninstalled, disabled or masked, or are gone for `delay`.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// The fields that Hale reads. `journalctl` always adds the cursor and the time.
-pub const FIELDS: &str = "MESSAGE,PRIORITY,SYSLOG_FACILITY,SYSLOG_IDENTIFIER,\
+pub const FIELDS: &str = "MESSAGE,PRIORITY,SYSLOG_FACILITY,SYSLOG_IDENTIFIER,CONTAINER_NAME,\
                           _COMM,_HOSTNAME,_MACHINE_ID,_SYSTEMD_UNIT,_TRANSPORT,_UID";
 
 /// A journal entry.

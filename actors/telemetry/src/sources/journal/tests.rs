@@ -56,6 +56,19 @@ fn entries_are_decoded_and_attributed_by_trusted_fields() {
 }
 
 #[test]
+fn a_containers_standard_error_has_the_level_that_its_text_names() {
+    let relayed = |uid: &str, message: &str| {
+        event(&json!({
+            "_SYSTEMD_UNIT": "docker.service", "_COMM": "dockerd", "_UID": uid,
+            "CONTAINER_NAME": "wiki", "MESSAGE": message,
+        }))
+    };
+    assert_eq!(relayed("0", "listening on port 80"), None);
+    assert_eq!(relayed("0", "ERROR: y").as_deref(), Some("journal:wiki y"));
+    assert_eq!(relayed("7", "y").as_deref(), Some("journal:docker y"));
+}
+
+#[test]
 fn hales_own_lines_and_the_kernels_are_ignored() {
     for changes in [
         json!({"_COMM": "hale-0.7"}),

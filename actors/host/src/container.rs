@@ -1,0 +1,222 @@
+//! Reads the containers of the system's Docker and Podman. It never starts an engine.
+
+mod definition;
+mod docker;
+mod launcher;
+mod podman;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub use definition::Definition;
+pub(crate) use launcher::named_in;
+pub use launcher::{is_health_check_unit, launched_by_units};
+pub use podman::monitors as podman_monitors;
+pub use state::{Container, Health, State};
+
+use crate::facts::Target;
+use crate::{Optional, ReadError, proc};
+use hale_model::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::time::SystemTime;
+
+/// The limit for one response of an engine.
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
+/// The maximum number of running containers that are inspected.
+const MAX_LISTED: usize = 256;
+
+/// A container engine.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "the names are those of the products")]
+pub enum Engine {
+    #[default]
+    Docker,
+    Podman,
+}
+
+impl Engine {
+    /// Returns the engine whose command has this name.
+    pub fn named(name: &str) -> Option<Self> {
+        let mut all = [Self::Docker, Self::Podman].into_iter();
+        all.find(|engine| engine.as_str() == name)
+    }
+
+    /// Returns the name of its command.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Docker => "docker",
+            Self::Podman => "podman",
+        }
+    }
+
+    /// Inspects the running containers that no orchestrator owns. This blocks.
+    ///
+    /// # Errors
+    /// [`ReadError::Absent`] if the engine does not run, or why it could not be read.
+    pub fn running(self) -> Result<Vec<Container>, ReadError> {
+        crate::command::block_on(Box::pin(async move {
+            match self {
+                Self::Docker => docker::running().await,
+                Self::Podman => podman::running().await,
+            }
+        }))?
+    }
+}
+
+impl fmt::Display for Engine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// Names a container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reference {
+    /// Its engine. Without one, Docker is asked first and then Podman.
+    pub engine: Option<Engine>,
+    /// Its name, or at least 12 digits of its ID.
+    pub name: String,
+}
+
+impl Reference {
+    /// Returns the container in a service's settings.
+    pub fn of(target: &Target) -> Option<Self> {
+        Some(Self {
+            engine: target.text("container_engine").and_then(Engine::named),
+            name: target.text("container")?.to_owned(),
+        })
+    }
+
+    /// Reads the container.
+    ///
+    /// # Errors
+    /// [`ReadError::Absent`] if it does not exist or its engine does not run.
+    pub async fn inspect(&self) -> Result<Container, ReadError> {
+        let mut found = Box::pin(inspect_all(std::slice::from_ref(self))).await;
+        found.pop().unwrap_or_else(|| Err(not_found(&self.name)))
+    }
+
+    /// Like [`Self::inspect`], for code that is not async.
+    ///
+    /// # Errors
+    /// As for [`Self::inspect`].
+    pub fn inspect_blocking(&self) -> Result<Container, ReadError> {
+        crate::command::block_on(Box::pin(self.inspect()))?
+    }
+
+    async fn in_docker(&self) -> Result<Container, ReadError> {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+        let name = &self.name;
+        if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(is_plain) {
+            let why = format!("`{}` is not a container's name", name.escape_debug());
+            return Err(ReadError::Malformed(why));
+        }
+        match self.engine {
+            Some(Engine::Podman) => Err(not_found(name)),
+            _ => docker::inspect(name).await,
+        }
+    }
+}
+
+/// Reads containers, and returns one result for each. Podman is run once for all of them.
+pub async fn inspect_all(wanted: &[Reference]) -> Vec<Result<Container, ReadError>> {
+    let mut results: Vec<Result<Container, ReadError>> = vec![];
+    for reference in wanted {
+        results.push(match results.last() {
+            Some(Err(error @ ReadError::TimedOut(_)))
+                if reference.engine != Some(Engine::Podman) =>
+            {
+                Err(error.clone())
+            }
+            _ => Box::pin(reference.in_docker()).await,
+        });
+    }
+    let mut remaining = vec![];
+    for (reference, result) in wanted.iter().zip(&mut results) {
+        let is_absent = result.as_ref().is_err_and(ReadError::is_absent);
+        if is_absent && reference.engine != Some(Engine::Docker) {
+            remaining.push((reference.name.as_str(), result));
+        }
+    }
+    if remaining.is_empty() {
+        return results;
+    }
+    let names: Vec<&str> = remaining.iter().map(|(name, _)| *name).collect();
+    let found = Box::pin(podman::inspect(&names)).await.optional();
+    for (name, result) in remaining {
+        match &found {
+            Ok(found) => {
+                if let Some(container) = found.iter().flatten().find(|c| c.is_named(name)) {
+                    *result = Ok(container.clone());
+                }
+            }
+            Err(error) => *result = Err(error.clone()),
+        }
+    }
+    results
+}
+
+impl Container {
+    /// Returns its processes, including those that `exec` started. This blocks.
+    ///
+    /// # Errors
+    /// If the host's processes cannot be listed.
+    pub fn pids(&self) -> Result<Vec<i32>, ReadError> {
+        if self.pid <= 0 {
+            return Ok(vec![]);
+        }
+        let mut pids = proc::select(|pid| self.contains(proc::of(pid)))?;
+        // A container can run without a control group of its own.
+        pids.retain(|pid| *pid != self.pid);
+        pids.insert(0, self.pid);
+        Ok(pids)
+    }
+
+    /// Returns whether a process is in the container's control group.
+    ///
+    /// # Errors
+    /// If the process's groups cannot be read.
+    pub fn contains(&self, process: proc::ProcessDir) -> Result<bool, ReadError> {
+        let is_own = |group: &String| group.contains(&self.id) && !group.contains("conmon");
+        Ok(process.cgroups()?.iter().any(is_own))
+    }
+
+    /// Returns its latest output since a time, from both streams, oldest first.
+    ///
+    /// # Errors
+    /// If the engine cannot be read, or its logging driver keeps no lines.
+    pub async fn log(
+        &self,
+        since: Timestamp,
+        max_lines: usize,
+    ) -> Result<Vec<(Timestamp, String)>, ReadError> {
+        let text = match self.engine {
+            Engine::Docker => Box::pin(docker::log(self, max_lines)).await?,
+            Engine::Podman => Box::pin(podman::log(self, max_lines)).await?,
+        };
+        Ok(timed_lines(&text, since))
+    }
+}
+
+/// Parses lines that start with a timestamp.
+fn timed_lines(text: &str, since: Timestamp) -> Vec<(Timestamp, String)> {
+    let parse = |line: &str| {
+        let (time, text) = line.split_once(' ')?;
+        Some((time.parse::<Timestamp>().ok()?, text.to_owned()))
+    };
+    let mut lines: Vec<_> = text.lines().filter_map(parse).collect();
+    lines.retain(|(at, _)| *at >= since);
+    lines.sort_by_key(|(at, _)| *at);
+    lines
+}
+
+fn not_found(name: &str) -> ReadError {
+    ReadError::Absent(format!("there is no container {name}"))
+}
+
+fn now() -> Timestamp {
+    crate::facts::log::timestamp(SystemTime::now())
+}

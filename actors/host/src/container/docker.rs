@@ -1,0 +1,162 @@
+//! Reads Docker through its socket, and only while the daemon serves it. systemd starts the daemon
+//! for any other connection, even for one that arrives while it shuts down.
+
+use super::state::{orchestrator, text};
+use super::{Container, Engine, MAX_LISTED, MAX_RESPONSE_BYTES, State, not_found, now};
+use crate::facts::blocking;
+use crate::proc::{self, net};
+use crate::{Optional, ReadError, path};
+use hale_model::sync::lock;
+use serde_json::Value;
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+const SOCKET: &str = "/run/docker.sock";
+const TIMEOUT: Duration = Duration::from_secs(6);
+/// The length of the header that precedes each part of a multiplexed log.
+const FRAME_HEADER_BYTES: usize = 8;
+
+/// The daemon's process, and the number and inode of its listening socket.
+static LISTENER: Mutex<Option<(i32, i32, u64)>> = Mutex::new(None);
+
+/// Returns whether a daemon holds the socket. This blocks.
+fn is_serving() -> Result<bool, ReadError> {
+    if path::is_absent(SOCKET) {
+        return Ok(false);
+    }
+    let known = *lock(&LISTENER);
+    if let Some((pid, number, inode)) = known
+        && proc::of(pid)
+            .descriptor(number)
+            .is_ok_and(|d| d.socket_inode() == Some(inode))
+    {
+        return Ok(true);
+    }
+    let listening = net::listening_unix_paths()?;
+    let is_it = |inode: &u64| {
+        listening
+            .get(inode)
+            .is_some_and(|p| p.ends_with("run/docker.sock"))
+    };
+    for pid in proc::select(|pid| Ok(proc::of(pid).name()? == "dockerd"))? {
+        let descriptors = match proc::of(pid).descriptors() {
+            // A member of the group `docker` may use the socket without seeing who holds it.
+            Err(ReadError::Denied(_)) => return Ok(true),
+            other => other.optional()?.unwrap_or_default(),
+        };
+        for descriptor in descriptors {
+            if let Some(inode) = descriptor.socket_inode().filter(is_it) {
+                *lock(&LISTENER) = Some((pid, descriptor.number, inode));
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+async fn get(resource: &str) -> Result<Vec<u8>, ReadError> {
+    if !blocking(is_serving).await?? {
+        return Err(ReadError::Absent("Docker is not running".into()));
+    }
+    // With HTTP/1.0, the body is not chunked and ends with the connection.
+    let request = format!("GET {resource} HTTP/1.0\r\nHost: docker\r\n\r\n");
+    let exchange = async {
+        let mut stream = path::connect(SOCKET).await?;
+        stream.write_all(request.as_bytes()).await?;
+        let mut response = vec![];
+        let mut bounded = stream.take(MAX_RESPONSE_BYTES as u64);
+        bounded.read_to_end(&mut response).await?;
+        Ok::<_, std::io::Error>(response)
+    };
+    let late = || format!("Docker did not respond within {} s", TIMEOUT.as_secs());
+    let response = tokio::time::timeout(TIMEOUT, exchange).await;
+    let response = response.map_err(|_| ReadError::TimedOut(late()))?;
+    body(&response.map_err(|e| ReadError::io(SOCKET, &e))?).map(<[u8]>::to_vec)
+}
+
+/// Returns the body of a successful response.
+pub(super) fn body(response: &[u8]) -> Result<&[u8], ReadError> {
+    let end = response.windows(4).position(|bytes| bytes == b"\r\n\r\n");
+    let end = end.ok_or_else(|| ReadError::malformed("Docker's response", "it is incomplete"))?;
+    let (head, body) = response.split_at(end + 4);
+    let head = String::from_utf8_lossy(head);
+    let status = head.split(' ').nth(1).unwrap_or_default();
+    if status == "200" {
+        return Ok(body);
+    }
+    let error = json(body).unwrap_or_default();
+    let message = text(&error["message"]).unwrap_or("no reason is given");
+    let message = format!("Docker responds with status {status}: {message}");
+    Err(match status {
+        "404" => ReadError::Absent(message),
+        "401" | "403" => ReadError::Denied(message),
+        _ => ReadError::Unreadable(message),
+    })
+}
+
+fn json(bytes: &[u8]) -> Result<Value, ReadError> {
+    serde_json::from_slice(bytes).map_err(|e| ReadError::malformed("Docker's response", e))
+}
+
+pub(super) async fn inspect(name: &str) -> Result<Container, ReadError> {
+    let inspected = json(&get(&format!("/containers/{name}/json")).await?)?;
+    let status = text(&inspected["State"]["Status"]).map(State::parse);
+    let beside = text(&inspected["HostnamePath"]).filter(|_| status == Some(State::Exited));
+    let is_requested = match beside.zip(text(&inspected["Id"])) {
+        Some((file, id)) => {
+            let (file, id) = (file.to_owned(), id.to_owned());
+            blocking(move || was_stop_requested(Path::new(&file), &id)).await?
+        }
+        None => None,
+    };
+    let container = Container::parse(Engine::Docker, &inspected, is_requested, now());
+    let container = container
+        .ok_or_else(|| ReadError::malformed("Docker's response", "it has no container"))?;
+    match container.is_named(name) {
+        true => Ok(container),
+        false => Err(not_found(name)),
+    }
+}
+
+/// Reads the flag by which the daemon implements `unless-stopped`. Its API lacks the flag, and it
+/// keeps only the latest 256 events. `file` is in the directory of this or another container.
+pub(super) fn was_stop_requested(file: &Path, id: &str) -> Option<bool> {
+    let stored = file.parent()?.parent()?.join(id).join("config.v2.json");
+    json(&path::read(stored).ok()?).ok()?["HasBeenManuallyStopped"].as_bool()
+}
+
+pub(super) async fn running() -> Result<Vec<Container>, ReadError> {
+    let listed = json(&get("/containers/json").await?)?;
+    let listed = listed.as_array().into_iter().flatten();
+    let unowned = listed.filter(|entry| orchestrator(&entry["Labels"]).is_none());
+    let ids: Vec<&str> = unowned.filter_map(|entry| text(&entry["Id"])).collect();
+    let mut containers = vec![];
+    for id in ids.into_iter().take(MAX_LISTED) {
+        containers.extend(Box::pin(inspect(id)).await.optional()?);
+    }
+    Ok(containers)
+}
+
+pub(super) async fn log(container: &Container, max_lines: usize) -> Result<String, ReadError> {
+    let query = format!("stdout=1&stderr=1&timestamps=1&tail={max_lines}");
+    let bytes = get(&format!("/containers/{}/logs?{query}", container.id)).await?;
+    Ok(match container.has_terminal {
+        true => String::from_utf8_lossy(&bytes).into_owned(),
+        false => demultiplex(&bytes),
+    })
+}
+
+/// Returns the frames of both streams as lines. A header ends with the length of its frame.
+pub(super) fn demultiplex(mut bytes: &[u8]) -> String {
+    let mut lines = String::new();
+    while let Some((&[.., a, b, c, d], rest)) = bytes.split_first_chunk::<FRAME_HEADER_BYTES>() {
+        let length = u32::from_be_bytes([a, b, c, d]) as usize;
+        let (frame, rest) = rest.split_at(length.min(rest.len()));
+        lines += String::from_utf8_lossy(frame).trim_end();
+        lines.push('\n');
+        bytes = rest;
+    }
+    lines
+}
