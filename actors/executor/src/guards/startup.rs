@@ -217,7 +217,22 @@ impl Guards<'_> {
 
     async fn observe(&self, subject: &Subject, status: &Status) -> Observation {
         let (pids, runner) = (status.pids.clone(), runner(&self.stop));
-        Box::pin(Observation::of(&subject.config, &status.unit, pids, runner)).await
+        let unhealthy_for = status.startup.unhealthy_for.unwrap_or(Duration::MAX);
+        let observation =
+            Observation::of(&subject.config, &status.unit, pids, unhealthy_for, runner);
+        let mut seen = Box::pin(observation).await;
+        if seen.awaits_response && status.unit.is_job() {
+            seen.awaits_response = !Box::pin(self.hangs_in_a_call(subject)).await;
+        }
+        seen
+    }
+
+    /// Returns whether a job is overdue, and waits only for a server that is not a database. If that
+    /// cannot be read, its request still counts as progress.
+    async fn hangs_in_a_call(&self, subject: &Subject) -> bool {
+        let facts = self.facts_about(subject);
+        matches!(facts.job().await, Ok(Some(job)) if job.is_overdue())
+            && matches!(facts.worker().await, Ok(Some(worker)) if worker.request.is_some())
     }
 
     /// A run for a service that has become healthy is no longer needed, unless an operator started it.

@@ -22,6 +22,9 @@ const MAX_RUN_ENTRIES: usize = 200;
 const MAX_LOG_LINES: usize = 15;
 const MAX_LOG_BYTES: usize = 16 << 10;
 const SIGKILL: u64 = 9;
+/// A run is overdue after this multiple of the longest of at least this many earlier runs.
+const OVERDUE_FACTOR: f64 = 10.0;
+const MIN_COMPARED_RUNS: u64 = 2;
 
 static BACKUP_NAME: Pattern = Pattern::new(
     "(^|[^a-z])(back-?ups?|(my|mysql|maria|mariadb|mongo|ldap|db|database|sql|pg)?dump(s|all)?|\
@@ -112,6 +115,12 @@ fn failure_of(unit: Option<&Unit>, logged: Option<Failure>) -> Failure {
 }
 
 impl Job {
+    /// Returns whether the current run has taken far longer than any of several earlier ones.
+    pub fn is_overdue(&self) -> bool {
+        self.recent_runs >= MIN_COMPARED_RUNS
+            && self.running_seconds > OVERDUE_FACTOR * self.longest_run_seconds.max(1.0)
+    }
+
     fn of(unit: &Unit, durations: &[Duration], now: Duration) -> Self {
         let started = unit.shown.number("InactiveExitTimestampMonotonic");
         let started = started
@@ -214,6 +223,22 @@ mod tests {
 {"MESSAGE_ID":"d9b373ed55a64feb8242e02dbe79a49c","_PID":"1","MESSAGE":"j.service: Failed with result 'exit-code'.","__REALTIME_TIMESTAMP":"1798372397613840"}
 {"__REALTIME_TIMESTAMP":"1798372397613964","_PID":"1","JOB_RESULT":"failed","MESSAGE":"Failed to start j.service.","MESSAGE_ID":"be02cf6855d2428ba40df7e9d022f03d"}
 "#;
+
+    #[test]
+    fn a_run_is_overdue_only_against_several_much_shorter_ones() {
+        let is_overdue = |running_seconds, recent_runs, longest_run_seconds| {
+            let job = Job {
+                running_seconds,
+                recent_runs,
+                longest_run_seconds,
+                ..Job::default()
+            };
+            job.is_overdue()
+        };
+        assert!(is_overdue(11.0, 2, 0.2) && is_overdue(700.0, 9, 60.0));
+        assert!(!is_overdue(5.0, 9, 0.2) && !is_overdue(500.0, 9, 60.0));
+        assert!(!is_overdue(9000.0, 1, 0.2));
+    }
 
     #[test]
     fn the_last_run_begins_at_the_last_start() {

@@ -38,7 +38,7 @@ pub struct Observation {
     /// The bytes moved on each connection that it opened.
     moved: BTreeMap<String, u64>,
     /// Whether a server is working on one of its requests.
-    awaits_response: bool,
+    pub awaits_response: bool,
     /// Why its journal, files or processes could not be read.
     pub unread_work: Option<ReadError>,
     /// Why its connections could not be read.
@@ -46,14 +46,22 @@ pub struct Observation {
 }
 
 impl Observation {
-    /// Observes what can be read of a service. `unit` is empty if the service has none.
-    pub async fn of(service: &Target, unit: &Properties, pids: Vec<i32>, runner: Runner) -> Self {
+    /// Observes what can be read of a service. `unit` is empty if the service has none. A recovery
+    /// that it logged before it was last healthy, `unhealthy_for` ago, is over.
+    pub async fn of(
+        service: &Target,
+        unit: &Properties,
+        pids: Vec<i32>,
+        unhealthy_for: Duration,
+        runner: Runner,
+    ) -> Self {
         let (paths, own) = (Paths::of(service, unit), pids.iter().copied().collect());
         let url = service
             .text("health_url")
             .filter(|_| !crate::traffic::is_deadlocked(&pids));
         let on_disk = work::scan("its files", move || {
-            let lines = paths.recent_lines(MAX_LINE_AGE, MAX_LINES);
+            let lines =
+                paths.recent_lines(MAX_LINE_AGE, unhealthy_for.max(MAX_LINE_AGE), MAX_LINES);
             Ok((Usage::of(&pids, &paths), lines))
         });
         let (on_disk, journal, response, connections) = tokio::join!(

@@ -1,6 +1,6 @@
 //! Reads a service's resource usage, data files and log files.
 
-use crate::facts::Target;
+use crate::facts::{Target, log};
 use crate::path::{self, Last};
 use crate::proc::{self, data_files::is_outside_data};
 use crate::{Optional, Properties, ReadError, files};
@@ -42,22 +42,24 @@ impl Paths {
         }
     }
 
-    /// Returns the last lines of each log that was written within `recent`.
-    pub(super) fn recent_lines(&self, recent: Duration, lines: usize) -> Vec<String> {
+    /// Returns the last lines of each log that was written within `recent`, up to an age of `max_age`.
+    pub(super) fn recent_lines(
+        &self,
+        recent: Duration,
+        max_age: Duration,
+        lines: usize,
+    ) -> Vec<String> {
         let is_recent = |at: &SystemTime| at.elapsed().is_ok_and(|age| age < recent);
         let logs = files_below(&self.logs)
             .into_iter()
             .filter(|(_, at)| is_recent(at));
-        logs.filter_map(|(path, _)| tail(&path, lines))
-            .flatten()
-            .collect()
+        let tail = |(path, modified): (PathBuf, SystemTime)| {
+            let bytes = files::read_end(&path, TAIL_BYTES)?;
+            let all = log::lines_within(&String::from_utf8_lossy(&bytes), modified, max_age);
+            Some(all.into_iter().rev().take(lines))
+        };
+        logs.filter_map(tail).flatten().collect()
     }
-}
-
-fn tail(path: &Path, lines: usize) -> Option<Vec<String>> {
-    let bytes = files::read_end(path, TAIL_BYTES)?;
-    let text = String::from_utf8_lossy(&bytes);
-    Some(text.lines().rev().take(lines).map(str::to_owned).collect())
 }
 
 /// Returns the regular files at or below the roots with their modification times.
@@ -162,5 +164,25 @@ impl Usage {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_line_does_not_make_the_old_ones_recent() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let text = "10:00:00 LOG:  redo starts at 0/1\n11:00:00 ERROR:  permission denied\n";
+        std::fs::write(log.path(), text).unwrap();
+        let paths = Paths {
+            data: vec![],
+            logs: vec![log.path().to_owned()],
+        };
+        let minutes = |n: u64| Duration::from_secs(60 * n);
+        let lines = |max_age| paths.recent_lines(minutes(10), max_age, 20);
+        assert_eq!(lines(minutes(10)), ["11:00:00 ERROR:  permission denied"]);
+        assert_eq!(lines(Duration::MAX).len(), 2);
     }
 }

@@ -116,7 +116,7 @@ fn tail(path: &Path, since: Timestamp) -> Option<Vec<Line>> {
 
 /// Dates the last lines of a file. Formats and time zones vary, so this uses only the differences
 /// between their times of day, counted back from the file's modification time.
-fn dated(text: &str, modified: Timestamp) -> Vec<Line> {
+pub(super) fn dated(text: &str, modified: Timestamp) -> Vec<Line> {
     let (mut lines, mut undated) = (vec![], vec![]);
     let (mut at, mut later) = (modified, None);
     let line = |at, text: &str| Line {
