@@ -11,7 +11,7 @@ NOBODY = 65534
 
 
 class Hale:
-    def __init__(self, tenant, role="writer", watches=True, has_kubectl=True):
+    def __init__(self, tenant, role="writer", watches=True, has_kubectl=True, experimental=()):
         self.tenant, cluster = tenant, tenant.cluster
         self.directory = cluster.directory / tenant.name
         self.directory.mkdir()
@@ -24,6 +24,7 @@ class Hale:
             listen = "{self.address}"
             data_dir = "{self.directory}/data"
             [playbooks]
+            experimental = {json.dumps(experimental)}
             {f'directory = "{library}"' if library.exists() else ""}
             [telemetry]
             interval = "5s"
@@ -63,7 +64,7 @@ class Hale:
     def cli(self, *arguments):
         return run("env", f"HALE_DATA_DIR={self.directory}/data", self.program, *arguments)
 
-    def alert(self, name, status="firing", **labels):
+    def alert(self, name, /, status="firing", **labels):
         """Posts an alert with the labels that kube-prometheus adds for kube-state-metrics."""
         exporter = {"job": "kube-state-metrics", "service": "kube-state-metrics"}
         exporter |= {"instance": "192.0.2.7:8080", "pod": "kube-state-metrics-0"}
@@ -87,10 +88,16 @@ class Hale:
 
     def approve_once(self, playbook):
         """Approves the one request, and waits until its run has succeeded."""
+        self.approve(playbook)
+        self.succeeds()
+
+    def approve(self, playbook):
         pending = self.requested(playbook)
         (self.directory / "request.txt").write_text(self.cli("approve"))
         self.cli("approve", pending["id"])
-        ended = ("success", "failed", "rolled_back", "self_resolved")
+
+    def succeeds(self):
+        ended = ("success", "failed", "rolled_back", "aborted")
         wait_for("the run ends", lambda: any(r["outcome"] in ended for r in self.incidents()))
         outcomes = [row["outcome"] for row in self.incidents()]
         require(outcomes == ["success"], f"the outcomes are {outcomes}")

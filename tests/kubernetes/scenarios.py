@@ -143,7 +143,7 @@ def check_the_default_role_cannot_write(tenant, start):
 def check_a_missing_kubectl_is_named(tenant, start):
     hale = start(has_kubectl=False)
     release_broken_image(tenant)
-    hale.escalates("kubectl")
+    hale.escalates("kubectl is not installed")
 
 
 def check_an_alert_alone_names_its_container(tenant, start):
@@ -165,4 +165,65 @@ def check_false_reports_change_nothing(tenant, start):
     }
     tenant.create("Event", "false", **event)
     hale.alert("KubeDeploymentRolloutStuck", deployment="web")
-    hale.escalates("web")
+    hale.escalates("knows no fix that applies")
+
+
+# In the rest, the test plays the controller. They check Hale's requests, and prove no playbook.
+
+
+def check_flux_is_told_to_reset_its_retries(tenant, start):
+    hale = start(experimental=["gitops_sync_retry"])
+    tenant.create_custom(
+        "HelmRelease", "web", status={"conditions": [{"type": "Ready", "status": "False"}]}
+    )
+    hale.alert(
+        "FluxReconciliationFailure", kind="HelmRelease", name="web", exported_namespace=tenant.name
+    )
+    hale.approve("gitops_sync_retry")
+    asked = wait_for(
+        "Hale asks", lambda: tenant.get("HelmRelease", "web")["metadata"].get("annotations")
+    )
+    require(asked["reconcile.fluxcd.io/resetAt"] == asked["reconcile.fluxcd.io/requestedAt"], asked)
+    tenant.patch("HelmRelease", "web", status={"conditions": [{"type": "Ready", "status": "True"}]})
+    hale.succeeds()
+
+
+def check_a_hanging_argo_sync_is_ended_and_repeated(tenant, start):
+    hale = start(experimental=["gitops_sync_retry"])
+
+    def status(sync, phase):
+        return {
+            "sync": {"status": sync},
+            "operationState": {"phase": phase},
+            "health": {"status": "Healthy"},
+        }
+
+    def phase():
+        return tenant.get("Application", "web")["status"]["operationState"]["phase"]
+
+    hanging = {"operation": {"sync": {}}, "status": status("OutOfSync", "Running")}
+    tenant.create_custom("Application", "web", spec={"syncPolicy": {"automated": {}}}, **hanging)
+    hale.alert("ArgoCdAppOutOfSync", name="web", exported_namespace=tenant.name)
+    hale.approve("gitops_sync_retry")
+    wait_for("Hale ends the sync", lambda: phase() == "Terminating")
+    tenant.patch("Application", "web", operation=None, status=status("OutOfSync", "Failed"))
+    wait_for("Hale starts another", lambda: "operation" in tenant.get("Application", "web"))
+    tenant.patch("Application", "web", operation=None, status=status("Synced", "Succeeded"))
+    hale.succeeds()
+
+
+def check_a_claim_of_any_size_grows_by_half(tenant, start):
+    hale, kind = start(experimental=["k8s_pvc_expand"]), "PersistentVolumeClaim"
+    storage = {"metadata": {"name": "disk"}, "provisioner": "test", "allowVolumeExpansion": True}
+    tenant.cluster.api("POST", "apis/storage.k8s.io/v1/storageclasses", storage)
+    spec = {"storageClassName": "disk", "accessModes": ["ReadWriteOnce"]}
+    tenant.create(kind, "data", spec=spec | {"resources": {"requests": {"storage": "7Gi"}}})
+    tenant.patch(kind, "data/status", status={"phase": "Bound", "capacity": {"storage": "7Gi"}})
+    hale.alert("KubePersistentVolumeFillingUp", persistentvolumeclaim="data")
+    hale.approve("k8s_pvc_expand")
+    grown = {"storage": "11Gi"}
+    wait_for(
+        "Hale asks", lambda: tenant.get(kind, "data")["spec"]["resources"]["requests"] == grown
+    )
+    tenant.patch(kind, "data/status", status={"capacity": grown})
+    hale.succeeds()

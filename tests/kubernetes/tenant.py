@@ -14,6 +14,8 @@ UNREADY = {"ready": False, "state": {"running": {}}}
 GROUPS = {
     "Deployment": "apps/v1",
     "CronJob": "batch/v1",
+    "Application": "argoproj.io/v1",
+    "HelmRelease": "helm.toolkit.fluxcd.io/v1",
     "HorizontalPodAutoscaler": "autoscaling/v2",
 }
 
@@ -123,6 +125,28 @@ class Tenant:
         if self.written.get(path) != status:
             self.cluster.api("PATCH", f"{path}/status", {"status": status})
             self.written[path] = status
+
+    def create_custom(self, kind, name, **fields):
+        """Defines a kind without a schema or a controller, and creates an object of it."""
+        group, plural = GROUPS[kind].split("/")[0], f"{kind.lower()}s"
+        schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+        version = {
+            "name": "v1",
+            "served": True,
+            "storage": True,
+            "schema": {"openAPIV3Schema": schema},
+        }
+        names = {"kind": kind, "plural": plural}
+        spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
+        definition = {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
+        self.cluster.api(
+            "POST", "apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition
+        )
+        body = {"apiVersion": GROUPS[kind], "kind": kind, "metadata": {"name": name}, **fields}
+        wait_for(f"{kind} is served", lambda: self.cluster.api("POST", self.path(kind), body))
+
+    def patch(self, kind, name, **fields):
+        self.cluster.api("PATCH", self.path(kind, name), fields)
 
     def serve_metric(self, name, value):
         """Serves a constant to the autoscaler, as an adapter for external metrics does."""

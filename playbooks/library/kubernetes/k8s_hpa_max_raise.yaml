@@ -24,7 +24,7 @@ metadata:
   max_route: ask
   scope: service
   max_duration: 20m
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/tasks/run-application/horizontal-pod-autoscale/
 

@@ -26,7 +26,7 @@ metadata:
       - "back-off pulling image"
   scope: service
   max_duration: 20m
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/concepts/containers/images/#imagepullbackoff
     - https://kubernetes.io/docs/tasks/debug/debug-cluster/crictl/

@@ -30,7 +30,7 @@ metadata:
       - "kubejob(failed|notcompleted|completion)"
   scope: service
   max_duration: 1h
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/concepts/workloads/controllers/job/
     - https://kubernetes.io/docs/reference/kubectl/generated/kubectl_create/kubectl_create_job/

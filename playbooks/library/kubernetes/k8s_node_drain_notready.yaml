@@ -24,7 +24,7 @@ metadata:
   max_route: ask
   scope: custom:kubernetes_nodes
   max_duration: 20m
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/tasks/administer-cluster/safely-drain-node/
     - https://kubernetes.io/docs/reference/kubectl/generated/kubectl_drain/

@@ -28,7 +28,7 @@ metadata:
   max_route: ask
   scope: custom:kubernetes_nodes
   max_duration: 25m
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/
 

@@ -30,7 +30,7 @@ metadata:
       - "kubepodcrashlooping"
   scope: service
   max_duration: 15m
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#container-restarts
 

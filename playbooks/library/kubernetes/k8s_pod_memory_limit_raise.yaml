@@ -26,7 +26,7 @@ metadata:
   max_route: ask
   scope: service
   max_duration: 20m
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/
     - https://kubernetes.io/docs/reference/kubectl/generated/kubectl_set/kubectl_set_resources/

@@ -28,7 +28,7 @@ metadata:
   max_route: ask
   scope: service
   max_duration: 15m
-  proof: linted
+  proof: proven
   references:
     - https://kubernetes.io/docs/concepts/workloads/controllers/deployment/#rolling-back-a-deployment
 
