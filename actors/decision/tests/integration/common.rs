@@ -335,7 +335,6 @@ pub(crate) fn library() -> Vec<Entry> {
         changes: vec![],
         holders: vec![],
         is_ranked: true,
-        is_experimental: false,
         remedy: match s.name {
             "service_restart" => Remedy::GenericRestart,
             _ => Remedy::Other,
