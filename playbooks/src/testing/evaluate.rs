@@ -241,7 +241,10 @@ impl<'a> Run<'a> {
             Err(e) => return error(e.to_string()),
             Ok(None) => match (self.render(&step.action).1, given) {
                 (Some(why), _) => return error(why),
-                (None, Some(result)) => (true, with_stored_names(result)),
+                (None, Some(result)) => match self.is_success(step, result) {
+                    Ok(succeeds) => (succeeds, with_stored_names(result)),
+                    Err(e) => return error(e.to_string()),
+                },
                 (None, None) => return (Verdict::NeedsHost, None),
             },
         };
@@ -250,6 +253,23 @@ impl<'a> Run<'a> {
             None => Verdict::Holds(succeeds),
         };
         (verdict, Some(result))
+    }
+
+    /// Returns whether a step succeeds with a result from the case, before its `expect` is applied.
+    fn is_success(&self, step: &Step, result: &Value) -> Result<bool, EvalError> {
+        Ok(match &step.action {
+            Action::Command(command) => (result["exit"].as_i64())
+                .is_none_or(|exit| command.expect_exit.iter().any(|e| i64::from(*e) == exit)),
+            Action::Service(_) => result["valid"] != false || step.expect.is_some(),
+            Action::MetricCheck(check) if result["value"].is_number() => {
+                let mut env = self.env.clone();
+                for name in ["value", "sigma", "baseline"] {
+                    env.insert(name.into(), result[name].clone());
+                }
+                check.condition.holds(&env)?
+            }
+            _ => true,
+        })
     }
 
     /// Returns whether an action succeeds, and its result, unless it needs a host.

@@ -1,9 +1,10 @@
 //! Tests of playbooks against recorded facts.
 
 use expect_test::expect;
-use hale_playbooks::testing::{Case, evaluate, is_test_file, read_cases, scaffold};
-use hale_playbooks::{Playbook, built_in, lint, parse};
+use hale_playbooks::testing::{Case, Line, Outcome, evaluate, is_test_file, read_cases, scaffold};
+use hale_playbooks::{Impact, Playbook, built_in, built_in_playbooks, lint, parse, parse_linted};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -117,6 +118,9 @@ fn each_input_changes_the_outcome_as_in_a_run() {
   incident: { recurrence: 4 }
   tags: { team: web }
   expect: { outcome: runs, actions: { kill: kill 7, page: page web } }
+- name: an exit status that is not expected fails the step
+  results: { list: { exit: 1, stdout: "" } }
+  expect: { outcome: fails, because: list }
 - name: a result for an unknown step
   results: { lits: {} }
   expect: { outcome: fails, because: lits }
@@ -192,20 +196,68 @@ fn a_new_playbook_passes_lint_and_its_tests() {
     assert!(scaffold("shop_x", Some("a\"]\nb")).is_err());
 }
 
-#[test]
-fn the_built_in_playbooks_pass_their_test_files() {
+/// Returns the cases in `tests/cases`, by the name of their playbook.
+fn built_in_cases() -> BTreeMap<String, Vec<Case>> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases");
     let read = |file: &str| fs::read_to_string(directory.join(file)).map_err(|e| e.to_string());
-    let mut tested = 0;
-    for entry in fs::read_dir(&directory).unwrap() {
-        let file = entry.unwrap().file_name().into_string().unwrap();
-        let Some(name) = file.strip_suffix(".test.yaml") else {
-            continue;
-        };
-        let playbook = parse(name, &built_in(name).unwrap()).unwrap();
+    let entries = fs::read_dir(&directory).unwrap();
+    let files = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let of_file = |file: String| {
+        let name = file.strip_suffix(".test.yaml")?.to_owned();
         let cases = read_cases(&file, &read(&file).unwrap(), &read).unwrap();
-        assert_eq!(differences(&playbook, &cases), [""; 0], "{file}");
-        tested += 1;
+        Some((name, cases))
+    };
+    files.filter_map(of_file).collect()
+}
+
+/// Returns whether a case fails once the playbook loses the probe, check or step with this name.
+fn depends_on(playbook: &Playbook, case: &Case, name: &str) -> bool {
+    let (mut playbook, mut case) = (playbook.clone(), case.clone());
+    playbook.diagnose.retain(|probe| probe.step.name != name);
+    (playbook.pre_execution_checks).retain(|check| check.name != name);
+    playbook.steps.retain(|step| step.name != name);
+    case.results.remove(name);
+    !differences(&playbook, &[case]).is_empty()
+}
+
+#[test]
+fn the_built_in_playbooks_pass_their_test_files() {
+    let mut failures = vec![];
+    for (name, cases) in built_in_cases() {
+        let playbook = parse_linted(&built_in(&name).unwrap()).unwrap();
+        let found = differences(&playbook, &cases).into_iter();
+        failures.extend(found.map(|difference| format!("{name}: {difference}")));
     }
-    assert!(tested > 0);
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn every_routine_playbook_has_a_case_that_runs_and_one_that_declines() {
+    let (all, mut missing) = (built_in_cases(), vec![]);
+    for playbook in built_in_playbooks().filter(|p| p.impact == Impact::Routine) {
+        let runs = |case: &Case| {
+            let report = evaluate(&playbook, case);
+            let steps = Vec::from_iter(report.planned_steps());
+            let is_expected = |step: &&Line| depends_on(&playbook, case, &step.name);
+            report.outcome == Outcome::Runs && !steps.is_empty() && steps.iter().all(is_expected)
+        };
+        let declines = |case: &Case| {
+            let report = evaluate(&playbook, case);
+            let is_own = |name: &str| {
+                !name.starts_with("default:")
+                    && name != "severity_warrants_action"
+                    && depends_on(&playbook, case, name)
+            };
+            report.outcome == Outcome::Declines && report.because.as_deref().is_some_and(is_own)
+        };
+        let name = playbook.name.as_str();
+        let cases = all.get(name).map_or(&[][..], Vec::as_slice);
+        if !cases.iter().any(runs) {
+            missing.push(format!("{name}: a case that runs and lists its `steps`"));
+        }
+        if !cases.iter().any(declines) {
+            missing.push(format!("{name}: a case that declines at its own check"));
+        }
+    }
+    assert!(missing.is_empty(), "add to tests/cases: {missing:#?}");
 }

@@ -1,0 +1,24 @@
+defaults:
+  service: { name: shop, unit: shop.service }
+  facts:
+    service: { can_restart: true, is_running: true, is_backend: false, is_proxy: false }
+    unit: { name: shop.service, is_active: true, is_changing: false, is_job: false, load_state: loaded }
+    health: { is_up: false, status: 404 }
+    cause: { kind: unknown, is_confirmed: false }
+    holders: { items: [] }
+
+cases:
+  - name: restarts a service that fails for no known cause
+    expect: { outcome: runs, steps: [restart] }
+
+  - name: does not restart an overloaded service
+    facts: { cause: { kind: busy } }
+    expect: { outcome: declines, because: restart_does_no_harm }
+
+  - name: does not restart while a measured blocker remains
+    facts: { cause: { kind: disk_full, is_confirmed: true } }
+    expect: { outcome: declines, because: no_blocker_remains }
+
+  - name: does not restart a proxy for the errors of its upstream
+    facts: { service: { is_proxy: true }, health: { status: 502 } }
+    expect: { outcome: declines, because: fault_is_its_own }
