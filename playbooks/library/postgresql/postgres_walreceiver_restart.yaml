@@ -10,7 +10,7 @@ metadata:
   tags: [postgresql, replication, standby, lag, walreceiver]
   impact: change
   idempotent: true
-  proof: tested
+  proof: proven
   services: [postgresql]
   not_when:
     - the primary is down

@@ -9,7 +9,7 @@ metadata:
   tags: [systemd, timer, job, hang, stale, overdue]
   impact: routine
   idempotent: true
-  proof: tested
+  proof: proven
   services: []
   not_when:
     - the job fails with an error
