@@ -9,6 +9,7 @@ metadata:
     apache2.service or httpd.service has failed, a segmentation fault of the parent process is
     logged. The configuration passes its test. Restarts httpd and watches until pages are served.
   tags: [apache, httpd, restart, down, hang]
+  proof: proven
   services: [apache, httpd, apache2]
   not_when:
     - Apache syntax error in configuration

@@ -11,6 +11,7 @@ metadata:
   tags: [apache, httpd, workers, MaxRequestWorkers, capacity]
   impact: change
   idempotent: true
+  proof: proven
   services: [apache, httpd, apache2]
   not_when:
     - slowloris or flood from few addresses
@@ -105,6 +106,15 @@ steps:
 
 verification:
   - use: service_is_healthy
+  - name: no_client_waits
+    type: command
+    when: "!has(facts.health) && has(facts.process)"
+    argv: [ss, --no-header, --listening, --numeric, --processes, --tcp, --unix]
+    # The column after the state is the number of connections that no worker has accepted.
+    expect: "!result.stdout.matches('LISTEN +[1-9].*pid=' + string(facts.process.main_pid) + ',')"
+    retries: 10
+    hold: 2s
+  - use: check_passes
 
 rollback:
   - { name: reload_old_config, type: service, operation: reload, timeout: 60s }

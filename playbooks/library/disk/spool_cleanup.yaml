@@ -10,6 +10,7 @@ metadata:
   tags: [disk, spool, queue, cleanup]
   impact: change
   idempotent: true
+  proof: proven
   services: [cups, spool]
   not_when:
     - the spool is a mail queue that is only deferred

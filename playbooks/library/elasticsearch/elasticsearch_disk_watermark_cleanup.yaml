@@ -28,7 +28,7 @@ metadata:
   max_route: ask
   scope: custom:elasticsearch
   max_duration: 15m
-  proof: linted
+  proof: proven
   references:
     - https://www.elastic.co/guide/en/elasticsearch/reference/current/fix-watermark-errors.html
     - https://www.elastic.co/guide/en/elasticsearch/reference/current/indices-delete-index.html

@@ -27,7 +27,7 @@ metadata:
       - "no allocations are allowed due to cluster setting"
   scope: custom:elasticsearch
   max_duration: 25m
-  proof: linted
+  proof: proven
   references:
     - https://www.elastic.co/guide/en/elasticsearch/reference/current/cluster-reroute.html
     - https://www.elastic.co/guide/en/elasticsearch/reference/current/red-yellow-cluster-status.html
@@ -52,6 +52,7 @@ parameters:
 diagnose:
   - name: shards_are_unassigned
     type: command
+    measures: true
     when: >-
       !has(service.url) || service.?port.orValue(0) == 9200 ||
       facts.service.names.exists(name, name.matches('(?i)elastic|opensearch'))

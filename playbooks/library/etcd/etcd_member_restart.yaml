@@ -11,6 +11,7 @@ metadata:
     it is healthy and takes part in proposals. The membership and its data directory are left as
     they are.
   tags: [etcd, member, restart, down]
+  proof: proven
   services: [etcd]
   not_when:
     - no space alarm
@@ -42,13 +43,20 @@ parameters:
     from: service.endpoint
     default: http://127.0.0.1:2379
     pattern: "https?://[A-Za-z0-9.:_-]+"
+  options:
+    type: text_list
+    description: Further options of etcdctl, such as `--cacert`, `--cert` and `--key` for TLS.
+    from: service.etcdctl_options
+    default: []
+
+target: { connect: "${['--endpoints=' + params.endpoint] + params.options}" }
 
 pre_execution_checks:
   - use: service_is_product
     with: { names: etcd }
   - name: member_is_unhealthy
     type: command
-    argv: [etcdctl, "--endpoints=${params.endpoint}", endpoint, health]
+    argv: [etcdctl, "${target.connect}", endpoint, health]
     env: { ETCDCTL_API: "3" }
     expect_exit: 1
     reason: Restarting a healthy member could cost the cluster its quorum.
@@ -56,7 +64,7 @@ pre_execution_checks:
 verification:
   - name: member_is_healthy
     type: command
-    argv: [etcdctl, "--endpoints=${params.endpoint}", endpoint, health]
+    argv: [etcdctl, "${target.connect}", endpoint, health]
     env: { ETCDCTL_API: "3" }
     retries: 30
     retry_delay: 2s

@@ -9,7 +9,7 @@ metadata:
     connections it has until they end.
   tags: [haproxy, maxconn, connections, leak, idle]
   impact: routine
-  proof: tested
+  proof: proven
   idempotent: true
   services: [haproxy]
   signature:

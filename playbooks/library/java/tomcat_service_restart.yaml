@@ -5,11 +5,12 @@ metadata:
   remedy: other
   summary: Record a thread dump, and restart Tomcat after it crashed or stopped responding.
   description: >
-    Tomcat hangs or is gone: all request threads are busy, "All threads (200) are currently busy,
-    waiting" is logged, a deployment ended in "startup failed due to previous errors", the connector
-    times out or refuses connections. Writes a thread dump for the developers, restarts Tomcat, and
-    watches until its application answers.
-  tags: [tomcat, java, threads, hang, restart]
+    Tomcat is gone or hangs: its health check fails with "connection refused" or no answer in time,
+    the systemd unit tomcat.service has failed, its process was killed by a signal or crashed. Or all
+    request threads are busy, "All threads (200) are currently busy, waiting". Writes a thread dump,
+    restarts Tomcat, and watches until its health check holds.
+  tags: [tomcat, java, threads, hang, crash, down, restart]
+  proof: proven
   services: [tomcat]
   aliases: [jetty, jboss, wildfly]
   not_when:
@@ -25,6 +26,7 @@ metadata:
       - { metric: process.instances, direction: below }
       - { metric: systemd.unit_active, direction: below }
     events:
+      - { kind: unit_failed, unit: "*tomcat*" }
       - { kind: health_check_failed, service: "*tomcat*", cause: [refused, reset, timeout] }
     logs:
       - "all threads \\([0-9<*>]+\\) are currently busy"

@@ -10,6 +10,7 @@ metadata:
   tags: [mail, smtp, postfix, queue, deferred]
   impact: routine
   idempotent: true
+  proof: proven
   services: [postfix]
   aliases: [exim, sendmail]
   not_when:
@@ -48,6 +49,12 @@ target: { peer_address: "${params.relay_url == 'none' ? '' : params.relay_url}" 
 diagnose:
   - { name: postfix_is_installed, type: file, path: /etc/postfix/main.cf, expect: result.count > 0 }
   - { name: postfix_runs, type: command, argv: [postfix, status], timeout: 3s }
+  - name: mail_is_deferred
+    type: command
+    measures: true
+    argv: [postqueue, -j]
+    expect: "result.stdout.matches('\"queue_name\": *\"deferred\"')"
+    timeout: 3s
   - { name: relay_is_up, type: condition, when: params.relay_url != 'none', condition: "facts.peers.unavailable == []" }
 
 pre_execution_checks:
@@ -58,18 +65,32 @@ pre_execution_checks:
     condition: facts.peers.unavailable == []
     fail_action: escalate
     reason: While the relay is down, another attempt only delays the next one.
-  - { name: queue, type: command, argv: [postqueue, -j], expect: "result.stdout.contains('deferred')", timeout: 1m }
+  - { name: queue, type: command, argv: [postqueue, -j], timeout: 1m }
+  - name: deferred
+    type: value
+    values:
+      ids: checks.queue.stdout.captures(r'"queue_name":\s*"deferred",\s*"queue_id":\s*"(\w+)"')
+    expect: result.ids != []
+    reason: Of a long queue, the first messages serve as a sample.
+  - { name: directory, type: command, argv: [postconf, -hx, queue_directory], fail_action: escalate }
 
 steps:
   - { name: flush, type: command, argv: [postqueue, -f], timeout: 1m }
 
 verification:
-  - name: queue_shrinks
-    type: command
-    argv: [postqueue, -j]
-    expect: size(result.stdout) + result.dropped_bytes < size(checks.queue.stdout) + checks.queue.dropped_bytes
+  # A flush moves every message to another queue, even if none can be delivered.
+  - name: deferred_mail_leaves
+    type: inspect
+    source: files
+    path: "${['/deferred', '/incoming', '/active'].map(queue, checks.directory.stdout.trim() + queue)}"
+    depth: 3
+    where: item.type == 'file' && item.name in checks.deferred.ids
+    select: item.name
+    expect: result.count < size(checks.deferred.ids)
     timeout: 1m
     retries: 30
     retry_delay: 10s
+    hold: 3s
+  - { use: check_passes, retry_delay: 5s }
 
 no_rollback_reason: Postfix would have made the same attempts later.

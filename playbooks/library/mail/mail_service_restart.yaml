@@ -10,6 +10,7 @@ metadata:
     down", postfix.service has failed, applications log "could not send mail: connection refused". The
     configuration passes its check. Restarts Postfix and checks that it runs again; the queue on disk is kept.
   tags: [mail, smtp, postfix, restart, down]
+  proof: proven
   services: [postfix]
   aliases: [exim, sendmail]
   not_when:

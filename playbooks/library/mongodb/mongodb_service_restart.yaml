@@ -9,6 +9,7 @@ metadata:
     its unit or command and waits until it answers a ping and, in a replica set, is PRIMARY or SECONDARY again.
   tags: [mongodb, restart, crash, down]
   remedy: other
+  proof: proven
   services: [mongodb]
   not_when:
     - WiredTiger metadata corruption
@@ -39,7 +40,9 @@ parameters:
   connect:
     type: text
     description: The URL at which mongosh reaches the server.
-    from: service.mongodb_url
+    from: >-
+      has(service.mongodb_url) ? service.mongodb_url :
+      'mongodb://127.0.0.1:' + string(service.port) + '/admin?serverSelectionTimeoutMS=3000'
     default: mongodb://127.0.0.1:27017/admin?serverSelectionTimeoutMS=3000
     pattern: "mongodb(\\+srv)?://[A-Za-z0-9._:/?&=,@%-]+"
 

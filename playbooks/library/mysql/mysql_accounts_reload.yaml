@@ -11,7 +11,7 @@ metadata:
   tags: [mysql, mariadb, access, privileges, restore]
   impact: change
   idempotent: true
-  proof: linted
+  proof: proven
   services: [mysql, mariadb]
   aliases: [percona]
   not_when:

@@ -10,7 +10,7 @@ metadata:
   tags: [network, route, unreachable, blackhole, blocklist]
   impact: change
   idempotent: true
-  proof: linted
+  proof: proven
   services: []
   not_when: [the link is down or has lost its address, the other host is down]
   signature:

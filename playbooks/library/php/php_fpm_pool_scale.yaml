@@ -11,6 +11,7 @@ metadata:
   tags: [php-fpm, pool, children, max_children, capacity]
   impact: change
   idempotent: true
+  proof: proven
   services: [php-fpm, php]
   not_when:
     - memory of the host is exhausted

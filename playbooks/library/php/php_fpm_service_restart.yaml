@@ -10,6 +10,7 @@ metadata:
     with "exited on signal 11 (SIGSEGV)" one after the other. Restarts PHP-FPM and watches until
     pages are served.
   tags: [php-fpm, restart, down, hang, segfault]
+  proof: proven
   services: [php-fpm, php]
   not_when:
     - server reached max_children setting

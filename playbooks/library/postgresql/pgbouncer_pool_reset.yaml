@@ -10,6 +10,7 @@ metadata:
   tags: [postgresql, pgbouncer, pool, connections]
   impact: change
   idempotent: true
+  proof: proven
   services: [pgbouncer]
   not_when: [PostgreSQL itself is down or has no free slots, all server connections are busy with real work]
   signature:
@@ -25,6 +26,7 @@ metadata:
       - "server_login_retry"
       - "no more connections allowed"
       - "pgbouncer cannot connect to server"
+  requires: [psql]
   max_route: ask
   scope: service
   max_duration: 3m
@@ -33,49 +35,78 @@ metadata:
 parameters:
   console:
     type: text_list
-    description: The options with which psql reaches the admin console, as one of PgBouncer's `admin_users`.
+    description: >-
+      The options with which psql reaches the admin console, as one of PgBouncer's `admin_users`. By default,
+      PgBouncer's own account logs in through the socket, which needs no password.
     from: service.pgbouncer_console
-    default: [-h, /var/run/postgresql, -p, "6432", -U, pgbouncer, -d, pgbouncer]
+    default: []
   database:
     type: text_list
-    description: The options with which psql reaches a database through PgBouncer.
+    description: The options with which psql reaches a database through PgBouncer, to test it afterwards.
     from: service.pgbouncer_client
-    default: [-h, /var/run/postgresql, -p, "6432", -d, postgres]
+    default: []
+
+target:
+  as_owner: >-
+    ${params.console != [] ? [] :
+    ['--reuid=', '--regid='].map(option, option + service.?user.orValue('postgres')) + ['--init-groups']}
+  console: >-
+    ${params.console != [] ? params.console :
+    ['-p', string(service.?port.orValue(6432)), '-U', 'pgbouncer', '-d', 'pgbouncer']}
 
 # `sql_query` cannot reach the admin console, which has no transactions or prepared statements.
 diagnose:
   - name: clients_are_waiting
     type: command
-    argv: [psql, "${params.console}", -XAtw, -c, SHOW POOLS]
-    # The fourth column is cl_waiting.
-    expect: result.stdout.matches('(?m)^[^|]*[|][^|]*[|][0-9]+[|][1-9]')
+    measures: true
+    argv: [setpriv, "${target.as_owner}", --, psql, "${target.console}", -XAtwx, -c, SHOW POOLS]
+    expect: result.stdout.matches('(?m)^cl_waiting[|][1-9]')
     timeout: 3500ms
 
 pre_execution_checks:
   - use: severity_warrants_action
-  - name: console_responds
+  - name: databases
     type: command
-    argv: [psql, "${params.console}", -XAtw, -c, SHOW POOLS]
+    argv: [setpriv, "${target.as_owner}", --, psql, "${target.console}", -XAtwx, -c, SHOW DATABASES]
     fail_action: escalate
+    reason: Configure the service's `port` and `user`, or its `pgbouncer_console`.
+  - name: paused
+    type: value
+    values:
+      names: checks.databases.stdout.captures(r'(?m)^name[|]([\w.-]+)\n(?:.+\n)*paused[|]1$')
 
 steps:
   - name: resume_pools
     type: command
-    reverses: the pools were paused
-    argv: [psql, "${params.console}", -XAtw, -c, RESUME]
+    reverses: the pools may have been paused
+    argv: [setpriv, "${target.as_owner}", --, psql, "${target.console}", -XAtw, -c, RESUME]
     expect_exit: [0, 1]
-    reason: The command exits with 1 if nothing is paused.
+    reason: The command exits with 1 unless the whole pooler is paused.
+  - name: resume_databases
+    type: command
+    when: checks.paused.names != []
+    reverses: a database was paused
+    argv: [setpriv, "${target.as_owner}", --, psql, "${target.console}", -XAtw, --set=ON_ERROR_STOP=1]
+    stdin: ${checks.paused.names.map(name, 'RESUME "' + name + '";')}
   - name: replace_server_connections
     type: command
-    argv: [psql, "${params.console}", -XAtw, -c, RECONNECT]
+    argv: [setpriv, "${target.as_owner}", --, psql, "${target.console}", -XAtw, -c, RECONNECT]
     reason: Each connection is closed when it is released, so no query is interrupted.
 
 verification:
+  - name: no_client_waits_long
+    type: command
+    argv: [setpriv, "${target.as_owner}", --, psql, "${target.console}", -XAtwx, -c, SHOW POOLS]
+    expect: "!result.stdout.matches('(?m)^maxwait[|][1-9]')"
+    retries: 10
+    hold: 3s
   - name: client_is_served
     type: command
+    when: params.database != []
     argv: [psql, "${params.database}", -XAtw, -c, SELECT 1]
     timeout: 10s
     retries: 10
     hold: 2s
+  - use: check_passes
 
 no_rollback_reason: Closed connections cannot be restored, and PgBouncer opens new ones as clients need them.
