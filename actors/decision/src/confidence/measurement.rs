@@ -42,6 +42,7 @@ fn metrics_of(event: &Event) -> &'static [&'static str] {
             "database.connections_utilization",
             "database.connections_refused",
             "mysql.connections_total",
+            "redis.connected_clients",
         ],
         (K::ReplicationFailed, _) => &["mysql.replication_runs", "redis.master_link_up"],
         (K::WalArchivingFailed, _) => &["database.archiver_failures"],
