@@ -24,7 +24,7 @@ metadata:
       - { metric: process.instances, direction: below }
       - { metric: systemd.unit_active, direction: below }
     events:
-      - { kind: unit_failed, unit: elasticsearch.service }
+      - { kind: unit_failed, unit: [elasticsearch.service, opensearch.service] }
     logs:
       - "fatal error in thread \\[.*exiting"
       - "node-left\\["

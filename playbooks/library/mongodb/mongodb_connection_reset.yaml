@@ -10,6 +10,7 @@ metadata:
   tags: [mongodb, connections, leak, pool]
   impact: change
   idempotent: true
+  proof: tested
   services: [mongodb]
   not_when:
     - mongod is down
@@ -35,22 +36,25 @@ parameters:
   connect:
     type: text
     description: The connection string for mongosh.
-    from: service.mongodb_url
+    from: >-
+      has(service.mongodb_url) ? service.mongodb_url :
+      'mongodb://127.0.0.1:' + string(service.port) + '/admin?serverSelectionTimeoutMS=3000'
     default: mongodb://127.0.0.1:27017/admin?serverSelectionTimeoutMS=3000
     pattern: "mongodb(\\+srv)?://[A-Za-z0-9._:/?&=,@%-]+"
 
 diagnose:
   - name: connections_are_exhausted
     type: command
+    measures: true
     when: >-
       facts.service.names.exists(name, name.matches('(?i)mongo')) ||
-      service.?port.orValue(0) == 27017 || has(service.mongo_connect)
+      service.?port.orValue(0) == 27017 || has(service.mongodb_url)
     argv: [mongosh, --quiet, --norc, --json=relaxed, "${params.connect}", --eval, "db.serverStatus().connections"]
     expect_exit: [0, 1]
     expect: >-
       result.exit == 0 ? int(result.stdout.json().available) * 20 < int(result.stdout.json().current) :
       (result.stdout + result.stderr).matches('connection .*closed|ECONNRESET|EPIPE')
-    timeout: 3500ms
+    timeout: 7s
     reason: A server without a free connection refuses mongosh too.
 
 pre_execution_checks:
