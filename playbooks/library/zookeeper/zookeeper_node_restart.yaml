@@ -28,6 +28,7 @@ metadata:
     logs:
       - "it is probably not running"
       - "unable to read additional data from server"
+  proof: proven
   max_duration: 5m
   references:
     - https://zookeeper.apache.org/doc/current/zookeeperAdmin.html
