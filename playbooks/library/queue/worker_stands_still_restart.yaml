@@ -70,9 +70,15 @@ pre_execution_checks:
       '(?i)rate.?limit|back(ing)?.?off|\\b(429|retry(ing)?|sleeping|waiting|until|takes|refused|unreachable)\\b'))
     fail_action: escalate
     reason: A worker that says why it sleeps does so on purpose.
+  - name: period
+    type: value
+    values:
+      elapsed: "facts.worker.state == 'awaiting_response' ? facts.worker.request.seconds : 0"
+      seconds: max([int(params.longest_wait) - int(result.elapsed), int(params.longest_wait) / 2])
+    reason: The age of an unanswered request counts, but the worker is watched for at least half of the time.
   - use: makes_no_progress
     when: params.longest_wait > 0
-    with: { seconds: "${params.longest_wait}" }
+    with: { seconds: "${checks.period.seconds}" }
   - { name: still_stuck, type: condition, condition: facts.worker.state in params.states, fail_action: escalate }
   - use: check_still_fails
   - name: waits_for_no_failed_peer
