@@ -11,7 +11,7 @@ metadata:
     that the other service takes new connections, restarts the consumer, to which the broker hands its message
     again, and waits until the check passes.
   tags: [queue, consumer, worker, backlog, rabbitmq, hang, timeout]
-  proof: tested
+  proof: proven
   services: []
   not_when:
     - has no consumer
