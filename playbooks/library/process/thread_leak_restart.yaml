@@ -10,7 +10,7 @@ metadata:
   tags: [process, threads, leak, restart]
   impact: routine
   idempotent: true
-  proof: tested
+  proof: proven
   services: []
   not_when:
     - fork rejected by pids controller
