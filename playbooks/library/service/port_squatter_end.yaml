@@ -10,7 +10,7 @@ metadata:
   tags: [service, port, bind, address already in use]
   impact: change
   idempotent: true
-  proof: tested
+  proof: proven
   services: []
   not_when: [found left-over process, another service listens on the port]
   signature:
