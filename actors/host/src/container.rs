@@ -55,8 +55,11 @@ impl Engine {
     /// Inspects the running containers that no orchestrator owns. This blocks.
     ///
     /// # Errors
-    /// [`ReadError::Absent`] if the engine does not run, or why it could not be read.
+    /// [`ReadError::Absent`] if the engine is gone, or why it could not be read.
     pub fn running(self) -> Result<Vec<Container>, ReadError> {
+        if self == Self::Docker && !docker::is_serving()? {
+            return Ok(vec![]);
+        }
         crate::command::block_on(Box::pin(async move {
             match self {
                 Self::Docker => docker::running().await,

@@ -30,7 +30,7 @@ metadata:
       - "container(killed|absent)"
   scope: service
   max_duration: 10m
-  proof: linted
+  proof: proven
   references:
     - https://docs.docker.com/reference/cli/docker/container/restart/
     - https://docs.docker.com/reference/dockerfile/#healthcheck

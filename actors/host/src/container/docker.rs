@@ -22,7 +22,7 @@ const FRAME_HEADER_BYTES: usize = 8;
 static LISTENER: Mutex<Option<(i32, i32, u64)>> = Mutex::new(None);
 
 /// Returns whether a daemon holds the socket. This blocks.
-fn is_serving() -> Result<bool, ReadError> {
+pub(super) fn is_serving() -> Result<bool, ReadError> {
     if path::is_absent(SOCKET) {
         return Ok(false);
     }
