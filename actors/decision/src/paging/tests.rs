@@ -256,7 +256,7 @@ fn more_harm_pages_again_and_other_symptoms_of_the_outage_do_not() {
 fn harm_that_takes_the_place_of_an_alert_keeps_its_page() {
     let alert = |urgency| Show("alert:ShopDown", Alert, urgency);
     let paged = [(0, alert(Urgency::Page)), (6, ESCALATE)];
-    let replaced = [(40, alert(Urgency::None)), (40, FAIL)];
+    let replaced = [(40, FAIL), (40, alert(Urgency::None))];
     check(&[paged, replaced].concat(), "page:escalated@8");
 }
 
