@@ -26,9 +26,9 @@ metadata:
       - "fork (bomb|failed)"
       - "PROCS (WARNING|CRITICAL)"
   max_route: ask
-  proof: linted
+  proof: proven
   scope: host
-  max_duration: 3m
+  max_duration: 5m
   references:
     - https://man7.org/linux/man-pages/man2/fork.2.html
 
@@ -55,7 +55,7 @@ diagnose:
   - name: many_processes_share_the_name
     type: process
     recheck: true
-    match: { name: "${params.process}", limit: 1000 }
+    match: { name: "${params.process}" }
     expect: params.process != '' && result.count >= params.many
 
 pre_execution_checks:
@@ -67,20 +67,27 @@ pre_execution_checks:
     reason: The name is unknown, or it is normal for this program to have many processes.
   - name: still_many_processes
     type: process
-    match: { name: "${params.process}", limit: 1000 }
+    match: { name: "${params.process}" }
     expect: result.count >= params.many
 
 steps:
   - name: pause_processes
     type: process
-    match: { name: "${params.process}", limit: 1000 }
+    match: { name: "${params.process}", limit: 50000 }
     operation: signal
     signal: STOP
     fail_action: escalate
     reason: Paused processes cannot fork while the others are ended.
+  - name: pause_new_processes
+    type: process
+    match: { name: "${params.process}", limit: 50000 }
+    operation: signal
+    signal: STOP
+    fail_action: escalate
+    reason: Some were forked between the listing and the signal.
   - name: end_processes
     type: process
-    match: { name: "${params.process}", limit: 1000 }
+    match: { name: "${params.process}", limit: 50000 }
     operation: signal
     signal: TERM
     grace: 1s
@@ -91,13 +98,13 @@ steps:
 verification:
   - name: few_processes_remain
     type: process
-    match: { name: "${params.process}", limit: 1000 }
+    match: { name: "${params.process}" }
     expect: result.count < params.many
     retries: 5
-    hold: 2s
-  - name: fork_succeeds
-    type: command
-    argv: ["true"]
-    timeout: 5s
+    hold: 10s
+    reason: A process that was missed, or a restarted unit, soon multiplies again.
+  - { name: fork_succeeds, type: command, argv: ["true"], timeout: 5s }
+  - use: health_check_recovers
+  - use: check_passes
 
 no_rollback_reason: Ended processes cannot be restored. Any that are left stay paused, so that they cannot fork.
