@@ -11,7 +11,7 @@ metadata:
   tags: [logs, rsyslog, queue, spool, crash, qi]
   impact: change
   idempotent: true
-  proof: tested
+  proof: proven
   services: [rsyslog]
   not_when: [the log server is down, the disk of the logs is full]
   signature:
