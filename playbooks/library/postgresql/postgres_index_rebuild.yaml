@@ -9,7 +9,7 @@ metadata:
   tags: [postgresql, index, reindex, power cut]
   impact: change
   idempotent: true
-  proof: tested
+  proof: proven
   services: [postgresql]
   not_when:
     - a table's own page is invalid, or a checksum is wrong
