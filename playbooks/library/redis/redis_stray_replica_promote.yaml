@@ -22,7 +22,7 @@ metadata:
       - "readonly you can't write against a read.?only replica"
       - "error condition on socket for SYNC: connection refused"
   max_route: execute
-  proof: tested
+  proof: proven
   scope: service
   max_duration: 3m
   references:
