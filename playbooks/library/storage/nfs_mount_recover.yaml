@@ -25,6 +25,7 @@ metadata:
       - "nfs: server .* not responding"
       - "stale (nfs )?file handle"
       - "mount\\.nfs4?: .*(timed out|refused|no route)"
+  proof: proven
   max_route: ask
   scope: host
   max_duration: 10m
@@ -41,39 +42,55 @@ parameters:
     pattern: "/[A-Za-z0-9_.@/-]+"
   server:
     type: text
-    description: The NFS server.
+    description: The NFS server. By default, the one that fstab names.
     from: service.nfs_server
-    pattern: "[A-Za-z0-9_.:-]+"
+    default: ""
+    pattern: "[A-Za-z0-9_.:-]*"
 
 diagnose:
   - name: server_responds
     type: command
+    when: params.server != ''
     argv: [rpcinfo, -T, tcp, "${params.server}", nfs, "4"]
     expect_exit: [0, 1]
     expect: result.exit == 0
     timeout: 3500ms
   - name: is_nfs_mount
     type: command
-    argv: [findmnt, --noheadings, "--types=nfs,nfs4", --output=TARGET, --mountpoint, "${params.mount}"]
+    argv: [findmnt, --fstab, --noheadings, "--types=nfs,nfs4", --output=TARGET, --mountpoint, "${params.mount}"]
     expect_exit: [0, 1]
     expect: result.stdout != ''
-    weight: weak
+  # The client caches listings and attributes, but always asks the server for the free space.
+  - name: mount_fails
+    type: command
+    measures: true
+    argv: [timeout, --foreground, --signal=KILL, "2", stat, --file-system, --format=%T, "${params.mount}"]
+    expect_exit: [0, 1, 137]
+    expect: result.stdout != 'nfs'
+    timeout: 3500ms
 
 pre_execution_checks:
   - use: severity_warrants_action
+  - name: is_in_fstab
+    type: command
+    argv: [findmnt, --fstab, --noheadings, "--types=nfs,nfs4", --output=SOURCE, --mountpoint, "${params.mount}"]
+    expect: result.stdout != ''
+    fail_action: escalate
   - name: server_still_responds
     type: command
-    argv: [rpcinfo, -T, tcp, "${params.server}", nfs, "4"]
+    argv: [rpcinfo, -T, tcp, --,
+      "${params.server != '' ? params.server : checks.is_in_fstab.stdout.split(':/')[0]}", nfs, "4"]
     timeout: 15s
     retries: 3
     retry_delay: 5s
     fail_action: escalate
-    reason: A new mount would also hang while the server is down.
-  - name: is_in_fstab
+    reason: A new mount would also hang while the server is down. The test needs the server's rpcbind.
+  - name: mount_still_fails
     type: command
-    argv: [findmnt, --fstab, --noheadings, "--types=nfs,nfs4", --output=SOURCE, --target, "${params.mount}"]
-    expect: result.stdout != ''
-    fail_action: escalate
+    argv: [timeout, --foreground, --signal=KILL, "10", stat, --file-system, --format=%T, "${params.mount}"]
+    expect_exit: [0, 1, 137]
+    expect: result.stdout != 'nfs'
+    reason: A mount that only waited for its server recovers by itself.
 
 steps:
   - name: detach
@@ -93,15 +110,15 @@ steps:
 verification:
   - name: file_system_responds
     type: command
-    argv: [nsenter, --target, "1", --mount, --, stat, --file-system, "${params.mount}"]
+    argv: [nsenter, --target, "1", --mount, --, stat, --file-system, --format=%T, "${params.mount}"]
+    expect: result.stdout == 'nfs'
     timeout: 10s
     retries: 3
     hold: 2s
-  - name: is_mounted
+  - name: can_be_listed
     type: command
-    argv: [nsenter, --target, "1", --mount, --,
-      findmnt, --noheadings, --output=TARGET, --mountpoint, "${params.mount}"]
-    expect: result.stdout != ''
+    argv: [nsenter, --target, "1", --mount, --, find, "${params.mount}", -mindepth, "1", -maxdepth, "1", -quit]
+    timeout: 10s
   - name: service_responds
     type: http_check
     when: has(service.health_url)
