@@ -44,6 +44,7 @@ diagnose:
   - name: limit_is_implausible
     type: condition
     measures: true
+    weight: decisive
     condition: >-
       has(facts.rabbitmq) && facts.rabbitmq.disk_limit_bytes > facts.disk.free_bytes +
       (facts.disk.used_percent < 50.0 ? 0 : facts.disk.used_bytes)
