@@ -257,19 +257,21 @@ impl<'a> Run<'a> {
 
     /// Returns whether a step succeeds with a result from the case, before its `expect` is applied.
     fn is_success(&self, step: &Step, result: &Value) -> Result<bool, EvalError> {
-        Ok(match &step.action {
-            Action::Command(command) => (result["exit"].as_i64())
-                .is_none_or(|exit| command.expect_exit.iter().any(|e| i64::from(*e) == exit)),
-            Action::Service(_) => result["valid"] != false || step.expect.is_some(),
-            Action::MetricCheck(check) if result["value"].is_number() => {
-                let mut env = self.env.clone();
-                for name in ["value", "sigma", "baseline"] {
-                    env.insert(name.into(), result[name].clone());
-                }
-                check.condition.holds(&env)?
+        if let Action::Command(command) = &step.action {
+            let is_expected = |exit| command.expect_exit.iter().any(|e| i64::from(*e) == exit);
+            return Ok(result["exit"].as_i64().is_none_or(is_expected));
+        }
+        if let Action::MetricCheck(check) = &step.action
+            && result["value"].is_number()
+        {
+            let mut env = self.env.clone();
+            for name in ["value", "sigma", "baseline"] {
+                env.insert(name.into(), result[name].clone());
             }
-            _ => true,
-        })
+            return check.condition.holds(&env);
+        }
+        let is_service = matches!(step.action, Action::Service(_));
+        Ok(!is_service || result["valid"] != false || step.expect.is_some())
     }
 
     /// Returns whether an action succeeds, and its result, unless it needs a host.
