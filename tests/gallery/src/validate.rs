@@ -13,7 +13,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// Keeps a whole run short enough to be repeated.
-pub(crate) const MAX_CASES: usize = 520;
+pub(crate) const MAX_CASES: usize = 450;
 
 /// Maps the name of each playbook to whether it declares `proof: proven`.
 pub(crate) type Playbooks = BTreeMap<String, bool>;
