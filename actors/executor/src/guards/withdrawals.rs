@@ -3,12 +3,13 @@
 use super::subject::Subject;
 use super::{Guards, Reading, Steps, runner, stem, target_of};
 use hale_host::container::{Engine, Reference};
-use hale_host::proc::{self, net};
+use hale_host::proc::{self, mounts, net};
 use hale_host::unit::state::{self, Job};
 use hale_host::unit::{attribution, managers};
 use hale_host::{Optional, Properties, work};
-use hale_model::Timestamp;
-use hale_playbooks::effects::{Effect, Target};
+use hale_model::{Route, Timestamp};
+use hale_playbooks::effects::{Effect, Target, Withdrawal};
+use std::path::Path;
 
 /// `ExecMainCode` for a process that exited and one that was killed (`CLD_*` in sigaction(2)).
 const EXITED: u64 = 1;
@@ -107,6 +108,13 @@ impl Guards<'_> {
     ) -> Reading<String> {
         let (state, verbs, object): (String, &[&str], String) = match effect {
             Effect::Reconfigure => return Ok(None),
+            // A run that may be unattended is held now, rather than after it has detached the mount.
+            Effect::Reverse(w)
+                if self.playbook.max_route != Route::Execute
+                    && is_still_mounted(w, &mounts::all().unwrap_or_default()) =>
+            {
+                return Ok(None);
+            }
             Effect::Reverse(w) if w.object.is_empty() => (w.state.clone(), w.verbs, String::new()),
             Effect::Reverse(w) => (
                 format!("{} ({})", w.state, w.object),
@@ -260,7 +268,7 @@ impl Guards<'_> {
         }
         let id = unit.id();
         let job = state::last_job(id, runner(&self.stop)).await?;
-        let is_mount = std::path::Path::new(id)
+        let is_mount = Path::new(id)
             .extension()
             .is_some_and(|kind| kind == "mount");
         let (state, verbs, at): (String, &[&str], _) = match requested(unit, job, is_server) {
@@ -343,6 +351,13 @@ impl Guards<'_> {
         let who = self.requested_by(&["stop", "kill", "pause"], name, None);
         Ok(Some(format!("the container {name} {state}{}", who.await)))
     }
+}
+
+/// Returns whether a step mounts a file system that nobody has unmounted, such as a stale one.
+fn is_still_mounted(withdrawal: &Withdrawal, table: &[mounts::Mount]) -> bool {
+    let point = Path::new(&withdrawal.object);
+    withdrawal.verbs.contains(&"umount")
+        && table.iter().any(|m| m.point == point && m.kind != "autofs")
 }
 
 /// Without a service manager, a crash leaves the PID file behind and an orderly shutdown removes it.
@@ -436,6 +451,25 @@ mod tests {
         assert_eq!(of("UnitFileState=enabled"), Some(Requested::Unexplained));
         assert_eq!(of("UnitFileState=disabled TriggeredBy=a.timer"), None);
         assert_eq!(of("UnitFileState=static Type=oneshot"), None);
+    }
+
+    #[test]
+    fn a_file_system_in_the_mount_table_was_not_unmounted() {
+        let table = mounts::parse(
+            b"2 1 0:50 / /mnt/a rw - nfs4 files:/a rw\n3 1 0:51 / /mnt/b rw - autofs systemd-1 rw\n",
+        );
+        let is_mounted = |verbs: &'static [&'static str], object: &str| {
+            let withdrawal = Withdrawal {
+                state: String::new(),
+                verbs,
+                object: object.to_owned(),
+            };
+            is_still_mounted(&withdrawal, &table)
+        };
+        assert!(is_mounted(&["umount"], "/mnt/a"));
+        assert!(!is_mounted(&["umount"], "/mnt/b"));
+        assert!(!is_mounted(&["umount"], "/mnt"));
+        assert!(!is_mounted(&["mount"], "/mnt/a"), "a remount");
     }
 
     #[tokio::test]

@@ -131,7 +131,9 @@ impl Mounts {
         // If none responds, the cause is an overloaded host.
         for (point, cause) in late.into_iter().filter(|_| has_response) {
             if self.stuck.insert(point.clone()) {
-                let message = format!("the file system at {point} does not answer{cause}");
+                let protocol = protocol_note(&table, point);
+                let message =
+                    format!("the file system at {point} does not answer{protocol}{cause}");
                 let kind = EventKind::FilesystemUnresponsive;
                 found.events.push(mount_event(at, kind, &message, point));
             }
@@ -155,6 +157,15 @@ impl Mounts {
                 .events
                 .push(mount_event(at, kind, &message, &mount.point));
         }
+    }
+}
+
+/// Names NFS for the topmost mount at a point, so that its playbooks count as this product's.
+fn protocol_note(table: &[table::Mount], point: &str) -> &'static str {
+    let top = table.iter().rfind(|entry| entry.point == Path::new(point));
+    match top.map(|entry| entry.kind.as_str()) {
+        Some("nfs" | "nfs4") => " over NFS",
+        _ => "",
     }
 }
 
@@ -273,6 +284,16 @@ mod tests {
             "/",
             "one that turned read-only stays watched"
         );
+    }
+
+    #[test]
+    fn only_an_nfs_mount_is_named_as_one() {
+        let table = table::parse(
+            b"1 0 8:1 / / rw - ext4 /dev/a rw\n2 1 0:5 / /mnt rw - autofs systemd-1 rw\n\
+            3 2 0:6 / /mnt rw - nfs4 files:/a rw\n",
+        );
+        assert_eq!(protocol_note(&table, "/mnt"), " over NFS");
+        assert_eq!(protocol_note(&table, "/"), "");
     }
 
     #[test]
