@@ -1,6 +1,7 @@
 //! Decides which differences a healthy service has loaded, and builds its next snapshot. No I/O.
 
 use super::compare::{Difference, is_behind};
+use super::layout::is_generator_output;
 use super::places::MAX_PLACES;
 use super::{Purpose, Snapshot};
 use hale_model::Timestamp;
@@ -126,7 +127,7 @@ fn set_unloaded_aside(next: &mut Snapshot, old: &Snapshot, adopted: &Affected<'_
             .get(path)
             .is_some_and(|o| o.changed_at > loaded_at);
         let is_judged = old.origins.contains_key(path) || adopted.0.iter().any(|(p, _)| p == path);
-        if is_newer && !is_judged {
+        if is_newer && !is_judged && !is_generator_output(path) {
             next.unloaded.insert(path.clone());
         }
     }

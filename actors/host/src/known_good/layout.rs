@@ -54,6 +54,14 @@ pub(super) fn is_recordable(path: &Path) -> bool {
         && !is_below(path, "/run/credentials /run/systemd/transient")
 }
 
+/// Returns whether systemd writes a file anew at each `daemon-reload`, so that its age shows no edit.
+pub(super) fn is_generator_output(path: &Path) -> bool {
+    is_below(
+        path,
+        "/run/systemd/generator /run/systemd/generator.early /run/systemd/generator.late",
+    )
+}
+
 /// Returns whether the name of an option, variable or file refers to configuration.
 pub(super) fn names_settings(name: &str) -> bool {
     let name = name.to_ascii_lowercase();

@@ -139,6 +139,24 @@ fn the_first_snapshot_keeps_nothing_that_is_newer_than_the_process() {
 }
 
 #[test]
+fn a_generated_unit_is_kept_although_it_is_newer_than_the_process() {
+    let host = started();
+    let (known, conf) = (host.latest(), host.path("etc/shop.conf"));
+    for (path, is_kept) in [
+        ("/run/systemd/generator.late/shop.service", true),
+        ("/run/systemd/system/shop.service", false),
+    ] {
+        let (path, mut next) = (PathBuf::from(path), Snapshot::default());
+        next.files.insert(path.clone(), known.files[&conf].clone());
+        next.origins
+            .insert(path.clone(), known.origins[&conf].clone());
+        adopt::merge(&mut next, &Snapshot::default(), &[], &[]);
+        assert_eq!(next.unloaded.is_empty(), is_kept);
+        assert_eq!(next.files[&path].content.is_some(), is_kept);
+    }
+}
+
+#[test]
 fn a_release_is_one_change_and_needs_a_start() {
     let host = started();
     host.write("releases/42/shop.py", "import b\n");
