@@ -6,7 +6,7 @@ use super::{GateInput, ProbeStatus};
 use crate::ranking::{Candidate, KINDS_NEEDED};
 use hale_model::briefing::reasons::LEVEL_BY_PLAYBOOK;
 use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE};
-use hale_model::{Confidence, Event, EventSource, Finding, Gate, IncidentState, Route};
+use hale_model::{Confidence, Event, EventKind, EventSource, Finding, Gate, IncidentState, Route};
 
 pub(super) const EVIDENCE: &str = "evidence";
 pub(super) const DIAGNOSIS: &str = "diagnosis";
@@ -238,6 +238,7 @@ fn measured(g: &GateInput<'_>) -> (Route, Gate) {
     let how = measurement(g);
     let passed = how.is_some() || !g.policy.needs_measurement;
     let is_alert = |e: &Event| e.source == EventSource::Alert;
+    let is_of_cluster = |e: &Event| e.kind == EventKind::Kubernetes || e.workload().is_some();
     let none = match passed {
         true => "the fault was not measured, which is allowed for a custom playbook",
         false
@@ -248,6 +249,10 @@ fn measured(g: &GateInput<'_>) -> (Route, Gate) {
                 && g.policy.unverified.is_empty() =>
         {
             "only log text shows the fault"
+        }
+        // A probe may have confirmed it, but only by reading what the cluster reports.
+        false if g.incident.events.iter().any(is_of_cluster) => {
+            "a report about Kubernetes does not start a fix without approval"
         }
         false if g.incident.events.iter().any(is_alert) => {
             "no probe or reading of this host confirms the alert"

@@ -49,6 +49,25 @@ fn a_report_of_another_system_is_no_measurement() {
 }
 
 #[test]
+fn a_report_about_kubernetes_needs_approval_and_says_so() {
+    let policy = Policy {
+        needs_measurement: true,
+        ..Policy::default()
+    };
+    let alert = fault(EventKind::Alert, EventSource::Alert);
+    for report in [
+        fault(EventKind::Kubernetes, EventSource::Condition),
+        alert.with_labels([("namespace", "shop"), ("workload", "Deployment/web")]),
+    ] {
+        let incident = incident_of(vec![], vec![report], vec![]);
+        let gates = decide_among(ranker(), &incident, &policy).gates;
+        let gate = gates.iter().find(|g| g.name == "measured").unwrap();
+        assert!(!gate.passed);
+        assert!(gate.value.contains("about Kubernetes"), "{}", gate.value);
+    }
+}
+
+#[test]
 fn an_alert_starts_a_playbook_only_once_the_host_confirms_it() {
     let policy = Policy {
         needs_measurement: true,
