@@ -2,7 +2,7 @@
 //! reads Kubernetes treats them all, and has one incident for each workload.
 
 use hale_consensus::Ledger;
-use hale_model::signal::{Signal, SignalLabels, Upstream, WORKLOAD_LABEL};
+use hale_model::signal::{Signal, SignalLabels, SignalState, Upstream, WORKLOAD_LABEL};
 
 /// The labels of kube-state-metrics that name an object, with its kind. `pod` is not among them,
 /// because Prometheus also adds it to every series that it scrapes from a pod.
@@ -28,6 +28,7 @@ pub(crate) fn attribute(ledger: &Ledger, labels: &SignalLabels, mut signal: Sign
     let Some((label, workload)) = workload(labels, member.is_some()) else {
         return signal;
     };
+    let workload = known_workload(ledger, &signal.key, label, labels).unwrap_or(workload);
     if member.is_none() {
         signal.hosts = reader(ledger).map_or(signal.hosts, |host| vec![host]);
     }
@@ -42,6 +43,35 @@ pub(crate) fn attribute(ledger: &Ledger, labels: &SignalLabels, mut signal: Sign
     let all = first.into_iter().flatten().chain(&rest);
     let all = all.map(|(name, value)| (name.as_str(), value.as_str()));
     signal.with_labels(std::iter::once((WORKLOAD_LABEL, workload.as_str())).chain(all))
+}
+
+/// Returns the owner of an alert's pod or Job, if Kubernetes has reported it. An alert keeps its
+/// workload, and thus its incident, for as long as it fires.
+fn known_workload(ledger: &Ledger, key: &str, label: &str, alert: &SignalLabels) -> Option<String> {
+    if !matches!(label, "pod" | "job_name") {
+        return None;
+    }
+    let alerts = ledger.feed(Upstream::Alertmanager);
+    if let Some(stored) = alerts.and_then(|feed| feed.signals.get(key))
+        && stored.signal.state == SignalState::Firing
+    {
+        return stored.signal.labels().remove(WORKLOAD_LABEL);
+    }
+    let mut reports = ledger.feed(Upstream::Kubernetes)?.signals.values();
+    reports.find_map(|routed| owner(label, alert, &routed.signal.labels()))
+}
+
+/// Returns a report's workload, if that owns the object that `label` names in an alert.
+fn owner(label: &str, alert: &SignalLabels, report: &SignalLabels) -> Option<String> {
+    let (name, reported) = (alert.get(label)?, report.get(label)?);
+    // One pod is reported for all replicas, whose names differ only in the last part.
+    let stems = name.rsplit_once('-').zip(reported.rsplit_once('-'));
+    let is_replica = stems.is_some_and(|(a, b)| a.0 == b.0 && a.1.len() == b.1.len());
+    let is_same = name == reported || label == "pod" && is_replica;
+    let workload = report.get(WORKLOAD_LABEL)?;
+    let is_owned = workload.split_once('/')?.1 != reported.as_str();
+    let is_in_namespace = alert.get("namespace") == report.get("namespace");
+    (is_same && is_owned && is_in_namespace).then(|| workload.clone())
 }
 
 /// Returns the label that names an alert's object, and that object as `KIND/NAME`.
@@ -59,6 +89,31 @@ fn workload(labels: &SignalLabels, names_member: bool) -> Option<(&'static str, 
 mod tests {
     use super::*;
 
+    fn parse(labels: &str) -> SignalLabels {
+        let pairs = labels.split(' ').filter_map(|pair| pair.split_once('='));
+        pairs.map(|(k, v)| (k.to_owned(), v.to_owned())).collect()
+    }
+
+    #[test]
+    fn a_pod_or_a_job_belongs_to_the_owner_that_kubernetes_reports() {
+        let web = "namespace=a pod=web-5d9-abcde workload=Deployment/web";
+        let cron = "namespace=a job_name=dump-100 workload=CronJob/dump";
+        let bare = "namespace=a pod=tool-1 workload=Pod/tool-1";
+        for (label, alert, report, is_owned) in [
+            ("pod", "namespace=a pod=web-5d9-abcde", web, true),
+            ("pod", "namespace=a pod=web-5d9-fghij", web, true),
+            ("pod", "namespace=b pod=web-5d9-abcde", web, false),
+            ("pod", "namespace=a pod=web-api-5d9-abcde", web, false),
+            ("pod", "namespace=a pod=tool-2", bare, false),
+            ("job_name", "namespace=a job_name=dump-100", cron, true),
+            ("job_name", "namespace=a job_name=dump-old", cron, false),
+        ] {
+            let report = parse(report);
+            let expected = is_owned.then(|| report[WORKLOAD_LABEL].clone());
+            assert_eq!(owner(label, &parse(alert), &report), expected, "{alert}");
+        }
+    }
+
     #[test]
     fn the_pod_of_an_exporter_is_not_the_workload() {
         for (labels, names_member, expected) in [
@@ -74,9 +129,7 @@ mod tests {
             ("namespace=a deployment=", false, ""),
             ("deployment=blue", false, ""),
         ] {
-            let pairs = labels.split(' ').filter_map(|pair| pair.split_once('='));
-            let all = pairs.map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
-            let found = workload(&all, names_member).unwrap_or_default().1;
+            let found = workload(&parse(labels), names_member).unwrap_or_default().1;
             assert_eq!(found, expected, "{labels}");
         }
     }
