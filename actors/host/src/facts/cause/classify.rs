@@ -136,6 +136,8 @@ fn of_clean_exit(unit: &Unit, evidence: &Evidence) -> Cause {
 fn ending(unit: &Unit) -> String {
     match (unit.result.as_str(), unit.signal) {
         _ if unit.has_lost_daemon => "its unit has no process left".to_owned(),
+        // systemd records no status for a main process that is not its child.
+        ("exit-code", 0) if unit.exit_status == 0 => "a command of its unit failed".to_owned(),
         ("exit-code", 0) => format!("exit status {}", unit.exit_status),
         // A stop command that fails after a kill determines the result.
         ("signal" | "core-dump" | "exit-code", signal) => format!("signal {signal}"),

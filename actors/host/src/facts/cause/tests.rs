@@ -100,6 +100,15 @@ fn a_kill_is_named_although_the_stop_command_failed() {
 }
 
 #[test]
+fn a_failure_without_a_status_is_not_reported_as_status_0() {
+    let failed = unit("ActiveState=failed Result=exit-code ExecMainCode=0 ExecMainStatus=0");
+    assert_eq!(
+        classify(&failed).summary,
+        "the service crashed: a command of its unit failed"
+    );
+}
+
+#[test]
 fn an_invalid_configuration_names_the_file_with_the_error() {
     let log = [
         (1, "unknown directive \"a\" in /etc/web/d/shop.conf:5"),
