@@ -353,7 +353,7 @@ impl Guards<'_> {
     }
 }
 
-/// Returns whether a step mounts a file system that nobody has unmounted, such as a stale one.
+/// Returns whether a step mounts a file system that was never unmounted, such as a stale one.
 fn is_still_mounted(withdrawal: &Withdrawal, table: &[mounts::Mount]) -> bool {
     let point = Path::new(&withdrawal.object);
     withdrawal.verbs.contains(&"umount")

@@ -54,7 +54,7 @@ pub(super) fn is_recordable(path: &Path) -> bool {
         && !is_below(path, "/run/credentials /run/systemd/transient")
 }
 
-/// Returns whether systemd writes a file anew at each `daemon-reload`, so that its age shows no edit.
+/// Returns whether systemd rewrites a file at each `daemon-reload`, so that its age shows no edit.
 pub(super) fn is_generator_output(path: &Path) -> bool {
     is_below(
         path,
