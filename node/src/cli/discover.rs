@@ -18,10 +18,10 @@ Examples:
   sudo hale discover > found.toml        start a configuration from them
   hale discover --json | jq .notes
 
-Finds PostgreSQL, MySQL, MariaDB, Redis, nginx, other system units that listen, and Docker and Podman
-containers, with their logs, and the journal or the syslog file. It needs no node and ignores the
-node's configuration. It reads each database once, without a password. Comments at the top name what
-it skipped, could not see or could not read.")]
+Finds PostgreSQL, MySQL, MariaDB, Redis, nginx, other system units that listen, and Docker and
+Podman containers, with their logs, and the journal or the syslog file. It needs no node and ignores
+the node's configuration. It reads each database once, without a password. Comments at the top name
+what it skipped, could not see or could not read.")]
 pub(crate) struct DiscoverArgs {}
 
 pub(super) async fn run(out: &Out) -> Exit {

@@ -12,7 +12,7 @@ cases:
     facts: { haproxy: { requests_per_second: 400 } }
     expect: { outcome: declines, because: connections_are_idle }
 
-  - name: does not apply an edit that nobody has loaded
+  - name: does not apply an edit that is not loaded yet
     facts: { haproxy: { config_changed: true } }
     expect: { outcome: declines, because: config_is_the_one_in_use }
 
