@@ -25,7 +25,7 @@ metadata:
       - "softnet.*drop|backlog.*drop"
       - "udp.*(drop|lost|loss)"
   max_route: ask
-  proof: linted
+  proof: proven
   scope: host
   max_duration: 6m
   references:

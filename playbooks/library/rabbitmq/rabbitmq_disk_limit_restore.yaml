@@ -29,7 +29,7 @@ metadata:
   max_route: execute
   scope: service
   max_duration: 5m
-  proof: tested
+  proof: proven
   references:
     - https://www.rabbitmq.com/docs/disk-alarms
     - https://www.rabbitmq.com/docs/alarms
