@@ -24,6 +24,7 @@ struct Shared {
 impl Deref for Labels {
     type Target = Map;
 
+    #[inline]
     fn deref(&self) -> &Map {
         static EMPTY: Map = Map::new();
         self.0.as_ref().map_or(&EMPTY, |shared| &shared.map)
@@ -61,6 +62,7 @@ impl<'a> IntoIterator for &'a Labels {
 }
 
 impl PartialEq for Labels {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq::<Map>(&**self, &**other) || **self == **other
     }

@@ -224,6 +224,7 @@ pub struct Sample {
 
 impl Sample {
     /// Creates an unbounded gauge that is unhealthy in both directions.
+    #[inline]
     pub fn gauge(series: SeriesKey, value: f64) -> Self {
         Self {
             series,
@@ -264,6 +265,7 @@ impl Sample {
     }
 
     /// Returns the number to evaluate: a gauge's value, or a counter's rate if it has one.
+    #[inline]
     pub fn reading(&self) -> Option<f64> {
         match self.kind {
             SeriesKind::Gauge => Some(self.value),

@@ -39,6 +39,7 @@ impl Timestamp {
     }
 
     /// Returns the time since `earlier`, or zero if the clock has jumped back.
+    #[inline]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0).max(0) as u64)
     }
