@@ -1,6 +1,6 @@
 use super::*;
 use crate::error::BaselineError;
-use hale_model::SeriesKey;
+use hale_model::{Bounds, Harm, SeriesKey};
 use proptest::prelude::*;
 
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
