@@ -5,10 +5,29 @@ use expect_test::expect_file;
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// The generated part of the manual page follows this line.
 const MARKER: &str = "<!-- Generated from actors/host/src/facts/. -->\n";
+/// Facts that are tailored to a few built-in playbooks. The manual only names their fields.
+const SPECIALIZED: &[&str] = &[
+    "clock",
+    "core_dumps",
+    "cron",
+    "deleted_files",
+    "dns",
+    "haproxy",
+    "nats",
+    "nginx",
+    "old_logs",
+    "open_logs",
+    "restore",
+    "rsyslog",
+    "trigger",
+    "upstreams",
+    "worker",
+];
 
 pub(super) fn schema<T: JsonSchema>() -> Value {
     let settings = SchemaSettings::default().for_serialize();
@@ -81,22 +100,62 @@ fn sorted_schemas() -> Vec<(&'static str, Value)> {
     schemas
 }
 
+fn row(path: &str, field: &Field, remark: &str) -> String {
+    let values = match field.values.is_empty() {
+        true => String::new(),
+        false => format!(" One of `{}`.", field.values.join("`, `")),
+    };
+    let (kind, meaning) = (&field.kind, &field.description);
+    format!("| `{path}` | {kind} | {meaning}{values}{remark} |\n")
+}
+
+/// Returns the rows of the fields within `parent`, with paths that are relative to it.
+fn members(parent: &Field, all: &[Field]) -> Vec<String> {
+    let relative = |field: &Field| {
+        let rest = field.path.strip_prefix(parent.path.as_str())?;
+        let path = rest.trim_start_matches("[]").strip_prefix('.')?;
+        Some(row(path, field, ""))
+    };
+    all.iter().filter_map(relative).collect()
+}
+
+/// Returns the rows of a fact. An object that `structures` already has refers to its first use.
+fn rows(fact: &str, all: &[Field], structures: &mut BTreeMap<Vec<String>, String>) -> String {
+    let (mut text, mut index) = (String::new(), 0);
+    while index < all.len() {
+        let field = &all[index];
+        let (members, mut remark) = (members(field, all), String::new());
+        if let Some(first) = structures.get(&members) {
+            remark = format!(" The fields are those of `{first}`.");
+            index += members.len();
+        } else if !members.is_empty() {
+            structures.insert(members, format!("facts.{fact}.{}", field.path));
+        }
+        text += &row(&field.path, field, &remark);
+        index += 1;
+    }
+    text
+}
+
 #[test]
 fn the_manual_lists_every_field() {
     let path = format!("{ROOT}/docs/facts.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let mut text = format!("{}{MARKER}", page.split_once(MARKER).unwrap().0);
+    let mut structures = BTreeMap::new();
     for (name, schema) in sorted_schemas() {
         text += &format!("\n## `facts.{name}`\n\n{}\n\n", description(&schema));
-        text += "| Field | Type | Meaning |\n| --- | --- | --- |\n";
-        for field in fields("", &schema) {
+        let all = fields("", &schema);
+        for field in &all {
             assert!(!field.description.is_empty(), "{name}.{}", field.path);
-            let values = match field.values.is_empty() {
-                true => String::new(),
-                false => format!(" One of `{}`.", field.values.join("`, `")),
-            };
-            let (path, kind, meaning) = (field.path, field.kind, field.description);
-            text += &format!("| `{path}` | {kind} | {meaning}{values} |\n");
+        }
+        if SPECIALIZED.contains(&name) {
+            let paths = Vec::from_iter(all.iter().map(|field| field.path.as_str()));
+            let source = format!("../actors/host/src/facts/{name}.rs");
+            text += &format!("Its [fields]({source}) are `{}`.\n", paths.join("`, `"));
+        } else {
+            text += "| Field | Type | Meaning |\n| --- | --- | --- |\n";
+            text += &rows(name, &all, &mut structures);
         }
     }
     expect_file![path].assert_eq(&text);
