@@ -1,6 +1,7 @@
 # Prometheus alerts for Hale, which cannot remediate its own failures.
 # They assume that Prometheus scrapes every node of one cluster, in a job named `hale`.
 # Every node reports the cluster's figures, so the rules take their maximum, not their sum.
+# docs/troubleshooting.md has a runbook for each alert.
 groups:
   - name: hale
     rules:
@@ -52,12 +53,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Hale on {{ $labels.instance }} is rejecting cluster connections: {{ $labels.reason }}"
+          description: "A removed node, a node of another cluster or a node with a bad join token keeps connecting. Stop it or join it again."
       - alert: HaleSensorsStandStill
         expr: increase(hale_rounds_total[5m]) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "Hale on {{ $labels.instance }} has stopped collecting telemetry"
+          description: "New faults on this host go unnoticed. Run `hale status`, then restart the node."
       - alert: HaleSourceFailing
         expr: hale_source_up == 0
         for: 10m
@@ -139,6 +142,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Raft log syncs on {{ $labels.instance }} take {{ $value }} s (p99)"
+          description: "Leases and audit records are delayed. Move the data directory to a faster disk, or set `voter` to `never` on this node."
       - alert: HaleNotificationsStuck
         expr: max by (notifier) (min_over_time(hale_notifications_queued[5m])) > 0
         for: 5m
