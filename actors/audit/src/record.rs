@@ -116,12 +116,14 @@ fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
     let matched = decision
         .filter(|d| d.route != Route::Escalate)
         .and_then(|d| d.chosen());
-    let (rationale, confidence) = match (decision, &report.mode) {
-        (Some(d), _) => (d.rationale.clone(), finite(d.confidence.total)),
-        (None, Mode::Manual { by } | Mode::Approved { by }) => {
+    let proposed = plan.and_then(|p| p.proposed.as_ref());
+    let (rationale, confidence) = match (decision, proposed, &report.mode) {
+        (Some(d), ..) => (d.rationale.clone(), finite(d.confidence.total)),
+        (None, Some(p), _) => (format!("proposed by {}: {:?}", p.by, p.reason), 0.0),
+        (None, None, Mode::Manual { by } | Mode::Approved { by }) => {
             (format!("started manually by {by}"), 0.0)
         }
-        (None, Mode::Autonomous) => ("no decision was made".into(), 0.0),
+        (None, None, Mode::Autonomous) => ("no decision was made".into(), 0.0),
     };
     let agreed = match &report.mode {
         Mode::Approved { by } | Mode::Manual { by } => Some(by.clone()),
@@ -130,7 +132,8 @@ fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
     let approval_requested = matches!(
         report.outcome.status,
         OutcomeStatus::Denied | OutcomeStatus::Expired
-    ) || decision.is_some_and(|d| d.route == Route::Ask);
+    ) || proposed.is_some()
+        || decision.is_some_and(|d| d.route == Route::Ask);
     DecisionSummary {
         playbook_selected: plan
             .map(|p| p.playbook.to_string())
@@ -142,6 +145,7 @@ fn decision(report: &ExecutionReport, fence: Option<Fence>) -> DecisionSummary {
         decision_rationale: rationale,
         execution_mode: execution_mode(report, fence).into(),
         approval_required: matches!(report.mode, Mode::Approved { .. }) || approval_requested,
+        proposed_by: proposed.map(|p| p.by.clone()),
         approved_by: agreed,
         plan_digest: plan.and_then(|p| p.digest().ok()).map(|d| d.to_string()),
     }

@@ -58,4 +58,10 @@ pub enum Error {
     /// The incident already has a run.
     #[error("a run is already handling `{0}`; `hale leases` shows what is running")]
     Underway(String),
+    /// An equal proposal awaits an answer.
+    #[error("the same run is already proposed; `hale approve {0}` approves it")]
+    AlreadyProposed(hale_model::ApprovalId),
+    /// The host has reached its limit of proposals.
+    #[error("this host has {0} pending proposals, which is the limit; `hale approve` lists them")]
+    TooManyProposals(usize),
 }

@@ -47,6 +47,7 @@ fn intent() -> JournalRecord {
         params: [("seconds".to_owned(), serde_json::json!(3600))].into(),
         idempotent: true,
         targets: None,
+        proposed: None,
     };
     JournalRecord::Intent(Box::new(journal::Intent {
         actor: None,

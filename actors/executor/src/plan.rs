@@ -50,6 +50,7 @@ pub fn of(
         params: settled(params.into_iter().map(redacted).collect()),
         idempotent: playbook.idempotent,
         targets: None,
+        proposed: None,
     }
 }
 

@@ -55,6 +55,7 @@ pub(crate) fn of(setup: &Setup, env: &Env, failure: Option<String>) -> Review {
         rollback: resolved(&playbook.rollback),
         no_rollback_reason: playbook.no_rollback_reason.clone(),
         requested_by: intent.actor.as_ref().map(|actor| actor.name.clone()),
+        proposal: intent.plan.proposed.as_ref().map(|p| p.reason.clone()),
         ..Review::default()
     }
 }

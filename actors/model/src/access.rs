@@ -10,6 +10,7 @@ use crate::schema::Optional;
 use crate::{Digest, HostName, Keypair, ServiceName, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -22,10 +23,10 @@ pub const MAX_TERM_BYTES: usize = 256;
 /// The most approvers that a policy can require.
 pub const MAX_APPROVERS: u8 = 5;
 
-/// A role. Each includes the rights of those before it.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+/// A role. Each of `metrics`, `viewer`, `proposer`, `operator`, `approver` and `admin` includes the
+/// rights of those before it.
+// Snapshots store a variant's position, so a new role goes last and `ALL` gives its rank.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
     /// Reads Prometheus metrics.
@@ -38,13 +39,29 @@ pub enum Role {
     Approver,
     /// Manages users, policies, members, budgets and backups.
     Admin,
+    /// Reads what a viewer reads, and proposes runs for someone else to approve.
+    Proposer,
+}
+
+impl Ord for Role {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let rank = |role| Self::ALL.iter().position(|known| known == role);
+        rank(self).cmp(&rank(other))
+    }
+}
+
+impl PartialOrd for Role {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Role {
     /// All roles, from the weakest.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Metrics,
         Self::Viewer,
+        Self::Proposer,
         Self::Operator,
         Self::Approver,
         Self::Admin,
@@ -55,6 +72,7 @@ impl Role {
         match self {
             Self::Metrics => "metrics",
             Self::Viewer => "viewer",
+            Self::Proposer => "proposer",
             Self::Operator => "operator",
             Self::Approver => "approver",
             Self::Admin => "admin",
@@ -447,6 +465,12 @@ pub fn scope_refusal(
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_proposer_ranks_below_an_operator_and_stored_roles_keep_their_numbers() {
+        assert!(Role::Viewer < Role::Proposer && Role::Proposer < Role::Operator);
+        assert_eq!(Role::ALL.map(|role| role as u8), [0, 1, 5, 2, 3, 4]);
+    }
 
     #[test]
     fn a_selector_covers_a_target_only_if_every_field_does() {

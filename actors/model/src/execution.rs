@@ -56,6 +56,18 @@ pub struct Plan {
     /// What each step may act on, by the step's name. Only a plan that needs approval has targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targets: Option<crate::targets::Targets>,
+    /// Present if the run was proposed through the API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposed: Option<Box<Proposed>>,
+}
+
+/// The origin of a run that only someone other than its proposer can approve.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Proposed {
+    /// The proposer's authenticated name.
+    pub by: String,
+    /// The proposer's reason, redacted. Nothing verifies it.
+    pub reason: String,
 }
 
 impl Plan {

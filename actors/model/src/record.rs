@@ -119,6 +119,9 @@ pub struct DecisionSummary {
     pub execution_mode: String,
     /// Whether the run needed approval.
     pub approval_required: bool,
+    /// The identity that proposed the run, if it was a proposal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposed_by: Option<String>,
     /// The operator who approved or started the run.
     pub approved_by: Option<String>,
     /// The digest of the plan that was run.

@@ -44,6 +44,8 @@ pub struct Review {
     pub no_rollback_reason: Option<String>,
     /// The person who requested the run. Null if Hale proposed it.
     pub requested_by: Option<String>,
+    /// The proposer's unverified reason. Null unless the run was proposed through the API.
+    pub proposal: Option<String>,
     /// Why the plan needs approval.
     pub reasons: Reasons,
     /// The incident and the request in plain words, at the time of the request.
@@ -108,6 +110,15 @@ impl Review {
             && outline(self) == outline(other)
     }
 
+    /// Quotes the proposer, so that an approver does not take their words for Hale's.
+    pub fn proposal_line(&self) -> Option<String> {
+        let (by, reason) = self.requested_by.as_ref().zip(self.proposal.as_ref())?;
+        Some(match reason.trim() {
+            "" => format!("{by} gave no reason"),
+            reason => format!("{by} wrote (not verified): {reason:?}"),
+        })
+    }
+
     /// Returns the headings of the plan with their lines, without what `briefing` says.
     pub fn sections(&self, briefing: &Briefing) -> Vec<(&'static str, Vec<String>)> {
         let mut warnings = self.reasons.clauses.clone();
@@ -124,6 +135,7 @@ impl Review {
             .map(|(name, value)| format!("{name} = {value}"));
         let mut sections = vec![
             ("Warning", warnings),
+            ("Proposal", Vec::from_iter(self.proposal_line())),
             ("Parameters", params.collect()),
             ("Steps", lines(&self.steps)),
             ("Targets", self.targets.clone()),

@@ -8,8 +8,8 @@ use crate::problem::Problem;
 use crate::request::{
     AnswerRequest, BaselineQuery, ByRequest, CloseNoteRequest, Consistency, CreateTokenRequest,
     EntryQuery, ExcludeRequest, FreezeRequest, IncidentQuery, IncidentSearch, MemberName,
-    RemoveRequest, ReportQuery, RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest,
-    StatsQuery, TransferRequest,
+    ProposeRequest, RemoveRequest, ReportQuery, RunRequest, SetBudgetRequest, StartWindowRequest,
+    StatesRequest, StatsQuery, TransferRequest,
 };
 use crate::response::{
     ApprovalView, BudgetView, CheckpointView, EntryPage, EntryView, Excluded, ExecutionView,
@@ -146,6 +146,9 @@ pub trait PlaybookBackend {
 
     /// Starts a manual run, or with `dry_run` only resolves its plan.
     async fn run(&self, name: PlaybookName, request: RunRequest) -> Reply<RunView>;
+
+    /// Requests approval of a run, or with `dry_run` only resolves its plan.
+    async fn propose(&self, name: PlaybookName, request: ProposeRequest) -> Reply<RunView>;
 
     /// Returns the lint findings of a playbook's source.
     async fn lint(&self, text: String) -> Reply<Vec<FindingView>>;

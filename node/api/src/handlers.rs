@@ -19,7 +19,7 @@ pub(crate) use users::*;
 use crate::backend::{Pieces, Reply};
 use crate::call::Call;
 use crate::problem::Problem;
-use crate::request::{AnswerRequest, BaselineQuery, RunRequest};
+use crate::request::{AnswerRequest, BaselineQuery, ProposeRequest, RunRequest};
 use crate::response::envelopes::{
     Approvals, Baselines, Executions, Findings, Hosts, Leases, Notes, Playbooks,
 };
@@ -127,6 +127,13 @@ pub(crate) async fn run(c: Call) -> Reply<RunView> {
     // The target host checks the service, once it has the plan.
     c.check_host(&request.host.clone().unwrap_or_else(|| c.backend().host()))?;
     c.backend().run(c.part("name")?, request).await
+}
+
+pub(crate) async fn propose(c: Call) -> Reply<RunView> {
+    let mut request: ProposeRequest = c.body()?;
+    request.host = c.resolve(request.host);
+    c.check_host(&request.host.clone().unwrap_or_else(|| c.backend().host()))?;
+    c.backend().propose(c.part("name")?, request).await
 }
 
 pub(crate) async fn lint(c: Call) -> Reply<Findings> {

@@ -50,7 +50,7 @@ pub use request::{
     RunRequest, SetBudgetRequest, StartWindowRequest, StatesRequest, StatsQuery, TransferRequest,
     filter_query,
 };
-pub use request::{ChangeQuery, IncidentSearch, PublishRequest, RevertRequest};
+pub use request::{ChangeQuery, IncidentSearch, ProposeRequest, PublishRequest, RevertRequest};
 pub use response::{AccessWarning, AlertMember, AlertView, FactsView, NotifierTest, NotifierView};
 pub use response::{
     ApprovalView, ArchiveView, AuditStatus, BudgetLimitView, BudgetView, ChainProblem,

@@ -6,6 +6,7 @@ mod cluster;
 mod maintenance;
 mod notifications;
 pub(crate) mod object;
+mod proposal;
 mod publish;
 pub(crate) mod rules;
 mod search;
@@ -19,6 +20,7 @@ pub use cluster::{
 };
 pub use maintenance::StartWindowRequest;
 pub use notifications::{AckRequest, NotifyTestRequest, SilenceRequest};
+pub use proposal::ProposeRequest;
 pub use publish::{PublishRequest, RevertRequest};
 pub use search::IncidentSearch;
 

@@ -121,7 +121,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_FLEETS;
+pub const RULES: u32 = RULES_WITH_PROPOSALS;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -148,6 +148,8 @@ pub const RULES_WITH_DRY_RUNS: u32 = 11;
 pub const RULES_WITH_URGENCY: u32 = 12;
 /// Adds voter preferences, ephemeral hosts, replacements and lasting join tokens.
 pub const RULES_WITH_FLEETS: u32 = 13;
+/// Adds the role `proposer`, and bars a proposer from approving their own proposal.
+pub const RULES_WITH_PROPOSALS: u32 = 14;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {

@@ -15,7 +15,7 @@ use serde::Serialize;
 use std::process::ExitCode;
 
 const ROLE_HELP: &str =
-    "Role: metrics, viewer, operator, approver or admin; each includes those before it";
+    "Role: metrics, viewer, proposer, operator, approver or admin; each includes those before it";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {

@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 
-const ROLES: [&str; 5] = ["metrics", "viewer", "operator", "approver", "admin"];
+const ROLES: [&str; 6] = [
+    "metrics", "viewer", "proposer", "operator", "approver", "admin",
+];
 
 /// The lowest role of every route that needs a token.
 const PERMISSIONS: &str = include_str!("permissions.txt");

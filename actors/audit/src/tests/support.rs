@@ -143,6 +143,7 @@ pub(crate) fn report() -> ExecutionReport {
         params: [("idle_seconds".to_owned(), json!(3600))].into(),
         idempotent: true,
         targets: None,
+        proposed: None,
     };
     ExecutionReport {
         incident,

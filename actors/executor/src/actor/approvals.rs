@@ -41,11 +41,12 @@ impl State {
         }
     }
 
-    /// Returns the request that is open for an incident.
+    /// Returns the request that is open for an incident. A run that was proposed through the API
+    /// does not count, so it neither replaces nor holds back Hale's own request.
     pub(super) fn request_of(&self, incident: &IncidentId) -> Option<&Asked> {
         self.pending_approvals
             .values()
-            .find(|request| request.plan.incident == *incident)
+            .find(|request| request.plan.incident == *incident && request.plan.proposed.is_none())
     }
 
     pub(super) fn submit_request(&mut self, myself: &ActorRef<Message>, request: Asked) {
@@ -127,7 +128,8 @@ impl State {
 
     /// Withdraws the requests for an incident that a run is now handling.
     pub(super) fn withdraw_requests_of(&mut self, incident: &IncidentId) {
-        while let Some(request) = self.request_of(incident).cloned() {
+        let requests = self.pending_approvals.values();
+        for request in Vec::from_iter(requests.filter(|r| r.plan.incident == *incident).cloned()) {
             self.withdraw(&request, "another run is handling the incident");
         }
     }
@@ -211,7 +213,15 @@ pub(super) fn build_request(
     // Guards add their gates after the plan is resolved.
     review.analysis = Analysis::of(&setup.intent.incident, decision.as_ref());
     review.reasons = decision.as_ref().map(Reasons::of).unwrap_or_default();
-    if decision.is_none() {
+    let proposed = (plan.proposed.as_ref()).map(|p| {
+        format!(
+            "{} proposed it, and Hale has not checked that it fits",
+            p.by
+        )
+    });
+    if let Some(clause) = &proposed {
+        review.reasons.add(clause);
+    } else if decision.is_none() {
         review
             .reasons
             .add("an approval policy applies to manual runs here");
@@ -231,7 +241,8 @@ pub(super) fn build_request(
     let (rationale, confidence_ppm) = match &decision {
         Some(decision) => (plan::rationale(decision), plan::confidence_ppm(decision)),
         None => (
-            "An approval policy applies to manual runs here.".to_owned(),
+            proposed.unwrap_or_else(|| "An approval policy applies to manual runs here".into())
+                + ".",
             0,
         ),
     };

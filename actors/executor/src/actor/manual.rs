@@ -11,7 +11,7 @@ use crate::journal::Asked;
 use crate::reach::Reach;
 use crate::run::Setup;
 use hale_model::access::Actor;
-use hale_model::execution::Mode;
+use hale_model::execution::{Mode, Proposed};
 use hale_model::{
     ApprovalId, Digest, ExecutionId, Incident, IncidentId, IncidentState, Plan, PlaybookName,
     ServiceName, Severity,
@@ -22,6 +22,9 @@ use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Limits a host's pending proposals, so that they leave room for Hale's own requests.
+const MAX_PROPOSALS: usize = 8;
 
 /// An operator's request to run a playbook.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,6 +39,8 @@ pub struct Manual {
     pub params: BTreeMap<String, Value>,
     /// The caller.
     pub actor: Actor,
+    /// The caller's reason, if the run is only proposed.
+    pub proposal: Option<String>,
 }
 
 /// How to proceed with a manual plan.
@@ -87,6 +92,13 @@ impl Draft {
     pub fn plan(&self) -> &Plan {
         &self.setup.intent.plan
     }
+
+    /// Returns whether a proposer's parameters could point a check at something outside the service.
+    pub fn may_redirect_checks(&self) -> bool {
+        self.plan().proposed.is_some()
+            && !self.given.is_empty()
+            && self.reach.beyond_service.is_some()
+    }
 }
 
 /// The next action for a plan that has been examined.
@@ -122,11 +134,12 @@ impl State {
         let (shared, myself) = (Arc::clone(&self.shared), myself.clone());
         tokio::spawn(async move {
             let has_code = !draft.reach.code.is_empty();
+            let is_proposed = draft.plan().proposed.is_some();
             let next = match (check_requirements(&draft.setup).await, start) {
                 (Err(error), _) => Err(error),
-                (Ok(()), Start::Now) => Ok(Next::Run(Box::new(draft.setup))),
-                (Ok(()), Start::AfterApproval) => {
-                    let depth = if has_code {
+                (Ok(()), Start::Now) if !is_proposed => Ok(Next::Run(Box::new(draft.setup))),
+                (Ok(()), Start::Now | Start::AfterApproval) => {
+                    let depth = if has_code || draft.may_redirect_checks() {
                         Depth::Unchecked
                     } else {
                         Depth::Manual
@@ -151,6 +164,21 @@ impl State {
         });
     }
 
+    fn check_room_to_propose(&self, plan: &Plan) -> Result<(), Error> {
+        let pending = || (self.pending_approvals.values()).filter(|r| r.plan.proposed.is_some());
+        let is_equal = |other: &Plan| {
+            (other.playbook_digest, &other.service, &other.params)
+                == (plan.playbook_digest, &plan.service, &plan.params)
+        };
+        if let Some(equal) = pending().find(|request| is_equal(&request.plan)) {
+            return Err(Error::AlreadyProposed(equal.approval.id.clone()));
+        }
+        if pending().count() >= MAX_PROPOSALS {
+            return Err(Error::TooManyProposals(MAX_PROPOSALS));
+        }
+        Ok(())
+    }
+
     pub(super) fn start_manual(
         &mut self,
         myself: &ActorRef<Message>,
@@ -168,6 +196,10 @@ impl State {
         }
         match next {
             Next::Ask(request) => {
+                if plan.proposed.is_some() {
+                    self.check_room_to_propose(&plan)
+                        .map_err(|e| e.to_string())?;
+                }
                 let (approval, plan) = (request.approval.id.clone(), Box::new(plan));
                 self.submit_request(myself, *request);
                 Ok(ManualAnswer::Requested { approval, plan })
@@ -205,6 +237,12 @@ async fn draft(shared: &Shared, manual: Manual, playbook: &Playbook) -> Result<D
         incident.service = other;
         setup = plan(incident).await?;
     }
+    setup.intent.plan.proposed = manual.proposal.map(|reason| {
+        Box::new(Proposed {
+            by: manual.actor.name.clone(),
+            reason: hale_model::redact::text(&reason).into_owned(),
+        })
+    });
     setup.intent.actor = Some(manual.actor);
     let reach = apply_reach(shared, &mut setup, &given);
     Ok(Draft {
@@ -249,7 +287,10 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         resolved_at: None,
         state: IncidentState::Open,
         severity: Severity::Warning,
-        title: format!("{} started {} manually", manual.actor, playbook.name),
+        title: match manual.proposal {
+            Some(_) => format!("{} proposed {}", manual.actor.name, playbook.name),
+            None => format!("{} started {} manually", manual.actor, playbook.name),
+        },
         anomalies: vec![],
         events: vec![],
         traces: None,

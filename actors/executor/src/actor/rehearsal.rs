@@ -29,6 +29,8 @@ pub(super) struct Rehearsal<'a> {
     pub(super) premature: Vec<&'a Step>,
     /// A check was left out, so a later one may fail only for lack of its result.
     has_skipped: bool,
+    /// False for a proposed run that has not been approved.
+    may_run_commands: bool,
     tickets: u64,
 }
 
@@ -55,6 +57,7 @@ impl<'a> Rehearsal<'a> {
             refusal: None,
             premature: vec![],
             has_skipped: false,
+            may_run_commands: plan.proposed.is_none() || setup.intent.approval.is_some(),
             tickets: 0,
         }
     }
@@ -83,6 +86,10 @@ impl<'a> Rehearsal<'a> {
                 .map_or(0, |last| last + 1),
         };
         for check in &checks[..count] {
+            if check.may_change() && !self.may_run_commands {
+                // The later checks may need its result, so they wait for the approval too.
+                return checks.len();
+            }
             // A command may rely on the checks before it, and some playbooks change the host in one.
             let is_safe = self.failure.is_none() && check.effects(&self.env).is_empty();
             let may_run = if matches!(check.action, Action::Command(_) | Action::Wait(_)) {

@@ -109,6 +109,7 @@ async fn examine(
     if request.decision.is_none() {
         let shown: Value = serde_json::from_slice(&request.approval.plan).unwrap_or_default();
         setup.intent.actor = Actor::deserialize(&shown["requester"]).ok();
+        setup.intent.plan.proposed = request.plan.proposed.clone();
         apply_reach(shared, &mut setup, &request.given);
     }
     // Checks may run the requester's code, which a freeze forbids. Each step is still compared

@@ -212,12 +212,11 @@ impl State {
     /// have a time limit and end in a report. The decision actor asks again until one has arrived.
     pub(super) fn unattended(&self, incident: Incident, why: String) {
         let mut runs = self.running.values().filter(|r| r.incident == incident.id);
-        let mut requests = self.pending_approvals.values();
         if self.deferred.is_some()
             || runs.any(|run| {
                 run.status().fence.is_some() || run.status().doing == crate::run::AWAITS_TURN
             })
-            || requests.any(|request| request.plan.incident == incident.id)
+            || self.request_of(&incident.id).is_some()
         {
             return;
         }

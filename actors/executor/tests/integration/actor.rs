@@ -190,6 +190,7 @@ async fn a_dry_run_leaves_a_check_that_reads_the_result_of_one_that_it_left() {
         service: Some(ServiceName::new("shop").unwrap()),
         params: BTreeMap::new(),
         actor: hale_model::access::Actor::local(&"db-1".parse().unwrap()),
+        proposal: None,
     });
     let draft = ractor::call!(world.actor, Message::DraftManual, manual).unwrap();
     let answer = ractor::call!(
@@ -222,6 +223,7 @@ async fn a_dry_run_describes_the_steps_without_running_them() {
         service: Some(ServiceName::new("shop").unwrap()),
         params: BTreeMap::new(),
         actor: hale_model::access::Actor::local(&"db-1".parse().unwrap()),
+        proposal: None,
     };
     let run = async |manual: &Manual, start| {
         let draft =

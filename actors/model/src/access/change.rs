@@ -98,3 +98,14 @@ pub enum AccessEvent {
         params: serde_json::Value,
     },
 }
+
+impl AccessChange {
+    /// Returns the role that this change gives to a user or a session.
+    pub fn granted_role(&self) -> Option<Role> {
+        match self {
+            Self::UserAdded { user } | Self::Login { user } => Some(user.role),
+            Self::RoleChanged { role, .. } => Some(*role),
+            _ => None,
+        }
+    }
+}

@@ -76,6 +76,12 @@ fn of_any(body: &Value) -> Vec<String> {
         text("/service")
             .zip(text("/environment"))
             .map(|(on, within)| format!("on {on} in {within}")),
+        text("/decision/proposed_by")
+            .or_else(|| text("/plan/proposed/by"))
+            .map(|by| format!("proposed by {by}")),
+        text("/decision/proposed_by")
+            .and(text("/decision/approved_by"))
+            .map(|by| format!("approved by {by}")),
         text("/by")
             .or_else(|| text("/closed/by"))
             .map(|by| format!("by {by}")),

@@ -386,6 +386,10 @@ impl PlaybookBackend for Fake {
         })
     }
 
+    async fn propose(&self, name: PlaybookName, request: ProposeRequest) -> Reply<RunView> {
+        self.run(name, request.run()).await
+    }
+
     async fn lint(&self, text: String) -> Reply<Vec<FindingView>> {
         Ok(vec![FindingView {
             file: "stdin".into(),

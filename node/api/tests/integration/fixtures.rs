@@ -187,6 +187,7 @@ pub(crate) fn plan() -> Plan {
         params: BTreeMap::from([("idle_seconds".into(), json!(3600))]),
         idempotent: true,
         targets: None,
+        proposed: None,
     }
 }
 

@@ -115,6 +115,7 @@ fn body_for(schema: &str) -> &'static str {
         "CreateTokenRequest" => r#"{"by":"ana","ttl_seconds":60,"uses":3}"#,
         "SetBudgetRequest" => r#"{"by":"ana","name":"web","service":"nginx","percent":20}"#,
         "RunRequest" => r#"{"by":"ana","dry_run":true,"params":{"idle_seconds":60}}"#,
+        "ProposeRequest" => r#"{"by":"ana","reason":"the pool is full"}"#,
         "AddUserRequest" => r#"{"name":"bo","role":"viewer","ttl_seconds":60}"#,
         "SetRoleRequest" => r#"{"role":"operator","scope":{"services":["nginx"]}}"#,
         "SetPolicyRequest" => r#"{"name":"two","approvers":2}"#,

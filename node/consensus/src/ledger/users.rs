@@ -107,6 +107,10 @@ impl Ledger {
     }
 
     fn change_access(&mut self, change: AccessChange) -> Result<(), Refusal> {
+        // An older node cannot parse this role, and refuses the entry too.
+        if change.granted_role() == Some(Role::Proposer) {
+            self.check_rules(super::RULES_WITH_PROPOSALS)?;
+        }
         match change {
             AccessChange::UserAdded { user } => self.add_user(user),
             AccessChange::RoleChanged { name, role, scope } => {

@@ -1,8 +1,8 @@
 //! Applies approval policies, and counts the approvers of each request.
 
-use super::Ledger;
 use super::access_state::AccessRow;
 use super::permissions::forbidden;
+use super::{Ledger, RULES_WITH_PROPOSALS};
 use hale_model::access::{Actor, Method};
 use hale_model::ledger::{Approval, ApprovalState, Refusal, Scope};
 use hale_model::{ApprovalId, HostName, ServiceName};
@@ -26,6 +26,7 @@ struct Request<'a> {
     /// Whether the plan's lease covers more than its service.
     is_host_wide: bool,
     requester: Option<Actor>,
+    is_proposal: bool,
 }
 
 impl Ledger {
@@ -67,6 +68,13 @@ impl Ledger {
         self.access.votes.get(id).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the number of proposals that await an answer.
+    pub fn pending_proposals(&self) -> usize {
+        self.approvals()
+            .filter(|a| a.state == ApprovalState::Waiting && self.request(a).is_proposal)
+            .count()
+    }
+
     fn request<'a>(&'a self, approval: &'a Approval) -> Request<'a> {
         let shown: Value = serde_json::from_slice(&approval.plan).unwrap_or_default();
         let lease = Scope::deserialize(&shown["plan"]["scope"]);
@@ -75,6 +83,8 @@ impl Ledger {
             service: ServiceName::deserialize(&shown["plan"]["service"]).ok(),
             is_host_wide: !lease.is_ok_and(|lease| lease.service().is_some()),
             requester: Actor::deserialize(&shown["requester"]).ok(),
+            is_proposal: self.rules() >= RULES_WITH_PROPOSALS
+                && shown["plan"]["proposed"].is_object(),
         }
     }
 
@@ -93,6 +103,7 @@ impl Ledger {
             service,
             is_host_wide,
             requester,
+            ..
         } = self.request(approval);
         (
             host,
@@ -111,6 +122,11 @@ impl Ledger {
         let rule = self.rule_for(&request);
         let is_requester = request.requester.is_some_and(|r| r.is_same_person(&actor));
         let name = &actor.name;
+        if request.is_proposal && is_requester {
+            return forbidden(format!(
+                "{name} proposed this run, so someone else must approve it"
+            ));
+        }
         if rule.is_some() && actor.method == Method::Local {
             return forbidden(format!(
                 "an approval policy applies to {id}, and {name} identifies a host, not a person"

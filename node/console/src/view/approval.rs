@@ -100,6 +100,7 @@ fn plan(v: &Visit, equal: &[&ApprovalView], has_incident: bool, form: &Markup) -
                 @for warning in review.reasons.clauses.iter().filter(|text| !briefing.mentions(text)) {
                     dt { "Warning" } dd { (warning) }
                 }
+                @if let Some(line) = review.proposal_line() { dt { "Proposal" } dd { (line) } }
                 @if equal.len() > 1 { dt { "Hosts" } dd { @for request in equal { (host_link(&request.host)) " " } } }
                 dt { "Will run" } dd { (steps(&review.steps)) }
                 @if !review.targets.is_empty() {

@@ -244,8 +244,8 @@ pub(crate) struct Chunks {
 fn is_forwardable(request: &Request) -> bool {
     let path = request.path.split('?').next().unwrap_or_default();
     let is_run = || {
-        let name = path.strip_prefix("/v1/playbooks/")?.strip_suffix("/run")?;
-        (!name.contains('/')).then_some(())
+        let (_, action) = path.strip_prefix("/v1/playbooks/")?.split_once('/')?;
+        matches!(action, "run" | "propose").then_some(())
     };
     // A peer requests baselines, or an operator excludes a period from them.
     let is_baselines = || {

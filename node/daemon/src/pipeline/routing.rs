@@ -211,6 +211,8 @@ impl Context {
             _ if finished.report.continues_as_approval() => {
                 self.slots.decision.send(Message::NeedsApproval(id))
             }
+            // The end of a proposal that never ran says nothing about Hale's own plan.
+            _ if is_unused_proposal(&finished) => {}
             OutcomeStatus::Denied => self.slots.decision.send(Message::Denied(id)),
             OutcomeStatus::Success => self.slots.decision.send(Message::Succeeded(id)),
             OutcomeStatus::Aborted => self.slots.decision.send(Message::Declined(id)),
@@ -286,4 +288,9 @@ fn ran_without_effect(finished: &Finished) -> bool {
     let has_failed =
         !report.verification_log.is_empty() || did_not_start && !finished.has_left_changes;
     has_failed && report.rollback_log.is_empty()
+}
+
+fn is_unused_proposal(finished: &Finished) -> bool {
+    let report = &finished.report;
+    report.fence.is_none() && report.plan.as_ref().is_some_and(|p| p.proposed.is_some())
 }

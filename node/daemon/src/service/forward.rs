@@ -34,11 +34,18 @@ impl NodeState {
         node: NodeId,
         request: Request,
     ) -> Reply<T> {
+        self.call_node_within(node, request, HOST_TIMEOUT).await
+    }
+
+    /// Sends a request that may take longer than a read.
+    pub(crate) async fn call_node_within<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        request: Request,
+        timeout: Duration,
+    ) -> Reply<T> {
         let cluster = self.cluster.as_ref().ok_or_else(standalone_error)?;
-        cluster
-            .call_node(node, &request, HOST_TIMEOUT)
-            .await?
-            .read()
+        cluster.call_node(node, &request, timeout).await?.read()
     }
 
     /// Tries each other member of the Raft group until one responds.

@@ -10,7 +10,7 @@ use hale_api::identity::{
 };
 use hale_api::{Backend, Consistency, Problem, Reply};
 use hale_consensus::Ledger;
-use hale_consensus::ledger::RULES_WITH_USERS;
+use hale_consensus::ledger::{RULES_WITH_PROPOSALS, RULES_WITH_USERS};
 use hale_model::access::{
     AccessChange, AccessEvent, Caller, LocalTokenScope, Role, Selector, User, UserToken,
 };
@@ -50,17 +50,27 @@ impl NodeState {
         }
     }
 
-    pub(super) async fn change_access(&self, caller: &Caller, change: AccessChange) -> Reply<()> {
+    /// Refuses a feature while a rolling upgrade keeps the ledger at older rules.
+    pub(super) async fn require_rules(&self, rules: u32, features: &str) -> Reply<()> {
         if self
             .ledger(Consistency::Linearizable, Ledger::rules)
             .await?
-            < RULES_WITH_USERS
+            < rules
         {
             return Err(Problem::refused(
-                "users and policies are not available until every running node has been upgraded",
+                format!("{features} are not available until every running node has been upgraded"),
                 "`hale members` shows their versions",
             ));
         }
+        Ok(())
+    }
+
+    pub(super) async fn change_access(&self, caller: &Caller, change: AccessChange) -> Reply<()> {
+        let (rules, features) = match change.granted_role() {
+            Some(Role::Proposer) => (RULES_WITH_PROPOSALS, "proposers"),
+            _ => (RULES_WITH_USERS, "users and policies"),
+        };
+        self.require_rules(rules, features).await?;
         acting::change_access(&self.consensus, &self.key, caller, change).await
     }
 }

@@ -1,4 +1,4 @@
-//! Manual runs and dry runs of a playbook.
+//! Manual runs, proposed runs and dry runs of a playbook.
 
 use super::run_permission::{self, Restrictions};
 use super::{NodeState, timed_out};
@@ -19,14 +19,17 @@ const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(25);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most bytes of parameters that fit into the audit entry of a dry run.
 const MAX_LOGGED_BYTES: usize = 32 << 10;
+/// Limits the cluster's pending proposals, so that they leave room for Hale's own requests.
+const MAX_PROPOSALS: usize = 64;
 
 /// Plans a playbook and returns the plan. Unless it is a dry run, starts it, or requests approval
-/// where a policy applies.
+/// where a policy applies. `proposal` is the reason for a run that always needs approval.
 pub(crate) async fn run(
     n: &Arc<NodeState>,
     caller: &Caller,
     name: PlaybookName,
     request: RunRequest,
+    proposal: Option<String>,
 ) -> Reply<RunView> {
     let library = n.library.snapshot();
     let unknown = || Problem::not_found("playbook", &name, "hale playbook ls");
@@ -39,6 +42,7 @@ pub(crate) async fn run(
         service: request.service.clone(),
         params: request.params.clone(),
         actor: caller.actor.clone(),
+        proposal,
     });
     let draft = call_executor(n, |reply| Message::DraftManual(manual, reply)).await?;
     run_permission::check_reach(n, caller, &draft)?;
@@ -64,6 +68,12 @@ async fn dry_run(
     request: &RunRequest,
 ) -> Reply<RunView> {
     let is_logged = !request.params.is_empty() && log_dry_run(n, caller, draft, request).await?;
+    if draft.may_redirect_checks() {
+        let mut view = describe(n, draft, Start::Describe).await?;
+        let why = "no check ran, because the proposal sets parameters and concerns the whole host";
+        view.warnings.push(why.into());
+        return Ok(view);
+    }
     let Some(code) = draft.reach.code.first() else {
         return describe(n, draft, Start::DryRun).await;
     };
@@ -123,14 +133,22 @@ async fn describe(n: &NodeState, draft: &Draft, start: Start) -> Reply<RunView> 
     }
 }
 
-/// Starts a run, or requests its approval where a policy applies.
+/// Starts a run, or requests its approval if it is proposed or a policy applies.
 async fn start(n: &NodeState, draft: Box<Draft>) -> Reply<RunView> {
     let restrictions = Restrictions::read(n, &draft).await?;
     if let Some((by, reason)) = restrictions.freeze {
         let why = format!("cannot run the playbook: remediation was frozen by {by}: {reason}");
         return Err(Problem::refused(why, "hale thaw"));
     }
-    let start = if restrictions.has_policy {
+    let is_proposed = draft.plan().proposed.is_some();
+    if is_proposed && n.consensus.read_stale(|l| l.pending_proposals()) >= MAX_PROPOSALS {
+        let why = format!("the cluster has {MAX_PROPOSALS} pending proposals, which is the limit");
+        return Err(Problem::refused(
+            why,
+            "`hale approve` lists them; approve or deny some",
+        ));
+    }
+    let start = if is_proposed || restrictions.has_policy {
         Start::AfterApproval
     } else {
         Start::Now
@@ -147,7 +165,7 @@ async fn start(n: &NodeState, draft: Box<Draft>) -> Reply<RunView> {
         })?;
     }
     // The caller's code runs only after its intent or its approval is in the audit log.
-    let preview = if draft.reach.code.is_empty() {
+    let preview = if draft.reach.code.is_empty() && !draft.may_redirect_checks() {
         Start::DryRun
     } else {
         Start::Describe

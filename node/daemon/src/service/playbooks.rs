@@ -8,14 +8,19 @@ use crate::pipeline::autonomy::levels::Levels;
 use async_trait::async_trait;
 use hale_api::backend::PlaybookBackend;
 use hale_api::{
-    Consistency, FindingView, PlaybookRow, PlaybookView, Problem, Reply, RequirementView,
-    RunRequest, RunView, ServiceLevel,
+    Consistency, FindingView, PlaybookRow, PlaybookView, Problem, ProposeRequest, Reply,
+    RequirementView, RunRequest, RunView, ServiceLevel,
 };
+use hale_consensus::ledger::RULES_WITH_PROPOSALS;
 use hale_executor::actions::requirements::Checker;
 use hale_model::ledger::History;
 use hale_model::{NodeMode, PlaybookName, Route};
 use hale_playbooks::effects::Effect;
 use hale_playbooks::{Env, Playbook, Step};
+use std::time::Duration;
+
+/// Timeout for another host's plan, which includes its checks. The API's own limit is 30 s.
+const PLAN_TIMEOUT: Duration = Duration::from_secs(29);
 
 #[async_trait]
 impl PlaybookBackend for NodeBackend {
@@ -59,9 +64,44 @@ impl PlaybookBackend for NodeBackend {
         {
             let path = format!("/v1/playbooks/{name}/run");
             let request = Request::post(path, &request)?.on_behalf_of(self.caller()?);
-            return self.node.call_node(node, request).await;
+            return self
+                .node
+                .call_node_within(node, request, PLAN_TIMEOUT)
+                .await;
         }
-        manual_run::run(&self.node, &self.claiming(&request.by)?, name, request).await
+        manual_run::run(
+            &self.node,
+            &self.claiming(&request.by)?,
+            name,
+            request,
+            None,
+        )
+        .await
+    }
+
+    async fn propose(&self, name: PlaybookName, request: ProposeRequest) -> Reply<RunView> {
+        self.node
+            .require_rules(RULES_WITH_PROPOSALS, "proposals")
+            .await?;
+        if let Some(host) = &request.host
+            && let Some(node) = self.remote(host)?
+        {
+            let path = format!("/v1/playbooks/{name}/propose");
+            let request = Request::post(path, &request)?.on_behalf_of(self.caller()?);
+            return self
+                .node
+                .call_node_within(node, request, PLAN_TIMEOUT)
+                .await;
+        }
+        let caller = self.claiming(&request.by)?;
+        manual_run::run(
+            &self.node,
+            &caller,
+            name,
+            request.run(),
+            Some(request.reason),
+        )
+        .await
     }
 
     async fn lint(&self, text: String) -> Reply<Vec<FindingView>> {

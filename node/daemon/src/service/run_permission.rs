@@ -15,11 +15,13 @@ pub(super) fn check_host(n: &NodeState, caller: &Caller, named: Option<&ServiceN
 /// Checks the caller's role and scope against what the run would touch.
 pub(super) fn check_reach(n: &NodeState, caller: &Caller, draft: &Draft) -> Reply<()> {
     let (plan, host) = (draft.plan(), &n.host);
-    let is_admin = caller.actor.role == Role::Admin && check_scope(n, caller, None).is_ok();
-    if let Some(name) = draft.reach.code.first().filter(|_| !is_admin) {
+    let may_set_code = caller.actor.role == Role::Admin
+        && check_scope(n, caller, None).is_ok()
+        && plan.proposed.is_none();
+    if let Some(name) = draft.reach.code.first().filter(|_| !may_set_code) {
         let why = format!(
             "parameter `{name}` of {} becomes a program, its options, a statement or a file's \
-             content; only an admin of all of {host} may set it",
+             content; only an admin of all of {host} may set it, in a manual run",
             plan.playbook
         );
         let next =

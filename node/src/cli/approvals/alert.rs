@@ -27,6 +27,15 @@ pub(super) async fn answer(
     let (mut shown, reviewed) = (waiting(client).await?, response.plan);
     shown.retain(|a| alert.requests().any(|id| *id == a.id));
     shown.retain(|a| reviewed.is_empty() || reviewed.contains(&a.plan_digest));
+    // A proposal may have arrived after the message that the operator read.
+    if word == "approve" && reviewed.is_empty() {
+        for left in shown.extract_if(.., |a| a.review.proposal.is_some()) {
+            let id = left.id;
+            out.warn(&format!(
+                "a proposal needs its own answer: `hale approve {id}`"
+            ));
+        }
+    }
     shown.sort_by(|a, b| a.host.cmp(&b.host));
     let missing = reviewed
         .iter()

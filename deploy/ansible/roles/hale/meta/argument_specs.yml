@@ -65,7 +65,7 @@ argument_specs:
           role:
             type: str
             required: true
-            choices: [metrics, viewer, operator, approver, admin]
+            choices: [metrics, viewer, proposer, operator, approver, admin]
             description: The user's role.
           ttl:
             type: str

@@ -144,6 +144,11 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Operator, Reach::Any)
             .body(json::<RunRequest>())
             .json(h::run),
+        post("/v1/playbooks/{name}/propose", "propose_run")
+            .about("Proposes a run, which in every mode waits until someone else approves it")
+            .needs(Role::Proposer, Reach::Any)
+            .body(json::<ProposeRequest>())
+            .json(h::propose),
         post("/v1/playbooks/lint", "lint_playbook")
             .about("Checks a playbook's YAML for errors")
             .needs(Role::Viewer, Reach::Any)

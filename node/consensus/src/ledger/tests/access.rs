@@ -421,3 +421,37 @@ fn a_requester_cannot_hand_a_host_wide_plan_to_the_approver_of_one_service() {
     request(&mut ledger, Some(&ada));
     refused(bo.approve(&mut ledger), "this concerns host host-0");
 }
+
+#[test]
+fn a_proposal_needs_another_identity_even_without_a_policy() {
+    let mut ledger = cluster();
+    let ada = added(&mut ledger, "ada", Role::Admin, json!({}));
+    let bo = added(&mut ledger, "bo", Role::Approver, json!({}));
+    let shown = json!({"plan": {"proposed": {"by": "ada"}}, "requester": ada.actor});
+    let proposal = Approval {
+        plan: hale_model::canonical::to_bytes(&shown).unwrap(),
+        ..approval_request(1, 0)
+    };
+    done(&mut ledger, 50, Command::AskApproval(proposal));
+    refused(ada.approve(&mut ledger), "someone else must approve");
+    assert_eq!(ledger.pending_proposals(), 1);
+    bo.approve(&mut ledger).unwrap();
+    assert_eq!(ledger.pending_proposals(), 0);
+}
+
+#[test]
+fn no_user_becomes_a_proposer_before_every_node_knows_the_role() {
+    let mut ledger = founded();
+    let version = RULES_WITH_PROPOSALS - 1;
+    ledger.apply(8, Command::Rules { version });
+    added(&mut ledger, "ada", Role::Viewer, json!({}));
+    let (user, _) = user("bot", Role::Proposer, json!({}));
+    let promotion = AccessChange::RoleChanged {
+        name: "ada".into(),
+        role: Role::Proposer,
+        scope: Selector::default(),
+    };
+    for change in [AccessChange::UserAdded { user }, promotion] {
+        refused(local(0).change(&mut ledger, change), "every node must run");
+    }
+}

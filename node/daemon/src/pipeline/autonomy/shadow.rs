@@ -207,6 +207,7 @@ mod tests {
             params: BTreeMap::new(),
             idempotent: true,
             targets: None,
+            proposed: None,
         };
         let at = incident.opened_at;
         ExecutionReport {
