@@ -28,6 +28,7 @@ mod login;
 mod maintenance;
 mod manual;
 mod map;
+mod mcp;
 mod members;
 mod metrics;
 mod note;
@@ -90,6 +91,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::Status(args) => status::run(args, &client()?, out).await,
         ClientCommand::Incidents(args) => incidents::run(args, &client()?, out).await,
         ClientCommand::Ui(args) => ui::run(args, &client()?, out).await,
+        ClientCommand::Mcp(_) => mcp::run(globals).await,
         ClientCommand::Why(args) => why::run(args, &client()?, out).await,
         ClientCommand::WhyNot(args) => why_not::run(args, &client()?, out).await,
         ClientCommand::Changes(args) => changes::run(args, &client()?, out).await,

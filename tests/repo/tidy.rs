@@ -38,6 +38,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "serde_json_canonicalizer",
         &["actors/model/src/canonical.rs"],
     ),
+    ("rmcp", &["node/src/cli/mcp"]),
     ("reqsign_aws_v4", &["actors/aws/"]),
     ("reqsign_core", &["actors/aws/"]),
     ("quick_xml", &["actors/audit/src/archive/s3/"]),

@@ -149,6 +149,8 @@ pub(crate) enum ClientCommand {
     Status(status::StatusArgs),
     /// Print a one-time login link for the web console
     Ui(super::ui::UiArgs),
+    /// Let an AI assistant read incidents and propose runs (Model Context Protocol)
+    Mcp(super::mcp::McpArgs),
     /// List incidents, or show one with its evidence
     Incidents(incidents::IncidentsArgs),
     /// Explain an incident or an alert: its cause, what Hale did, and its timeline

@@ -54,7 +54,8 @@ pub(super) async fn run(args: MapArgs, client: &Client, out: &Out) -> Exit {
     Ok(ExitCode::SUCCESS)
 }
 
-fn restrict(map: &mut ServiceMap, host: &HostName) {
+/// Keeps a host's services and those that they use.
+pub(super) fn restrict(map: &mut ServiceMap, host: &HostName) {
     for service in map
         .services
         .iter_mut()

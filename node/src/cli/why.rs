@@ -15,6 +15,7 @@ use hale_api::Why;
 use hale_api::explain::{self, Postmortem};
 use std::process::ExitCode;
 
+pub(super) use alert::fetch as fetch_alert;
 pub(super) use sections::{Page, evidence_lines};
 
 #[derive(Debug, Args)]

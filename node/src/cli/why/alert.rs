@@ -26,8 +26,7 @@ pub(super) async fn run(
     client: &Client,
     out: &Out,
 ) -> Result<(), CliError> {
-    let alert: AlertView = client.get(&format!("/v1/alerts/{}", part(id))).await?;
-    let account = Postmortem::of_alert(&alert, &explanations(&alert, client).await);
+    let (alert, account) = fetch(id, client).await?;
     let mut value = serde_json::json!(account);
     value["alert"] = serde_json::json!(alert);
     out.value(&value)?;
@@ -35,6 +34,16 @@ pub(super) async fn run(
         Format::Markdown => out.line(account.markdown()),
         Format::Text => render(&alert, account, out).print(),
     }
+}
+
+/// Returns an alert and its account.
+pub(in crate::cli) async fn fetch(
+    id: &str,
+    client: &Client,
+) -> Result<(AlertView, Postmortem), CliError> {
+    let alert: AlertView = client.get(&format!("/v1/alerts/{}", part(id))).await?;
+    let account = Postmortem::of_alert(&alert, &explanations(&alert, client).await);
+    Ok((alert, account))
 }
 
 /// Returns the explanations that arrive in time. The account says how many are missing.
