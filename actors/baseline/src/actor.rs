@@ -1,18 +1,19 @@
 //! The baseline actor. It evaluates batches of samples, forwards the results and persists its
 //! state.
 
+mod saver;
+
 use crate::config::BaselineConfig;
 use crate::host::{HostBaselines, Known, Outage, Row, SeriesDetail, SeriesFilter, SeriesView};
 use hale_model::port::Port;
 use hale_model::{Batch, Observed, SeriesKey, Timestamp};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
+use saver::Saver;
 use std::time::Duration;
 
 /// How long to wait for the next stage before a collection cycle is dropped.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(30);
 const STORE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum number of rows in one write.
-const MAX_ROWS_PER_WRITE: usize = 256;
 
 /// An error message from the store.
 pub type StoreFailure = String;
@@ -68,7 +69,8 @@ pub enum Message {
     Counts(RpcReplyPort<Counts>),
     /// Replaces the configuration, except for the save interval, and keeps what was learned.
     Reconfigure(Box<BaselineConfig>),
-    /// Saves the changed baselines, and replies with the result.
+    /// Saves the changed baselines, and replies with the result. Without a reply port, it starts a
+    /// periodic save in the background.
     Save(Option<RpcReplyPort<Result<(), StoreFailure>>>),
 }
 
@@ -90,7 +92,7 @@ pub struct BaselineActor;
 pub struct State {
     host: HostBaselines,
     next: Port<Observed>,
-    save: Port<Vec<Row>, Result<(), StoreFailure>>,
+    saver: Saver,
 }
 
 impl Actor for BaselineActor {
@@ -118,7 +120,8 @@ impl Actor for BaselineActor {
         }
         // The task ends with the actor.
         drop(myself.send_interval(interval, || Message::Save(None)));
-        Ok(State { host, next, save })
+        let saver = Saver::new(save);
+        Ok(State { host, next, saver })
     }
 
     async fn handle(
@@ -171,15 +174,9 @@ impl Actor for BaselineActor {
                     tracing::error!(%error, "failed to apply the baseline configuration");
                 }
             }
-            Message::Save(reply) => {
-                let rows = match reply {
-                    Some(_) => state.host.unsaved(),
-                    None => state.host.due(),
-                };
-                let saved = state.save(rows).await;
-                if let Some(reply) = reply {
-                    respond(reply, saved);
-                }
+            Message::Save(None) => state.saver.start_periodic(&mut state.host),
+            Message::Save(Some(reply)) => {
+                respond(reply, state.saver.save_all(&mut state.host).await)
             }
         }
         Ok(())
@@ -190,26 +187,8 @@ impl Actor for BaselineActor {
         _myself: ActorRef<Message>,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
-        // `save` logs its failure, and there is no caller to return it to.
-        let rows = state.host.unsaved();
-        let _ = state.save(rows).await;
-        Ok(())
-    }
-}
-
-impl State {
-    async fn save(&mut self, rows: Vec<Row>) -> Result<(), StoreFailure> {
-        for (n, chunk) in rows.chunks(MAX_ROWS_PER_WRITE).enumerate() {
-            let saved = tokio::time::timeout(STORE_TIMEOUT, (self.save)(chunk.to_vec())).await;
-            let failure = match saved {
-                Ok(Ok(())) => continue,
-                Ok(Err(failure)) => failure,
-                Err(_) => "the store timed out".to_owned(),
-            };
-            tracing::warn!(failure, "failed to save baselines; will retry");
-            self.host.not_saved(&rows[n * MAX_ROWS_PER_WRITE..]);
-            return Err(failure);
-        }
+        // The saver logs its failure, and there is no caller to return it to.
+        let _ = state.saver.save_all(&mut state.host).await;
         Ok(())
     }
 }

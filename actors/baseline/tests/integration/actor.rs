@@ -222,6 +222,29 @@ async fn a_failed_save_is_retried() {
 }
 
 #[tokio::test]
+async fn a_stalled_periodic_save_delays_no_cycle_and_is_repeated_after_it_fails() {
+    let mocks = Mocks::default();
+    let mut arguments = mocks.arguments(BaselineConfig::default());
+    let (fail, stalled) = tokio::sync::oneshot::channel::<()>();
+    let (stalled, store) = (Mutex::new(Some(stalled)), arguments.save);
+    arguments.save = Arc::new(move |rows| match stalled.lock().unwrap().take() {
+        Some(stalled) => Box::pin(async { stalled.await.map_err(|e| e.to_string()) }),
+        None => store(rows),
+    });
+    let (actor, _) = Actor::spawn(None, BaselineActor, arguments).await.unwrap();
+    observe(&actor, 0, vec![health(1.0)]).await;
+    for second in 1..3 {
+        actor.cast(Message::Save(None)).unwrap();
+        observe(&actor, second, vec![cpu_of("shop", 3.0)]).await;
+    }
+    assert_eq!(all_series(&actor).await.len(), 2);
+    assert!(!fail.is_closed() && mocks.stored.lock().unwrap().is_empty());
+    drop(fail);
+    actor.stop_and_wait(None, None).await.unwrap();
+    assert_eq!(mocks.stored.lock().unwrap().len(), 2);
+}
+
+#[tokio::test]
 async fn series_beyond_the_limit_are_evicted_and_counted() {
     let mocks = Mocks::default();
     let config = BaselineConfig {
