@@ -145,10 +145,27 @@ mod tests {
     #[test]
     fn external_series_take_turns_in_periodic_saves() {
         let mut host = host();
+        host.config.max_series = 12 * 256;
         let all = (0..12 * 256).map(|n| external(format!("x{n}"), 1.0, Some(1.0)));
         observe(&mut host, 0, all.collect());
         assert!((0..11).all(|_| host.due().len() == 256));
         assert_eq!(host.unsaved().len(), 256);
+    }
+
+    #[test]
+    fn periodic_saves_keep_as_many_live_external_series_as_a_restart_restores() {
+        let mut host = host();
+        let mut save = |seconds, live: std::ops::Range<u32>| {
+            let all = live.map(|n| external(format!("{n}"), 1.0, Some(1.0)));
+            observe(&mut host, seconds, all.collect());
+            let rows = (0..12).flat_map(|_| host.due());
+            let names = rows.map(|(name, _)| String::from_utf8(name).unwrap());
+            names.collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(save(0, 0..1000), "0 1 2 3 4 5 6 7 8 9");
+        assert_eq!(save(10, 0..1000), "0 1 2 3 4 5 6 7 8 9");
+        assert_eq!(save(300, 3..1000), "3 4 5 6 7 8 9 10 11 12");
+        assert_eq!(host.unsaved().len(), 987, "a shutdown saves the others");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::jobs::Jobs;
 use super::{HostBaselines, Series};
 use crate::engine::Baseline;
-use hale_model::SeriesKey;
+use hale_model::{SeriesKey, Timestamp};
 
 /// An external series is in one of this many periodic saves.
 pub(super) const SAVE_TURNS: u8 = 12;
@@ -24,14 +24,28 @@ impl HostBaselines {
     }
 
     /// Returns the rows of a periodic save. External series can be far more than built-in ones, so
-    /// they take turns.
+    /// they take turns, and no more of them are stored than a restart restores.
     pub fn due(&mut self) -> Vec<Row> {
         self.save_turn = (self.save_turn + 1) % SAVE_TURNS;
         self.unsaved_rows(Some(self.save_turn))
     }
 
     fn unsaved_rows(&mut self, turn: Option<u8>) -> Vec<Row> {
-        let is_due = |s: &Series| !s.sample.is_external || turn.is_none_or(|t| t == s.save_turn);
+        let now = self.now.map(|now| now.at);
+        let mut room = self.room_in_store();
+        let mut is_due = |s: &Series| {
+            let Some(turn) = turn.filter(|_| s.sample.is_external) else {
+                return true;
+            };
+            // A series takes its place even if it is not its turn, so that the turns stay even.
+            if let Some(room) = room.as_mut().filter(|_| !s.is_stored) {
+                if *room == 0 || !s.is_live(now) {
+                    return false;
+                }
+                *room -= 1;
+            }
+            turn == s.save_turn
+        };
         let deleted = std::mem::take(&mut self.deleted);
         let mut rows: Vec<Row> = deleted.into_iter().map(|key| (name(&key), None)).collect();
         for series in self.series.values_mut().filter(|s| s.unsaved && is_due(s)) {
@@ -45,6 +59,18 @@ impl HostBaselines {
         let jobs = self.jobs.unsaved();
         rows.extend(jobs.map(|bytes| (JOBS_ROW.to_vec(), Some(bytes))));
         rows
+    }
+
+    /// Returns how many more external series the store should get, or `None` if all of them fit.
+    /// Silent series hold no place, because a restart prefers recent ones.
+    fn room_in_store(&self) -> Option<usize> {
+        let now = self.now.map(|now| now.at);
+        let has_place = |s: &&Series| s.is_stored && s.sample.is_external && s.is_live(now);
+        let (max, stored) = (
+            self.config.max_series,
+            self.series.values().filter(has_place),
+        );
+        (self.external > max).then(|| max.saturating_sub(stored.count()))
     }
 
     /// Marks rows as unsaved again after a failed write.
@@ -98,6 +124,12 @@ impl HostBaselines {
             self.restored = by_age.into_iter().collect();
         }
         unreadable
+    }
+}
+
+impl Series {
+    fn is_live(&self, now: Option<Timestamp>) -> bool {
+        now.is_none_or(|now| now.since(self.seen_at) <= self.stale_timeout())
     }
 }
 
