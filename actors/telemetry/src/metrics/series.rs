@@ -241,7 +241,10 @@ impl Series {
 
     fn sample(&self, suffix: &str, value: f64) -> Sample {
         let key = SeriesKey {
-            metric: [self.key.metric.as_str(), suffix].concat(),
+            metric: match suffix {
+                "" => self.key.metric.clone(),
+                _ => [self.key.metric.as_str(), suffix].concat(),
+            },
             labels: self.key.labels.clone(),
         };
         Sample {

@@ -84,13 +84,14 @@ impl State {
     /// report at different times, and their sum must not depend on which of them just did.
     pub(super) fn is_current(&self, now: Timestamp) -> bool {
         let Some(last) = self.last else { return false };
-        let step = self
-            .previous
-            .map_or(Duration::ZERO, |p| last.at.since(p.at));
+        let step = || {
+            self.previous
+                .map_or(Duration::ZERO, |p| last.at.since(p.at))
+        };
         self.is_fresh
             || self
                 .seen_at
-                .is_some_and(|at| now.since(at) < step.mul_f64(1.5))
+                .is_some_and(|at| now.since(at) < step().mul_f64(1.5))
     }
 
     /// Takes a point. A histogram's new observations are added to `window`.

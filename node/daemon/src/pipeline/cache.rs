@@ -139,14 +139,20 @@ impl Cache {
         latest.collection.at = Some(batch.at);
         latest.collection.taken += batch.samples.len() as u64;
         latest.collection.dropped = batch.dropped;
+        let mut updated = 0;
         for sample in &batch.samples {
             let samples = match sample.is_external {
+                // Every place has its new sample, so further lookups would only miss.
+                true if updated == max_series => continue,
                 true => &mut latest.external,
                 false => &mut latest.samples,
             };
             let has_room = samples.len() < max_series;
             match samples.get_mut(&sample.series) {
-                Some(known) => known.update(batch.at, sample),
+                Some(known) => {
+                    updated += usize::from(sample.is_external && known.at != batch.at);
+                    known.update(batch.at, sample);
+                }
                 None if has_room => samples.insert(Latest {
                     at: batch.at,
                     sample: sample.clone(),

@@ -2,11 +2,20 @@
 
 use super::Type;
 use std::borrow::Cow;
-use std::io::BufRead;
 
 /// The maximum number of labels with a value that are read from one line. It is so far above the
 /// limit of a series that the store refuses what was cut.
 const MAX_LINE_LABELS: usize = 64;
+
+/// Whether each byte can be part of a metric's name.
+static IS_IN_NAME: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0u8);
+    while byte.is_ascii() {
+        table[byte as usize] = byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b':' | b'.');
+        byte += 1;
+    }
+    table
+};
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Line<'a> {
@@ -24,19 +33,19 @@ pub(super) enum Line<'a> {
 }
 
 /// Splits a response into lines. Returns `None` for a sample that is not UTF-8.
-pub(super) fn lines(mut body: &[u8]) -> impl Iterator<Item = Option<&str>> {
-    let lines = std::iter::from_fn(move || {
-        let rest = body;
-        // Unlike `split`, this searches several bytes at a time.
-        let len = body.skip_until(b'\n').ok().filter(|len| *len > 0)?;
-        rest.get(..len)
+pub(super) fn lines(body: &[u8]) -> impl Iterator<Item = Option<&str>> {
+    // One check of the whole response is several times faster than one for each line.
+    let (valid, invalid) = str::from_utf8(body).map_or(("", body), |text| (text, &[]));
+    // A response that is joined from files can have a byte order mark in any line.
+    let valid = valid.split_terminator('\n').map(|line| {
+        let bom = line.len() - crate::lines::without_bom(line.as_bytes()).len();
+        line.get(bom..)
     });
-    lines.map(|line| {
-        // A response that is joined from files can have a byte order mark in any line.
+    valid.chain(invalid.split_inclusive(|b| *b == b'\n').map(|line| {
         let line = crate::lines::without_bom(line).trim_ascii();
         let text = str::from_utf8(line).ok();
         text.or(line.starts_with(b"#").then_some(""))
-    })
+    }))
 }
 
 /// Returns `None` if the line is malformed. `expected` is empty or the `series` of an earlier
@@ -53,8 +62,7 @@ pub(super) fn line<'a>(line: &'a str, expected: &[u8]) -> Option<Line<'a>> {
     if line.is_empty() {
         return Some(Line::Other);
     }
-    let is_name = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b':' | b'.');
-    let (mut name, rest) = line.split_at(line.bytes().position(|b| !is_name(b))?);
+    let (mut name, rest) = line.split_at(line.bytes().position(|b| !IS_IN_NAME[usize::from(b)])?);
     let rest = match rest.trim_ascii_start().strip_prefix('{') {
         Some(labels) => {
             if name.is_empty() {
