@@ -287,7 +287,11 @@ def compare(binary: str, count: int, is_scraped: bool, samples_per_cycle: int) -
         before, after = run(WARM_UP_CYCLES), run(MEASURED_CYCLES)
         status = hale.status()
         if min(status["series"], prometheus.series()) < count or status["dropped"]:
-            raise SystemExit(f"a program lost samples; Hale's sources: {status['sources']}")
+            shown = {key: status[key] for key in ("series", "dropped", "problems", "sources")}
+            raise SystemExit(
+                f"the run is invalid: Prometheus has {prometheus.series():.0f} of {count} series, "
+                f"and Hale reports {shown}"
+            )
         own, peer = ((after[n][0] - before[n][0]) / (after[n][1] - before[n][1]) for n in programs)
         print(
             f"| {'scrape' if is_scraped else 'remote write'} | {count:,} | {own:,.0f} | {peer:,.0f} "

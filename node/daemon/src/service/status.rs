@@ -133,8 +133,14 @@ impl NodeState {
         let library = self.library.snapshot();
         let waiting = self.backlog().await.problem();
         let waiting = waiting.map(|problem| format!("{problem}; see `hale incidents`"));
+        let uncounted = counts.is_err().then(|| {
+            "the baseline actor did not respond, so the number of series is unknown; \
+             check the host's load"
+                .to_owned()
+        });
         let problems = [
             readiness.reasons,
+            Vec::from_iter(uncounted),
             self.latency_problems(),
             self.participation_problems(),
             self.fleet_watch.problems(),
