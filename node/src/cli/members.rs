@@ -17,14 +17,14 @@ Examples:
   hale members --json | jq -r '.[] | select(.state == \"down\") | .host'
 
 Columns:
-  STATE    liveness according to gossip
+  STATE    liveness according to gossip, or stopped after a planned stop
   SEAT     Raft role: leader, voter, learner, or - for none
   ENTRIES  length of the member's copy of the audit log
   VOTER    the member's [cluster] voter setting, and whether it is ephemeral
 
 The member list is replicated through Raft. Without a leader, this node's local copy is shown.
 
-Exits with 1 if a member is down, unless it is ephemeral.")]
+Exits with 1 if a member is down or stopped, unless it is ephemeral.")]
 pub(crate) struct MembersArgs {
     /// Include removed members
     #[arg(long)]
@@ -108,6 +108,7 @@ pub(super) fn table(members: &[MemberView]) -> Table {
         let state = match m.state {
             _ if m.removed => ("removed".into(), Style::Dim),
             MemberState::Alive => ("alive".into(), Style::Good),
+            _ if m.stopped => ("stopped".into(), Style::Dim),
             MemberState::Suspect => ("suspect".into(), Style::Warn),
             MemberState::Down => ("down".into(), Style::Bad),
             MemberState::Unknown => ("unknown".into(), Style::Dim),

@@ -217,6 +217,7 @@ mod tables {
             seat,
             voter: (n < 3).then_some(hale_model::ledger::VoterPreference::Prefer),
             ephemeral: n == 2 || n == 3,
+            stopped: false,
             chain_entries: Some(12_345),
             chain_tip: None,
             is_self: n == 1,

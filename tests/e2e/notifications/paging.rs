@@ -180,6 +180,9 @@ fn a_lost_quorum_pages_once_and_a_planned_stop_does_not() {
     assert!(end.contains("Recovered"), "{end}");
     assert_eq!(incidents(&fleet.members[0], "all").len(), 1);
     assert_eq!(webhook.with("POST /page").len(), 2);
+    let members = fleet.members[0].cli(&["members"]).stdout;
+    assert_eq!(members.matches(" stopped ").count(), 1, "{members}");
+    assert!(!members.contains(" down "), "{members}");
 }
 
 #[test]

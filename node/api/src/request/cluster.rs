@@ -321,6 +321,7 @@ mod tests {
             seat: Seat::None,
             voter: None,
             ephemeral: false,
+            stopped: false,
             chain_entries: None,
             chain_tip: None,
             is_self: false,

@@ -205,6 +205,9 @@ pub struct MemberView {
     /// Whether the host may disappear without a page, and then expires.
     #[serde(default)]
     pub ephemeral: bool,
+    /// Whether the node recorded a planned stop and has not started since.
+    #[serde(default)]
+    pub stopped: bool,
     /// The number of entries in the member's audit log at the last contact.
     pub chain_entries: Option<u64>,
     /// The head hash of the member's audit log at the last contact.

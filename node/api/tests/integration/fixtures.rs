@@ -309,6 +309,7 @@ pub(crate) fn member(removed: bool) -> MemberView {
         seat: Seat::Voter,
         voter: Some(hale_model::ledger::VoterPreference::Prefer),
         ephemeral: false,
+        stopped: false,
         chain_entries: Some(5),
         chain_tip: Some(Digest::of(b"tip")),
         is_self: true,

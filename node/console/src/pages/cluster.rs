@@ -115,6 +115,7 @@ fn member_table(v: &Visit, members: &[MemberView]) -> Markup {
             host_link(&member.host),
             match member.state {
                 MemberState::Alive => badge(Tone::Good, "Alive"),
+                _ if member.stopped => badge(Tone::Neutral, "Stopped"),
                 MemberState::Suspect => badge(Tone::Warn, "Suspect"),
                 MemberState::Down => badge(Tone::Bad, "Down"),
                 MemberState::Unknown => badge(Tone::Neutral, "Unknown"),

@@ -191,8 +191,8 @@ impl NodeState {
             let peer = raft_members.find(|p| p.node == node);
             peer.map(|p| p.addr.clone()).filter(|a| !a.is_empty())
         });
-        let (tip, participation) =
-            (self.consensus).read_stale(|l| (l.tip(), l.participation(&node)));
+        let (tip, participation, stopped) =
+            (self.consensus).read_stale(|l| (l.tip(), l.participation(&node), l.is_stopped(&node)));
         let chain = match is_self {
             true if metrics.is_raft_member => Some((tip.entries, tip.hash)),
             true => None,
@@ -229,6 +229,7 @@ impl NodeState {
             seat: raft_role(metrics, node),
             voter: participation.voter,
             ephemeral: participation.is_ephemeral(),
+            stopped,
             chain_entries: chain.map(|(entries, _)| entries),
             chain_tip: chain.map(|(_, hash)| hash),
             is_self,
