@@ -110,7 +110,15 @@ const HOMES: &[(&str, &[&str])] = &[
     ("axum", &["node/api/", "node/console/"]),
     ("clap_complete", &["node/src/cli/"]),
     ("clap_mangen", &["node/src/cli/"]),
-    ("schemars", &["actors/model/", "actors/host/", "node/api/"]),
+    (
+        "schemars",
+        &[
+            "actors/model/",
+            "actors/host/",
+            "node/api/",
+            "node/src/cli/mcp/",
+        ],
+    ),
     ("clap", &["node/src/", "chaos/"]),
     ("indicatif", &["node/src/", "chaos/src/commands/"]),
     ("tappers", &["chaos/src/real/link.rs"]),

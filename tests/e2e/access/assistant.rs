@@ -184,6 +184,7 @@ fn only_one_tool_writes_and_each_failure_names_its_cause() {
     let cases = [
         ("status", json!({}), "cannot reach a node"),
         ("why", json!({}), "missing field `id`"),
+        ("why", json!({"id": ".."}), "must start with"),
         ("changes", json!({"limit": 101}), "from 1 to 100"),
         ("incidents", json!({"since": "lately"}), "`since`"),
         (

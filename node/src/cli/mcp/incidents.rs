@@ -1,8 +1,10 @@
 //! The tools that list and explain alerts and incidents.
 
-use super::tools::{Data, Limit, path, pick, since};
+use super::tools::{Data, Limit, invalid, path, pick, since};
 use crate::cli::{Client, incidents, why};
 use hale_api::explain::{self, Postmortem};
+use hale_api::{IncidentRow, Incidents};
+use hale_model::Route;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -49,7 +51,17 @@ pub(super) async fn list(client: Client, args: ListArgs) -> Data {
         ("since", since(args.since)?),
         ("limit", Some(args.limit.get()?.to_string())),
     ];
-    client.get(&path("/v1/incidents", &query)).await
+    let list: Incidents = client.get(&path("/v1/incidents", &query)).await?;
+    let rows = Vec::from_iter(list.incidents.into_iter().map(without_poor_match));
+    Ok(json!({"incidents": rows, "silent": list.silent}))
+}
+
+/// An escalated incident names its top-ranked playbook, which an assistant would take for advice.
+fn without_poor_match(mut row: IncidentRow) -> IncidentRow {
+    if row.route == Some(Route::Escalate) {
+        (row.playbook, row.confidence) = (None, None);
+    }
+    row
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -66,13 +78,16 @@ pub(super) async fn why(client: Client, WhyArgs { id }: WhyArgs) -> Data {
         data["incidents"] = json!(alert.members);
         return Ok(data);
     }
+    if !id.starts_with("inc_") {
+        return Err(invalid("`id` must start with `alr_` or `inc_`"));
+    }
     let why = why::fetch(&id, &client).await?;
     let view = incidents::fetch(&id, &client).await?;
     let mut data = json!(Postmortem::of_incident(
         &why,
         explain::briefing(&view, &why.story)
     ));
-    data["incident"] = json!(why.incident);
+    data["incident"] = json!(without_poor_match(why.incident));
     data["evidence"] = match &view.recorded {
         Some(recorded) => json!(recorded.evidence),
         None => pick(

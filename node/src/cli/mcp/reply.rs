@@ -3,7 +3,7 @@
 use super::tools::Data;
 use hale_model::error::with_causes;
 use hale_model::human::truncate;
-use hale_model::redact;
+use hale_model::{redact, review};
 use rmcp::model::{CallToolResult, ContentBlock};
 use serde_json::{Value, json};
 
@@ -62,10 +62,9 @@ fn visible(value: Value) -> Value {
     }
 }
 
-/// Matches control characters, zero-width spaces, bidirectional overrides and Unicode tags.
+/// Also matches Unicode tags, which can spell out a whole instruction.
 fn is_hidden(c: char) -> bool {
-    c.is_control() && !matches!(c, '\n' | '\t')
-        || matches!(c, '\u{200b}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{e0000}'..='\u{e01ef}')
+    review::is_hidden(c) || matches!(c, '\u{e0000}'..='\u{e01ef}')
 }
 
 /// Keeps the start of each list, map and text, and marks each cut.
