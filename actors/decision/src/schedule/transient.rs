@@ -1,6 +1,6 @@
 //! Classifies incidents as transient or still developing. Their decisions wait for evidence.
 
-use hale_model::log_meaning::Meaning;
+use hale_model::log_meaning::{Meaning, is_any};
 use hale_model::{Anomaly, Direction, EventSource, Incident, Reading};
 
 /// An incident with this many recurrences is not transient.
@@ -53,7 +53,8 @@ pub(super) fn only_disconnects(lines: &[&str]) -> bool {
         .filter(|line| !Meaning::Preamble.matches(line))
         .peekable();
     lines.is_empty()
-        || errors.peek().is_some() && errors.all(|line| Meaning::Disconnect.matches(line))
+        || errors.peek().is_some()
+            && errors.all(|line| is_any(line, &[Meaning::Disconnect, Meaning::ClientLeft]))
 }
 
 /// Returns whether all of an incident's signals are resources that approach their limit but still
@@ -85,6 +86,10 @@ mod tests {
         let traceback = "Traceback (most recent call last):";
         let reset = "ConnectionResetError: [Errno 104] Connection reset by peer";
         assert!(only_disconnects(&[]) && only_disconnects(&[traceback, reset]));
+        assert!(only_disconnects(&["FATAL:  connection to client lost"]));
+        assert!(!only_disconnects(&[
+            "upstream prematurely closed connection"
+        ]));
         assert!(!only_disconnects(&[traceback]));
         assert!(!only_disconnects(&[traceback, reset, "KeyError: 'price'"]));
     }

@@ -222,6 +222,13 @@ meanings! {
     /// The other side closed a connection early.
     Disconnect: "connection reset by peer" | "broken pipe" =>
         "BrokenPipeError: [Errno 32] Broken pipe";
+    /// A server's client left early. Unlike `Disconnect`, it cannot mean that a dependency failed.
+    ClientLeft: "connection to client lost" | "unexpected EOF on client connection" | "client prematurely closed"
+        | "ClientAbortException" =>
+        "FATAL:  connection to client lost",
+        "LOG:  unexpected EOF on client connection with an open transaction",
+        "epoll_wait() reported that client prematurely closed connection",
+        "org.apache.catalina.connector.ClientAbortException: java.io.IOException";
     /// A server or the network was unavailable in a way that often passes.
     Outage: "connection (reset|closed|aborted)" | "(can.?(no)?t|could ?n.t|unable to|failed to) connect" | "timed out"
         | "temporary failure in name resolution" | "(service|temporarily) unavailable" | "bad gateway" =>

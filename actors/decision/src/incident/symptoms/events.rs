@@ -161,7 +161,12 @@ fn logged(event: &Event) -> Sign {
     let is_error = event.level >= Level::Error
         && !is_any(
             &event.message,
-            &[Meaning::Disconnect, Meaning::Preamble, Meaning::Shutdown],
+            &[
+                Meaning::Disconnect,
+                Meaning::ClientLeft,
+                Meaning::Preamble,
+                Meaning::Shutdown,
+            ],
         );
     let urgency = if is_error { Notice } else { Urgency::None };
     let (key, text) = (format!("log:{}", event.origin), statement::of_line(event));
