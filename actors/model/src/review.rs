@@ -2,7 +2,7 @@
 
 use crate::briefing::{Briefing, Reasons};
 use crate::ledger::Approval;
-use crate::{Analysis, ConfigDuration, ServiceName, Severity};
+use crate::{Analysis, ConfigDuration, Digest, ServiceName, Severity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -61,6 +61,9 @@ pub struct ReviewStep {
     pub does: String,
     /// The condition under which the step runs.
     pub when: Option<String>,
+    /// The text of the playbook's own script, if the step runs one. `does` has its name and hash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script: Option<String>,
 }
 
 impl Review {
@@ -154,6 +157,7 @@ impl ReviewStep {
             name: name.to_owned(),
             does: describe(action),
             when: when.map(str::to_owned),
+            script: own_script(action).map(str::to_owned),
         }
     }
 
@@ -168,16 +172,51 @@ impl ReviewStep {
     }
 }
 
+/// Returns whether a character is invisible, or can hide or reorder the text around it.
+pub fn is_hidden(c: char) -> bool {
+    c.is_control() && c != '\n' && c != '\t'
+        || matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}')
+        || matches!(
+            c,
+            '\u{2060}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
+        )
+}
+
+/// Returns code with each hidden character written as an escape, such as `\u001b`.
+pub fn visible(code: &str) -> String {
+    let shown = |c: char| match is_hidden(c) {
+        true => format!("\\u{:04x}", u32::from(c)),
+        false => c.to_string(),
+    };
+    code.chars().map(shown).collect()
+}
+
+fn own_script(action: &Value) -> Option<&str> {
+    action["text"]
+        .as_str()
+        .filter(|_| action["type"] == "script")
+}
+
+/// Returns the hash of a playbook's own script, and notes if redaction has altered its text.
+fn script_note(action: &Value) -> Option<String> {
+    let shown = Digest::of(own_script(action)?.as_bytes());
+    let hash = Digest::deserialize(&action["sha256"]).ok()?;
+    Some(match shown == hash {
+        true => format!("({hash})"),
+        false => format!("({hash}; partly masked here, and whole in `hale playbook show`)"),
+    })
+}
+
 fn describe(action: &Value) -> String {
     let items = |field: &str| action[field].as_array().into_iter().flatten();
     let option = |field: &str, label: &str| {
         let value = action.get(field).filter(|value| !value.is_null());
         value.map(|value| format!("{label} {}", quoted(value)))
     };
+    let env = items("env").map(|pair| format!("{}={}", text(&pair[0]), quoted(&pair[1])));
     let words: Vec<String> = match action["type"].as_str().unwrap_or_default() {
         "command" => {
             let directory = option("cwd", "cd").map(|cd| format!("{cd} &&"));
-            let env = items("env").map(|pair| format!("{}={}", text(&pair[0]), quoted(&pair[1])));
             let line = directory
                 .into_iter()
                 .chain(env)
@@ -224,8 +263,9 @@ fn describe(action: &Value) -> String {
             line.chain(by).chain(items("argv").map(quoted)).collect()
         }
         "script" => {
-            let line = option("script", "script").into_iter();
-            line.chain(items("args").map(quoted)).collect()
+            let line = env.chain(option("script", "script"));
+            let line = line.chain(items("args").map(quoted));
+            line.chain(script_note(action)).collect()
         }
         "value" => {
             let named = |v: &Value| format!("{} = {}", text(&v["name"]), text(&v["expression"]));

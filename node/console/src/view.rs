@@ -13,7 +13,7 @@ pub(crate) mod maintenance;
 pub(crate) mod text;
 
 use hale_api::{Code, Problem};
-use hale_model::review::ReviewStep;
+use hale_model::review::{ReviewStep, visible};
 use hale_model::{Gate, HostName, IncidentId, PlaybookName};
 use maud::{Markup, Render, html};
 use std::fmt::Display;
@@ -148,6 +148,7 @@ pub(crate) fn steps(steps: &[ReviewStep]) -> Markup {
                     strong { (text::words(&step.name)) }
                     @if let Some(when) = &step.when { p.muted { "Only if " code { (when) } } }
                     pre { (step.does) }
+                    @if let Some(script) = &step.script { pre { (visible(script)) } }
                 }
             }
         }
