@@ -17,7 +17,7 @@ use crate::response::{
     PlaybookRow, PlaybookView, Readiness, RunView, SeriesView, StartedWindow, States, Status,
     TokenView, TrustView, Verification, VotersView, WaitView, Why,
 };
-use crate::response::{ClusterSummary, Fleet, IncidentMatches, Incidents};
+use crate::response::{ClusterSummary, Fleet, IncidentMatches, Incidents, Progress};
 use async_trait::async_trait;
 use hale_audit::log::Filter;
 use hale_model::ledger::{Lease, Note, SharedLease, Window};
@@ -130,6 +130,9 @@ pub trait IncidentBackend {
         approve: bool,
         request: AnswerRequest,
     ) -> Reply<ApprovalView>;
+
+    /// Returns what a host has done for an incident or a manual run.
+    async fn progress(&self, host: HostName, id: IncidentId) -> Reply<Progress>;
 
     /// Lists the running executions.
     async fn executions(&self, consistency: Consistency) -> Reply<Gathered<ExecutionView>>;

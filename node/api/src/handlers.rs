@@ -105,6 +105,14 @@ pub(crate) async fn why(c: Call) -> Reply<Why> {
     Ok(why)
 }
 
+pub(crate) async fn progress(c: Call) -> Reply<crate::Progress> {
+    let host = c.part("host")?;
+    c.check_host(&host)?;
+    let mut progress = c.backend().progress(host, c.part("id")?).await?;
+    (progress.events).retain(|event| c.sees(&event.host, event.service.as_ref()));
+    Ok(progress)
+}
+
 pub(crate) async fn approvals(c: Call) -> Reply<Approvals> {
     let mut approvals = c.backend().approvals(c.consistency()).await?;
     approvals.retain(|view| c.sees(&view.host, view.review.service.as_ref()));

@@ -64,6 +64,6 @@ pub use response::{
 pub use response::{ChangeList, HostChange, SnapshotView};
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
 pub use response::{Dropped, Fleet, FleetHost, HostHealth, IncidentMatches, LoginLink};
-pub use response::{PlaybookVersions, Published, PublishedStatus, RequirementView};
+pub use response::{PlaybookVersions, Progress, Published, PublishedStatus, RequirementView};
 pub use server::{ApiConfig, Server, ServerError, bind};
 pub use tls::{Certificate, TlsError};

@@ -11,6 +11,7 @@ pub(crate) mod envelopes;
 mod facts;
 mod fleet;
 mod notifications;
+mod progress;
 mod publish;
 mod series;
 pub(crate) mod untyped;
@@ -24,6 +25,7 @@ pub use console::*;
 pub use facts::*;
 pub use fleet::*;
 pub use notifications::*;
+pub use progress::*;
 pub use publish::*;
 pub use series::*;
 

@@ -344,6 +344,10 @@ impl IncidentBackend for Fake {
         Ok(approval(state, Some(request.by)))
     }
 
+    async fn progress(&self, _: HostName, _: IncidentId) -> Reply<Progress> {
+        Ok(Progress::default())
+    }
+
     async fn executions(&self, _: Consistency) -> Reply<Gathered<ExecutionView>> {
         Ok(vec![execution()].into())
     }

@@ -155,6 +155,8 @@ pub(super) fn recorded(record: &Record, entry: &EntryRef, host: &HostName) -> Ti
     let detail = json!({
         "status": status,
         "playbook": record.decision.playbook_selected,
+        "execution": record.execution_id,
+        "outcome": record.outcome,
         "index": entry.index,
         "hash": entry.hash,
         "previous": entry.previous,

@@ -3,18 +3,21 @@
 use super::backend::NodeBackend;
 use super::{NodeState, timed_out, views};
 use crate::cluster::acting;
+use crate::cluster::remote::Request;
 use crate::pipeline::CALL_TIMEOUT;
 use async_trait::async_trait;
 use hale_api::backend::IncidentBackend;
 use hale_api::{
     AnswerRequest, ApprovalView, Code, Consistency, ExecutionView, Gathered, IncidentMatches,
-    IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Reply, Why,
-    explain,
+    IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Progress, Reply,
+    Why, explain,
 };
 use hale_consensus::Ledger;
 use hale_model::briefing::{Activity, Briefing};
 use hale_model::ledger::ApprovalState;
-use hale_model::{Analysis, ApprovalId, Decision, Incident, IncidentId, Outcome, OutcomeStatus};
+use hale_model::{
+    Analysis, ApprovalId, Decision, HostName, Incident, IncidentId, Outcome, OutcomeStatus,
+};
 
 #[async_trait]
 impl IncidentBackend for NodeBackend {
@@ -79,6 +82,20 @@ impl IncidentBackend for NodeBackend {
             &request.reason,
         )
         .await
+    }
+
+    async fn progress(&self, host: HostName, id: IncidentId) -> Reply<Progress> {
+        if let Some(node) = self.remote(&host)? {
+            let path = format!("/v1/hosts/{host}/incidents/{id}/progress");
+            return self.node.call_node(node, Request::get(path)).await;
+        }
+        let is_open = |state| matches!(state, ApprovalState::Waiting | ApprovalState::Approved);
+        let has_request = |l: &Ledger| l.approvals().any(|a| a.incident == id && is_open(a.state));
+        let has_request = self.node.consensus.read_stale(has_request);
+        Ok(Progress {
+            is_busy: has_request || !self.node.executions().await?.is_empty(),
+            events: self.node.feed.of_incident(&id),
+        })
     }
 
     async fn executions(&self, consistency: Consistency) -> Reply<Gathered<ExecutionView>> {

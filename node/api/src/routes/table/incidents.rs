@@ -82,6 +82,10 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Viewer, Reach::Any)
             .query(READ)
             .json(h::why),
+        get("/v1/hosts/{host}/incidents/{id}/progress", "progress")
+            .about("Returns the steps and outcomes of a host's runs for an incident, as they occur")
+            .needs(Role::Viewer, Reach::Any)
+            .json(h::progress),
         get("/v1/audit/incidents", "recorded_incidents")
             .about("Lists incidents as the audit log records them, newest first")
             .needs(Role::Viewer, Reach::Cluster)
