@@ -32,7 +32,8 @@ fn paths_in(expr: &Expr) -> FactPaths {
 fn paths_in_value(key: &str, value: &Value) -> FactPaths {
     let of_source = |text: &str| Expr::parse(text).iter().flat_map(paths_in).collect();
     match value {
-        Value::String(text) if !text.contains(FACTS) => FactPaths::new(),
+        // `text` holds a script, in which `${…}` belongs to its interpreter.
+        Value::String(text) if key == "text" || !text.contains(FACTS) => FactPaths::new(),
         Value::String(text) if key == "expression" || is_expression(key) => of_source(text),
         Value::String(text) => Template::parse(text)
             .iter()

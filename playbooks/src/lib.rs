@@ -27,6 +27,7 @@ mod quantity;
 mod relations;
 mod requirements;
 mod review;
+pub mod runbook;
 mod safety;
 mod schema;
 pub mod scripts;
@@ -92,7 +93,7 @@ pub fn expanded(text: &str) -> Option<String> {
         let rank = |name: &str| shape::PLAYBOOK.iter().position(|field| field.name == name);
         sections.sort_by_key(|(key, _)| rank(&key.name));
     }
-    Some(root.to_yaml())
+    Some(scripts::embedding::to_yaml(root))
 }
 
 /// Parses a library from pairs of a file's name and its text.
@@ -135,7 +136,7 @@ fn parse_with(
     definitions: &Definitions,
 ) -> (Option<Playbook>, Vec<Finding>) {
     let mut findings = Findings::of(file);
-    let mut root = match node::read(text) {
+    let root = match node::read(text) {
         Ok(root) => root,
         Err((at, why)) => {
             let instead = "use plain YAML: indent by 2 spaces, write `key: value`, avoid anchors, and quote \
@@ -144,6 +145,14 @@ fn parse_with(
             return (None, findings.sorted());
         }
     };
+    parse_tree(root, definitions, findings)
+}
+
+fn parse_tree(
+    mut root: node::Node,
+    definitions: &Definitions,
+    mut findings: Findings,
+) -> (Option<Playbook>, Vec<Finding>) {
     expand::expand(&mut root, definitions, &mut findings);
     if findings.has_errors() {
         return (None, findings.sorted());

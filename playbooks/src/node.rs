@@ -5,6 +5,8 @@
 mod edit;
 mod print;
 
+pub(crate) use print::quoted;
+
 use crate::finding::Place;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};

@@ -64,6 +64,7 @@ pub(crate) fn check(root: &Node, checked: &mut Checked) {
     }
     results::check(&steps, readings, findings);
     secrets::check(&steps, findings);
+    crate::scripts::own::check_section(root, findings);
 }
 
 fn metadata(root: &Node, findings: &mut Findings) {

@@ -10,15 +10,19 @@ use crate::expr::Template;
 use crate::finding::{Findings, Place};
 use crate::node::{Kind, Node};
 use crate::relations::SECTIONS;
+use crate::scripts::embedding;
 
 const MAX_LINES: usize = 150;
-const MAX_EXPRESSION_CHARS: usize = 200;
+pub(crate) const MAX_EXPRESSION_CHARS: usize = 200;
 /// A longer default is a program or a pattern, not a setting.
 const MAX_DEFAULT_CHARS: usize = 120;
 
 /// Adds a warning for each violation in a playbook or shared step.
 pub(crate) fn check(text: &str, root: &Node, findings: &mut Findings) {
-    let lines = text.lines().count();
+    let lines = text
+        .lines()
+        .count()
+        .saturating_sub(embedding::line_count(root));
     if lines > MAX_LINES {
         findings.warning(
             Place::START,

@@ -144,6 +144,11 @@ pub(crate) const PLAYBOOK: &[Field] = &[
         LINE,
         "The reason why no rollback is needed. Use instead of `rollback`.",
     ),
+    may(
+        "scripts",
+        Want::Map(&Want::Text(crate::scripts::MAX_SCRIPT_BYTES)),
+        "The text of the playbook's own scripts, by path. Hale adds those that are files.",
+    ),
 ];
 
 const METADATA: &[Field] = &[

@@ -22,6 +22,7 @@ pub mod restore;
 pub mod script;
 pub mod service;
 pub mod sql_query;
+pub mod symptom_check;
 pub mod sysctl;
 pub mod systemd_unit;
 pub mod tag_check;
@@ -135,6 +136,7 @@ step_types! {
     Wait(wait::WaitStep),
     LogCheck(log_check::LogStep),
     MetricCheck(metric_check::MetricStep),
+    SymptomCheck(symptom_check::SymptomStep),
 }
 
 /// What guards, approvals, rollbacks and lint know about a step. The methods on which safety

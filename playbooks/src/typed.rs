@@ -152,8 +152,14 @@ fn signature(node: &Node) -> Signature {
 }
 
 fn steps(root: &Node, section: &str, fail_action: FailAction) -> Result<Vec<Step>, String> {
-    let nodes = root.list(section).iter();
-    nodes.map(|node| step(node, fail_action)).collect()
+    let with_script = |node| {
+        let mut step = step(node, fail_action)?;
+        if let Action::Script(script) = &mut step.action {
+            script.load(root)?;
+        }
+        Ok(step)
+    };
+    root.list(section).iter().map(with_script).collect()
 }
 
 fn probes(root: &Node) -> Result<Vec<Probe>, String> {

@@ -11,5 +11,6 @@ mod lost_lease;
 mod maintenance;
 mod mysql;
 mod requirements;
+mod runbooks;
 mod safety;
 mod transient_units;

@@ -28,6 +28,7 @@ mod running_state;
 mod script;
 mod service;
 mod sql_query;
+mod symptom_check;
 mod sysctl;
 mod systemd_unit;
 mod tag_check;
@@ -71,6 +72,8 @@ pub const MAX_TEXT_BYTES: usize = 64 << 10;
 /// The queries that actions send to the node.
 #[derive(Clone)]
 pub struct Lookups {
+    /// An incident as it is now.
+    pub incident: Port<hale_model::IncidentId, Option<hale_model::Incident>>,
     /// The cluster's open leases.
     pub leases: Port<(), Result<Vec<Lease>, String>>,
     /// The latest readings of the series that [`series_matches`] the pattern.
@@ -319,6 +322,7 @@ async fn dispatch(attempt: &Attempt<'_>) -> Tried {
         Action::Wait(step) => attempt.cancellable(wait::run(attempt, step)).await,
         Action::LogCheck(step) => attempt.cancellable(log_check::run(attempt, step)).await,
         Action::MetricCheck(step) => attempt.cancellable(metric_check::run(attempt, step)).await,
+        Action::SymptomCheck(step) => attempt.cancellable(symptom_check::run(attempt, step)).await,
         Action::Undo(step) => undo::run(attempt, &step.restores).await,
     }
 }

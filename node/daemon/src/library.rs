@@ -4,12 +4,15 @@
 mod directory;
 mod experimental;
 mod published;
+mod scripts;
 mod service_keys;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use directory::Listing;
-pub use published::{PublishedFiles, read_directory};
+pub use directory::{Contents, Skip};
+pub use published::PublishedFiles;
+pub use scripts::{read_script, with_scripts};
 
 use crate::config::PlaybooksConfig;
 use hale_api::{FindingView, PublishedStatus};
@@ -236,7 +239,8 @@ impl Library {
             published,
             ..Self::default()
         };
-        let mut all = next.by_precedence(self.custom(&next.listing, &mut report.findings));
+        let custom = self.custom(&mut next.listing, &mut report.findings);
+        let mut all = next.by_precedence(custom);
         next.check_names(&all, config, &mut report);
         if !report.config_errors.is_empty() {
             // A new playbook may be the missing one under another name, without its configured
@@ -343,19 +347,11 @@ impl Library {
     }
 
     /// Parses the custom playbooks. If two have the same name, the later one wins.
-    fn custom(&self, listing: &Listing, findings: &mut Vec<Finding>) -> Vec<LoadedPlaybook> {
+    fn custom(&self, listing: &mut Listing, findings: &mut Vec<Finding>) -> Vec<LoadedPlaybook> {
         let mut custom = vec![];
-        for (path, text) in listing.texts() {
+        for (path, text) in listing.read() {
             let file = path.to_string_lossy();
-            let unreadable = |why| {
-                let instead = "make it a readable UTF-8 file of at most 256 KiB".into();
-                vec![error_finding(
-                    &file,
-                    format!("cannot read the file: {why}"),
-                    instead,
-                )]
-            };
-            let read = text.map_err(unreadable).and_then(|text| {
+            let read = text.and_then(|text| {
                 hale_playbooks::parse(&file, &text).map(|p| LoadedPlaybook::new(p, &text, &file))
             });
             match read {
@@ -363,7 +359,7 @@ impl Library {
                 Err(errors) => {
                     findings.extend(errors);
                     let is_from_path = |k: &&LoadedPlaybook| {
-                        k.is_local() && Path::new(&k.source).starts_with(path)
+                        k.is_local() && Path::new(&k.source).starts_with(&path)
                     };
                     custom.extend(self.active.values().filter(is_from_path).cloned());
                 }

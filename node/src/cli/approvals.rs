@@ -127,6 +127,7 @@ fn show(a: &ApprovalView, briefing: &Briefing, out: &Out) -> Result<(), CliError
             .zip(lines)
             .try_for_each(|(label, line)| fact(&label, &line))?;
     }
+    super::plan::print_scripts(review, out)?;
     if a.approvals_needed > 1 {
         fact("approvals", &progress(a))?;
     }

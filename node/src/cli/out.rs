@@ -173,6 +173,11 @@ impl Out {
         )
     }
 
+    /// Prints a remark that needs no action on standard error.
+    pub(super) fn note(&self, note: &str) {
+        writeln!(io::stderr().lock(), "note: {}", clean(note)).ok();
+    }
+
     /// Prints a warning on standard error, so that it stays out of a redirected file.
     pub(super) fn warn(&self, warning: &str) {
         writeln!(io::stderr().lock(), "warning: {}", clean(warning)).ok();

@@ -4,6 +4,7 @@ use super::CliError;
 use super::out::{Out, Style, Table, many, plain};
 use hale_api::{PlannedStep, RunView};
 use hale_model::StepStatus;
+use hale_model::review::{Review, visible};
 
 fn has_failed(step: &PlannedStep) -> bool {
     use StepStatus::{Failed, Interrupted, TimedOut};
@@ -66,8 +67,26 @@ pub(super) fn print(
     }
     match run.dry_run {
         true => out.hint("To start it, repeat the command without --dry-run."),
-        false => out.hint(&format!("Next: {}", run.next)),
+        false => Ok(()),
     }
+}
+
+/// Prints the scripts of an approval request. Lines are not wrapped, because that changes their meaning.
+pub(super) fn print_scripts(review: &Review, out: &Out) -> Result<(), CliError> {
+    for step in review.steps.iter().chain(&review.rollback) {
+        let Some(script) = &step.script else { continue };
+        out.fact(
+            "script",
+            &out.paint(Style::Plain, &format!("of {}:", step.name)),
+        )?;
+        for (line, number) in visible(script).lines().zip(1..) {
+            out.line(format!(
+                "{} {line}",
+                out.paint(Style::Dim, &format!("{number:>11} |"))
+            ))?;
+        }
+    }
+    Ok(())
 }
 
 /// Counts the pre-checks by result, if the node reported any result.

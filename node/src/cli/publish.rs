@@ -5,7 +5,8 @@ use super::{CliError, Client, Exit, operator};
 use clap::Args;
 use hale_api::{PlaybookVersions, PublishRequest, Published, RevertRequest};
 use hale_model::PlaybookName;
-use hale_node::library::{self, PublishedFiles};
+use hale_node::library::{Contents, PublishedFiles, Skip};
+use hale_playbooks::Finding;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,6 +22,9 @@ Examples:
 The directory replaces the previous version as a whole. The limits are 256 files, 256 KiB per file
 and 512 KiB in total. A published playbook replaces the built-in one of the same name; a file in a
 host's own [playbooks] directory replaces both. Publishing requires the admin role.
+
+The scripts that a playbook runs are published with it, up to 32 KiB per playbook, and count towards
+those limits. Every other file is named on standard error.
 
 Exits with 1, and publishes nothing, if any file has errors.")]
 pub(crate) struct PublishArgs {
@@ -77,15 +81,32 @@ pub(super) fn read(
     directory: &Path,
     out: &Out,
 ) -> Result<(BTreeMap<String, String>, PublishedFiles), CliError> {
-    let files = library::read_directory(directory);
-    let files =
-        files.map_err(|why| CliError::failure(why, "check the path and its permissions"))?;
-    PublishRequest::check_limits(&files).map_err(|p| CliError::failure(p.message, &p.next))?;
-    let linted = PublishedFiles::lint(&files).map_err(|findings| {
+    std::fs::read_dir(directory).map_err(|source| CliError::file("read", directory, source))?;
+    let invalid = |findings: Vec<Finding>| {
         findings.iter().for_each(|f| out.warn(&f.to_string()));
         let why = format!("the playbooks in {} have errors", directory.display());
         CliError::failure(why, "correct them; nothing was published")
-    })?;
+    };
+    let contents = Contents::read(directory);
+    for (path, why) in &contents.skipped {
+        let text = format!("skipped {}: {why}", path.display());
+        match why {
+            Skip::Test | Skip::Hidden => out.note(&text),
+            _ => out.warn(&text),
+        }
+    }
+    let (mut files, mut errors) = (BTreeMap::new(), vec![]);
+    for (path, source) in contents.playbooks {
+        match source {
+            Ok(text) => files.extend([(path.display().to_string(), text)]),
+            Err(findings) => errors.extend(findings),
+        }
+    }
+    if !errors.is_empty() {
+        return Err(invalid(errors));
+    }
+    PublishRequest::check_limits(&files).map_err(|p| CliError::failure(p.message, &p.next))?;
+    let linted = PublishedFiles::lint(&files).map_err(invalid)?;
     Ok((files, linted))
 }
 

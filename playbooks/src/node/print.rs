@@ -62,5 +62,10 @@ fn scalar(text: &str) -> String {
     {
         return text.to_owned();
     }
-    serde_json::Value::from(text).to_string()
+    quoted(text)
+}
+
+/// Returns a string in double quotes, on one line and without hidden characters.
+pub(crate) fn quoted(text: &str) -> String {
+    hale_model::review::visible(&serde_json::Value::from(text).to_string())
 }

@@ -21,7 +21,7 @@ pub(super) fn check(root: &Node, findings: &mut Findings) {
         }
     }
     for (key, section) in root.entries() {
-        if key.name != "metadata" {
+        if !["metadata", "scripts"].contains(&key.name.as_str()) {
             expressions(section, root, findings);
         }
     }

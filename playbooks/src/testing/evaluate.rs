@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys of a serialized action whose text is not a template.
-const LITERAL_KEYS: [&str; 4] = ["condition", "query", "pattern", "expect_body"];
+const LITERAL_KEYS: [&str; 5] = ["condition", "query", "pattern", "expect_body", "text"];
 
 /// Returns what a playbook would do in a case.
 pub fn evaluate(playbook: &Playbook, case: &Case) -> Report {
@@ -260,6 +260,9 @@ impl<'a> Run<'a> {
         if let Action::Command(command) = &step.action {
             let is_expected = |exit| command.expect_exit.iter().any(|e| i64::from(*e) == exit);
             return Ok(result["exit"].as_i64().is_none_or(is_expected));
+        }
+        if matches!(step.action, Action::Script(_)) {
+            return Ok(result["exit"].as_i64().is_none_or(|exit| exit == 0));
         }
         if let Action::MetricCheck(check) = &step.action
             && result["value"].is_number()

@@ -152,10 +152,11 @@ fn the_playbooks_in_the_manual_are_without_findings() {
     };
     let tutorial = include_str!("../../../docs/playbooks.md");
     let reference = include_str!("../../../docs/playbook-reference.md");
+    let shared = include_str!("../../shared/README.md");
     for example in [
         between(tutorial, "metadata:\n", "PLAYBOOK"),
         between(reference, "metadata:\n", "```"),
-        between(reference, "summary: Check", "```"),
+        between(shared, "summary: Check", "```"),
     ] {
         assert_eq!(lint_for_library("example.yaml", example), []);
     }

@@ -84,10 +84,26 @@ impl Invocation {
         if let Some(cwd) = &step.cwd {
             invocation.cwd = text(cwd, env)?;
         }
-        for (name, value) in &step.env {
-            invocation.env.insert(name.clone(), text(value, env)?);
-        }
+        invocation.set_env(&step.env, env)?;
         Ok(invocation)
+    }
+
+    /// Renders and sets environment variables.
+    pub(super) fn set_env(
+        &mut self,
+        variables: &[(String, Template)],
+        env: &Env,
+    ) -> Result<(), ActionError> {
+        for (name, value) in variables {
+            self.env.insert(name.clone(), text(value, env)?);
+        }
+        Ok(())
+    }
+
+    /// Sets standard input to a literal text.
+    pub(super) fn with_input(mut self, text: &str) -> Self {
+        self.stdin = Some(text.to_owned());
+        self
     }
 
     /// Returns whether the command runs this program, directly or through a wrapper like `timeout`.

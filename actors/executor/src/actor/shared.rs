@@ -56,6 +56,7 @@ impl Shared {
         ports: Ports,
     ) -> Self {
         let lookups = Lookups {
+            incident: ports.incident.clone(),
             leases: ports.leases.clone(),
             readings: ports.readings.clone(),
             secrets: ports.secrets.clone(),

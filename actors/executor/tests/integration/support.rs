@@ -17,6 +17,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn lookups() -> Lookups {
     Lookups {
+        incident: port(|_| async { None }),
         leases: port(|()| async { Ok(vec![]) }),
         readings: port(|_| async { vec![] }),
         secrets: port(|name: String| async move {

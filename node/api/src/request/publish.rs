@@ -15,7 +15,7 @@ const MAX_FILE_NAME_BYTES: usize = 1024;
 #[serde(deny_unknown_fields)]
 pub struct PublishRequest {
     /// The YAML of each playbook by file name: 1 to 256 files of at most 512 KiB in total. The names
-    /// appear only in errors.
+    /// appear only in errors. A playbook's own scripts are in its `scripts` section.
     #[schemars(extend(
         "minProperties" = 1,
         "maxProperties" = MAX_PUBLISHED_PLAYBOOKS,

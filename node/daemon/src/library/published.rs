@@ -1,6 +1,6 @@
 //! The playbooks that are published through the ledger.
 
-use super::{Listing, LoadedPlaybook};
+use super::LoadedPlaybook;
 use crate::storage::data_dir::write_private;
 use hale_consensus::Ledger;
 use hale_model::PlaybookName;
@@ -79,16 +79,4 @@ impl PublishedFiles {
     pub(super) fn contains(&self, name: &PlaybookName) -> bool {
         self.texts.contains_key(name)
     }
-}
-
-/// Reads the playbook files of a directory, by path. Returns the first path that cannot be read,
-/// with the cause.
-pub fn read_directory(directory: &Path) -> Result<BTreeMap<String, String>, String> {
-    let listing = Listing::of(directory);
-    let files = listing.texts().map(|(path, text)| {
-        let path = path.display().to_string();
-        let text = text.map_err(|why| format!("cannot read {path}: {why}"))?;
-        Ok((path, text))
-    });
-    files.collect()
 }

@@ -56,7 +56,8 @@ impl Fixture {
         is_reported: bool,
     ) {
         change(&self.dir.path().join("repair.yaml")).unwrap();
-        assert_ne!(&Listing::of(self.dir.path()), self.library.listing());
+        let listing = self.library.listing();
+        assert_ne!(&listing.renewed(self.dir.path()), listing);
         let (library, report) = self.library.reload(&self.config);
         let playbook = library.playbooks()[0].get().unwrap();
         assert_eq!(playbook.version, version);
@@ -169,7 +170,7 @@ fn a_test_file_is_neither_loaded_nor_published() {
     let fixture = Fixture::new();
     fs::write(fixture.dir.path().join("repair.test.yaml"), "cases: []").unwrap();
     assert_eq!(fixture.library.reload(&fixture.config).1.findings, []);
-    assert_eq!(read_directory(fixture.dir.path()).unwrap().len(), 1);
+    assert_eq!(Contents::read(fixture.dir.path()).playbooks.len(), 1);
 }
 
 #[test]
@@ -294,4 +295,31 @@ fn a_custom_playbook_is_a_reader_and_never_experimental() {
     assert_eq!(report.findings, []);
     let custom = library.get(&"repair".parse().unwrap()).unwrap();
     assert!(custom.is_ranked() && !custom.is_experimental);
+}
+
+#[test]
+fn a_change_of_only_the_script_reloads_its_playbook_and_a_bad_one_keeps_the_last_version() {
+    let mut fixture = Fixture::new();
+    let script = fixture.dir.path().join("fix.sh");
+    let source = text("3.0.0", "limit").replace("command, argv", "script, script: fix.sh, args");
+    fixture.check(|file| fs::write(file, source), "2.0.0", true);
+    fixture.check(|_| fs::write(&script, "true"), "3.0.0", false);
+    let first = fixture.library.digests();
+    fixture.check(|_| fs::write(&script, "false"), "3.0.0", false);
+    let second = fixture.library.digests();
+    assert_ne!(first, second);
+
+    let outside = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&outside, "echo outside").unwrap();
+    fixture.check(|_| fs::remove_file(&script), "3.0.0", true);
+    fixture.check(
+        |_| std::os::unix::fs::symlink(&outside, &script),
+        "3.0.0",
+        true,
+    );
+    assert_eq!(fixture.library.digests(), second);
+
+    fs::write(fixture.dir.path().join("notes.txt"), "unrelated").unwrap();
+    let listing = fixture.library.listing();
+    assert_eq!(&listing.renewed(fixture.dir.path()), listing);
 }

@@ -2,7 +2,7 @@
 //! is built, and a run in progress keeps the revision that it started with.
 
 use super::Context;
-use crate::library::{Library, Listing, PublishedFiles};
+use crate::library::{Library, PublishedFiles};
 use crate::support::now;
 use crate::support::{next_tick, next_tick_after};
 use hale_model::{PlaybookName, Timestamp};
@@ -38,7 +38,9 @@ impl Context {
             let Some(directory) = self.deps.config.current().playbooks.directory.clone() else {
                 continue;
             };
-            let listing = spawn_blocking(move || Listing::of(&directory)).await.ok();
+            let library = self.deps.library.snapshot();
+            let listing = spawn_blocking(move || library.listing().renewed(&directory));
+            let listing = listing.await.ok();
             if listing == before && listing.as_ref() != Some(self.deps.library.snapshot().listing())
             {
                 self.reload_playbooks().await;

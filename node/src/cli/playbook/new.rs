@@ -1,8 +1,12 @@
 //! `hale playbook new`: writes a playbook and its tests to start from.
 
+mod from_incident;
+
+use crate::cli::args::Globals;
 use crate::cli::out::{Out, Style};
 use crate::cli::{CliError, Exit};
 use clap::Args;
+use hale_model::IncidentId;
 use hale_playbooks::testing::scaffold;
 use serde_json::json;
 use std::fs::{self, File};
@@ -15,8 +19,13 @@ use std::process::ExitCode;
 Examples:
   hale playbook new shop_cache_clear
   hale playbook new cache_clear --service shop --dir playbooks
+  hale playbook new shop_unlock --from-incident inc_20260212_112600_a8f3b2c1 --script unlock.sh
 
-Writes NAME.yaml and NAME.test.yaml. It never overwrites a file.")]
+Writes NAME.yaml and NAME.test.yaml. It never overwrites a file.
+
+With --from-incident, the playbook matches that incident's fault on any host, runs the script and
+verifies that the symptom has ended. A script outside the directory is copied into it. Only this
+form needs a node.")]
 pub(crate) struct NewArgs {
     /// Playbook name: lowercase words joined by `_`
     name: String,
@@ -26,39 +35,71 @@ pub(crate) struct NewArgs {
     /// Directory to write to [default: the current one]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Incident whose fault the playbook is for, from `hale incidents --state all`
+    #[arg(
+        long,
+        value_name = "ID",
+        requires = "script",
+        conflicts_with = "service"
+    )]
+    from_incident: Option<IncidentId>,
+    /// Script that fixes the fault, of at most 32 KiB
+    #[arg(long, value_name = "FILE", requires = "from_incident")]
+    script: Option<PathBuf>,
 }
 
-pub(super) fn run(args: NewArgs, out: &Out) -> Exit {
-    let NewArgs { name, service, dir } = args;
-    let texts = scaffold(&name, service.as_deref()).map_err(|why| {
+pub(super) async fn run(args: NewArgs, globals: &Globals, out: &Out) -> Exit {
+    let (name, dir) = (args.name, args.dir.unwrap_or_default());
+    let sample = scaffold(&name, args.service.as_deref()).map_err(|why| {
         CliError::usage(
             format!("cannot create the playbook: {why}"),
             "use lowercase words joined by `_`, such as `shop_cache_clear`",
         )
     })?;
-    let dir = dir.unwrap_or_default();
+    let draft = match args.from_incident.zip(args.script) {
+        Some((id, script)) => Some(from_incident::draft(&name, &id, &script, &dir, globals).await?),
+        None => None,
+    };
+    let texts = draft.as_ref().map_or(&sample, |draft| &draft.texts);
     let playbook = dir.join(format!("{name}.yaml"));
     let tests = dir.join(format!("{name}.test.yaml"));
-    create(&playbook, &texts.playbook)?;
-    if let Err(error) = create(&tests, &texts.tests) {
-        fs::remove_file(&playbook).ok();
-        return Err(error);
-    }
+    let mut files = vec![(&*playbook, &*texts.playbook), (&*tests, &*texts.tests)];
+    files.extend(draft.as_ref().and_then(from_incident::Draft::copy));
+    create_all(&files)?;
     let (playbook, tests) = (playbook.to_string_lossy(), tests.to_string_lossy());
-    out.value(&json!({ "playbook": playbook, "tests": tests }))?;
+    let mut created = json!({ "playbook": playbook, "tests": tests });
     out.wrapped(
         "",
         &out.paint(Style::Good, &format!("Created {playbook} and {tests}")),
     )?;
+    if let Some(draft) = &draft {
+        created["script"] = draft.script_path.to_string_lossy().into();
+        draft.print(out)?;
+    }
+    out.value(&created)?;
     if hale_playbooks::built_in_names().any(|built_in| built_in == name) {
         out.warn(&format!(
             "once installed, it replaces the built-in playbook `{name}`"
         ));
     }
+    let verb = if draft.is_some() { "review" } else { "edit" };
     out.hint(&format!(
-        "Next: edit them, then run `hale playbook test {playbook}`."
+        "Next: {verb} them, then run `hale playbook test {playbook}`."
     ))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Creates all of the files, or none.
+fn create_all(files: &[(&Path, &str)]) -> Result<(), CliError> {
+    for (index, (path, text)) in files.iter().enumerate() {
+        if let Err(error) = create(path, text) {
+            for (created, _) in &files[..index] {
+                fs::remove_file(created).ok();
+            }
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 fn create(path: &Path, text: &str) -> Result<(), CliError> {

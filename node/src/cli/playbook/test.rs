@@ -1,10 +1,12 @@
 //! `hale playbook test`: evaluates playbooks against recorded facts.
 
-use super::{parameter, print_findings, read};
+use super::lint::print_findings;
+use super::{parameter, read};
 use crate::cli::out::{Out, Style, many};
 use crate::cli::{CliError, Exit, ok_unless};
 use clap::Args;
 use hale_model::error::with_causes;
+use hale_node::library::with_scripts;
 use hale_playbooks::testing::{self, Case, Line, Outcome, Report, Status};
 use hale_playbooks::{Finding, Playbook};
 use serde::Serialize;
@@ -66,7 +68,9 @@ pub(super) fn run(args: &TestArgs, out: &Out) -> Exit {
             Some(case) => Ok(vec![case.clone()]),
             None => subject.cases()?,
         };
-        match (hale_playbooks::parse(&subject.file, &subject.text), cases) {
+        let source = with_scripts(Path::new(&subject.file), &subject.text, |_| {});
+        let parsed = source.and_then(|text| hale_playbooks::parse(&subject.file, &text));
+        match (parsed, cases) {
             (Ok(playbook), Ok(cases)) => {
                 tested.extend(cases.into_iter().map(|c| test(&playbook, c, &args.params)));
             }
