@@ -215,6 +215,17 @@ fn the_playbook_tutorial_runs_as_an_unprivileged_user() {
 }
 
 #[test]
+fn the_runbook_page_runs_as_an_unprivileged_user() {
+    let start = tutorial_blocks();
+    let page = Page::read(&root().join("docs/runbooks.md"));
+    let own = page.blocks.into_iter().filter(|b| b.language == "sh");
+    let mut blocks = start[..2].to_vec();
+    blocks.extend(own.map(|b| b.code).chain(start.last().cloned()));
+    let output = run_blocks(&blocks);
+    assert!(output.contains("Plan of shop_page_fix"), "{output}");
+}
+
+#[test]
 fn relative_links_and_anchors_resolve() {
     let (mut checked, mut broken) = (0, Vec::new());
     for file in markdown_files(&root()) {
