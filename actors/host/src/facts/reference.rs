@@ -10,24 +10,6 @@ use std::collections::BTreeMap;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// The generated part of the manual page follows this line.
 const MARKER: &str = "<!-- Generated from actors/host/src/facts/. -->\n";
-/// Facts that are tailored to a few built-in playbooks. The manual only names their fields.
-const SPECIALIZED: &[&str] = &[
-    "clock",
-    "core_dumps",
-    "cron",
-    "deleted_files",
-    "dns",
-    "haproxy",
-    "nats",
-    "nginx",
-    "old_logs",
-    "open_logs",
-    "restore",
-    "rsyslog",
-    "trigger",
-    "upstreams",
-    "worker",
-];
 
 pub(super) fn schema<T: JsonSchema>() -> Value {
     let settings = SchemaSettings::default().for_serialize();
@@ -149,14 +131,8 @@ fn the_manual_lists_every_field() {
         for field in &all {
             assert!(!field.description.is_empty(), "{name}.{}", field.path);
         }
-        if SPECIALIZED.contains(&name) {
-            let paths = Vec::from_iter(all.iter().map(|field| field.path.as_str()));
-            let source = format!("../actors/host/src/facts/{name}.rs");
-            text += &format!("Its [fields]({source}) are `{}`.\n", paths.join("`, `"));
-        } else {
-            text += "| Field | Type | Meaning |\n| --- | --- | --- |\n";
-            text += &rows(name, &all, &mut structures);
-        }
+        text += "| Field | Type | Meaning |\n| --- | --- | --- |\n";
+        text += &rows(name, &all, &mut structures);
     }
     expect_file![path].assert_eq(&text);
 }
