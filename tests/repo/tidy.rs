@@ -349,6 +349,23 @@ fn shipped_code_does_not_panic() {
     report("return an error instead of panicking:", &wrong);
 }
 
+/// proptest adds Unicode properties to `regex` in test builds, so no other test would notice.
+#[test]
+fn shipped_patterns_use_no_unicode_properties() {
+    let property = Regex::new(r"\\[pP][{A-Z]").unwrap();
+    let mut wrong = vec![];
+    for (path, text) in shipped_sources() {
+        let lines = shipped(&text)
+            .into_iter()
+            .filter(|(_, line)| property.is_match(line));
+        wrong.extend(lines.map(|(n, _)| format!("{path}:{n}")));
+    }
+    report(
+        r"a release cannot compile these patterns; use \w or \d:",
+        &wrong,
+    );
+}
+
 #[test]
 fn every_exception_from_a_lint_has_a_reason() {
     // The formatter may break one over several lines.

@@ -41,7 +41,7 @@ pub(super) fn without_host(text: &str, incident: &Incident) -> String {
 pub(super) fn wildcard(name: &str) -> String {
     let kept = start(name, MAX_VALUE_CHARS);
     let rest = if kept.len() < name.len() { "*" } else { "" };
-    replaced(&format!("{kept}{rest}"), r"[^\pL\pN _./:@-]+", "*")
+    replaced(&format!("{kept}{rest}"), r"[^\w ./:@-]+", "*")
 }
 
 /// Returns the CEL condition that an operand matches a result of [`wildcard`].
@@ -57,17 +57,19 @@ pub(super) fn comparison(operand: &str, wildcard: &str) -> String {
 pub(super) fn line_pattern(template: &str, message: &str) -> Option<String> {
     let constant = replaced(template.lines().next()?, VARIABLE, "*");
     // The second form is for a message whose white space differs from its template's.
-    [r"[\PL]{2,}|[^\pL ]", r"\PL+"].into_iter().find_map(|gap| {
-        let pattern = replaced(&constant, gap, ".*");
-        let pattern = start(&pattern, MAX_PATTERN_CHARS).trim_matches(['.', '*', ' ']);
-        let is_specific = pattern.matches(char::is_alphabetic).count() >= MIN_PATTERN_LETTERS;
-        (is_specific && Regex::new(pattern).ok()?.is_match(message)).then(|| pattern.to_owned())
-    })
+    [r"[\W\d_]{2,}|[^\w ]|[\d_]", r"[\W\d_]+"]
+        .into_iter()
+        .find_map(|gap| {
+            let pattern = replaced(&constant, gap, ".*");
+            let pattern = start(&pattern, MAX_PATTERN_CHARS).trim_matches(['.', '*', ' ']);
+            let is_specific = pattern.matches(char::is_alphabetic).count() >= MIN_PATTERN_LETTERS;
+            (is_specific && Regex::new(pattern).ok()?.is_match(message)).then(|| pattern.to_owned())
+        })
 }
 
 /// Returns the words of a text, without times and without numbers of more than 3 digits.
 pub(super) fn prose(text: &str) -> String {
-    let words = replaced(text, r"\d+ ×|\S*(\d{4}|\d:\d)\S*|[^\pL\pN_.,/:@-]", " ");
+    let words = replaced(text, r"\d+ ×|\S*(\d{4}|\d:\d)\S*|[^\w.,/:@-]", " ");
     Vec::from_iter(words.split_whitespace()).join(" ")
 }
 
