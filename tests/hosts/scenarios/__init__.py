@@ -4,6 +4,7 @@ from .database import database_disk_full, database_host_dies, database_stopped
 from .day import ordinary_day
 from .fleet import bad_release_on_one_host, one_approval, useful_restart, useless_restart
 from .quorum import outage_without_quorum, scale_in
+from .runbook import own_script
 
 ALL = [
     ordinary_day,
@@ -16,4 +17,5 @@ ALL = [
     useful_restart,
     one_approval,
     bad_release_on_one_host,
+    own_script,
 ]
