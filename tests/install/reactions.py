@@ -33,4 +33,4 @@ def test_reactions(world: World) -> None:
     for state in ("up", "down", "up", "down"):
         host.sh(f"ip link set dev spare0 {state}; sleep 1.5")
     host.sh("ip link set eth0 down")
-    host.wait("hale incidents | grep 'eth0 is down'")
+    host.wait("hale incidents --json | grep 'eth0 was set down'")
