@@ -214,6 +214,13 @@ fn the_playbook_tutorial_runs_as_an_unprivileged_user() {
     assert!(output.contains("3 cases, 0 failed"), "{output}");
 }
 
+/// A shell function that waits until the node has indexed more playbooks than at the last call.
+const AWAIT_INDEX: &str = r#"await_index() {
+  local before=${indexed:-0} api=$HALE_DATA_DIR/api.json
+  until indexed=$(curl -fs --oauth2-bearer "$(jq -r .token "$api")" "$(jq -r .addr "$api")/metrics" |
+    sed -n 's/^hale_playbooks_indexed //p') && [ "${indexed:-0}" -gt "$before" ]; do sleep 1; done
+}"#;
+
 #[test]
 fn the_runbook_page_runs_as_an_unprivileged_user() {
     let start = tutorial_blocks();
@@ -221,6 +228,12 @@ fn the_runbook_page_runs_as_an_unprivileged_user() {
     let own = page.blocks.into_iter().filter(|b| b.language == "sh");
     let mut blocks = start[..2].to_vec();
     blocks.extend(own.map(|b| b.code).chain(start.last().cloned()));
+    // Unlike a reader, the script could repeat the fault before the node has indexed the playbook.
+    let publish = blocks
+        .iter_mut()
+        .find(|b| b.contains("playbook publish"))
+        .unwrap();
+    *publish = format!("{AWAIT_INDEX}\nawait_index\n{publish}\nawait_index\n");
     let output = run_blocks(&blocks);
     assert!(output.contains("Plan of shop_page_fix"), "{output}");
 }

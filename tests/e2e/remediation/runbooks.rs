@@ -76,11 +76,18 @@ fn an_unmatched_incident_and_a_script_become_a_playbook_that_fixes_another_host(
     );
     hale(&["playbook", "test", &format!("{repo}/shop_unlock.yaml")]).succeeded();
     fleet.scratch.write("repo/forgotten.sh", "true");
+    let indexed = || -> Option<u32> {
+        let metrics = second.client().try_get("/metrics").text();
+        let mut lines = metrics.lines();
+        let count = lines.find_map(|line| line.strip_prefix("hale_playbooks_indexed "));
+        count?.parse().ok().filter(|count| *count > 0)
+    };
+    let built_in = wait_for("the library is indexed", WAIT_TIMEOUT, indexed);
     let published = first.cli(&["playbook", "publish", &repo]).succeeded();
     assert!(published.stderr.contains("forgotten.sh"), "{published}");
     std::fs::remove_dir_all(&repo).unwrap();
-    wait_for("the playbook arrives", WAIT_TIMEOUT, || {
-        second.get_ok("/v1/playbooks/shop_unlock")
+    wait_until("the playbook is indexed", 2 * WAIT_TIMEOUT, || {
+        indexed() == Some(built_in + 1)
     });
 
     second_shop.break_it();
