@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 fn source(script: &str) -> String {
     format!(
-        "metadata: {{name: repair, version: '1.0.0', idempotent: true, ranked: false, description: The health check of the shop fails and it serves nobody any more. Brings the shop back.}}
+        "metadata: {{name: repair, version: '1.0.0', idempotent: true, ranked: false, description: The health check of the shop fails and it serves no clients any more. Brings the shop back.}}
 steps: [{{name: fix, type: script, script: '{script}'}}]
 verification: [{{use: service_is_healthy}}]
 no_rollback_reason: It changes nothing."
