@@ -12,6 +12,7 @@ from pathlib import Path
 
 import cluster
 import fixtures
+import kiosk
 import sandbox
 import shop
 import snapshot
@@ -55,16 +56,17 @@ def record_data(
 ) -> dict:
     (hale.directory / "playbooks").mkdir()
     shutil.copy(INPUTS / f"{shop.PLAYBOOK}.yaml", hale.directory / "playbooks")
-    nodes = stock.nodes(hale, builtins)
+    nodes = kiosk.nodes(hale, builtins)
     cluster.form(nodes)
     tokens = stock.set_up(nodes[0])
     populate(nodes, service)
     pending = stock.open_incident(nodes[1], second)
+    third = kiosk.record(nodes[2])
     snapshot.force(nodes)
     # This user is in the Raft log, but not in the snapshot.
     nodes[0].cli("user", "add", "cy", "--role", "viewer", "--environment", "test")
     cluster.wait_for_equal_logs(nodes)
-    recorded = state.read(nodes[0]) | {"user_tokens": tokens, "pending": pending}
+    recorded = state.read(nodes[0]) | {"user_tokens": tokens, "pending": pending, "kiosk": third}
     recorded["snapshots"] = [snapshot.index(node) for node in nodes]
     nodes[0].cli("audit", "export", "export.jsonl")
     nodes[0].cli("backup", "backup")
@@ -85,7 +87,8 @@ def record_live_surface(
     recorded: dict,
 ) -> None:
     """Records responses and metrics from the unpacked fixtures, as `run` observes them."""
-    nodes = stock.nodes(hale, builtins)
+    nodes = kiosk.nodes(hale, builtins)
+    kiosk.edit()
     cluster.start(nodes)
     stock.approve(nodes[1], second, recorded)
     first, incident = nodes[0], recorded["incidents"][0]["id"]
@@ -107,6 +110,7 @@ def main() -> None:
     release = scratch / "release"
     release.mkdir()
     services = shop.Shop(), shop.Shop(stock.PORT)
+    kiosk.start()
     hale = Hale(binary, scratch / "static")
     builtins = record_static_surface(hale, release)
     recorded = record_data(Hale(binary, scratch / "data"), release, builtins, *services)

@@ -28,10 +28,11 @@ def nodes(hale: Hale, builtins: list[str]) -> list[Node]:
 
 
 def set_up(node: Node) -> dict[str, str]:
-    """Publishes the playbook, adds the users and the policy, and returns the users' tokens."""
+    """Publishes the playbooks, adds the users and the policy, and returns the users' tokens."""
     directory = node.hale.directory / "published"
     directory.mkdir()
-    shutil.copy(Path(__file__).parent / "inputs" / f"{PLAYBOOK}.yaml", directory)
+    for name in [f"{PLAYBOOK}.yaml", "kiosk_reset.yaml", "kiosk_reset.sh"]:
+        shutil.copy(Path(__file__).parent / "inputs" / name, directory)
     node.cli("playbook", "publish", "published", "--reason", "repair the stock service")
     node.cli("policy", "set", "stock", "--approvers", "2", "--service", "stock")
     users = {

@@ -1,0 +1,3 @@
+#!/bin/sh
+set -eu
+touch /srv/kiosk/reset
