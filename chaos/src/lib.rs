@@ -20,6 +20,7 @@ pub mod sim;
 pub mod world;
 
 pub use event::{Happened, Operation, Outcome, What};
+use hale_library as _;
 pub use oracle::{Violation, judge};
 pub use shrink::shrink;
 pub use world::{Fault, FaultKind, Scenario, World};

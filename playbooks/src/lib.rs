@@ -48,7 +48,10 @@ pub use language::{
     ScopeKind, SeriesPattern, Signature, Step, Weight,
 };
 pub use lazy::{LazyPlaybook, release_unused};
-pub use library::{built_in, built_in_names, built_in_playbooks, library, shared_steps};
+pub use library::{
+    Bundle, Packed, Provider, built_in, built_in_headers, built_in_names, built_in_playbooks,
+    built_in_vectors, library, shared_steps,
+};
 pub use lint::{lint, lint_for_library};
 pub use node::MAX_PLAYBOOK_BYTES;
 pub use requirements::Requirement;

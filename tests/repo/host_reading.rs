@@ -46,27 +46,32 @@ const DIRECT_FILE_ACCESS: &[&str] = &[
     "actors/aws/src/adapters.rs",
     "actors/telemetry/src/receivers/access.rs",
     "actors/telemetry/src/sources/kubernetes/sensor/credentials.rs",
-    "node/daemon/src/config/",
+    "node/config/src/",
     "node/daemon/src/daemon/setup.rs",
-    "node/daemon/src/library/",
-    "node/daemon/src/pipeline/secrets.rs",
-    "node/daemon/src/support/tls.rs",
+    "node/pipeline/src/library/",
+    "node/pipeline/src/secrets.rs",
+    "node/support/src/tls.rs",
     // Hale's data directory, backups and audit archive.
     "actors/audit/",
     "actors/telemetry/src/sources/journal/sensor/position.rs",
     "actors/telemetry/src/sources/logs/sensor/positions.rs",
-    "node/daemon/src/cluster/",
+    "node/cluster/src/",
     "node/daemon/src/daemon/standalone.rs",
-    "node/daemon/src/pipeline/notify/node.rs",
-    "node/daemon/src/pipeline/paging.rs",
-    "node/daemon/src/pipeline/safety.rs",
-    "node/daemon/src/storage/",
+    "node/pipeline/src/notify/node.rs",
+    "node/pipeline/src/paging.rs",
+    "node/pipeline/src/recorder.rs",
+    "node/pipeline/src/safety.rs",
+    "node/storage/src/",
 ];
 
 #[test]
 fn only_the_host_crate_reads_the_hosts_files() {
+    let daemon = [
+        "support", "config", "storage", "cluster", "pipeline", "daemon",
+    ];
+    let daemon = daemon.map(|name| format!("node/{name}/"));
     let is_checked = |path: &str| {
-        (path.starts_with("actors/") || path.starts_with("node/daemon/"))
+        (path.starts_with("actors/") || daemon.iter().any(|dir| path.starts_with(dir)))
             && path.contains("/src/")
             && is_outside_host(path)
             && !DIRECT_FILE_ACCESS.iter().any(|own| path.starts_with(own))
@@ -87,7 +92,7 @@ fn only_the_host_crate_reads_the_hosts_files() {
 #[test]
 fn only_the_host_crate_connects_to_databases() {
     // The demo plays the application that leaks connections.
-    let is_checked = |path: &str| is_outside_host(path) && !path.starts_with("node/src/demo/");
+    let is_checked = |path: &str| is_outside_host(path) && !path.starts_with("node/cli/src/demo/");
     report(
         "use `hale_host::clients`:",
         &find(r#"\btokio_postgres::|"psql""#, is_checked),
@@ -127,8 +132,8 @@ const DIRECT_CLIENTS: &[&str] = &[
     "actors/host/",
     "actors/telemetry/src/sources/health",
     "actors/telemetry/src/sources/prometheus/",
-    "node/src/cli/client.rs",
-    "node/src/demo/",
+    "node/cli/src/cli/client.rs",
+    "node/cli/src/demo/",
     "chaos/",
 ];
 

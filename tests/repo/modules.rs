@@ -5,7 +5,7 @@ use regex::Regex;
 use std::collections::BTreeSet;
 
 /// The crates whose `lib.rs` has a table of their modules, from the top layer down.
-const LAYERED: &[&str] = &["node/src/", "node/daemon/src/", "actors/decision/src/"];
+const LAYERED: &[&str] = &["node/cli/src/", "node/daemon/src/", "actors/decision/src/"];
 
 /// Returns the top-level modules that a file imports, by `crate::` or by enough
 /// `super::` to reach the crate's root.

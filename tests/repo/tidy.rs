@@ -38,7 +38,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "serde_json_canonicalizer",
         &["actors/model/src/canonical.rs"],
     ),
-    ("rmcp", &["node/src/cli/mcp"]),
+    ("rmcp", &["node/cli/src/cli/mcp"]),
     ("reqsign_aws_v4", &["actors/aws/"]),
     ("reqsign_core", &["actors/aws/"]),
     ("quick_xml", &["actors/audit/src/archive/s3/"]),
@@ -47,7 +47,7 @@ const HOMES: &[(&str, &[&str])] = &[
         &[
             "actors/audit/src/reports/html.rs",
             "node/console/",
-            "node/src/offline/backtest/html",
+            "node/cli/src/offline/backtest/html",
         ],
     ),
     ("form_urlencoded", &["node/console/src/params.rs"]),
@@ -89,7 +89,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "actors/telemetry/src/receivers/access.rs",
             "node/api/src/tls.rs",
             "node/gateway/src/listener.rs",
-            "node/daemon/src/support/tls.rs",
+            "node/support/src/tls.rs",
             "chaos/src/commands/real.rs",
         ],
     ),
@@ -103,32 +103,29 @@ const HOMES: &[(&str, &[&str])] = &[
         &[
             "node/consensus/src/store.rs",
             "node/consensus/src/store/",
-            "node/daemon/src/storage/",
+            "node/storage/src/",
         ],
     ),
     ("tokio_tungstenite", &["node/notify/src/notifiers/slack/"]),
     ("axum", &["node/api/", "node/console/"]),
-    ("clap_complete", &["node/src/cli/"]),
-    ("clap_mangen", &["node/src/cli/"]),
+    ("clap_complete", &["node/cli/src/cli/"]),
+    ("clap_mangen", &["node/cli/src/cli/"]),
     (
         "schemars",
         &[
             "actors/model/",
             "actors/host/",
             "node/api/",
-            "node/src/cli/mcp/",
+            "node/cli/src/cli/mcp/",
         ],
     ),
-    ("clap", &["node/src/", "chaos/"]),
-    ("indicatif", &["node/src/", "chaos/src/commands/"]),
+    ("clap", &["node/cli/src/", "chaos/"]),
+    ("indicatif", &["node/cli/src/", "chaos/src/commands/"]),
     ("tappers", &["chaos/src/real/link.rs"]),
     ("todc_utils", &["chaos/src/linear.rs"]),
     ("libc", &["node/daemon/src/daemon/memory.rs"]),
-    ("toml", &["node/daemon/src/config/"]),
-    (
-        "tracing_subscriber",
-        &["node/daemon/src/support/logging.rs"],
-    ),
+    ("toml", &["node/config/src/"]),
+    ("tracing_subscriber", &["node/support/src/logging.rs"]),
 ];
 
 /// The only paths in an actor crate that may do I/O, spawn tasks, read a clock or use randomness.
@@ -176,9 +173,23 @@ fn crate_dependencies_point_down() {
         }
     }
     report(
-        "use a port that node/daemon/src/pipeline/ supplies instead:",
+        "use a port that node/pipeline/src/ supplies instead:",
         &wrong,
     );
+}
+
+#[test]
+fn only_programs_and_tests_link_the_built_in_playbooks() {
+    let mut manifests = vec![];
+    files(&root(), "Cargo.toml", &mut manifests);
+    manifests.retain(|path| {
+        let text = read(path);
+        let shipped = text.split("[dev-dependencies]").next().unwrap();
+        shipped.contains("hale-library.workspace")
+    });
+    manifests.sort();
+    let programs = ["chaos", "node"].map(|dir| root().join(dir).join("Cargo.toml"));
+    assert_eq!(manifests, programs);
 }
 
 #[test]
@@ -191,7 +202,7 @@ fn only_the_host_crate_starts_processes() {
         let is_node =
             (path.starts_with("actors/") || path.starts_with("node/")) && path != "node/build.rs";
         // The demo starts and stops its own servers.
-        if !is_node || path.starts_with("actors/host/") || path.starts_with("node/src/demo/") {
+        if !is_node || path.starts_with("actors/host/") || path.starts_with("node/cli/src/demo/") {
             continue;
         }
         for (n, line) in shipped(&text) {

@@ -7,6 +7,7 @@ use hale_decision::catalogue::Entry;
 use hale_decision::embed::Embedder;
 use hale_decision::ranking::Ranker;
 use hale_decision::ranking::query::Query;
+use hale_library as _;
 use std::time::Instant;
 
 fn median_us(rounds: usize, mut f: impl FnMut()) -> f64 {

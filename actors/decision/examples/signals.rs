@@ -12,6 +12,7 @@ use hale_decision::ranking::features::{NAMES, index_of};
 use hale_decision::ranking::query::Query;
 use hale_decision::replay::{self, Replay};
 use hale_decision::text::words;
+use hale_library as _;
 use hale_model::Route;
 use serde_json::json;
 use std::error::Error;

@@ -15,6 +15,7 @@ use crate::confidence::Policy;
 use crate::embed::Embedder;
 use crate::incident::{Backlog, Change, Priority, Settings};
 use crate::ranking::Ranker;
+use crate::recording::Recording;
 use crate::schedule::{Attempts, Effect, Event, Scheduler};
 use evaluation::Evaluation;
 use hale_model::decision::Withheld;
@@ -93,6 +94,8 @@ pub struct Ports {
     pub measure: Port<Incident, Measurement>,
     /// Returns the top consumers of a resource.
     pub consumers: Port<ConsumersAsked, Vec<Consumer>>,
+    /// Receives what each evaluation saw, if the node records its decisions.
+    pub record: Option<Port<Recording>>,
     /// Returns all persisted keys and values.
     pub load: Port<(), Vec<(String, Vec<u8>)>>,
     /// Writes and deletes keys atomically. Returns whether it succeeded.
@@ -322,6 +325,7 @@ impl State {
             ranker,
             endpoint: self.endpoint.clone(),
             ports: self.ports.clone(),
+            seen: Default::default(),
         };
         let (myself, evaluations) = (myself.clone(), Arc::clone(&self.evaluations));
         tokio::spawn(async move {

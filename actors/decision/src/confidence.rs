@@ -121,7 +121,7 @@ pub fn confidence(
 }
 
 /// How the probes of a decision ran. Later variants give less information.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ProbeStatus {
     /// No probes were needed.
     #[default]

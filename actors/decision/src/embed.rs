@@ -130,7 +130,7 @@ impl Embedder {
         shipped::find(text).is_some()
     }
 
-    /// Computes the contents of `model/library.bin` for these texts.
+    /// Computes the contents of `playbooks/embedded/vectors.bin` for these texts.
     pub fn shipped(&self, texts: &[String]) -> Vec<u8> {
         shipped::file(texts.iter().map(|t| (t.clone(), self.compute(t))))
     }

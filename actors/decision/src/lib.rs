@@ -6,6 +6,8 @@
 //! | --- | --- |
 //! | `actor` | drives the scheduler and runs evaluations |
 //! | `replay` | ranks recorded incidents offline |
+//! | `recording` | what an evaluation saw, and its replay without a host |
+//! | `choice` | the order in which an evaluation chooses a playbook |
 //! | `paging` | decides whether, when and how urgently a person is notified |
 //! | `schedule` | decides when to evaluate and when to publish |
 //! | `autonomy` | the level that a playbook has earned |
@@ -19,11 +21,16 @@
 pub mod actor;
 pub mod autonomy;
 pub mod catalogue;
+mod choice;
 pub mod confidence;
 pub mod embed;
 pub mod incident;
 pub mod paging;
 pub mod ranking;
+pub mod recording;
 pub mod replay;
 pub mod schedule;
 pub mod text;
+
+#[cfg(test)]
+use hale_library as _;

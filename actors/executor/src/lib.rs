@@ -22,5 +22,7 @@ mod tests;
 
 pub use config::{DatabaseConfig, ExecutorConfig};
 pub use error::Error;
+#[cfg(test)]
+use hale_library as _;
 pub use journal::{Close, Finished};
 pub use run::{ActionResult, Effect, Event, Limits, Perform, Progress, Run, Running, Setup};

@@ -7,7 +7,8 @@ use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// What the cause of a failure means for a start of the service.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Condition {
     /// The cause could not be read, or the incident has no service.
     #[default]
@@ -65,7 +66,8 @@ impl Blame {
 }
 
 /// The cause, changes and holders of an incident.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Measurement {
     /// The state of the service.
     pub condition: Condition,

@@ -19,18 +19,18 @@ pub use existing::existing_cluster;
 pub use permanent::permanent_failure_code;
 pub use setup::{ConfigSource, Overrides, advertised, machine_name};
 
-use crate::cluster::join::{self, Dismissal, JoinError};
-use crate::cluster::{self, ClusterError};
-use crate::config::{Config, ConfigError};
-use crate::pipeline::PipelineError;
-use crate::storage::data_dir::{DataDir, DataDirError};
-use crate::storage::store::StoreError;
-use crate::support::{logging, service_manager};
 use hale_api::identity::NewUser;
 use hale_api::{Problem, ServerError};
 use hale_audit::log::Options;
+use hale_cluster::ClusterError;
+use hale_cluster::join::{self, Dismissal, JoinError};
+use hale_config::{Config, ConfigError};
 use hale_consensus::{Consensus, ConsensusError, NoPeers, SegmentChain};
 use hale_membership::join::JoinToken;
+use hale_pipeline::PipelineError;
+use hale_storage::data_dir::{DataDir, DataDirError};
+use hale_storage::store::StoreError;
+use hale_support::{logging, service_manager};
 use node::Node;
 use setup::{ledger_config, open_data_dir, settings};
 use std::net::SocketAddr;
@@ -225,7 +225,7 @@ pub async fn init(config: &Config, admin: Option<&str>) -> Result<InitResult, No
     let mut settings = settings(config, &data)?;
     let bind = *settings
         .bind
-        .get_or_insert_with(|| cluster::address_book::default_bind(&[]));
+        .get_or_insert_with(|| hale_cluster::address_book::default_bind(&[]));
     let advertise = advertised(&settings, bind)?;
     let id = data.cluster_or_create()?;
     let mut ledger = ledger_config(config, &data, &key, &host, id);

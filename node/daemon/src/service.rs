@@ -39,17 +39,17 @@ mod views;
 
 pub(crate) use status::INHERITED_MODE;
 
-use crate::audit::{AuditLog, Witnesses};
-use crate::cluster::{Shared, acting};
-use crate::config::SharedConfig;
-use crate::library::SharedLibrary;
-use crate::pipeline::cache::Cache;
-use crate::pipeline::{CALL_TIMEOUT, Slots};
 use hale_api::{Consistency, Feed, Problem, Reply};
+use hale_cluster::{Shared, acting};
+use hale_config::SharedConfig;
 use hale_consensus::{Consensus, Ledger, SegmentChain};
 use hale_model::access::Caller;
 use hale_model::ledger::{Answer, Command, EntryKind, Signed};
 use hale_model::{HostName, Keypair, Timestamp};
+use hale_pipeline::audit::{AuditLog, Witnesses};
+use hale_pipeline::cache::Cache;
+use hale_pipeline::library::SharedLibrary;
+use hale_pipeline::{CALL_TIMEOUT, Slots};
 use ractor::RpcReplyPort;
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -71,13 +71,13 @@ pub(crate) struct NodeState {
     pub(crate) chain: Arc<SegmentChain>,
     pub(crate) audit: Arc<AuditLog>,
     pub(crate) witnesses: Witnesses,
-    pub(crate) fleet_watch: Arc<crate::pipeline::watch::FleetWatch>,
+    pub(crate) fleet_watch: Arc<hale_pipeline::watch::FleetWatch>,
     pub(crate) fleet_cache: fleet_cache::FleetCache,
     pub(crate) slots: Slots,
-    pub(crate) notifier: crate::pipeline::Notifier,
-    pub(crate) known_good: crate::pipeline::KnownGood,
-    pub(crate) history: Arc<crate::pipeline::History>,
-    pub(crate) map: Arc<crate::pipeline::map::Map>,
+    pub(crate) notifier: hale_pipeline::Notifier,
+    pub(crate) known_good: hale_pipeline::KnownGood,
+    pub(crate) history: Arc<hale_pipeline::History>,
+    pub(crate) map: Arc<hale_pipeline::map::Map>,
     pub(crate) map_cache: map::MapCache,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,

@@ -19,3 +19,5 @@ mod service_keys;
 mod settle;
 mod testing;
 mod thresholds;
+
+use hale_library as _;

@@ -10,7 +10,7 @@ use hale_transport::{Datagram, Endpoint, Lane, Peer};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-// As in `node/daemon/src/cluster/gossip.rs`.
+// As in `node/cluster/src/gossip.rs`.
 const PACKET: u8 = 0x01;
 pub(crate) const EXCHANGE: u8 = 0x20;
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);

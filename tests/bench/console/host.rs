@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-// The frame kinds of `node/daemon/src/cluster/` and `node/consensus/src/network.rs`.
+// The frame kinds of `node/cluster/src/` and `node/consensus/src/network.rs`.
 const RAFT_REPLY: u8 = 0x11;
 const API: u8 = 0x31;
 const API_HEAD: u8 = 0x32;

@@ -3,6 +3,7 @@
 #![no_main]
 #![allow(dead_code, reason = "the API's tests use more of the fake backend")]
 
+use hale_library as _;
 use hale_hostile::Parser;
 use std::path::Path;
 use std::sync::OnceLock;
@@ -35,6 +36,10 @@ const PARSERS: &[&[Parser]] = &[
     hale_membership::fuzz::PARSERS,
     hale_gateway::fuzz::PARSERS,
     hale_cli::fuzz::PARSERS,
+    hale_config::fuzz::PARSERS,
+    hale_storage::fuzz::PARSERS,
+    hale_cluster::fuzz::PARSERS,
+    hale_pipeline::fuzz::PARSERS,
     hale_node::fuzz::PARSERS,
     &[hostile::REQUEST],
 ];

@@ -1,6 +1,6 @@
 //! Precomputed vectors of the built-in texts, which save seconds at each start.
 //!
-//! `tests/integration/shipped.rs` writes `model/library.bin`: [`MAGIC`], then one record per text,
+//! `tests/integration/shipped.rs` writes `vectors.bin`: [`MAGIC`], then one record per text,
 //! sorted by key. A record has the first [`KEY`] bytes of the text's SHA-256, a little-endian `f32`
 //! scale and [`DIMENSIONS`] components as `i8`.
 
@@ -11,8 +11,6 @@ const MAGIC: &[u8; 8] = b"HALEVEC1";
 const KEY: usize = 16;
 const RECORD: usize = KEY + 4 + DIMENSIONS;
 
-static FILE: &[u8] = include_bytes!("../../model/library.bin");
-
 fn key(text: &str) -> [u8; KEY] {
     let mut key = [0; KEY];
     key.copy_from_slice(&Digest::of(text.as_bytes()).as_bytes()[..KEY]);
@@ -21,7 +19,7 @@ fn key(text: &str) -> [u8; KEY] {
 
 /// Returns the precomputed vector of exactly this text.
 pub(super) fn find(text: &str) -> Option<Embedding> {
-    find_in(FILE, text)
+    find_in(hale_playbooks::built_in_vectors(), text)
 }
 
 fn find_in(file: &[u8], text: &str) -> Option<Embedding> {

@@ -101,6 +101,7 @@ async fn start(setup: Setup) -> Node {
     let (load, save) = (Arc::clone(&disk), disk);
     let ports = Ports {
         recovered: port(|_| async {}),
+        record: None,
         decided: port(move |d| {
             let to = decided_in.clone();
             async move { to.send(d).await.unwrap_or_default() }

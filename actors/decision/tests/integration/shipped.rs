@@ -2,9 +2,9 @@
 
 use hale_decision::embed::Embedder;
 use hale_decision::ranking::Ranker;
+use hale_playbooks::built_in_vectors;
 
-const AGAIN: &str = "run `UPDATE_EXPECT=1 cargo test -p hale-decision shipped`";
-const FILE: &[u8] = include_bytes!("../../model/library.bin");
+const AGAIN: &str = "run `UPDATE_EXPECT=1 cargo t --test decisions shipped`";
 const MIN_COSINE: f32 = 0.999;
 
 fn size_of_file(texts: &[String]) -> usize {
@@ -20,8 +20,11 @@ fn every_library_text_has_an_up_to_date_vector() {
     texts.sort();
     texts.dedup();
     if std::env::var_os("UPDATE_EXPECT").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/model/library.bin");
-        let is_current = FILE.len() == size_of_file(&texts)
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../playbooks/embedded/vectors.bin"
+        );
+        let is_current = built_in_vectors().len() == size_of_file(&texts)
             && texts.iter().all(|text| Embedder::is_shipped(text));
         // Vectors differ slightly between processors, so a file is replaced only if it must be.
         if !is_current || !texts.iter().all(|text| cosine(text) > MIN_COSINE) {
@@ -35,7 +38,7 @@ fn every_library_text_has_an_up_to_date_vector() {
         assert!(cosine > MIN_COSINE, "{cosine} for {text:?}: {AGAIN}");
     }
     assert_eq!(
-        FILE.len(),
+        built_in_vectors().len(),
         size_of_file(&texts),
         "obsolete vectors: {AGAIN}"
     );

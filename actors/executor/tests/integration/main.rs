@@ -13,3 +13,5 @@ mod postgres;
 mod reversible;
 mod support;
 mod world;
+
+use hale_library as _;

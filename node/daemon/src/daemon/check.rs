@@ -2,13 +2,13 @@
 //! `hale config check` and a reload share these checks, which change nothing and send no request.
 
 use super::NodeError;
-use crate::config::{Config, ConfigError};
-use crate::library::{Library, LoadReport};
+use hale_config::{Config, ConfigError};
+use hale_pipeline::library::{Library, LoadReport};
 use hale_playbooks::Finding;
 
 /// Checks a configuration, and returns the problems in playbook files, which do not invalidate it.
 pub fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeError> {
-    crate::pipeline::check(config)?;
+    hale_pipeline::check(config)?;
     config.check_credentials()?;
     config.heartbeat.url()?;
     for source in hale_telemetry::sources::ALL {
@@ -17,7 +17,7 @@ pub fn check(config: &Config, library: &Library) -> Result<Vec<Finding>, NodeErr
             return Err(ConfigError::Field { field, why }.into());
         }
     }
-    crate::audit::archives(&config.audit)?;
+    hale_pipeline::audit::archives(&config.audit)?;
     let (_, report) = library.reload(&config.playbooks);
     check_playbook_settings(&report)?;
     match report.conflicts.first() {

@@ -1,10 +1,10 @@
 //! Keeps track of the servers and the system log that a node watches without configuration.
 
-use crate::config::found::SYSLOG_FILES;
-use crate::config::{Config, TelemetryConfig};
-use crate::storage::data_dir::{self, DataDir};
-use crate::support::now;
+use hale_config::found::SYSLOG_FILES;
+use hale_config::{Config, TelemetryConfig};
 use hale_model::ledger::MAX_SERVICES;
+use hale_storage::data_dir::{self, DataDir};
+use hale_support::now;
 use hale_telemetry::discovery::applications::{Application, MAX_APPLICATIONS};
 use hale_telemetry::discovery::containers::{self, MAX_CONTAINERS};
 use hale_telemetry::discovery::scan::{self, Candidate, Listeners};

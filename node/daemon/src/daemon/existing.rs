@@ -2,9 +2,9 @@
 
 use super::setup::{advertised_when_bound, data_dir_of, host_of, settings_in};
 use super::{InitResult, NodeError, standalone};
-use crate::cluster::address_book::{Settings, default_bind};
-use crate::config::Config;
-use crate::storage::data_dir::{stored_cluster, stored_key};
+use hale_cluster::address_book::{Settings, default_bind};
+use hale_config::Config;
+use hale_storage::data_dir::{stored_cluster, stored_key};
 
 /// Describes the cluster that the data directory belongs to, if any. It only reads, so the node may
 /// be running.

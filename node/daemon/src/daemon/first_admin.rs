@@ -1,13 +1,13 @@
 //! Adds a cluster's first admin to the ledger of a stopped node, and confines the local tokens.
 
-use crate::cluster::acting;
-use crate::support::now;
 use hale_api::Problem;
 use hale_api::identity::NewUser;
+use hale_cluster::acting;
 use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_consensus::{Consensus, Ledger};
 use hale_model::Keypair;
 use hale_model::access::{AccessChange, LocalTokenScope, Role, Selector, User, UserToken};
+use hale_support::now;
 use std::time::Duration;
 
 /// How long a new leader may take to put the current ledger rules in force.

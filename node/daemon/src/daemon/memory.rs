@@ -2,8 +2,8 @@
 //!
 //! This is the only module with `unsafe` code: no crate offers its calls safely.
 
-use crate::support::next_tick;
 use hale_host::proc;
+use hale_support::next_tick;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -6,26 +6,26 @@ use super::NodeError;
 use super::check::check_playbook_settings;
 use super::playbooks::add_published;
 use super::setup::{join_token, ledger_config, open_data_dir, resolve_mode, settings};
-use crate::audit::{AuditLog, Witnesses};
-use crate::cluster::address_book::Settings;
-use crate::cluster::join::{self, JoinParams};
-use crate::cluster::{BoundPort, Cluster, NodeInfo};
-use crate::config::{Config, SharedConfig};
-use crate::library::{Library, SharedLibrary};
-use crate::pipeline::cache::Cache;
-use crate::pipeline::watch::FleetWatch;
-use crate::pipeline::{self, Pipeline};
 use crate::service::backend::NodeBackend;
 use crate::service::{NodeState, digest, peer_baselines};
-use crate::storage::ballast::Ballast;
-use crate::storage::data_dir::DataDir;
-use crate::storage::store::HostStore;
-use crate::support::now;
 use hale_api::{ApiConfig, Feed, Internal, Server, Token};
 use hale_audit::log::Options;
+use hale_cluster::address_book::Settings;
+use hale_cluster::join::{self, JoinParams};
+use hale_cluster::{BoundPort, Cluster, NodeInfo};
+use hale_config::{Config, SharedConfig};
 use hale_consensus::{Consensus, Ledger, NoPeers, PeerTransport, SegmentChain};
 use hale_membership::join::JoinToken;
 use hale_model::{HostName, Keypair};
+use hale_pipeline::Pipeline;
+use hale_pipeline::audit::{AuditLog, Witnesses};
+use hale_pipeline::cache::Cache;
+use hale_pipeline::library::{Library, SharedLibrary};
+use hale_pipeline::watch::FleetWatch;
+use hale_storage::ballast::Ballast;
+use hale_storage::data_dir::DataDir;
+use hale_storage::store::HostStore;
+use hale_support::now;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
@@ -121,14 +121,14 @@ impl Node {
         let cache = Arc::new(Cache::from_audit_log(&segments));
         drop(segments);
         let feed = Feed::new();
-        let deps = pipeline::Dependencies {
+        let deps = hale_pipeline::Dependencies {
             config: shared_config.clone(),
             host: host.clone(),
             key: key.clone(),
             consensus: Arc::clone(&consensus),
             cluster: cluster.as_ref().map(|c| Arc::clone(&c.shared)),
             store: store.clone(),
-            history: pipeline::History::open(host.clone(), store.clone()),
+            history: hale_pipeline::History::open(host.clone(), store.clone()),
             library: library.clone(),
             cache: Arc::clone(&cache),
             feed: feed.clone(),
@@ -141,7 +141,7 @@ impl Node {
         let peers = cluster.as_ref().map(|c| Arc::clone(&c.shared));
         let (fleet_watch, mut watch_tasks) =
             FleetWatch::start(deps.clone(), peers, Arc::clone(&audit), &pipeline);
-        pipeline::relay::start(&deps, address, &mut watch_tasks);
+        hale_pipeline::relay::start(&deps, address, &mut watch_tasks);
         let (stop_api, stopping) = watch::channel(false);
         let state = Arc::new(NodeState {
             config: shared_config.clone(),

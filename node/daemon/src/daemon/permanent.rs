@@ -3,7 +3,7 @@
 //! An unreadable file is not one of them: a mount or a secrets agent may provide it a moment later.
 
 use super::NodeError;
-use crate::config::{Config, ConfigError};
+use hale_config::{Config, ConfigError};
 use std::path::Path;
 
 /// Opts in, so that the exit code stays 1 for everyone else.

@@ -1,9 +1,9 @@
 //! Loads the playbooks at start-up. The published ones follow once the ledger is open.
 
 use super::check::check_playbook_settings;
-use crate::config::{ConfigError, PlaybooksConfig};
-use crate::library::{Library, LoadReport, PublishedFiles};
+use hale_config::{ConfigError, PlaybooksConfig};
 use hale_consensus::Consensus;
+use hale_pipeline::library::{Library, LoadReport, PublishedFiles};
 use std::path::Path;
 use std::sync::Arc;
 

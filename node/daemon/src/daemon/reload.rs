@@ -4,11 +4,11 @@
 use super::node::Node;
 use super::setup::{ConfigSource, resolve_mode};
 use super::{Discovery, NodeError, check};
-use crate::config::Config;
-use crate::storage::data_dir;
-use crate::support::{logging, text};
+use hale_config::Config;
 use hale_model::error::with_causes;
 use hale_model::redact::{self, Patterns};
+use hale_storage::data_dir;
+use hale_support::{logging, text};
 use std::time::Duration;
 use tokio::signal::unix::Signal;
 

@@ -2,13 +2,13 @@
 
 use super::NodeError;
 use super::discovery::{self, Discovery};
-use crate::cluster::address_book::{Settings, own_ip};
-use crate::cluster::join::JoinError;
-use crate::config::error::invalid;
-use crate::config::{Config, ConfigError, Experimental};
 use crate::service::INHERITED_MODE;
-use crate::storage::data_dir::{self, DataDir};
+use hale_cluster::address_book::{Settings, own_ip};
+use hale_cluster::join::JoinError;
+use hale_config::error::invalid;
+use hale_config::{Config, ConfigError, Experimental};
 use hale_membership::join::{JoinToken, NotAToken};
+use hale_storage::data_dir::{self, DataDir};
 use hale_telemetry::discovery::running::{self, RunningUnit};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -3,9 +3,9 @@
 
 use super::setup::{Overrides, advertised, data_dir_of, host_of, ledger_config, settings_in};
 use super::{InitResult, NodeError, first_admin, with_ledger};
-use crate::cluster::address_book::{AddressBook, Settings, default_bind};
-use crate::config::Config;
-use crate::storage::data_dir::{DataDir, DataDirError, stored_cluster, stored_key};
+use hale_cluster::address_book::{AddressBook, Settings, default_bind};
+use hale_config::Config;
+use hale_storage::data_dir::{DataDir, DataDirError, stored_cluster, stored_key};
 use std::path::Path;
 
 /// Returns whether a node has run in the directory. It writes this file once its ledger exists.

@@ -1,12 +1,12 @@
 //! Writes refused writes, exports and dry runs to the audit log.
 
 use super::NodeState;
-use crate::cluster::acting;
-use crate::support::now;
+use hale_cluster::acting;
 use hale_model::access::{ACCESS_SCHEMA, AccessEvent, Caller};
 use hale_model::ledger::{Answer, Command, EntryKind};
 use hale_model::sync::lock;
 use hale_model::{Digest, redact};
+use hale_support::now;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};

@@ -1,13 +1,11 @@
 //! Stores the alerts that Alertmanager posts.
 
 use super::NodeState;
-use crate::config::Config;
-use crate::config::alerts::Role;
-use crate::pipeline::relay::workloads;
-use crate::support::now;
 use hale_api::{
     AlertmanagerAlert, AlertmanagerMessage, AlertsAccepted, Consistency, Problem, Reply,
 };
+use hale_config::Config;
+use hale_config::alerts::Role;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::{RULES_WITH_SIGNALS, limits::MAX_SIGNALS};
 use hale_model::access::Caller;
@@ -16,6 +14,8 @@ use hale_model::ledger::Command;
 use hale_model::signal::{
     MAX_SIGNALS_PER_UPDATE, Signal, SignalChange, SignalState, Update, Upstream,
 };
+use hale_pipeline::relay::workloads;
+use hale_support::now;
 
 impl NodeState {
     /// Returns once a quorum has the alerts. Temporary failures are 503, which Alertmanager retries.

@@ -1,8 +1,8 @@
 //! Reads alerts. Without a quorum each node keeps its own, so the other hosts are asked too.
 
 use super::NodeState;
-use crate::cluster::remote::Request;
 use hale_api::{AlertView, Consistency, IncidentFilter, Problem, Reply};
+use hale_cluster::remote::Request;
 use hale_consensus::Ledger;
 use hale_model::Urgency;
 use hale_model::notify::Alert;

@@ -12,7 +12,6 @@ pub(super) use status::families;
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::support::text::percent_encode;
 use async_trait::async_trait;
 use hale_api::backend::AuditBackend;
 use hale_api::{
@@ -25,6 +24,7 @@ use hale_audit::archive::History;
 use hale_audit::log::{Filter, Segments};
 use hale_model::IncidentId;
 use hale_model::stats::Stats;
+use hale_support::text::percent_encode;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 

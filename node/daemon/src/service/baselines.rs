@@ -1,11 +1,11 @@
 //! Reads this host's baselines and excludes periods from them.
 
 use super::{NodeState, views};
-use crate::pipeline::cache::reading_of;
-use crate::support::now;
 use hale_api::{BaselineQuery, ExcludeRequest, Excluded, Problem, Reply, SeriesView};
 use hale_baseline::actor::Message;
 use hale_model::{Reading, SeriesKey};
+use hale_pipeline::cache::reading_of;
+use hale_support::now;
 use std::time::Duration;
 
 impl NodeState {

@@ -2,7 +2,6 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::BudgetBackend;
 use hale_api::{
@@ -12,6 +11,7 @@ use hale_consensus::Ledger;
 use hale_model::ledger::{
     Budget, BudgetLimit, Command, EntryKind, Lease, SharedLease, Waiting, WaitsFor,
 };
+use hale_support::now;
 use serde_json::json;
 
 #[async_trait]

@@ -2,9 +2,9 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::cluster::remote::{Request, Response};
 use hale_api::identity::Identities;
 use hale_api::{ChangeList, ChangeQuery, Code, Problem, Reply, SeriesView};
+use hale_cluster::remote::{Request, Response};
 use hale_model::sync::lock;
 use hale_model::{Change, HostName, ServiceName};
 use std::cmp::Reverse;

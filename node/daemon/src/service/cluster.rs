@@ -2,19 +2,19 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::cluster::backup;
-use crate::cluster::remote::Request;
-use crate::pipeline::CALL_TIMEOUT;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::ClusterBackend;
 use hale_api::{
     Consistency, LeaderView, LedgerStatus, MemberName, MemberState, MemberView, Pieces, Problem,
     RemoveRequest, Reply, Seat, TransferRequest, VoterView, VotersView,
 };
+use hale_cluster::backup;
+use hale_cluster::remote::Request;
 use hale_consensus::Metrics;
 use hale_membership::{Member, State};
 use hale_model::{HostName, NodeId};
+use hale_pipeline::CALL_TIMEOUT;
+use hale_support::now;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

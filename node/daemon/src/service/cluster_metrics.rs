@@ -1,8 +1,8 @@
 //! Cluster metrics: the Raft group, leases, gossip, the transport and node-to-node RPCs.
 
 use super::NodeState;
-use crate::cluster::Shared;
 use hale_api::metrics::{Family, Kind};
+use hale_cluster::Shared;
 use hale_membership::State;
 
 /// Adds the cluster metrics. A standalone node has only those of the ledger.
@@ -24,7 +24,7 @@ fn labelled(kind: Kind, name: &str, help: &str, label: &str, points: &[(&str, u6
 
 fn group(n: &NodeState, out: &mut Vec<Family>) {
     let m = n.consensus.metrics();
-    let now_ms = crate::support::now().as_millis();
+    let now_ms = hale_support::now().as_millis();
     let (waiting, tokens, roster) = n.consensus.read_stale(|l| {
         (
             l.waiting().count(),

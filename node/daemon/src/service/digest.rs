@@ -1,12 +1,12 @@
 //! Gathers the hosts' histories, and sends the daily digest.
 
 use super::NodeState;
-use crate::cluster::remote::{Request, Response};
-use crate::support::{next_tick, now};
 use hale_api::Problem;
+use hale_cluster::remote::{Request, Response};
 use hale_consensus::Ledger;
 use hale_model::history::{self, DailyDigest, HostHistory};
 use hale_model::{HostName, NodeId, Timestamp};
+use hale_support::{next_tick, now};
 use std::sync::Arc;
 use std::time::Duration;
 

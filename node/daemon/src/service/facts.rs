@@ -2,8 +2,8 @@
 
 use super::cluster::standalone_error;
 use super::{NodeState, timed_out};
-use crate::cluster::remote::Request;
 use hale_api::{Code, FactsView, Problem, Reply};
+use hale_cluster::remote::Request;
 use hale_executor::actor::Message;
 use hale_model::{NodeId, ServiceName};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Sends one request to many hosts.
 
 use super::NodeState;
-use crate::cluster::remote::{Request, Response};
 use hale_api::{Code, Reply};
+use hale_cluster::remote::{Request, Response};
 use hale_model::{HostName, NodeId};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;

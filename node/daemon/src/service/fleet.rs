@@ -2,14 +2,14 @@
 //! do not respond.
 
 use super::NodeState;
-use crate::cluster::remote::Request;
-use crate::support::now;
 use hale_api::{
     ClusterSummary, Code, Consistency, IncidentFilter, IncidentQuery, IncidentView, Incidents,
     Problem, Reply, Status, UnhealthyHost, Why,
 };
+use hale_cluster::remote::Request;
 use hale_consensus::Ledger;
 use hale_model::{Analysis, HostName, IncidentId};
+use hale_support::now;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

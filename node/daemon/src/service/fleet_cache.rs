@@ -5,14 +5,14 @@
 
 use super::NodeState;
 use super::fan_out::gather;
-use crate::cluster::remote::Request;
-use crate::support::now;
 use hale_api::{
     Consistency, Fleet, FleetHost, HostHealth, IncidentFilter, IncidentMatches, IncidentQuery,
     IncidentRow, IncidentSearch, Incidents, Reply, Status,
 };
+use hale_cluster::remote::Request;
 use hale_model::sync::lock;
 use hale_model::{Digest, HostName, IncidentId, IncidentState, NodeId, SourceState};
+use hale_support::now;
 use serde::de::DeserializeOwned;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -313,7 +313,7 @@ fn unreported(host: HostName) -> FleetHost {
 fn reported(host: HostName, status: Status) -> FleetHost {
     let mut problems = status.problems;
     // Those lines repeat incidents about the cluster, which are listed as incidents.
-    problems.retain(|line| !line.contains(crate::pipeline::watch::INCIDENT_REFERENCE));
+    problems.retain(|line| !line.contains(hale_pipeline::watch::INCIDENT_REFERENCE));
     let failing = (status.sources.iter()).filter(|source| source.state == SourceState::Failing);
     problems.extend(failing.map(|source| {
         let name = format!("{} {}", source.name, source.target);

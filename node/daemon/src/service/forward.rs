@@ -3,11 +3,11 @@
 
 use super::cluster::standalone_error;
 use super::{NodeState, timed_out};
-use crate::cluster::remote::{Request, Response};
-use crate::support::text::percent_encode;
 use hale_api::{ExecutionView, Gathered, HostView, Pieces, Problem, Reply};
+use hale_cluster::remote::{Request, Response};
 use hale_consensus::Ledger;
 use hale_model::{HostName, NodeId, Reading};
+use hale_support::text::percent_encode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::future::Future;

@@ -2,7 +2,6 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::FreezeBackend;
 use hale_api::{Consistency, FreezeRequest, FreezeState, Reply};
@@ -10,6 +9,7 @@ use hale_audit::log::{Filter, Order, Segments};
 use hale_consensus::Ledger;
 use hale_model::ledger::{Command, EntryKind};
 use hale_model::{Timestamp, redact};
+use hale_support::now;
 use serde_json::{Value, json};
 
 #[async_trait]

@@ -2,16 +2,16 @@
 
 use super::backend::NodeBackend;
 use super::{peer_baselines, timed_out};
-use crate::cluster::remote::Request;
-use crate::pipeline::CALL_TIMEOUT;
-use crate::support::text::percent_encode;
 use async_trait::async_trait;
 use hale_api::backend::HostBackend;
 use hale_api::{
     BaselineQuery, ChangeList, ChangeQuery, ClusterSummary, Consistency, ExcludeRequest, Excluded,
     FactsView, Fleet, HostView, Reply, SeriesView, States, StatesRequest, Status,
 };
+use hale_cluster::remote::Request;
 use hale_model::{HostName, Reading, SeriesKey, ServiceName};
+use hale_pipeline::CALL_TIMEOUT;
+use hale_support::text::percent_encode;
 use serde_json::Value;
 
 #[async_trait]

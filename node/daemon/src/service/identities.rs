@@ -2,13 +2,12 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::cluster::acting;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::identity::{
     BrowserLogin, DeviceLogin, DevicePoll, ExchangeRequest, Identities, NewUser, Policies,
 };
 use hale_api::{Backend, Consistency, Problem, Reply};
+use hale_cluster::acting;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::{RULES_WITH_PROPOSALS, RULES_WITH_USERS};
 use hale_model::access::{
@@ -16,6 +15,7 @@ use hale_model::access::{
 };
 use hale_model::hosts::Claim;
 use hale_model::{Digest, HostName, ServiceName};
+use hale_support::now;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,9 +2,6 @@
 
 use super::backend::NodeBackend;
 use super::{NodeState, timed_out, views};
-use crate::cluster::acting;
-use crate::cluster::remote::Request;
-use crate::pipeline::CALL_TIMEOUT;
 use async_trait::async_trait;
 use hale_api::backend::IncidentBackend;
 use hale_api::{
@@ -12,12 +9,15 @@ use hale_api::{
     IncidentQuery, IncidentRow, IncidentSearch, IncidentView, Incidents, Problem, Progress, Reply,
     Why, explain,
 };
+use hale_cluster::acting;
+use hale_cluster::remote::Request;
 use hale_consensus::Ledger;
 use hale_model::briefing::{Activity, Briefing};
 use hale_model::ledger::ApprovalState;
 use hale_model::{
     Analysis, ApprovalId, Decision, HostName, Incident, IncidentId, Outcome, OutcomeStatus,
 };
+use hale_pipeline::CALL_TIMEOUT;
 
 #[async_trait]
 impl IncidentBackend for NodeBackend {

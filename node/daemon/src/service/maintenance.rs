@@ -2,7 +2,6 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::MaintenanceBackend;
 use hale_api::{ByRequest, Consistency, Problem, Reply, StartWindowRequest, StartedWindow};
@@ -11,6 +10,7 @@ use hale_consensus::ledger::RULES_WITH_SAFETY;
 use hale_model::access::Caller;
 use hale_model::ledger::{Answer, Command, EntryKind, MAINTENANCE_SCHEMA, Window, WindowEnd};
 use hale_model::redact;
+use hale_support::now;
 use serde_json::json;
 use std::time::Duration;
 

@@ -2,9 +2,9 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::cluster::remote::Request;
 use async_trait::async_trait;
 use hale_api::{MapBackend, Reply};
+use hale_cluster::remote::Request;
 use hale_model::ledger::MAX_SERVICES;
 use hale_model::map::{HostMap, MAX_DEPENDENCIES, MappedService, ServiceHealth, ServiceMap};
 use hale_model::port::port;

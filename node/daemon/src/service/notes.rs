@@ -2,12 +2,12 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::NoteBackend;
 use hale_api::{CloseNoteRequest, Consistency, Problem, Reply};
 use hale_model::ledger::{Closing, Command, EntryKind, Note};
 use hale_model::{IncidentId, redact};
+use hale_support::now;
 use serde_json::json;
 use std::cmp::Reverse;
 

@@ -3,7 +3,6 @@
 use super::NodeState;
 use super::alerts;
 use super::backend::NodeBackend;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::metrics::{Family, Kind};
 use hale_api::{
@@ -17,6 +16,7 @@ use hale_model::history::{DailyDigest, HostHistory};
 use hale_model::ledger::{Command, EntryKind};
 use hale_model::notify::{NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence};
 use hale_model::redact;
+use hale_support::now;
 use serde_json::json;
 use std::time::Duration;
 

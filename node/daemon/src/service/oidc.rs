@@ -11,12 +11,12 @@ mod roles;
 pub(crate) use provider::Discovery;
 
 use super::NodeState;
-use crate::cluster::remote::Request;
-use crate::support::now;
 use device::Poll;
 use hale_api::identity::{DevicePoll, ExchangeRequest, NewUser};
 use hale_api::{Consistency, Problem, Reply};
+use hale_cluster::remote::Request;
 use hale_model::access::{AccessChange, Caller, User, UserToken};
+use hale_support::now;
 use provider::Provider;
 
 fn login_failed(why: impl std::fmt::Display) -> Problem {

@@ -1,11 +1,11 @@
 //! Metrics of what waits for an operator, and of what operators have set.
 
 use super::NodeState;
-use crate::support::now;
 use hale_api::metrics::{Family, Kind};
 use hale_consensus::Ledger;
 use hale_model::ledger::ApprovalState;
 use hale_model::{Severity, Timestamp};
+use hale_support::now;
 
 /// Adds the metrics. Apart from readiness and the mode, every node reports the same values.
 pub(super) fn families(n: &NodeState, out: &mut Vec<Family>) {

@@ -2,12 +2,12 @@
 //! against this host's own samples before it uses them.
 
 use super::NodeState;
-use crate::cluster::remote::Request;
 use hale_api::{
     Consistency, MAX_STATES, MemberState, MemberView, Reply, StateView, States, StatesRequest,
 };
 use hale_baseline::actor::Message;
 use hale_baseline::host::{Known, MAX_PEERS};
+use hale_cluster::remote::Request;
 use hale_model::{HostName, NodeId, SeriesKey};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// Fetches baselines for new series for as long as the node runs.
 pub(crate) async fn learn(node: Weak<NodeState>) {
     loop {
-        crate::support::next_tick(POLL_INTERVAL).await;
+        hale_support::next_tick(POLL_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
         if let Err(problem) = fetch_from_peers(&node).await {
             tracing::debug!(%problem, "failed to request baselines from peers");

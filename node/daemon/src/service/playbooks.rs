@@ -2,19 +2,19 @@
 
 use super::backend::NodeBackend;
 use super::{NodeState, manual_run};
-use crate::cluster::remote::Request;
-use crate::library::LoadedPlaybook;
-use crate::pipeline::autonomy::levels::Levels;
 use async_trait::async_trait;
 use hale_api::backend::PlaybookBackend;
 use hale_api::{
     Consistency, FindingView, PlaybookRow, PlaybookView, Problem, ProposeRequest, Reply,
     RequirementView, RunRequest, RunView, ServiceLevel,
 };
+use hale_cluster::remote::Request;
 use hale_consensus::ledger::RULES_WITH_PROPOSALS;
 use hale_executor::actions::requirements::Checker;
 use hale_model::ledger::History;
 use hale_model::{NodeMode, PlaybookName, Route};
+use hale_pipeline::autonomy::levels::Levels;
+use hale_pipeline::library::LoadedPlaybook;
 use hale_playbooks::effects::Effect;
 use hale_playbooks::{Env, Playbook, Step};
 use std::time::Duration;
@@ -105,7 +105,7 @@ impl PlaybookBackend for NodeBackend {
     }
 
     async fn lint(&self, text: String) -> Reply<Vec<FindingView>> {
-        Ok(crate::library::lint("playbook.yaml", &text))
+        Ok(hale_pipeline::library::lint("playbook.yaml", &text))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use super::NodeState;
 use super::backend::NodeBackend;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::PublishBackend;
 use hale_api::{
@@ -13,6 +12,7 @@ use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_model::access::Caller;
 use hale_model::ledger::{Command, EntryKind, PUBLICATION_SCHEMA, Publication, PublishedPlaybook};
 use hale_model::{Digest, redact};
+use hale_support::now;
 use serde_json::json;
 use std::collections::BTreeMap;
 

@@ -1,11 +1,11 @@
 //! Decides whether a caller may run a playbook, before anything on the host is read.
 
 use super::NodeState;
-use crate::support::now;
 use hale_api::{Code, Problem, Reply};
 use hale_executor::actor::Draft;
 use hale_model::ServiceName;
 use hale_model::access::{Caller, Role, scope_refusal};
+use hale_support::now;
 
 /// Checks that the caller's scope includes the named service, or at least a part of this host.
 pub(super) fn check_host(n: &NodeState, caller: &Caller, named: Option<&ServiceName>) -> Reply<()> {

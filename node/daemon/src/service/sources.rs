@@ -1,14 +1,14 @@
 //! The health of the telemetry sources: this node's own, and those that are read for the cluster.
 
 use super::NodeState;
-use crate::pipeline::CALL_TIMEOUT;
-use crate::support::now;
 use hale_api::Dropped;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_SIGNALS;
 use hale_consensus::ledger::signals::Feed;
 use hale_model::SourceStatus;
 use hale_model::signal::Upstream;
+use hale_pipeline::CALL_TIMEOUT;
+use hale_support::now;
 use hale_telemetry::Loss;
 
 impl NodeState {

@@ -1,7 +1,6 @@
 //! The node's status and readiness.
 
 use super::NodeState;
-use crate::support::now;
 use hale_api::{AccessWarning, Consistency, HostView, Readiness, Reply, Status};
 use hale_baseline::actor::Message;
 use hale_consensus::voters::planner::Policy;
@@ -9,6 +8,7 @@ use hale_consensus::{Latency, Ledger, MAX_LATENCY};
 use hale_model::access::LocalTokenScope;
 use hale_model::ledger::ApprovalState;
 use hale_model::{Digest, Incident, IncidentState, NodeId};
+use hale_support::now;
 use std::time::Duration;
 
 /// Explains why a node is in `auto` mode although no mode is configured.

@@ -2,8 +2,6 @@
 
 use super::backend::NodeBackend;
 use super::cluster::standalone_error;
-use crate::storage::data_dir::fill_random;
-use crate::support::now;
 use async_trait::async_trait;
 use hale_api::backend::TokenBackend;
 use hale_api::{
@@ -14,6 +12,8 @@ use hale_consensus::ledger::RULES_WITH_FLEETS;
 use hale_membership::join::JoinToken;
 use hale_model::ledger::{Command, EntryKind, Token};
 use hale_model::{Timestamp, TokenId};
+use hale_storage::data_dir::fill_random;
+use hale_support::now;
 use serde_json::json;
 use std::time::Duration;
 

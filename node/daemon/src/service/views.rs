@@ -1,13 +1,13 @@
 //! Converts the actors' types to API responses.
 
 use super::NodeState;
-use crate::pipeline::CALL_TIMEOUT;
-use crate::pipeline::cache::reading_of;
 use hale_api::{EpisodeView, ExecutionView, ExplanationView, PointView};
 use hale_baseline::SeriesDetail;
 use hale_executor::journal::Phase;
 use hale_model::HostName;
 use hale_model::ledger::Scope;
+use hale_pipeline::CALL_TIMEOUT;
+use hale_pipeline::cache::reading_of;
 
 /// Returns a series with its recent readings, or `None` before its first reading.
 pub(crate) fn series_of(host: HostName, detail: &SeriesDetail) -> Option<hale_api::SeriesView> {

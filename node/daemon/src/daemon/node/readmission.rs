@@ -5,15 +5,15 @@
 //! response goes to a directory of its own, from which the next start takes it.
 
 use super::{Node, NodeError};
-use crate::cluster::Shared;
-use crate::cluster::address_book::{AddressBook, Settings};
-use crate::cluster::join::{self, JoinError, JoinParams};
 use crate::daemon::setup::join_token;
-use crate::storage::data_dir::{self, DataDir};
-use crate::support::next_tick;
+use hale_cluster::Shared;
+use hale_cluster::address_book::{AddressBook, Settings};
+use hale_cluster::join::{self, JoinError, JoinParams};
 use hale_consensus::Copy;
 use hale_consensus::ledger::RULES_WITH_FLEETS;
 use hale_model::error::with_causes;
+use hale_storage::data_dir::{self, DataDir};
+use hale_support::next_tick;
 use std::net::SocketAddr;
 use std::time::Duration;
 

@@ -2,7 +2,6 @@
 
 use super::NodeState;
 use super::download::Download;
-use crate::support::now;
 use hale_api::{ChainProblem, Pieces, Reply, ReportQuery, Verification, filter_query};
 use hale_audit::AuditError;
 use hale_audit::archive::History;
@@ -16,6 +15,7 @@ use hale_audit::reports::{self, ArchiveState};
 use hale_audit::verify::{Check, Place, Report, Trust, Verifier};
 use hale_model::chain::Entry;
 use hale_model::{Digest, IncidentId};
+use hale_support::now;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! Verifies an ID token (OpenID Connect Core 3.1.3.7), and reads its claims.
 
 use super::login_failed;
-use crate::config::access::OidcConfig;
 use hale_api::Reply;
+use hale_config::access::OidcConfig;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};

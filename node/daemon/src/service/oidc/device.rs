@@ -1,10 +1,10 @@
 //! The device flow (RFC 8628), and the ways in which providers differ in it.
 
 use super::provider::{Credentials, Provider, Response, challenge, tokens, unavailable};
-use crate::config::access::ClientAuth;
 use hale_api::console::new_secret;
 use hale_api::identity::{DeviceLogin, ExchangeRequest};
 use hale_api::{Problem, Reply};
+use hale_config::access::ClientAuth;
 use serde_json::Value;
 
 /// Marks a device code that has the PKCE verifier and a dot before the code of the provider. The

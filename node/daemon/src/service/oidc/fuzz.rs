@@ -4,7 +4,7 @@
 
 use super::provider::Response;
 use super::{claims, device, roles};
-use crate::config::access::OidcConfig;
+use hale_config::access::OidcConfig;
 use hale_hostile::Parser;
 use hale_model::access::Role;
 use jsonwebtoken::jwk::Jwk;

@@ -1,14 +1,14 @@
 //! The client of the provider's endpoints.
 
 use super::{claims, login_failed, roles};
-use crate::config::access::{Client, ClientAuth, OidcConfig, private_url};
-use crate::support::text::{one_line, percent_encode};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use hale_api::identity::{BrowserLogin, ExchangeRequest};
 use hale_api::{Problem, Reply};
+use hale_config::access::{Client, ClientAuth, OidcConfig, private_url};
 use hale_http::{Proxy, Roots};
 use hale_model::error::root_cause;
 use hale_model::{Digest, redact};
+use hale_support::text::{one_line, percent_encode};
 use jsonwebtoken::jwk::Jwk;
 use reqwest::{RequestBuilder, StatusCode, Url, header};
 use serde::Deserialize;

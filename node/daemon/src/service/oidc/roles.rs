@@ -2,8 +2,8 @@
 
 use super::claims::{GOOGLE, claim};
 use super::login_failed;
-use crate::config::access::{OidcConfig, RoleRule};
 use hale_api::{Code, Problem, Reply};
+use hale_config::access::{OidcConfig, RoleRule};
 use hale_model::access::{Role, Selector};
 use hale_model::human::truncate;
 use serde_json::Value;

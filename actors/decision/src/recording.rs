@@ -1,0 +1,206 @@
+//! What one evaluation saw, and its replay without a host.
+//!
+//! Answers are stored by playbook, so a recording stays usable when the library or the order of choice
+//! changes. The format serves Hale's own tests and may change in any release.
+
+use crate::choice::{Chooser, Observer};
+use crate::confidence::{Policy, ProbeStatus};
+use crate::ranking::query::Query;
+use crate::ranking::{Ranker, Ranking};
+use crate::schedule::attempts::Findings;
+use crate::schedule::{Attempts, Decided, RecheckState};
+use hale_model::ledger::History;
+use hale_model::measurement::Measurement;
+use hale_model::{EarlyStop, Finding, Incident, PlaybookName, Route, ServiceName};
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+/// The inputs and the result of one evaluation.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Recording {
+    /// What the node decided. A replay does not read it.
+    pub verdict: Verdict,
+    /// The incident before it was measured.
+    pub incident: Incident,
+    pub(crate) attempts: Attempts,
+    pub(crate) software: BTreeMap<ServiceName, String>,
+    pub(crate) seen: Observations,
+}
+
+/// The essence of a decision.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verdict {
+    /// The kind of the measured cause. It is empty if none was measured.
+    pub cause: String,
+    /// The playbook that matches, if one does.
+    pub playbook: Option<PlaybookName>,
+    /// The route before the executor's checks and guards.
+    pub route: Route,
+}
+
+impl Verdict {
+    pub(crate) fn of(decided: &Decided, probes: &RecheckState) -> Self {
+        Self {
+            cause: probes.measurement.kind.clone(),
+            playbook: decided.decision.proposed().cloned(),
+            route: decided.decision.route,
+        }
+    }
+}
+
+/// The answers of an [`Observer`], each kind in the order of its arrival.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Observations {
+    pub(crate) measurements: Vec<Measurement>,
+    pub(crate) search_ended_first: bool,
+    pub(crate) rounds: Vec<Round>,
+    pub(crate) ledger: Vec<(PlaybookName, (History, Policy))>,
+}
+
+/// One run of probes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Round {
+    /// A playbook has `None` if the executor gave no answer for it.
+    findings: BTreeMap<PlaybookName, Option<Vec<Finding>>>,
+    status: ProbeStatus,
+}
+
+impl Round {
+    pub(crate) fn of(
+        ranker: &Ranker,
+        entries: &[usize],
+        (mut found, status): (Findings, ProbeStatus),
+    ) -> Self {
+        let named = |at: &usize| (ranker.entries()[*at].name.clone(), found.remove(at));
+        Self {
+            findings: entries.iter().map(named).collect(),
+            status,
+        }
+    }
+}
+
+/// The result of a replay.
+#[derive(Debug)]
+pub struct Replayed {
+    /// What this build decides.
+    pub verdict: Verdict,
+    /// The playbooks whose probes or policy it needed, and the recording lacks. It assumed no findings
+    /// and the default policy for them.
+    pub unrecorded: BTreeSet<PlaybookName>,
+}
+
+impl Recording {
+    /// Decides again from the recorded answers.
+    pub fn replay(&self, ranker: &Arc<Ranker>) -> Replayed {
+        let player = Player {
+            ranker,
+            left: RefCell::new(self.seen.clone()),
+            unrecorded: RefCell::default(),
+        };
+        let chooser = Chooser {
+            incident: self.incident.clone(),
+            attempts: &self.attempts,
+            ranker,
+            observer: &player,
+        };
+        let mut deciding = Box::pin(chooser.decide(&self.software));
+        // A player answers at once, so the first poll is the last.
+        loop {
+            let polled = deciding
+                .as_mut()
+                .poll(&mut Context::from_waker(Waker::noop()));
+            if let Poll::Ready(Ok((decided, probes))) = polled {
+                return Replayed {
+                    verdict: Verdict::of(&decided, &probes),
+                    unrecorded: player.unrecorded.take(),
+                };
+            }
+        }
+    }
+}
+
+struct Player<'a> {
+    ranker: &'a Ranker,
+    left: RefCell<Observations>,
+    unrecorded: RefCell<BTreeSet<PlaybookName>>,
+}
+
+/// Takes the earliest answer to a question. The last one stays, in case the question is repeated.
+fn next<T: Clone>(answers: &mut Vec<T>, fits: impl Fn(&T) -> bool) -> Option<T> {
+    let first = answers.iter().position(&fits)?;
+    Some(match answers[first + 1..].iter().any(fits) {
+        true => answers.remove(first),
+        false => answers[first].clone(),
+    })
+}
+
+impl Observer for Player<'_> {
+    type Error = Infallible;
+
+    async fn measure(&self, _: Incident) -> Measurement {
+        next(&mut self.left.borrow_mut().measurements, |_| true).unwrap_or_default()
+    }
+
+    async fn measure_during<F: Future>(
+        &self,
+        incident: Incident,
+        search: F,
+    ) -> (Measurement, Option<F::Output>) {
+        let search_ended_first = self.left.borrow().search_ended_first;
+        let found = match search_ended_first {
+            true => Some(search.await),
+            false => None,
+        };
+        (self.measure(incident).await, found)
+    }
+
+    async fn probe(
+        &self,
+        _: &Incident,
+        entries: Vec<usize>,
+        _: EarlyStop,
+    ) -> (Findings, ProbeStatus) {
+        let named = |at: usize| (&self.ranker.entries()[at].name, at);
+        let asked: BTreeMap<_, _> = entries.into_iter().map(named).collect();
+        let rounds = &mut self.left.borrow_mut().rounds;
+        let same = next(rounds, |round| {
+            round.findings.keys().eq(asked.keys().copied())
+        });
+        let (mut findings, mut status) = (Findings::new(), ProbeStatus::NotNeeded);
+        for (name, at) in asked {
+            let mut all = same.iter().chain(rounds.iter());
+            let Some(round) = all.find(|round| round.findings.contains_key(name)) else {
+                self.unrecorded.borrow_mut().insert(name.clone());
+                continue;
+            };
+            findings.extend(round.findings[name].clone().map(|found| (at, found)));
+            status = status.max(round.status.clone());
+        }
+        (findings, status)
+    }
+
+    async fn query_ledger(&self, _: &Incident, playbook: &PlaybookName) -> (History, Policy) {
+        let recorded = next(&mut self.left.borrow_mut().ledger, |(name, _)| {
+            name == playbook
+        });
+        if recorded.is_none() {
+            self.unrecorded.borrow_mut().insert(playbook.clone());
+        }
+        recorded.map(|(_, answer)| answer).unwrap_or_default()
+    }
+
+    async fn rank_fast(&self, query: &Query) -> Result<Option<Ranking>, Infallible> {
+        Ok(self.ranker.rank_fast(query))
+    }
+
+    async fn rank_by_embedding(
+        &self,
+        query: &Query,
+    ) -> Result<(Ranking, Option<String>), Infallible> {
+        Ok((self.ranker.rank(query, &self.ranker.embedding(query)), None))
+    }
+}

@@ -1,0 +1,69 @@
+//! `hale discover`: prints the configuration that watches what runs on this host.
+
+use super::out::Out;
+use super::{CliError, Exit};
+use clap::Args;
+use hale_config::Config;
+use hale_config::found::to_toml;
+use hale_model::SourceState;
+use hale_node::daemon::{Discovery, NodeError, machine_name};
+use hale_support::text;
+use serde_json::{Value, json};
+use std::process::ExitCode;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sudo hale discover                     show the servers and logs that a node would watch
+  sudo hale discover > found.toml        start a configuration from them
+  hale discover --json | jq .notes
+
+Finds PostgreSQL, MySQL, MariaDB, Redis, nginx, other system units that listen, and Docker and
+Podman containers, with their logs, and the journal or the syslog file. It needs no node and ignores
+the node's configuration. It reads each database once, without a password. Comments at the top name
+what it skipped, could not see or could not read.")]
+pub(crate) struct DiscoverArgs {}
+
+pub(super) async fn run(out: &Out) -> Exit {
+    let offline = |error| CliError::offline(NodeError::from(error), "");
+    let empty = Config::default()
+        .settled(&machine_name())
+        .map_err(offline)?;
+    let mut discovery = Discovery::default();
+    discovery.scan(&empty);
+    let sections = discovery.sections();
+    let config = empty.with_found(&sections).map_err(offline)?;
+    let sources = Box::pin(hale_telemetry::sources::read_once(&config.telemetry)).await;
+    let mut notes = discovery.notes;
+    let failing = sources.iter().filter(|s| s.state == SourceState::Failing);
+    notes.extend(failing.map(|s| {
+        let source = format!("{} {}", s.name, s.target);
+        format!("cannot read {}: {}", source.trim_end(), s.detail)
+    }));
+    if sections.is_empty() {
+        notes.push("found no server, journal or syslog file".to_owned());
+    }
+    let mut merged = json!({});
+    sections.iter().for_each(|part| merge(&mut merged, part));
+    out.value(&json!({ "config": merged, "sources": sources, "notes": notes }))?;
+    for note in &notes {
+        out.line(format!("# {}", text::one_line(note)))?;
+    }
+    let gap = if notes.is_empty() { "" } else { "\n" };
+    let toml: String = sections.iter().map(to_toml).collect();
+    out.line(format!("{gap}{toml}"))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Merges objects and concatenates lists.
+fn merge(into: &mut Value, part: &Value) {
+    match (into, part) {
+        (Value::Object(into), Value::Object(part)) => {
+            for (key, value) in part {
+                merge(into.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(into), Value::Array(part)) => into.extend(part.iter().cloned()),
+        (into, part) => into.clone_from(part),
+    }
+}

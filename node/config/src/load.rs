@@ -1,0 +1,82 @@
+//! Reads the configuration file and resolves the values that depend on other values.
+
+use super::Config;
+use super::error::{ConfigError, invalid};
+use hale_model::HostName;
+use hale_telemetry::discovery::units::qualified_name;
+use std::path::Path;
+
+impl Config {
+    /// Reads and parses a configuration file.
+    pub fn read(path: &Path) -> Result<Self, ConfigError> {
+        let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
+            path: path.to_owned(),
+            source,
+        })?;
+        Self::parse(path, &text)
+    }
+
+    /// Parses the contents of a configuration file. `path` is used only in errors.
+    pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
+        let mut config: Self = toml::from_str(text).map_err(|source| ConfigError::Parse {
+            path: path.to_owned(),
+            source: Box::new(source),
+        })?;
+        config.share_with_library();
+        Ok(config)
+    }
+
+    /// Returns whether `test` holds for any environment variable that a readable file names.
+    pub fn any_variable(path: &Path, test: &dyn Fn(&str) -> bool) -> bool {
+        let text = std::fs::read_to_string(path).unwrap_or_default();
+        let table = text.parse::<toml::Table>();
+        table.is_ok_and(|table| any_variable("", &table.into(), test))
+    }
+
+    /// Resolves the values that depend on the machine's host name or on other sections, then
+    /// validates the result.
+    pub fn settled(mut self, machine: &str) -> Result<Self, ConfigError> {
+        self.resolve_identity(machine)?;
+        self.rename_units(qualified_name);
+        self.add_service_sensors()?;
+        self.assign_instances();
+        self.share_with_executor();
+        self.inherit_query_limit();
+        self.add_sensor_facts();
+        self.add_tcp_checks(|_| true);
+        self.executor.max_hosts_percent = Some(self.breakers.hosts_percent);
+        self.validate()?;
+        Ok(self)
+    }
+
+    /// Determines the host name and passes it to telemetry, with the environment and the tags.
+    fn resolve_identity(&mut self, machine: &str) -> Result<(), ConfigError> {
+        let (node, telemetry) = (&mut self.node, &mut self.telemetry);
+        let host = match node.host.clone().or_else(|| telemetry.host.clone()) {
+            Some(host) => host,
+            None => HostName::new(machine)
+                .map_err(|e| invalid("node.host", format!("{e}; set a valid host name")))?,
+        };
+        node.host = Some(host.clone());
+        telemetry.host = Some(host);
+        telemetry.aliases.clone_from(&node.aliases);
+        telemetry.environment.clone_from(&node.environment);
+        for (name, value) in &node.tags {
+            telemetry
+                .tags
+                .entry(name.clone())
+                .or_insert_with(|| value.clone());
+        }
+        Ok(())
+    }
+}
+
+/// Applies `test` to the values of the keys `env` and `*_env`, at any depth.
+fn any_variable(key: &str, value: &toml::Value, test: &dyn Fn(&str) -> bool) -> bool {
+    match value {
+        toml::Value::String(name) => (key == "env" || key.ends_with("_env")) && test(name),
+        toml::Value::Array(items) => items.iter().any(|item| any_variable(key, item, test)),
+        toml::Value::Table(table) => table.iter().any(|(k, v)| any_variable(k, v, test)),
+        _ => false,
+    }
+}

@@ -1,5 +1,0 @@
-//! Autonomy levels: how much each playbook may do, and the evidence that promotes it.
-
-pub(crate) mod levels;
-pub(super) mod promotion;
-pub(super) mod shadow;

@@ -1,5 +1,0 @@
-//! The node's files: the data directory with its keys, the local store and the reserved disk space.
-
-pub mod ballast;
-pub mod data_dir;
-pub(crate) mod store;

@@ -1,0 +1,5 @@
+//! Autonomy levels: how much each playbook may do, and the evidence that promotes it.
+
+pub mod levels;
+pub(super) mod promotion;
+pub(super) mod shadow;

@@ -1,0 +1,218 @@
+//! Computes each playbook's autonomy level on this node from the operator's rules, its proof level
+//! and its history in this environment. A demotion applies immediately; a promotion applies once it
+//! is signed on the ledger.
+
+use crate::library::Library;
+use hale_config::Config;
+use hale_consensus::Ledger;
+use hale_consensus::ledger::RULES_WITH_LEVELS;
+use hale_decision::autonomy::{self, Autonomy, Level, Origin, Place, Rule};
+use hale_decision::confidence::Policy;
+use hale_executor::guards::Permit;
+use hale_model::briefing::reasons::{
+    LEVEL_BY_ASK_MODE, LEVEL_BY_PRODUCT, LEVEL_BY_RULE, LEVEL_BY_SAFE_MODE,
+};
+use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
+use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
+use hale_playbooks::Impact;
+
+/// The playbooks that a service's `auto_revert` allows in `safe` mode too.
+const REVERTS: [&str; 3] = ["config_restore", "definition_restore", "release_restore"];
+
+/// A snapshot of the inputs that determine autonomy levels.
+#[derive(Clone, Copy)]
+pub struct Levels<'a> {
+    /// The mode and the rules.
+    pub config: &'a Config,
+    /// The playbooks.
+    pub library: &'a Library,
+    /// The run history and the earned levels.
+    pub ledger: &'a Ledger,
+}
+
+impl Levels<'_> {
+    /// Returns a playbook's history. The history of another revision does not count.
+    pub fn history(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> History {
+        match self.is_other_revision(playbook) {
+            true => History::default(),
+            false => self
+                .ledger
+                .history_in(playbook, service, self.environment()),
+        }
+    }
+
+    /// Returns whether the ledger tracks a different revision of the playbook than this node has.
+    pub(crate) fn is_other_revision(&self, playbook: &PlaybookName) -> bool {
+        let local = self.library.get(playbook).map(|k| k.playbook.digest);
+        let tracked = self.ledger.edition(playbook);
+        tracked.is_some() && local.is_some() && tracked != local
+    }
+
+    /// Returns the level, and the policy with its thresholds and the reason for the level.
+    pub fn of(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, Policy) {
+        let decision = &self.config.decision;
+        let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
+        let (level, why) = match ruled.level {
+            Some(level) => (level, LEVEL_BY_RULE.to_owned()),
+            None => match self.within_safe_mode(playbook, service) {
+                (Level::Auto, _) if self.stands_in(playbook, service) => {
+                    (Level::Ask, LEVEL_BY_PRODUCT.into())
+                }
+                earned => earned,
+            },
+        };
+        let (level, why) = match decision.mode() {
+            NodeMode::Ask if level > Level::Ask => (Level::Ask, LEVEL_BY_ASK_MODE.into()),
+            _ => (level, why),
+        };
+        let execute = ruled.execute_at.unwrap_or(decision.execute_at);
+        let frozen = self.ledger.frozen();
+        let policy = Policy {
+            execute,
+            ask: ruled.ask_at.unwrap_or(decision.ask_at).min(execute),
+            max_route: level.max_route(),
+            level: format!("{}, {why}", level.as_str()),
+            root_cause_after: decision.autonomy.root_cause_after,
+            learn_first_seconds: decision.learn_first.0.as_secs(),
+            frozen: frozen.map(|f| format!("{}, by {}", f.reason, f.by)),
+            needs_measurement: self
+                .library
+                .get(playbook)
+                .is_none_or(|k| k.origin() != Origin::Own),
+            ..Policy::default()
+        };
+        (level, policy)
+    }
+
+    /// Returns what the guards allow a playbook to do without approval.
+    pub fn permit(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Permit {
+        let (decision, place) = (&self.config.decision, self.place(playbook, service));
+        let is_ruled = autonomy::ruled(&decision.rules, &place).level == Some(Level::Auto);
+        let names_playbook = |rule: &Rule| {
+            rule.fits(&place)
+                && rule.playbook.as_deref() == Some(playbook.as_str())
+                && rule.level == Some(Level::Auto)
+        };
+        Permit {
+            mode: decision.mode(),
+            // A `change` playbook reaches the guards unattended only with the level to run.
+            may_change: decision.mode() == NodeMode::Auto || is_ruled || self.is_change(playbook),
+            may_reverse: is_ruled && decision.rules.iter().any(names_playbook),
+        }
+    }
+
+    fn place<'a>(
+        &'a self,
+        playbook: &'a PlaybookName,
+        service: Option<&'a ServiceName>,
+    ) -> Place<'a> {
+        Place {
+            playbook: playbook.as_str(),
+            service: service.map(ServiceName::as_str),
+            environment: self.environment(),
+        }
+    }
+
+    /// Returns whether a general restart replaces an experimental one of the service's product.
+    fn stands_in(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
+        service.is_some_and(|service| {
+            let software = self.config.software().remove(service);
+            let software = software.as_deref().unwrap_or(service.as_str());
+            self.library.stands_in(playbook, software)
+        })
+    }
+
+    fn is_change(&self, playbook: &PlaybookName) -> bool {
+        let known = self.library.get(playbook);
+        known.is_some_and(|k| k.impact == Impact::Change)
+    }
+
+    fn is_allowed_revert(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
+        let settings = service.and_then(|name| self.config.services.get(name.as_str()));
+        let setting = settings.and_then(|all| all.get(hale_executor::guards::AUTO_REVERT));
+        REVERTS.contains(&playbook.as_str()) && setting.is_some_and(|value| *value == true)
+    }
+
+    /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the
+    /// service.
+    fn within_safe_mode(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> (Level, String) {
+        let (level, why) = self.effective(playbook, service);
+        if level < Level::Auto
+            || self.config.decision.mode() == NodeMode::Auto
+            || !self.is_change(playbook)
+            || self.is_allowed_revert(playbook, service)
+        {
+            return (level, why);
+        }
+        let from_ask = Autonomy {
+            new: Level::Ask,
+            ..self.config.decision.autonomy
+        };
+        let (level, why) = autonomy::level(&from_ask, Origin::Own, self.history(playbook, service));
+        (level, format!("{LEVEL_BY_SAFE_MODE}, {why}"))
+    }
+
+    /// Returns the promotions and demotions that a playbook's history justifies but that are not
+    /// signed yet.
+    pub(crate) fn unsigned(&self, playbook: &PlaybookName, at: Timestamp) -> Vec<LevelChange> {
+        let local = self.library.get(playbook).map(|k| k.playbook.digest);
+        let Some(digest) = local.filter(|_| local == self.ledger.edition(playbook)) else {
+            return vec![];
+        };
+        let change = |service: Option<&ServiceName>| {
+            let evidence = self.history(playbook, service);
+            let from = self.signed(playbook, service);
+            let (to, reason) = self.earned(playbook, evidence);
+            (from != to).then(|| LevelChange {
+                schema: LEVEL_SCHEMA.into(),
+                playbook: playbook.clone(),
+                digest,
+                service: service.cloned(),
+                environment: self.environment().to_owned(),
+                from,
+                to,
+                evidence,
+                policy: self.config.decision.autonomy.to_string(),
+                reason,
+                at,
+            })
+        };
+        let services = self.ledger.services_of(playbook);
+        services.into_iter().filter_map(change).collect()
+    }
+
+    fn effective(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, String) {
+        let (earned, why) = self.earned(playbook, self.history(playbook, service));
+        let signed = self.signed(playbook, service);
+        if signed < earned && self.ledger.rules() >= RULES_WITH_LEVELS {
+            let earned = earned.as_str();
+            return (
+                signed,
+                format!("until the promotion to `{earned}` is in the audit log; {why}"),
+            );
+        }
+        (earned, why)
+    }
+
+    fn earned(&self, playbook: &PlaybookName, history: History) -> (Level, String) {
+        let origin = self
+            .library
+            .get(playbook)
+            .map_or(Origin::Linted, |k| k.origin());
+        autonomy::level(&self.config.decision.autonomy, origin, history)
+    }
+
+    /// Returns the last signed level, or the initial level.
+    fn signed(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> Level {
+        let signed = self.ledger.level(playbook, service, self.environment());
+        signed.unwrap_or_else(|| self.earned(playbook, History::default()).0)
+    }
+
+    fn environment(&self) -> &str {
+        &self.config.node.environment
+    }
+}

@@ -1,0 +1,259 @@
+//! Keeps this node's history of incidents and announcements in the local store.
+
+use hale_model::history::{AnnouncedPage, HostHistory, IncidentSummary, ObservedPeriod};
+use hale_model::notify::Notice;
+use hale_model::sync::lock;
+use hale_model::{HostName, Incident, IncidentId, Timestamp, human, redact};
+use hale_storage::store::{HostStore, Part};
+use hale_support::{next_tick, now};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use tokio::sync::Notify;
+
+const MAX_INCIDENTS: usize = 5000;
+const MAX_PERIODS: usize = 1000;
+const MAX_PAGES: usize = 64;
+const MAX_TEXT_BYTES: usize = 200;
+const RETENTION: Duration = Duration::from_secs(400 * 86_400);
+/// A crash loses at most this much of the observed time.
+const SAVE_INTERVAL: Duration = Duration::from_secs(300);
+/// The key of the [`Header`]. The other keys are incident IDs.
+const HEADER_KEY: &[u8] = b"/header";
+
+/// The history. Changes never wait for the disk.
+pub struct History {
+    host: HostName,
+    store: HostStore,
+    started: Instant,
+    state: Mutex<State>,
+    changed: Notify,
+    /// Held during a write, so that writes keep their order.
+    saving: Mutex<()>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Without the current period.
+    header: Header,
+    incidents: BTreeMap<IncidentId, IncidentSummary>,
+    unsaved: BTreeSet<IncidentId>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Header {
+    observed: Vec<ObservedPeriod>,
+    /// Earlier incidents were removed, so earlier time does not count either.
+    complete_since: Timestamp,
+    digest_until: Option<Timestamp>,
+}
+
+impl History {
+    /// Loads the history from the local store.
+    pub fn open(host: HostName, store: HostStore) -> Arc<Self> {
+        let mut state = State::default();
+        let rows = store.scan(Part::History);
+        let rows =
+            rows.inspect_err(|error| tracing::warn!(%error, "cannot read the incident history"));
+        for (key, value) in rows.unwrap_or_default() {
+            if key == HEADER_KEY {
+                state.header = serde_json::from_slice(&value).unwrap_or_default();
+            } else if let Ok(summary) = serde_json::from_slice::<IncidentSummary>(&value) {
+                state.incidents.insert(summary.id.clone(), summary);
+            }
+        }
+        Arc::new(Self {
+            host,
+            store,
+            started: Instant::now(),
+            state: Mutex::new(state),
+            changed: Notify::new(),
+            saving: Mutex::default(),
+        })
+    }
+
+    /// Notes an incident's current state.
+    pub(super) fn observe(&self, incident: &Incident) {
+        let text = |text: &str| human::truncate(&redact::text(text), MAX_TEXT_BYTES);
+        let worst = incident
+            .symptoms
+            .iter()
+            .rev()
+            .max_by_key(|symptom| symptom.urgency);
+        let mut state = lock(&self.state);
+        let known = state.incidents.get(&incident.id);
+        let summary = IncidentSummary {
+            id: incident.id.clone(),
+            host: incident.host.clone(),
+            service: incident.service.clone(),
+            title: text(&incident.title),
+            symptom: text(worst.map_or(&incident.title, |symptom| &symptom.key)),
+            urgency: incident.urgency,
+            opened_at: incident.opened_at,
+            ended_at: incident.resolved_at,
+            detect_ms: known.and_then(|known| known.detect_ms),
+            is_announced: known.is_some_and(|known| known.is_announced),
+            pages: known.map(|known| known.pages.clone()).unwrap_or_default(),
+        };
+        // A title can change in every cycle, and waits for the next write.
+        if known.is_none_or(|known| known.ended_at != summary.ended_at) {
+            self.changed.notify_one();
+        }
+        state.unsaved.insert(summary.id.clone());
+        state.incidents.insert(summary.id.clone(), summary);
+    }
+
+    /// Notes the time to detect an incident that has just opened. `passed_at` is when the service's
+    /// checks last passed, if they fail now.
+    pub(super) fn detected(&self, incident: &Incident, passed_at: Option<Timestamp>) {
+        let signals = incident.anomalies.iter().map(|anomaly| anomaly.since);
+        let signals = signals.chain(incident.events.iter().map(|event| event.at));
+        let began_at = signals
+            .chain(passed_at)
+            .fold(incident.opened_at, Timestamp::min);
+        // A fault that outlasted an earlier incident was already known.
+        let known_until = {
+            let state = lock(&self.state);
+            let earlier = state
+                .incidents
+                .values()
+                .filter(|i| i.service == incident.service);
+            earlier.filter_map(|i| i.ended_at).max().unwrap_or_default()
+        };
+        let took = now().since(began_at.max(known_until));
+        self.change(&incident.id, |summary| {
+            summary.detect_ms.get_or_insert(took.as_millis() as u64);
+        });
+    }
+
+    /// Notes a notice that was queued for a receiver.
+    pub(super) fn announced(&self, notice: &Notice) {
+        let Some(id) = &notice.incident else { return };
+        // The page of a root in the cluster is counted there.
+        let is_shared =
+            notice.detail.is_quiet || notice.detail.root.iter().any(|root| root.host.is_some());
+        let is_page = notice.is_page() && !is_shared;
+        self.change(id, |summary| {
+            summary.is_announced = true;
+            // Other messages about an open alert do not page again.
+            let is_new =
+                notice.detail.is_worse || summary.pages.iter().all(|page| page.key != notice.key);
+            if is_page && is_new && summary.pages.len() < MAX_PAGES {
+                let (at, key) = (notice.at, notice.key.clone());
+                summary.pages.push(AnnouncedPage { at, key });
+            }
+        });
+    }
+
+    /// Returns the end of the last digest that this node compiled or learned of.
+    pub fn digest_until(&self) -> Option<Timestamp> {
+        lock(&self.state).header.digest_until
+    }
+
+    /// Notes the time up to which digests have been sent.
+    pub fn set_digest_until(&self, until: Timestamp) {
+        lock(&self.state).header.digest_until = Some(until);
+        self.changed.notify_one();
+    }
+
+    /// Returns the history, without what ended before `since`.
+    pub fn since(&self, since: Timestamp) -> HostHistory {
+        let state = lock(&self.state);
+        let header = self.header(&state, since);
+        let incidents = state
+            .incidents
+            .values()
+            .filter(|i| i.ended_at.is_none_or(|end| end >= since));
+        HostHistory {
+            host: self.host.clone(),
+            observed: header.observed,
+            incidents: incidents.cloned().collect(),
+            digest_until: header.digest_until,
+        }
+    }
+
+    pub(super) async fn save_forever(self: Arc<Self>) {
+        loop {
+            tokio::select! {
+                () = self.changed.notified() => {}
+                () = next_tick(SAVE_INTERVAL) => {}
+            }
+            self.save().await;
+        }
+    }
+
+    pub(super) async fn save(self: &Arc<Self>) {
+        let history = Arc::clone(self);
+        tokio::task::spawn_blocking(move || history.write())
+            .await
+            .ok();
+    }
+
+    fn write(&self) {
+        let _saving = lock(&self.saving);
+        let mut state = lock(&self.state);
+        state.prune(now());
+        let header = serde_json::to_vec(&self.header(&state, Timestamp::default()));
+        let mut rows = vec![(HEADER_KEY.to_vec(), header.ok())];
+        let unsaved = std::mem::take(&mut state.unsaved);
+        for id in &unsaved {
+            let value = state
+                .incidents
+                .get(id)
+                .and_then(|i| serde_json::to_vec(i).ok());
+            rows.push((id.as_str().into(), value));
+        }
+        drop(state);
+        if let Err(error) = self.store.write(Part::History, rows) {
+            tracing::warn!(%error, "failed to save the incident history; retrying later");
+            lock(&self.state)
+                .unsaved
+                .extend(unsaved.into_iter().rev().take(MAX_INCIDENTS));
+        }
+    }
+
+    /// Returns the header with the current period, whose length does not depend on the wall clock.
+    fn header(&self, state: &State, since: Timestamp) -> Header {
+        let (mut header, until) = (state.header.clone(), now());
+        let (from, since) = (
+            until.minus(self.started.elapsed()),
+            since.max(header.complete_since),
+        );
+        header.observed.push(ObservedPeriod { from, until });
+        header.observed.retain_mut(|period| {
+            period.from = period.from.max(since);
+            period.from < period.until
+        });
+        header
+    }
+
+    fn change(&self, id: &IncidentId, change: impl FnOnce(&mut IncidentSummary)) {
+        let mut state = lock(&self.state);
+        if let Some(summary) = state.incidents.get_mut(id) {
+            change(summary);
+            state.unsaved.insert(id.clone());
+            self.changed.notify_one();
+        }
+    }
+}
+
+impl State {
+    /// Applies the limits. IDs sort by time.
+    fn prune(&mut self, now: Timestamp) {
+        let periods = &mut self.header.observed;
+        if periods.len() >= MAX_PERIODS {
+            // The oldest 2 are joined without the gap between them.
+            let oldest = periods.remove(0);
+            periods[0].from = periods[0].from.minus(oldest.until.since(oldest.from));
+        }
+        while let Some((id, oldest)) = self.incidents.first_key_value()
+            && (self.incidents.len() > MAX_INCIDENTS || now.since(oldest.opened_at) > RETENTION)
+        {
+            self.header.complete_since = self.header.complete_since.max(oldest.opened_at);
+            self.unsaved.insert(id.clone());
+            self.incidents.pop_first();
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Runs a recorder of snapshots for each service, and lists the services' changes.
+
+use super::peers::Comparisons;
+use super::secrets::Secrets;
+use super::{Context, Dependencies};
+use hale_config::SharedConfig;
+use hale_executor::journal::Finished;
+use hale_host::facts::{Facts, Target};
+use hale_host::known_good::{Recorder, Store};
+use hale_host::{Clients, ReadError};
+use hale_model::change::{Change, ServiceChanges, Skipped};
+use hale_model::port::port;
+use hale_model::{Event, ServiceName, Timestamp, redact};
+use hale_support::{IDLE_INTERVAL, next_tick, now};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::{AbortHandle, JoinSet};
+
+/// The store's directory within the data directory.
+const DIRECTORY: &str = "known-good";
+/// The interval of a recorder that waits for its service to settle.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time limit for comparing one service on request. Another node waits only 3 s for the list.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The snapshots of this host's services.
+#[derive(Clone)]
+pub struct KnownGood {
+    pub(super) store: Store,
+    /// The comparisons with healthy hosts.
+    pub peers: Arc<Comparisons>,
+    config: SharedConfig,
+}
+
+impl KnownGood {
+    pub(super) fn open(deps: &Dependencies) -> Self {
+        let store = Store::open(deps.data_dir.join(DIRECTORY));
+        hale_host::health::restore_passed(store.passed_checks());
+        Self {
+            store,
+            peers: Arc::default(),
+            config: deps.config.clone(),
+        }
+    }
+
+    /// Returns new facts with clients of their own, so that no database connection stays open.
+    pub(super) fn facts(&self, service: &ServiceName) -> Facts {
+        let (config, mut target) = (self.config.current(), Target::default());
+        let own = config.executor.services.get(service);
+        target.settings.extend(own.cloned().unwrap_or_default());
+        target
+            .settings
+            .insert("name".into(), service.as_str().into());
+        let mut clients = config.executor.clients();
+        clients.known_good = self.store.clone();
+        let secrets = port(move |name: String| {
+            let secret = Secrets::new(&config).resolve(&name);
+            async move { secret.map_err(ReadError::Unreadable) }
+        });
+        let clients = Arc::new(Clients::new(clients, secrets));
+        Facts::new(target, clients)
+    }
+
+    /// Returns the changes since a time, and older ones that are not good yet. An unknown service
+    /// yields an empty list.
+    pub async fn list(
+        &self,
+        service: Option<&ServiceName>,
+        since: Timestamp,
+    ) -> Vec<ServiceChanges> {
+        let (config, mut tasks) = (self.config.current(), JoinSet::new());
+        for name in config.executor.services.keys() {
+            if service.is_none_or(|wanted| wanted == name) {
+                tasks.spawn(self.clone().changes(name.clone(), since));
+            }
+        }
+        let mut all = tasks.join_all().await;
+        all.sort_by(|a, b| a.service.cmp(&b.service));
+        all
+    }
+
+    /// Returns the changes that the recorders have found so far, without reading the host.
+    pub fn recorded(&self, service: Option<&ServiceName>, since: Timestamp) -> Vec<Change> {
+        let config = self.config.current();
+        let names = config.executor.services.keys();
+        let selected = names.filter(|name| service.is_none_or(|wanted| wanted == *name));
+        selected
+            .flat_map(|name| self.store.changes(name, since).changes)
+            .collect()
+    }
+
+    async fn changes(self, service: ServiceName, since: Timestamp) -> ServiceChanges {
+        let facts = self.facts(&service);
+        let compare = Box::pin(hale_host::known_good::differences(&facts));
+        let failure = match tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
+            Ok(result) => result.err().map(|error| error.to_string()),
+            Err(_) => Some("timed out".to_owned()),
+        };
+        let mut listed = self.store.changes(&service, since);
+        listed.skipped.extend(failure.map(|why| Skipped {
+            path: "all files".into(),
+            reason: format!("the comparison failed: {}", redact::text(&why)),
+        }));
+        listed
+    }
+
+    /// Masks the output of a run's steps, which the run itself needed as it was.
+    pub(super) async fn mask_output(&self, finished: &mut Finished) {
+        let report = &mut finished.report;
+        let Some(service) = &report.incident.service else {
+            return;
+        };
+        let mask = self.store.mask(service).await;
+        let logs = [
+            &mut report.pre_check_log,
+            &mut report.execution_log,
+            &mut report.verification_log,
+            &mut report.rollback_log,
+        ];
+        for line in logs.into_iter().flatten() {
+            mask.apply_to_value(&mut line.result);
+        }
+        report.outcome.reason = mask.apply(&report.outcome.reason);
+    }
+
+    /// Masks what events quote of the secrets in their service's files.
+    pub(super) async fn mask(&self, events: &mut [Event]) {
+        let services: BTreeSet<_> = events.iter().filter_map(|e| e.service.clone()).collect();
+        for service in services {
+            let mask = self.store.mask(&service).await;
+            for event in events.iter_mut() {
+                if event.service.as_ref() == Some(&service) {
+                    let masked = mask.apply(&event.message);
+                    if masked != event.message {
+                        // The template may hold parts of the secret, between its placeholders.
+                        event.template.clone_from(&masked);
+                        event.message = masked;
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Context {
+    /// Keeps one task per service, so that a hung mount delays only its own service.
+    pub(super) async fn record_known_good(self: Arc<Self>) {
+        let mut reloads = self.deps.config.subscribe();
+        let mut tasks = JoinSet::new();
+        let mut running: BTreeMap<ServiceName, (BTreeMap<String, Value>, AbortHandle)> =
+            BTreeMap::new();
+        loop {
+            let config = self.deps.config.current();
+            let services = &config.executor.services;
+            running.retain(|name, (settings, task)| {
+                let is_current = services.get(name) == Some(&*settings);
+                if !is_current {
+                    task.abort();
+                }
+                is_current
+            });
+            while tasks.try_join_next().is_some() {}
+            for (name, settings) in services {
+                running.entry(name.clone()).or_insert_with(|| {
+                    let task = Arc::clone(&self).record_service(name.clone());
+                    (settings.clone(), tasks.spawn(task))
+                });
+            }
+            self.known_good.store.prune(services.keys(), now());
+            if reloads.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn record_service(self: Arc<Self>, service: ServiceName) {
+        let (known_good, name) = (self.known_good.clone(), service.clone());
+        let facts = move || known_good.facts(&name);
+        let interval = self.deps.config.current().telemetry.interval.0;
+        let mut recorder = Recorder::new(service.clone(), interval, facts);
+        next_tick(BUSY_INTERVAL).await;
+        loop {
+            let is_busy = recorder.step(self.checks.verdict(&service)).await;
+            next_tick(if is_busy {
+                BUSY_INTERVAL
+            } else {
+                IDLE_INTERVAL
+            })
+            .await;
+        }
+    }
+}

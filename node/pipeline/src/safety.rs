@@ -1,0 +1,183 @@
+//! The ports of the executor's guards, and the circuit breakers.
+
+use super::{CALL_TIMEOUT, Context, context_port};
+use hale_consensus::ledger::RULES_WITH_SAFETY;
+use hale_executor::guards;
+use hale_model::ledger::{Acquire, Answer, Command, HOST_SHARE_BREAKER, LedgerError, Refusal};
+use hale_model::sync::lock;
+use hale_model::{
+    ExecutionId, ExecutionReport, OutcomeStatus, PlaybookName, ServiceName, Timestamp,
+};
+use hale_support::now;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const HOUR: Duration = Duration::from_secs(3600);
+/// The file that keeps the hourly count across restarts.
+const RECENT_RUNS_FILE: &str = "unattended-runs.json";
+
+/// The state of the circuit breakers.
+#[derive(Debug, Default)]
+pub(super) struct Safety {
+    /// The unattended runs of the last hour; none until the file is read.
+    runs: tokio::sync::Mutex<Option<BTreeMap<ExecutionId, Timestamp>>>,
+    /// The runs for which the host share breaker has notified.
+    notified: Mutex<BTreeMap<ExecutionId, Timestamp>>,
+}
+
+impl Safety {
+    /// Counts an unattended run unless `limit` runs began within the last hour. 0 is no limit.
+    async fn count(
+        &self,
+        dir: &Path,
+        run: ExecutionId,
+        limit: u32,
+        at: Timestamp,
+    ) -> Result<(), String> {
+        if limit == 0 {
+            return Ok(());
+        }
+        let path = dir.join(RECENT_RUNS_FILE);
+        let mut runs = self.runs.lock().await;
+        if runs.is_none() {
+            let stored = tokio::fs::read(&path).await.unwrap_or_default();
+            *runs = serde_json::from_slice(&stored).ok();
+        }
+        let runs = runs.get_or_insert_default();
+        // A run in the future was counted before the clock was set back.
+        runs.values_mut()
+            .for_each(|started| *started = at.min(*started));
+        runs.retain(|_, started| at.since(*started) < HOUR);
+        if runs.len() >= limit as usize && !runs.contains_key(&run) {
+            return Err(format!(
+                "the circuit breaker has tripped: this host had {} unattended runs in the last hour \
+                 (`breakers.runs_per_hour` is {limit})",
+                runs.len()
+            ));
+        }
+        runs.insert(run, at);
+        // A full disk must not stop the run that frees it. The count is still kept in memory.
+        let bytes = serde_json::to_vec(runs).unwrap_or_default();
+        let written = tokio::task::spawn_blocking(move || {
+            hale_storage::data_dir::write_private(&path, &bytes)
+        });
+        if let Ok(Err(error)) = written.await {
+            tracing::warn!(%error, "failed to save the count of unattended runs; a restart will reset it");
+        }
+        Ok(())
+    }
+}
+
+impl Context {
+    pub(super) fn guard_ports(self: &Arc<Self>) -> guards::Ports {
+        guards::Ports {
+            permit: context_port(
+                self,
+                |context, request: (PlaybookName, Option<ServiceName>)| async move {
+                    context.levels(|levels| levels.permit(&request.0, request.1.as_ref()))
+                },
+            ),
+            windows: context_port(self, |context, ()| async move {
+                let consensus = &context.deps.consensus;
+                let active = |l: &hale_consensus::Ledger| l.windows(now()).cloned().collect();
+                // A window that was just started on another node must already hold here.
+                let fresh = consensus.read(active).await;
+                fresh.unwrap_or_else(|_| consensus.read_stale(active))
+            }),
+            checks: context_port(self, |context, service| async move {
+                context.checks.get(&service)
+            }),
+            traces: context_port(self, |context, service| async move {
+                let message = |reply| hale_telemetry::Message::Traces(service, reply);
+                let telemetry = &context.slots.telemetry;
+                telemetry.call(CALL_TIMEOUT, message).await.flatten()
+            }),
+            failing_dependency: context_port(self, Self::failing_dependency),
+            count_run: context_port(self, |context, run| async move {
+                let limit = context.deps.config.current().breakers.runs_per_hour;
+                context
+                    .safety
+                    .count(&context.deps.data_dir, run, limit, now())
+                    .await
+            }),
+        }
+    }
+
+    /// During a rolling upgrade, replaces the status that 0.5.0 cannot read. The reason keeps the
+    /// detail.
+    pub(super) fn downgrade_for_old_nodes(&self, mut report: ExecutionReport) -> ExecutionReport {
+        let rules = self.read_stale(hale_consensus::Ledger::rules);
+        if report.outcome.status == OutcomeStatus::WouldHaveRun && rules < RULES_WITH_SAFETY {
+            report.outcome.status = OutcomeStatus::Escalated;
+        }
+        report
+    }
+
+    /// Proposes a command of the executor, and notifies once if the host share breaker delays a
+    /// run.
+    pub(super) async fn propose_for_run(
+        self: Arc<Self>,
+        command: Command,
+    ) -> Result<Answer, LedgerError> {
+        let run = match &command {
+            Command::Acquire(request) => Some(request.clone()),
+            _ => None,
+        };
+        let answer = self.deps.consensus.propose(command).await?;
+        if let Some(request) = &run {
+            self.on_lease_response(request, &answer).await;
+        }
+        if let Answer::Refused(Refusal::BudgetSpent {
+            budget, limit_text, ..
+        }) = &answer
+            && let Some(Acquire {
+                execution,
+                playbook,
+                service,
+                ..
+            }) = run.filter(|_| budget == HOST_SHARE_BREAKER)
+        {
+            let is_new = {
+                let mut notified = lock(&self.safety.notified);
+                notified.retain(|_, at| now().since(*at) < HOUR);
+                notified.insert(execution, now()).is_none()
+            };
+            if is_new {
+                tracing::warn!(%playbook, "the circuit breaker has tripped: {limit_text}");
+                self.notifier
+                    .breaker_tripped(&playbook, service, limit_text)
+                    .await;
+            }
+        }
+        Ok(answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_hourly_count_survives_a_restart_and_expires() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = Timestamp::from_secs;
+        let run = |n| ExecutionId::at(at(0), n);
+        let safety = Safety::default();
+        for n in [1, 2, 2] {
+            assert_eq!(safety.count(dir.path(), run(n), 2, at(10)).await, Ok(()));
+        }
+        let restarted = Safety::default();
+        let refused = restarted.count(dir.path(), run(3), 2, at(3000)).await;
+        assert!(refused.unwrap_err().contains("2 unattended runs"));
+        assert_eq!(
+            restarted.count(dir.path(), run(3), 0, at(3000)).await,
+            Ok(())
+        );
+        assert_eq!(
+            restarted.count(dir.path(), run(3), 2, at(3610)).await,
+            Ok(())
+        );
+    }
+}
