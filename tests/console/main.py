@@ -100,7 +100,7 @@ def main():
     options = parser.parse_args()
     scratch = sandbox.enter()
     target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[2] / "target")
-    binary = sandbox.install(os.environ.get("HALE_BIN") or target / "release/hale", scratch / "bin")
+    binary = sandbox.install(os.environ.get("HALE_BIN") or target / "debug/hale", scratch / "bin")
     report = Report()
     for name in options.suite or ["console", "outage", "backtest"]:
         create, tests = SUITES[name]

@@ -41,9 +41,9 @@ class Parts:
     def install(cls):
         """Finds the binary, and downloads what is not in the cache yet."""
         target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-        hale = Path(os.environ.get("HALE_BIN", target / "release/hale")).resolve()
+        hale = Path(os.environ.get("HALE_BIN", target / "debug/hale")).resolve()
         if not hale.is_file():
-            sys.exit(f"{hale} does not exist; run `cargo build --release` or set HALE_BIN")
+            sys.exit(f"{hale} does not exist; run `cargo build` or set HALE_BIN")
         image = Path(subprocess.check_output([GALLERY / "image"], text=True).strip())
         subprocess.check_call([GALLERY / "install-gunicorn"])
         driver = image.parent / "pg8000"
@@ -97,13 +97,13 @@ class Host:
     def is_running(self):
         return self.container.poll() is None
 
-    def attempt(self, script, stdin=""):
+    def attempt(self, script, stdin="", timeout=TIMEOUT):
         """Runs a shell script as root, and returns the completed process."""
         if not self.is_running():
             raise RuntimeError(f"{self.name} is off")
         enter = ["nsenter", "--target", self.leader, "--all", "--wd"]
         return subprocess.run(
-            [*enter, "timeout", "--kill-after=5", str(TIMEOUT), "bash", "-ec", script],
+            [*enter, "timeout", "--kill-after=5", str(timeout), "bash", "-ec", script],
             env=self.env,
             input=stdin,
             capture_output=True,

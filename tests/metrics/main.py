@@ -201,7 +201,7 @@ TESTS = [
 def main() -> int:
     scratch = sandbox.enter()
     target = Path(os.environ.get("CARGO_TARGET_DIR") or ROOT / "target")
-    binary = sandbox.install(os.environ.get("HALE_BIN") or target / "release/hale", scratch / "bin")
+    binary = sandbox.install(os.environ.get("HALE_BIN") or target / "debug/hale", scratch / "bin")
     world, report = World(binary, scratch / "cluster"), Report()
     report.check("metrics::every_query_is_valid_promql", every_query_is_valid_promql, scratch)
     report.check("metrics::every_alert_fires_when_it_should", every_alert_fires_when_it_should)

@@ -112,7 +112,7 @@ def main() -> int:
     # A network namespace does not hide Unix sockets, such as systemd's.
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run"], check=True)
     target = Path(os.environ.get("CARGO_TARGET_DIR") or HERE.parents[1] / "target")
-    binary = sandbox.install(os.environ.get("HALE_BIN") or target / "release/hale", scratch / "bin")
+    binary = sandbox.install(os.environ.get("HALE_BIN") or target / "debug/hale", scratch / "bin")
     node, report = start_node(Hale(binary, scratch / "node")), Report()
     token = node.cli("user", "add", USER, "--role", "admin")["token"]
     existing = populate(node)
