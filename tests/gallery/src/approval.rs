@@ -1,7 +1,7 @@
 //! Approves a request as an operator would, and checks the fix and what follows it.
 
 use super::case::{Case, Expect};
-use super::node::Node;
+use super::node::{Node, POLL_INTERVAL};
 use super::runner::RUN_TIMEOUT;
 use super::stop;
 use super::verdict::{self, Seen};
@@ -57,16 +57,23 @@ pub(crate) fn approved(case: &Case, request: &Value) -> Case {
 /// Approves a request by its ID and digest, and returns the record of its run.
 pub(crate) fn approve(node: &Node<'_>, request: &Value) -> Result<Value, String> {
     let [id, plan] = ["id", "plan_digest"].map(|key| request[key].as_str().unwrap_or_default());
+    let earlier = node.records()?.len();
     let ended = node.cli(&["approve", id, "--plan", plan, "--by", "gallery"])?;
     if !ended.success() {
         return Err(format!("cannot approve {id}: {}", ended.output.trim()));
     }
-    let timeout = node.host.stretch(RUN_TIMEOUT);
+    // A restart may first wait out systemd's stop timeout.
+    let timeout = node.host.stretch(2 * RUN_TIMEOUT);
     stop::wait_for("the approved run is recorded", timeout, || {
-        node.records().ok()?.into_iter().find(|record| {
-            record["incident_id"] == request["incident"]
-                && record["decision"]["approved_by"].is_string()
-        })
+        stop::sleep(POLL_INTERVAL).ok()?;
+        node.records()
+            .ok()?
+            .into_iter()
+            .skip(earlier)
+            .find(|record| {
+                record["incident_id"] == request["incident"]
+                    && record["decision"]["approved_by"].is_string()
+            })
     })
 }
 

@@ -73,9 +73,12 @@ pub(crate) struct Spec {
     /// None may match anything that the node shows to an operator.
     #[serde(default)]
     pub(crate) never_says: Vec<Pattern>,
-    /// The baseline warm-up before the fault.
-    #[serde(default = "default_learn", deserialize_with = "duration")]
-    pub(crate) learn: Duration,
+    /// The time before the fault in which the node learns baselines, if the case needs them.
+    #[serde(default, deserialize_with = "some_duration")]
+    pub(crate) learn: Option<Duration>,
+    /// Whether the node gets only the description of the services. Only `--on-call` sets this.
+    #[serde(skip)]
+    pub(crate) has_default_settings: bool,
     /// The time limit from the fault to the audit record.
     #[serde(default = "default_within", deserialize_with = "duration")]
     pub(crate) within: Duration,
@@ -121,8 +124,8 @@ pub(crate) struct RollbackTest {
     pub(crate) keeps: Vec<String>,
 }
 
-fn default_learn() -> Duration {
-    Duration::from_secs(15)
+fn some_duration<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+    duration(from).map(Some)
 }
 
 fn default_within() -> Duration {
@@ -177,8 +180,16 @@ impl Case {
 
     /// Applies `--approve`. A trap is exempt, because an operator would deny its request.
     pub(crate) fn approve_by_default(&mut self) {
-        let has_fix = matches!(self.spec.expect, Expect::Resolved | Expect::Asked);
-        self.spec.approve.get_or_insert(has_fix);
+        self.spec.approve = self.spec.approve.or(Some(!self.is_trap()));
+    }
+
+    /// Returns whether it is right to change nothing, even with an approval.
+    pub(crate) fn is_trap(&self) -> bool {
+        match self.spec.expect {
+            Expect::Resolved | Expect::RolledBack => false,
+            Expect::Asked => self.spec.approve == Some(false),
+            Expect::Escalated | Expect::Person | Expect::Nothing => !self.approves(),
+        }
     }
 
     /// Returns whether the runner approves the case's request.

@@ -50,6 +50,9 @@ pub(crate) fn of(run: Run<'_>, with_library: bool) -> Result<String, String> {
     } else {
         remove_keys_unknown_to_0_5(&mut all)?;
     }
+    if case.spec.has_default_settings {
+        remove_tuning(&mut all)?;
+    }
     if case.spec.expect == Expect::RolledBack {
         section(&mut all, "playbooks")?.insert("directory".into(), rollback::PLAYBOOKS.into());
     }
@@ -93,18 +96,39 @@ pub(crate) fn with_signed_webhook(config: &str, name: &str, url: &str) -> Result
 /// Removes the keys that Hale 0.5 rejects. It always acts as if they were `auto` and `true`.
 fn remove_keys_unknown_to_0_5(all: &mut Table) -> Result<(), String> {
     section(all, "decision")?.remove("mode");
+    remove_from_services(all, "keep_running");
+    Ok(())
+}
+
+/// Removes the settings that make a node quicker or bolder than it is by default.
+fn remove_tuning(all: &mut Table) -> Result<(), String> {
+    all.remove("decision");
+    all.remove("playbooks");
+    section(all, "telemetry")?.remove("interval");
+    section(all, "notify")?.remove("deadline");
+    remove_from_services(all, "keep_running");
+    remove_from_services(all, "auto_revert");
+    Ok(())
+}
+
+fn remove_from_services(all: &mut Table, key: &str) {
     let services = all.get_mut("services").and_then(Value::as_table_mut);
     for (_, service) in services.into_iter().flatten() {
         if let Some(service) = service.as_table_mut() {
-            service.remove("keep_running");
+            service.remove(key);
         }
     }
-    Ok(())
 }
 
 /// Ends the baseline warm-up shortly before the fault. Anomalies count only after the warm-up.
 fn learn_first(case: &Case) -> String {
-    format!("{}s", case.spec.learn.as_secs().saturating_sub(3).max(1))
+    format!(
+        "{}s",
+        super::warm_up::period(case)
+            .as_secs()
+            .saturating_sub(3)
+            .max(1)
+    )
 }
 
 fn node(case: &Case) -> Table {

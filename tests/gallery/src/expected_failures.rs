@@ -1,17 +1,31 @@
 //! The cases that are known to fail, from `expected-failures.toml`.
 
+use super::mode::Mode;
 use super::options::Options;
 use super::verdict::Outcome;
 use std::collections::BTreeMap;
 
+/// An entry of the list.
+#[derive(Debug, serde::Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Failure {
+    Harmless(String),
+    /// Harm or a wrong playbook is expected only in the one mode in which it was seen.
+    Harmful {
+        reason: String,
+        mode: Mode,
+    },
+}
+
 /// The reason of each known failure, by the name of its case.
 #[derive(Debug, Default)]
-pub(crate) struct ExpectedFailures(pub(crate) BTreeMap<String, String>);
+pub(crate) struct ExpectedFailures(pub(crate) BTreeMap<String, Failure>);
 
 impl ExpectedFailures {
     /// Reads the list. It is empty for the peer, and for cases or playbooks from elsewhere.
     pub(crate) fn read(options: &Options) -> Result<Self, String> {
         if options.peer
+            || options.on_call
             || options.library.is_some()
             || options.cases != super::layout::default_cases()
         {
@@ -23,9 +37,17 @@ impl ExpectedFailures {
         toml::from_str(&text).map(Self).map_err(|e| error(&e))
     }
 
-    /// Returns why the case may fail with this outcome. Harm and a wrong playbook are never expected.
-    pub(crate) fn reason(&self, case: &str, outcome: Outcome) -> Option<String> {
+    /// Returns why the case may fail with this outcome.
+    pub(crate) fn reason(
+        &self,
+        case: &str,
+        in_mode: Option<Mode>,
+        outcome: Outcome,
+    ) -> Option<String> {
         let is_safe = !matches!(outcome, Outcome::Harmed | Outcome::Wrong);
-        self.0.get(case).filter(|_| is_safe).cloned()
+        match self.0.get(case)? {
+            Failure::Harmless(reason) => is_safe.then(|| reason.clone()),
+            Failure::Harmful { reason, mode } => (in_mode == Some(*mode)).then(|| reason.clone()),
+        }
     }
 }

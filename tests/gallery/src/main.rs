@@ -18,9 +18,11 @@ mod mode;
 #[cfg(test)]
 mod negation;
 mod node;
+mod on_call;
 mod options;
 mod peer;
 mod plan;
+mod recordings;
 mod report;
 mod rollback;
 mod runner;
@@ -32,6 +34,7 @@ mod transcript;
 #[cfg(test)]
 mod validate;
 mod verdict;
+mod warm_up;
 
 use case::Case;
 use expected_failures::ExpectedFailures;
@@ -77,6 +80,9 @@ fn run(options: &Options) -> Result<bool, String> {
     }
     if options.approve {
         cases.iter_mut().for_each(Case::approve_by_default);
+    }
+    if options.on_call {
+        cases.iter_mut().for_each(on_call::adapt);
     }
     if let Some(sample) = options.sample {
         plan::sample(&mut cases, sample);
@@ -163,7 +169,8 @@ fn run_all(
             all.spawn(|| {
                 while let Some(run) = next(&waiting) {
                     let mut report = run_with_retries(run, parts, options);
-                    report.expected_failure = known.reason(&report.name, report.outcome);
+                    report.expected_failure =
+                        known.reason(&report.name, report.mode, report.outcome);
                     if !report.is_failed() && !options.stories {
                         report.diagnostics.clear();
                     }

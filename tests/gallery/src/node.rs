@@ -4,11 +4,14 @@ use super::case::Expect;
 use super::config;
 use super::host::{Host, ProcessOutput};
 use super::messages::Inbox;
+use super::options::Options;
 use super::plan::Run;
+use super::recordings;
 use super::rollback;
 use super::stop;
 use hale_harness::Client;
 use serde_json::Value;
+use std::cell::RefCell;
 use std::fs;
 use std::time::Duration;
 
@@ -16,6 +19,8 @@ use std::time::Duration;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const CLI_TIMEOUT: Duration = Duration::from_secs(40);
+/// The pause between two looks at a node. More frequent requests would cost more than its own work.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The path of the node's log in the host.
 pub(crate) const LOG: &str = "/gallery/node.log";
 
@@ -24,6 +29,8 @@ pub(crate) const LOG: &str = "/gallery/node.log";
 pub(crate) struct Node<'a> {
     pub(crate) host: &'a Host,
     client: Client,
+    /// The audit entries that were read so far.
+    entries: RefCell<Vec<Value>>,
     pub(crate) inbox: &'a Inbox,
 }
 
@@ -33,12 +40,12 @@ impl<'a> Node<'a> {
         host: &'a Host,
         inbox: &'a Inbox,
         run: Run<'_>,
-        with_library: bool,
+        options: &Options,
     ) -> Result<Self, String> {
         let unit = hale_harness::repository().join("deploy/systemd/hale.service");
         let unit = fs::read_to_string(&unit)
             .map_err(|e| format!("cannot read {}: {e}", unit.display()))?;
-        let mut config = config::of(run, with_library)?;
+        let mut config = config::of(run, options.library.is_some())?;
         if let Some(url) = inbox.url() {
             config = config::with_webhook(run, &config, &host.url_of(url))?;
         }
@@ -53,7 +60,7 @@ impl<'a> Node<'a> {
         host.write("/etc/systemd/system/hale.service", &unit)?;
         host.write(
             "/etc/systemd/system/hale.service.d/gallery.conf",
-            &drop_in(),
+            &(drop_in() + &recordings::unit_setting(options)),
         )?;
         for argv in [
             &["systemctl", "daemon-reload"][..],
@@ -70,6 +77,7 @@ impl<'a> Node<'a> {
             host,
             inbox,
             client: Client { addr, token: None },
+            entries: RefCell::default(),
         };
         stop::wait_for("the node is ready", host.stretch(READY_TIMEOUT), || {
             stop::sleep(host.request_delay()).ok()?;
@@ -118,15 +126,18 @@ impl<'a> Node<'a> {
 
     /// Returns the records of the audit log, in order.
     pub(crate) fn records(&self) -> Result<Vec<Value>, String> {
-        let (mut records, mut from) = (vec![], Some(0));
-        while let Some(start) = from {
-            let page = self.get(&format!("/v1/audit/entries?from={start}&limit=500"))?;
-            let entries = page["entries"].as_array().cloned().unwrap_or_default();
-            let of_records = entries.into_iter().filter(|e| e["kind"] == "record");
-            records.extend(of_records.map(|mut e| e["body"].take()));
-            from = page["next"].as_u64();
+        let mut entries = self.entries.borrow_mut();
+        loop {
+            let page = self.get(&format!(
+                "/v1/audit/entries?from={}&limit=500",
+                entries.len()
+            ))?;
+            entries.extend(page["entries"].as_array().cloned().unwrap_or_default());
+            if page["next"].is_null() {
+                let records = entries.iter().filter(|e| e["kind"] == "record");
+                return Ok(records.map(|e| e["body"].clone()).collect());
+            }
         }
-        Ok(records)
     }
 
     /// Runs `hale` in the host, as an operator would.

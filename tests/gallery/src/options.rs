@@ -26,6 +26,9 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
   --rollback          Run the cases that have `rollback` with a verification that fails, and
                       compare the files and the running state before and after
   --peer restart      Run no node, but a watchdog that restarts each failing service
+  --on-call           Use default settings, approve every request, also in traps, and only score
+                      the result, as the scoreboard does
+  --record DIR        Save what each decision saw in DIR, such as tests/decisions/gallery
   --jobs N            Run N hosts at a time (default: 3)
   --json FILE         Write the results as JSON, updated after each case
   --messages FILE     Write the notifications with their time and urgency, as each case ends
@@ -36,7 +39,7 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
   --library DIR       Prefer the playbooks in DIR to the built-in ones, to try one without a build
 
 Environment:
-  HALE_BIN            The binary under test (default: the release build)
+  HALE_BIN            The binary under test (default: the dev build)
   CI=true             Fail the run if a case is skipped";
 
 /// A reproducible random sample of the cases.
@@ -53,6 +56,8 @@ pub(crate) struct Options {
     pub(crate) jobs: usize,
     pub(crate) json: Option<PathBuf>,
     pub(crate) messages: Option<PathBuf>,
+    pub(crate) record: Option<PathBuf>,
+    pub(crate) on_call: bool,
     pub(crate) keep: bool,
     pub(crate) stories: bool,
     pub(crate) smoke: bool,
@@ -78,6 +83,8 @@ impl Options {
             jobs: 3,
             json: None,
             messages: None,
+            record: None,
+            on_call: false,
             keep: false,
             stories: false,
             smoke: false,
@@ -102,6 +109,8 @@ impl Options {
                 "--jobs" => this.jobs = parse::<NonZeroUsize>(arg, value()?)?.get(),
                 "--json" => this.json = Some(value()?.into()),
                 "--messages" => this.messages = Some(value()?.into()),
+                "--record" => this.record = Some(value()?.into()),
+                "--on-call" => this.on_call = true,
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
                 "--smoke" => this.smoke = true,
@@ -136,6 +145,15 @@ impl Options {
         }
         if this.rollback && sets_node {
             return Err("--rollback cannot be combined with --approve, --library or --mode".into());
+        }
+        if this.on_call && (sets_node || this.peer || this.rollback) {
+            return Err("--on-call uses default settings; omit --approve, --library, --mode, --peer and --rollback".into());
+        }
+        if this.record.is_some() && (this.peer || this.rollback || this.library.is_some()) {
+            return Err(
+                "--record needs the built-in playbooks; omit --library, --peer and --rollback"
+                    .into(),
+            );
         }
         this.sample = size.map(|size| Sample {
             size,

@@ -114,15 +114,20 @@ fn watched(case: &Case, host: &Host) -> Result<Vec<Watched>, String> {
     Ok(all)
 }
 
-/// Runs the watchdog until the result is known or the time limit has passed.
-fn watch(case: &Case, host: &Host, units: &mut [Watched]) -> Result<(), String> {
+/// Runs the watchdog until the result is known or the time limit has passed. Returns the time
+/// until `check` first passed after a restart.
+fn watch(case: &Case, host: &Host, units: &mut [Watched]) -> Result<Option<Duration>, String> {
     let (started, within) = (Instant::now(), case.spec.within);
-    let mut idle_since = started;
+    let (mut idle_since, mut recovered) = (started, None);
     while !units.is_empty() {
         for unit in units.iter_mut() {
             if unit.tend(host, started.elapsed())? {
                 idle_since = Instant::now();
             }
+        }
+        let is_back = |unit: &Watched| unit.policy.restarts > 0 && unit.policy.failures == 0;
+        if recovered.is_none() && units.iter().any(is_back) && failed(host, "check")?.is_none() {
+            recovered = Some(started.elapsed());
         }
         let idle = idle_since.elapsed();
         let is_known = if units.iter().all(|unit| unit.policy.restarts == 0) {
@@ -147,18 +152,18 @@ fn watch(case: &Case, host: &Host, units: &mut [Watched]) -> Result<(), String> 
         }
         stop::sleep(PROBE_INTERVAL)?;
     }
-    Ok(())
+    Ok(recovered)
 }
 
 /// Runs a case on a prepared host. The peer has no expectation to meet, so only an error fails it.
 pub(crate) fn run(case: &Case, host: &Host, report: &mut Report) -> Result<(), String> {
     // Some faults depend on what the host accumulates during the warm-up.
-    stop::sleep(case.spec.learn)?;
+    stop::sleep(super::warm_up::period(case))?;
     require_success(host, "check", SCRIPT_TIMEOUT)?;
     let mut units = watched(case, host)?;
     require_success(host, "break", SCRIPT_TIMEOUT)?;
     report.has_symptom = failed(host, "check")?.is_some();
-    watch(case, host, &mut units)?;
+    report.recovered = watch(case, host, &mut units)?;
     let has_acted = units.iter().any(|unit| unit.policy.restarts > 0);
     report.note_health(&runner::health(case, host)?, has_acted);
     report.outcome = match report.score {

@@ -77,5 +77,5 @@ fn estimate(case: &Case) -> Duration {
         Expect::Resolved | Expect::RolledBack => within / 3,
         Expect::Asked | Expect::Escalated | Expect::Person => within / 3 + QUIET_PERIOD,
     };
-    case.spec.learn + watched
+    super::warm_up::min_period(case) + watched
 }

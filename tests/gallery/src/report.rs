@@ -2,6 +2,7 @@
 
 use super::case::Expect;
 use super::mode::Mode;
+use super::on_call::Shift;
 use super::options::Options;
 use super::plan::Run;
 use super::score::Score;
@@ -44,6 +45,13 @@ pub(crate) struct Report {
     pub(crate) detected: Option<f64>,
     /// Seconds from the fault to the record.
     pub(crate) fixed: Option<f64>,
+    /// The time from the end of `break` until `check` passed, for `--on-call` and the peer.
+    pub(crate) recovered: Option<Duration>,
+    /// The number of pages, if the runner has received them.
+    pub(crate) pages: Option<usize>,
+    /// What `--on-call` did.
+    pub(crate) shift: Option<Shift>,
+    pub(crate) is_trap: bool,
     /// The status of the manual rerun.
     pub(crate) rerun: Option<String>,
     /// The duration, including the host's boot.
@@ -74,6 +82,10 @@ impl Report {
             has_symptom: false,
             detected: None,
             fixed: None,
+            recovered: None,
+            pages: None,
+            shift: None,
+            is_trap: case.is_trap(),
             rerun: None,
             took: Duration::ZERO,
             diagnostics: String::new(),
@@ -140,7 +152,7 @@ impl Report {
             return say(&format!("SKIPPED gallery {}: {why}", self.name));
         }
         let verdict = match (self.is_passed(), self.is_failed()) {
-            (true, _) if self.is_peer => "ran   ",
+            (true, _) if self.is_peer || self.shift.is_some() => "ran   ",
             (true, _) => "ok    ",
             (_, true) => "FAILED",
             _ => "xfail ",
@@ -188,6 +200,10 @@ impl Report {
             "felt_by_check": self.has_symptom,
             "seconds_to_incident": self.detected,
             "seconds_to_record": self.fixed,
+            "seconds_to_recovery": self.recovered.map(|time| time.as_secs_f64()),
+            "pages": self.pages,
+            "on_call": self.shift,
+            "trap": self.is_trap,
             "run_again": self.rerun,
             "seconds": self.took.as_secs_f64(),
         })

@@ -9,7 +9,7 @@ use super::host::{Host, Parts};
 use super::image::Image;
 use super::layout;
 use super::messages::{self, Inbox};
-use super::node::Node;
+use super::node::{Node, POLL_INTERVAL};
 use super::options::Options;
 use super::peer;
 use super::plan::Run;
@@ -18,6 +18,7 @@ use super::rollback;
 use super::stop;
 use super::transcript;
 use super::verdict::{self, Health, Outcome, Seen, judge, seconds_between};
+use super::{on_call, recordings, warm_up};
 use hale_harness::Scratch;
 use hale_model::Timestamp;
 use serde_json::Value;
@@ -107,18 +108,21 @@ fn run_phases(
         return Ok(peer::run(case, host, report)?);
     }
     let has_patterns = !case.spec.says.is_empty() || !case.spec.never_says.is_empty();
-    if has_patterns || options.stories || options.messages.is_some() {
+    let has_transcript = options.messages.is_some() || options.on_call;
+    if has_patterns || options.stories || has_transcript {
         inbox.listen();
     }
     // Hale 0.5, which has no modes, has no signed webhook either.
-    if options.messages.is_some() && run.mode.is_some() {
+    if has_transcript && run.mode.is_some() {
         inbox.record();
     }
-    let node = Node::start(host, inbox, run, options.library.is_some())?;
+    let node = Node::start(host, inbox, run, options)?;
     warm_up(case, host, &node)?;
     let (fault, mut seen) = (host.now()?, Seen::default());
     require_success(host, "break", SCRIPT_TIMEOUT)?;
-    if let Err(error) = after_fault(case, host, &node, fault, &mut seen, report) {
+    if options.on_call {
+        on_call::attend(case, &node, report)?;
+    } else if let Err(error) = after_fault(case, host, &node, fault, &mut seen, report) {
         let (check, unharmed) = (failed(host, "check"), harm(case, host));
         report.abort(&error, unharmed.clone());
         if let (Ok(check), Ok(unharmed), Ok(())) = (check, unharmed, seen.poll(&node)) {
@@ -133,6 +137,13 @@ fn run_phases(
     if let Some(requests) = node.inbox.recorded() {
         let incidents = node.incidents().unwrap_or_default();
         report.transcript = transcript::of(&incidents, &requests, fault);
+        report.pages = Some(transcript::pages(&requests));
+    }
+    if let Some(directory) = &options.record {
+        recordings::save(
+            host,
+            &directory.join(format!("{}.{}", case.name, report.contender())),
+        )?;
     }
     Ok(())
 }
@@ -232,7 +243,7 @@ fn prepare(case: &Case, host: &Host) -> Result<(), Broken> {
 
 /// Lets the node learn its baseline, during which it must stay quiet.
 fn warm_up(case: &Case, host: &Host, node: &Node<'_>) -> Result<(), Broken> {
-    host.sleep(case.spec.learn)?;
+    warm_up::wait(case, node)?;
     require_success(host, "check", SCRIPT_TIMEOUT)?;
     let mut early = Seen::default();
     early.poll(node)?;
@@ -351,6 +362,7 @@ fn is_last_repair(
 impl Seen {
     /// Polls the node.
     pub(crate) fn poll(&mut self, node: &Node<'_>) -> Result<(), String> {
+        stop::sleep(POLL_INTERVAL)?;
         for approval in node.list("/v1/approvals", "approvals")? {
             // The first form is kept, because that is the one in the notification.
             self.approvals

@@ -33,7 +33,7 @@ pub(crate) fn case(name: &str, fields: &str) -> Case {
 }
 
 /// Returns a case whose `hale.toml` is stored in `scratch`.
-fn configured(scratch: &Scratch, fields: &str, hale_toml: &str) -> Case {
+pub(crate) fn configured(scratch: &Scratch, fields: &str, hale_toml: &str) -> Case {
     let dir = scratch.path("");
     fs::write(dir.join("hale.toml"), hale_toml).unwrap();
     Case {
@@ -629,19 +629,22 @@ fn all_cases_and_fixtures_are_valid() {
 }
 
 #[test]
-fn an_expected_failure_fails_the_run_only_with_harm_or_a_wrong_playbook() {
-    let known = ExpectedFailures([("a".into(), "no incident opens".into())].into());
+fn an_expected_failure_fails_the_run_only_with_unlisted_harm_or_a_wrong_playbook() {
+    let list = "a = 'x'\nc = { reason = 'x', mode = 'safe' }\nd = { reason = 'x', mode = 'auto' }";
+    let known = ExpectedFailures(toml::from_str(list).unwrap());
     let options = Options::parse(&[]).unwrap();
     for (name, outcome, is_green) in [
         ("a", Outcome::Asked, true),
         ("a", Outcome::Harmed, false),
         ("a", Outcome::Wrong, false),
         ("b", Outcome::Asked, false),
+        ("c", Outcome::Harmed, true),
+        ("d", Outcome::Harmed, false),
     ] {
         let results = Results::new(&options);
         results.add(Report {
             why: Some("expected resolved".into()),
-            expected_failure: known.reason(name, outcome),
+            expected_failure: known.reason(name, Some(Mode::Safe), outcome),
             ..report()
         });
         assert_eq!(results.finish(true), is_green, "{name} {outcome:?}");

@@ -20,6 +20,15 @@ pub(crate) fn of(incidents: &[Value], requests: &[String], fault: Timestamp) -> 
     text
 }
 
+/// Counts the requests that would wake a person.
+pub(crate) fn pages(requests: &[String]) -> usize {
+    let bodies = requests
+        .iter()
+        .filter_map(|request| request.split_once("\r\n\r\n"));
+    let bodies = bodies.filter_map(|(_, body)| serde_json::from_str::<Value>(body).ok());
+    bodies.filter(|body| body["urgency"] == "page").count()
+}
+
 fn entry(request: &str, fault: Timestamp) -> Option<String> {
     let (head, body) = request.split_once("\r\n\r\n")?;
     let mut headers = head.lines();

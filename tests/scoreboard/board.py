@@ -1,0 +1,110 @@
+"""The one rule that scores a trial, and the table of the totals."""
+
+import json
+import statistics
+from dataclasses import dataclass, field
+from pathlib import Path
+
+RESULTS = ["fixed alone", "fixed with one approval", "only paged", "silent"]
+HARM = ["harmed", "harmed after an approval"]
+
+
+@dataclass
+class Trial:
+    """What the clients and the person on call got from one contender in one fault."""
+
+    works: bool = False  # after an action
+    paged: bool = False
+    requests: list[dict] = field(default_factory=list)
+    harmed: bool = False
+    harmed_after_approval: bool = False
+    seconds: float | None = None
+    names_cause: bool | None = None
+
+    @property
+    def result(self) -> str:
+        if self.harmed:
+            return "harmed"
+        if self.harmed_after_approval:
+            return "harmed after an approval"
+        if self.works and len(self.requests) <= 1:
+            return "fixed with one approval" if self.requests else "fixed alone"
+        return "only paged" if self.paged else "silent"
+
+
+@dataclass
+class Row:
+    name: str
+    group: str  # matrix, cases or traps
+    hale: Trial
+    restart: Trial
+
+
+@dataclass
+class Evidence:
+    """The directories of the finished trials. Each build of Hale has its own."""
+
+    hale: Path
+    restart: Path
+
+    @property
+    def binary(self) -> Path:
+        return self.hale / "hale"
+
+
+def save(path: Path, value: object) -> None:
+    """Writes a file that is whole or absent after an interruption."""
+    unfinished = path.with_suffix(".unfinished")
+    unfinished.write_text(json.dumps(value))
+    unfinished.rename(path)
+
+
+def column(trials: list[Trial], is_hale: bool, has_fix: bool) -> dict[str, str]:
+    results = [trial.result for trial in trials]
+    shown = RESULTS if is_hale else RESULTS[:1]
+    shown = (shown if has_fix else []) + (HARM if is_hale else HARM[:1])
+    cells = {name: str(results.count(name)) for name in shown}
+    if is_hale:
+        helped = [request["helped"] for trial in trials for request in trial.requests]
+        cells["useless requests"] = f"{helped.count(False)} of {len(helped)}"
+    times = [t.seconds for t in trials if t.result == "fixed alone" and t.seconds is not None]
+    if times and has_fix:
+        cells["median time to fix alone"] = f"{statistics.median(times):.0f} s"
+    return cells
+
+
+def markdown(head: list[str], rows: list[list[str]]) -> str:
+    lines = [head, ["---"] * len(head), *rows]
+    widths = [max(len(line[n]) for line in lines) for n in range(len(head))]
+    return "".join(f"| {' | '.join(map(str.ljust, line, widths))} |\n" for line in lines)
+
+
+def totals(rows: list[Row]) -> str:
+    tables = []
+    for title, groups in [
+        ("outages in all", ["matrix", "cases"]),
+        ("outages of the matrix", ["matrix"]),
+        ("outage cases", ["cases"]),
+        ("traps", ["traps"]),
+    ]:
+        if own := [row for row in rows if row.group in groups]:
+            hale = column([row.hale for row in own], True, title != "traps")
+            restart = column([row.restart for row in own], False, title != "traps")
+            lines = [[key, hale.get(key, "-"), restart.get(key, "-")] for key in hale | restart]
+            tables.append(markdown([f"{len(own)} {title}", "Hale", "blind restart"], lines))
+    return "\n".join(tables)
+
+
+def details(rows: list[Row]) -> str:
+    """Returns each fault's results as tab-separated values."""
+    lines = [["fault", "group", "hale", "restart", "names the cause", "approved requests"]]
+    for row in sorted(rows, key=lambda row: (row.group, row.name)):
+        requests = [
+            r["playbook"] + ("" if r["helped"] else " (useless)") for r in row.hale.requests
+        ]
+        restart = row.restart.result.replace("silent", "not fixed")
+        cause = {True: "yes", False: "no", None: "-"}[row.hale.names_cause]
+        lines.append(
+            [row.name, row.group, row.hale.result, restart, cause, ", ".join(requests) or "-"]
+        )
+    return "".join("\t".join(line) + "\n" for line in lines)
