@@ -11,6 +11,8 @@ from board import Evidence, Row, Trial, save
 
 CASES = Path(__file__).resolve().parents[1] / "gallery/cases"
 PATTERNS = ["outage/*", "changes/*", "app/database_elsewhere_gone", "app/password_changed_dies"]
+# This one breaks nothing. It tests the node's own checks, so it cannot run without a node.
+LEFT_OUT = {"outage/checks_leave_no_errors"}
 # Only a person can end these, but they were written as outages, and count against Hale.
 NOT_TRAPS = ["outage/state_file_torn"]
 
@@ -18,7 +20,7 @@ NOT_TRAPS = ["outage/state_file_torn"]
 def names() -> list[str]:
     found = {str(path.relative_to(CASES)) for pattern in PATTERNS for path in CASES.glob(pattern)}
     # With default settings, such a variant would count the same fault twice.
-    return sorted(found - {f"{name}_auto_revert" for name in found})
+    return sorted(found - LEFT_OUT - {f"{name}_auto_revert" for name in found})
 
 
 def path_of(directory: Path, name: str) -> Path:

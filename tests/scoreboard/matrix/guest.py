@@ -121,6 +121,16 @@ def incidents() -> list[Json]:
     return api("incidents?state=all&limit=100", "incidents")
 
 
+def records() -> list[Json]:
+    entries = api("audit/entries?kind=record&from=0&limit=500", "entries")
+    return [entry["body"] for entry in entries]
+
+
+def is_recorded(request: Json, earlier: int) -> bool:
+    own = [r for r in records()[earlier:] if r["incident_id"] == request["incident"]]
+    return any(record["decision"].get("approved_by") for record in own)
+
+
 def without_hale(client: Client) -> Json:
     """Finds out whether the fault ends by itself, or else with a restart of the unit."""
     unit, since = client.service.unit, time.time() + 1
@@ -164,9 +174,10 @@ def with_hale(client: Client, name: str) -> Json:
             break
         seen.setdefault("intact_before_approval", is_intact(service, name, approved=False))
         was_failing = not client.works(since)
+        earlier = len(records())
         must(f"hale approve {found['id']} --plan {found['plan_digest']} --by matrix")
-        wait(lambda: client.works(since) or not is_idle(), FOLLOW_UP)
-        wait(is_idle, RUN)
+        # The run may first wait for that of another service.
+        wait(partial(is_recorded, found, earlier), 2 * RUN)
         helped = wait(lambda: client.works(since), FOLLOW_UP) and was_failing
         requests.append({"id": found["id"], "playbook": found["playbook"], "helped": helped})
     # systemd completes a restart for which the node has stopped waiting.
@@ -231,11 +242,7 @@ def main(plan: Json) -> Json:
             one | {"why": shell(f"hale why {one['id']} --verbose")[1]} for one in incidents()
         ]
         host["decisions"] = DECISIONS.read_text()
-        host["records"] = [
-            e["body"]
-            for e in api("audit/entries?from=0&limit=500", "entries")
-            if e["kind"] == "record"
-        ]
+        host["records"] = records()
         host |= {
             "messages": MESSAGES,
             "status": shell("hale status")[1],

@@ -34,8 +34,8 @@ fn ranker() -> &'static Ranker {
 fn shipped() -> &'static Ranker {
     static RANKER: OnceLock<Ranker> = OnceLock::new();
     RANKER.get_or_init(|| {
-        let library = hale_playbooks::load_all(hale_playbooks::library()).unwrap();
-        let entries = library.iter().map(Entry::from).collect();
+        let headers = hale_playbooks::built_in_headers();
+        let entries = headers.into_iter().map(Entry::from).collect();
         Ranker::build(Embedder::embedded().unwrap(), entries)
     })
 }

@@ -5,4 +5,7 @@
 mod actor;
 mod common;
 mod decisions;
+mod recorded;
 mod shipped;
+
+use hale_library as _;

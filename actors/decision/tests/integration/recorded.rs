@@ -1,0 +1,147 @@
+//! Replays the decisions in `tests/decisions/` against its table.
+
+use flate2::read::GzDecoder;
+use hale_decision::catalogue::Entry;
+use hale_decision::embed::Embedder;
+use hale_decision::ranking::Ranker;
+use hale_decision::recording::{Recording, Verdict};
+use hale_model::Route;
+use hale_playbooks::Header;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+fn in_tests(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../tests")
+        .join(path)
+}
+
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    let mut all = Vec::from_iter(paths.flat_map(|path| match path.is_dir() {
+        true => files(&path),
+        false => vec![path],
+    }));
+    all.sort();
+    all
+}
+
+fn read(case: &str) -> Vec<Recording> {
+    let file = File::open(in_tests(&format!("decisions/{case}.jsonl.gz"))).unwrap();
+    let text = std::io::read_to_string(GzDecoder::new(file)).unwrap();
+    let parse = |line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{case}: {e}"));
+    text.lines().map(parse).collect()
+}
+
+/// Indexes the default library and further playbooks, in the order of a node.
+fn ranker(custom: &[PathBuf]) -> Arc<Ranker> {
+    let parse = |path| hale_playbooks::parse("", &fs::read_to_string(path).unwrap()).unwrap();
+    let mut headers = hale_playbooks::built_in_headers();
+    headers.extend(custom.iter().map(|path| Header::from(&parse(path))));
+    headers.sort_by(|a, b| a.name.cmp(&b.name));
+    let entries = headers.into_iter().map(|header| Entry {
+        is_ranked: header.is_ranked && !header.is_experimental,
+        ..header.into()
+    });
+    Arc::new(Ranker::build(
+        Embedder::embedded().unwrap(),
+        entries.collect(),
+    ))
+}
+
+/// Returns the playbook files that a gallery case brings along.
+fn custom_playbooks(case: &str) -> Vec<PathBuf> {
+    let name = case
+        .trim_start_matches("gallery/")
+        .split('.')
+        .next()
+        .unwrap();
+    files(&in_tests(&format!("gallery/cases/{name}/playbooks")))
+}
+
+fn columns(verdict: &Verdict) -> [String; 3] {
+    let cause = Some(verdict.cause.as_str()).filter(|cause| !cause.is_empty());
+    let playbook = verdict.playbook.as_ref().map(|name| name.as_str());
+    let route = format!("{:?}", verdict.route).to_lowercase();
+    [
+        cause.unwrap_or("-").into(),
+        playbook.unwrap_or("-").into(),
+        route,
+    ]
+}
+
+fn row(case: &str, recording: &Recording, ranker: &Arc<Ranker>) -> String {
+    let replayed = recording.replay(ranker);
+    let service = recording.incident.service.as_ref();
+    let mut cells = vec![case.into(), service.map_or("-".into(), ToString::to_string)];
+    cells.extend(columns(&replayed.verdict));
+    if replayed.verdict != recording.verdict {
+        cells.push(format!(
+            "recorded: {}",
+            columns(&recording.verdict).join(" ")
+        ));
+    }
+    if replayed
+        .verdict
+        .playbook
+        .is_some_and(|name| replayed.unrecorded.contains(&name))
+    {
+        cells.push("the recording lacks this playbook".into());
+    }
+    cells.join("\t") + "\n"
+}
+
+#[test]
+fn every_recorded_decision_gives_its_row_of_the_table() {
+    let (root, default) = (in_tests("decisions"), ranker(&[]));
+    let mut table = String::from("case\tservice\tcause\tplaybook\troute\n");
+    for path in files(&root) {
+        let name = path.strip_prefix(&root).unwrap().to_str().unwrap();
+        let Some(case) = name.strip_suffix(".jsonl.gz") else {
+            continue;
+        };
+        let custom = custom_playbooks(case);
+        let own = (!custom.is_empty()).then(|| ranker(&custom));
+        let (recordings, ranker) = (read(case), own.as_ref().unwrap_or(&default));
+        table.extend(
+            recordings
+                .iter()
+                .map(|recording| row(case, recording, ranker)),
+        );
+        if recordings.is_empty() {
+            table += &format!("{case}\t-\t-\t-\tnone\n");
+        }
+    }
+    expect_test::expect_file![root.join("table.tsv")].assert_eq(&table);
+}
+
+#[test]
+fn a_replay_decides_from_the_observations_and_names_those_that_it_lacks() {
+    let (ranker, recordings) = (ranker(&[]), read("gallery/nginx/down.auto"));
+    let run = recordings
+        .iter()
+        .find(|r| r.verdict.route == Route::Execute)
+        .unwrap();
+    let replay = |edit: fn(&mut serde_json::Value)| {
+        let mut json = serde_json::to_value(run).unwrap();
+        edit(&mut json["seen"]);
+        serde_json::from_value::<Recording>(json)
+            .unwrap()
+            .replay(&ranker)
+    };
+    assert_eq!(replay(|_| ()).verdict, run.verdict);
+    let limited = replay(|seen| {
+        for answer in seen["ledger"].as_array_mut().unwrap() {
+            answer[1][1]["max_route"] = serde_json::json!(Route::Ask);
+        }
+    });
+    assert_eq!(limited.verdict.route, Route::Ask);
+    let unprobed = replay(|seen| seen["rounds"] = serde_json::json!([]));
+    assert!(
+        unprobed
+            .unrecorded
+            .contains(run.verdict.playbook.as_ref().unwrap())
+    );
+}
