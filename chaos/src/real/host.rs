@@ -101,8 +101,7 @@ impl Host {
     fn configuration(&self) -> String {
         let (name, addr, settings) = (&self.name, self.addr, &self.settings);
         let (data, directory) = (self.data(), self.dir.join("playbooks"));
-        let library = hale_playbooks::load_all(hale_playbooks::library()).unwrap_or_default();
-        let disabled: Vec<String> = library.iter().map(|p| p.name.to_string()).collect();
+        let disabled = Vec::from_iter(hale_playbooks::built_in_names());
         // Ignore the machine's own metrics, so that they cause no unplanned incidents.
         let quiet = ["system.*", "process.*"]
             .map(|s| format!("[[baseline.overrides]]\nseries = {s:?}\nignore = true\n"))

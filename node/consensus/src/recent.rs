@@ -73,15 +73,15 @@ mod tests {
     use hale_model::{Fence, Keypair};
     use proptest::prelude::*;
 
-    fn batch(n: usize) -> Batch {
-        let holder = Keypair::from_seed(&[1; 32]).node_id();
+    /// A batch of each size. Building one for every entry would take most of the test's time.
+    static BATCHES: std::sync::LazyLock<Vec<Batch>> = std::sync::LazyLock::new(|| {
         let renew = Command::Renew {
             fence: Fence(1),
-            holder,
+            holder: Keypair::from_seed(&[1; 32]).node_id(),
             ttl_ms: 1_000,
         };
-        Batch(vec![renew; n])
-    }
+        (0..400).map(|n| Batch(vec![renew.clone(); n])).collect()
+    });
 
     proptest! {
         #[test]
@@ -95,7 +95,7 @@ mod tests {
                 let index = start + 1 + i as u64;
                 // An entry without commands only advances the index.
                 if *size > 0 {
-                    recent.push(index, &batch(*size));
+                    recent.push(index, &BATCHES[*size]);
                 }
                 recent.reached(index);
                 prop_assert!(recent.batches.len() <= MAX_BATCHES && recent.bytes <= MAX_BYTES);

@@ -3,7 +3,8 @@
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Waits until a condition holds, and returns the elapsed time.
 ///
@@ -31,7 +32,9 @@ pub fn wait_for<T>(what: &str, timeout: Duration, mut poll: impl FnMut() -> Opti
             started_at.elapsed() < timeout,
             "timed out after {timeout:?} waiting until {what}"
         );
-        std::thread::park_timeout(POLL_INTERVAL);
+        // A poll often starts a process or queries several nodes, so a long wait backs off.
+        let interval = started_at.elapsed() / 10;
+        std::thread::park_timeout(interval.clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));
     }
 }
 

@@ -28,7 +28,7 @@ async fn node(dir: &Path, n: u8) -> (Consensus, Arc<SegmentChain>) {
 }
 
 /// Returns a backup of a single-node cluster with a few records.
-pub async fn backup(dir: &Path) -> Vec<u8> {
+pub(crate) async fn backup(dir: &Path) -> Vec<u8> {
     let (consensus, chain) = node(dir, 0).await;
     consensus.found().await.unwrap();
     for n in 0..4 {

@@ -25,11 +25,9 @@ no_rollback_reason: It changes nothing.
 impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let config = PlaybooksConfig {
-            directory: Some(dir.path().to_owned()),
-            params: [("repair".into(), [("limit".into(), 1.into())].into())].into(),
-            ..PlaybooksConfig::default()
-        };
+        let mut config = PlaybooksConfig::default();
+        config.directory = Some(dir.path().to_owned());
+        config.params = [("repair".into(), [("limit".into(), 1.into())].into())].into();
         let first = hale_playbooks::parse("repair.yaml", &text("1.0.0", "limit")).unwrap();
         let library = Library {
             built_in: vec![LoadedPlaybook::new(first, "", BUILT_IN_SOURCE)],
