@@ -306,18 +306,19 @@ fn the_core_is_pure() {
 #[test]
 fn every_third_party_crate_has_one_home() {
     let mut wrong = vec![];
-    let sources = shipped_sources();
+    let sources = shipped_sources().into_iter();
+    let sources = Vec::from_iter(sources.map(|(path, text)| (path, shipped(&text))));
     for (krate, homes) in HOMES {
         let named = Regex::new(&format!(
             r"\b{krate}::|^\s*use {krate}\b|extern crate {krate}\b"
         ))
         .unwrap();
-        for (path, text) in &sources {
+        for (path, lines) in &sources {
             if homes.iter().any(|h| path.starts_with(h)) {
                 continue;
             }
-            for (n, line) in shipped(text) {
-                if named.is_match(&line) {
+            for (n, line) in lines {
+                if named.is_match(line) {
                     wrong.push(format!(
                         "{path}:{n} names {krate}, whose home is {}",
                         homes.join(" or ")

@@ -105,6 +105,7 @@ fn the_simulation_is_deterministic() {
 
 #[test]
 fn the_seeds_cover_every_kind_of_event() {
+    // Flapping is logged as its individual crashes, so it is not listed.
     let mut missing: BTreeSet<&str> = [
         "add learner",
         "remove learner",
@@ -115,7 +116,6 @@ fn the_seeds_cover_every_kind_of_event() {
         "removed",
         "used up",
         "kept out",
-        "Flaps",
         "CutOff",
         "Slandered",
         "Lags",
@@ -151,8 +151,9 @@ fn the_seeds_cover_every_kind_of_event() {
         if !uninvited.is_empty() {
             missing.remove("kept out");
         }
+        if missing.is_empty() {
+            break;
+        }
     }
-    // Flapping is logged as its individual crashes.
-    missing.remove("Flaps");
     assert_eq!(missing, BTreeSet::new(), "never happened");
 }

@@ -259,23 +259,10 @@ fn an_auditor_can_verify_what_a_cluster_did() {
 }
 
 #[test]
-fn the_key_of_the_founder_cannot_forge_an_export() {
+fn no_voters_key_can_forge_an_export() {
     if let Some(history) = History::new() {
-        history.a_single_voter_cannot_forge_an_export(0);
-    }
-}
-
-#[test]
-fn the_key_of_the_repaired_host_cannot_forge_an_export() {
-    if let Some(history) = History::new() {
-        history.a_single_voter_cannot_forge_an_export(1);
-    }
-}
-
-#[test]
-fn the_key_of_the_newest_voter_cannot_forge_an_export() {
-    if let Some(history) = History::new() {
-        history.a_single_voter_cannot_forge_an_export(2);
+        // The first host, the repaired host and the newest voter.
+        (0..3).for_each(|voter| history.a_single_voter_cannot_forge_an_export(voter));
     }
 }
 
