@@ -17,7 +17,7 @@ require() {
 
 # Prints the absolute path of $HALE_BIN, or else of a release build for this machine.
 binary_to_package() {
-  [ -n "${HALE_BIN:-}" ] || cargo build --profile dist --locked >&2 || exit
+  [ -n "${HALE_BIN:-}" ] || cargo build --profile dist --locked --no-default-features >&2 || exit
   realpath --canonicalize-existing "${HALE_BIN:-${CARGO_TARGET_DIR:-target}/dist/hale}"
 }
 
