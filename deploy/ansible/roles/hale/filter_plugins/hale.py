@@ -107,6 +107,14 @@ def error(result: "Mapping[str, Any]") -> str:
         return str(result.get("stderr") or "hale failed without a message")
 
 
+def state(output: str) -> object:
+    """Returns the JSON that `inspect` printed. Over SSH, warnings of sudo can surround it."""
+    start = re.search(r'\{\s*"kind":', output)
+    if not start:
+        raise ValueError(f"cannot read the node's state from this output: {output[:300]}")
+    return json.JSONDecoder().raw_decode(output, start.start())[0]
+
+
 class FilterModule:
     def filters(self) -> "dict[str, Callable[..., object]]":
         return {
@@ -115,4 +123,5 @@ class FilterModule:
             "hale_endpoint": endpoint,
             "hale_user_add": user_add,
             "hale_error": error,
+            "hale_state": state,
         }

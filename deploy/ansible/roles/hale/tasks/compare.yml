@@ -49,7 +49,7 @@
 
 - name: Note the node's state
   ansible.builtin.set_fact:
-    _hale_state: "{{ _hale_inspection.stdout | from_json }}"
+    _hale_state: "{{ _hale_inspection.stdout | hale_state }}"
 
 - name: Compare the configuration
   ansible.builtin.import_tasks: write_settings.yml

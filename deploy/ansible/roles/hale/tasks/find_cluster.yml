@@ -21,7 +21,7 @@
   # The first ready member ends the search. Within the loop, _hale_search is an earlier item's result, if any.
   when: >-
     _hale_index == 0 or not (_hale_search.skipped | default(false) or (_hale_search.rc | default(1) == 0
-    and (_hale_search.stdout | from_json).kind == 'member' and (_hale_search.stdout | from_json).status.ready))
+    and (_hale_search.stdout | hale_state).kind == 'member' and (_hale_search.stdout | hale_state).status.ready))
   register: _hale_search
   check_mode: false
   changed_when: false
@@ -39,7 +39,7 @@
       {{ hostvars[ansible_play_batch[0]]._hale_search.results | default([])
          | selectattr('rc', 'defined') | selectattr('rc', 'eq', 0) | list }}
     _hale_found: >-
-      {{ dict(_hale_answers | map(attribute='item') | zip(_hale_answers | map(attribute='stdout') | map('from_json')))
+      {{ dict(_hale_answers | map(attribute='item') | zip(_hale_answers | map(attribute='stdout') | map('hale_state')))
          | dict2items('host', 'state') | selectattr('state.kind', 'in', ['member', 'left']) | list }}
   run_once: true
 

@@ -11,7 +11,7 @@
       changed_when: false
       failed_when: _hale_inspection.rc != 0 or not _hale_polled.status.ready
       vars:
-        _hale_polled: "{{ _hale_inspection.stdout | from_json }}"
+        _hale_polled: "{{ _hale_inspection.stdout | hale_state }}"
   rescue:
     - name: Read the node's log
       ansible.builtin.command:
@@ -23,9 +23,9 @@
       ansible.builtin.fail:
         msg: >-
           {{ ['the node did not become ready'] + _hale_log.stdout_lines
-             + ((_hale_inspection.stdout | from_json).status.problems if _hale_inspection.rc == 0 else []) }}
+             + ((_hale_inspection.stdout | hale_state).status.problems if _hale_inspection.rc == 0 else []) }}
   always:
     - name: Note the node's state
       ansible.builtin.set_fact:
-        _hale_state: "{{ _hale_inspection.stdout | from_json }}"
+        _hale_state: "{{ _hale_inspection.stdout | hale_state }}"
       when: _hale_inspection.rc | default(1) == 0
