@@ -26,7 +26,7 @@ rules:
     verbs: [get, list]
   - apiGroups: [argoproj.io, helm.toolkit.fluxcd.io, kustomize.toolkit.fluxcd.io]
     resources: [applications, helmreleases, kustomizations]
-    verbs: [get]
+    verbs: [get, list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

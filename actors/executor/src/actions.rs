@@ -14,6 +14,7 @@ pub(crate) mod fuzz;
 mod http_check;
 mod inspect;
 mod journal;
+mod kept;
 mod link;
 mod log_check;
 mod metric_check;
@@ -101,6 +102,7 @@ pub struct Tools {
     pub(crate) clients: Arc<Clients>,
     passwords: BTreeMap<ServiceName, String>,
     protected: Vec<PathBuf>,
+    data_dir: Option<PathBuf>,
     database_urls: BTreeMap<String, String>,
     pub(crate) stalled: Arc<guards::Stalled>,
     commands: transient::Runner,
@@ -182,6 +184,7 @@ impl Tools {
         Self {
             passwords: config.passwords.clone(),
             protected: config.protected.clone(),
+            data_dir: config.data_dir.clone(),
             database_urls: (config.databases.iter())
                 .map(|(name, database)| (name.clone(), database.url.clone()))
                 .collect(),

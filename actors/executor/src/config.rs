@@ -56,6 +56,9 @@ pub struct ExecutorConfig {
     /// The setting `kubectl_options` of an incident whose service has none. The node sets it.
     #[serde(skip)]
     pub kubectl_options: Option<Value>,
+    /// Where rejected versions and scripts are kept. The node sets it.
+    #[serde(skip)]
+    pub data_dir: Option<PathBuf>,
     /// The snapshots of the services. The node sets it.
     #[serde(skip)]
     pub known_good: hale_host::known_good::Store,
@@ -92,6 +95,7 @@ impl Default for ExecutorConfig {
             max_hosts_percent: None,
             step_helper: Vec::new(),
             kubectl_options: None,
+            data_dir: None,
             known_good: Default::default(),
         }
     }

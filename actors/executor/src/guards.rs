@@ -37,6 +37,7 @@ use hale_model::{
 };
 use hale_playbooks::effects::{Effect, Target};
 use hale_playbooks::language::Step;
+use hale_playbooks::steps::Subject as StepSubject;
 use hale_playbooks::{Env, Playbook};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -361,6 +362,20 @@ impl<'a> Guards<'a> {
         }
         if let Some(gate) = self.restore_gate(&steps.certain, permit.may_reverse) {
             return Err(Verdict::NeedsApproval(gate));
+        }
+        let restores = |step: &&Step| matches!(step.action.subject(), StepSubject::Snapshot(_));
+        if is_first && !steps.certain.iter().any(restores) {
+            self.apply(
+                "the change",
+                "has returned",
+                Box::pin(self.returned_change()).await,
+            )?;
+            let reading = Box::pin(self.rewrite_hazard(&steps.certain)).await;
+            self.apply(
+                "the run",
+                "takes back a credential or an access rule",
+                reading,
+            )?;
         }
         let change = steps.certain.iter().find(|step| step.is_change(self.env));
         match change.filter(|_| !permit.may_change) {

@@ -55,6 +55,31 @@ pub(crate) async fn as_user<T: Send + 'static>(
     receiver.await.map_err(io::Error::other)?
 }
 
+/// Returns the variables that a login sets for this process's account. systemd gives none of them
+/// to a service of root.
+pub(crate) fn login_variables() -> Vec<(String, String)> {
+    let uid = geteuid().as_raw().to_string();
+    let accounts = path::read_to_string("/etc/passwd").unwrap_or_default();
+    let mut records = accounts.lines().map(|line| Vec::from_iter(line.split(':')));
+    let own = records
+        .find(|fields| fields.get(2) == Some(&uid.as_str()))
+        .unwrap_or_default();
+    let variables = [
+        ("USER", 0, uid.as_str()),
+        ("LOGNAME", 0, &uid),
+        ("HOME", 5, "/"),
+        ("SHELL", 6, "/bin/sh"),
+    ];
+    Vec::from(variables.map(|(name, field, default)| {
+        // An account from a directory service is not in the file.
+        let value = own
+            .get(field)
+            .map(|value| (*value).to_owned())
+            .or(std::env::var(name).ok());
+        (name.to_owned(), value.unwrap_or_else(|| default.to_owned()))
+    }))
+}
+
 /// Returns the name of a local account.
 pub fn name(uid: u32) -> Option<String> {
     Names::of_users().0.remove(&uid)

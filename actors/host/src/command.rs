@@ -1,23 +1,29 @@
 //! Runs a program without a shell, in its own process group, with a controlled environment and
 //! bounded output. A timeout, a stop request or dropping the future kills the whole group.
 
+mod capture;
+mod group;
+
 use crate::Stop;
 use crate::programs::find_binary;
+use capture::Capture;
+use futures_util::future::join;
+use group::Group;
 use hale_model::ConfigDuration;
 use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use rustix::process::Pid;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::future::pending;
 use std::io::{self, Read, Seek, Write};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::task::JoinSet;
+use tokio::io::AsyncReadExt;
+use tokio::process::{ChildStderr, ChildStdout};
 use tokio::time::{sleep, timeout};
 
 /// The default search path for programs.
@@ -30,9 +36,6 @@ const FIXED_LOCALE: [(&str, &str); 3] = [
 ];
 /// The default limit for each of stdout and stderr.
 pub const MAX_OUTPUT_BYTES: usize = 64 << 10;
-/// Delay between SIGTERM and SIGKILL after a stop request.
-const KILL_DELAY: Duration = Duration::from_millis(800);
-const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Bounds the wait for output after the program has exited: a child may still hold the pipe.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -112,6 +115,10 @@ pub struct Output {
     pub stdout: String,
     /// The start of standard error. Invalid UTF-8 is replaced.
     pub stderr: String,
+    /// The last lines of standard output and of standard error, each if it is long.
+    pub ends: [Option<String>; 2],
+    /// The descendants that a stop request could not terminate.
+    pub survivors: Vec<i32>,
     /// The bytes of both streams that exceeded the output limit.
     pub dropped_bytes: u64,
     /// Whether a stop request terminated the program.
@@ -137,7 +144,13 @@ impl Output {
             (false, None, Some(signal)) => format!("was killed by signal {signal}"),
             _ => "was stopped".to_owned(),
         };
-        match self.stderr.trim_end().lines().next_back() {
+        match self.ends[1]
+            .as_ref()
+            .unwrap_or(&self.stderr)
+            .trim_end()
+            .lines()
+            .next_back()
+        {
             Some(line) => format!("`{}` {ending}: {line}", self.program),
             None => format!("`{}` {ending}", self.program),
         }
@@ -161,7 +174,7 @@ pub struct Runner {
 pub enum Locale {
     /// Untranslated text, numbers and dates, for output that Hale parses.
     Fixed,
-    /// `LANG` of this process, for an operator's own command.
+    /// `LANG` of this process and the variables of a login, for an operator's own command.
     Inherited,
 }
 
@@ -170,6 +183,9 @@ impl Locale {
     pub fn env(self) -> BTreeMap<String, String> {
         let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
         let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
+        if self == Self::Inherited {
+            env.extend(crate::account::login_variables());
+        }
         env.extend(["PATH", "LANG", "HOME"].into_iter().filter_map(inherited));
         if self == Self::Fixed {
             env.extend(FIXED_LOCALE.map(|(k, v)| (k.to_owned(), v.to_owned())));
@@ -302,21 +318,25 @@ impl Runner {
     ) -> Result<Output, Error> {
         let program = program(argv)?;
         let (mut child, _group) = self.spawn(argv, Stdio::null(), Stdio::piped())?;
-        let mut readers = JoinSet::new();
-        let stderr = Capture::start(child.stderr.take(), self.max_output_bytes, &mut readers);
-        if let Some(mut stdout) = child.stdout.take() {
-            let mut buffer = vec![0; 8192];
-            while let Ok(n @ 1..) = stdout.read(&mut buffer).await {
-                sink(&buffer[..n]);
+        let mut stderr = Capture::new(child.stderr.take(), self.max_output_bytes);
+        let exited = async {
+            if let Some(mut stdout) = child.stdout.take() {
+                let mut buffer = vec![0; 8192];
+                while let Ok(n @ 1..) = stdout.read(&mut buffer).await {
+                    sink(&buffer[..n]);
+                }
             }
-        }
-        let status = child.wait().await.map_err(|e| io_error(program, e))?;
-        let _ = timeout(DRAIN_TIMEOUT, drain(&mut readers)).await;
+            child.wait().await
+        };
+        let status = alongside(exited, stderr.read())
+            .await
+            .map_err(|e| io_error(program, e))?;
+        let _ = timeout(DRAIN_TIMEOUT, stderr.read()).await;
         Ok(Output {
             program: program.to_owned(),
             exit: status.code(),
             signal: status.signal(),
-            stderr: stderr.finish().0,
+            stderr: stderr.start(),
             ..Output::default()
         })
     }
@@ -395,15 +415,15 @@ impl Runner {
     ) -> Result<Output, Error> {
         let program = program(argv)?;
         let (mut child, mut group) = self.spawn(argv, stdin, stdout)?;
-        let mut readers = JoinSet::new();
-        let stdout = Capture::start(child.stdout.take(), self.max_output_bytes, &mut readers);
-        let stderr = Capture::start(child.stderr.take(), self.max_output_bytes, &mut readers);
+        let mut stdout = Capture::new(child.stdout.take(), self.max_output_bytes);
+        let mut stderr = Capture::new(child.stderr.take(), self.max_output_bytes);
         let exited = async {
             if !self.allows_daemons {
-                drain(&mut readers).await;
+                join(stdout.read(), stderr.read()).await;
             }
-            child.wait().await
+            alongside(child.wait(), join(stdout.read(), stderr.read())).await
         };
+        let mut survivors = vec![];
         let (status, was_stopped) = tokio::select! {
             status = exited => (status, false),
             timeout = self.timed_out() => {
@@ -411,7 +431,7 @@ impl Runner {
                 return Err(Error::Timeout { program, timeout });
             }
             stop = self.stop_requested() => {
-                group.terminate(stop).await;
+                survivors = alongside(group.terminate(stop), join(stdout.read(), stderr.read())).await;
                 (child.wait().await, true)
             }
         };
@@ -420,15 +440,25 @@ impl Runner {
             group.0 = None;
         }
         drop(group);
-        let _ = timeout(DRAIN_TIMEOUT, drain(&mut readers)).await;
-        let (stdout, stderr) = (stdout.finish(), stderr.finish());
+        let _ = timeout(DRAIN_TIMEOUT, join(stdout.read(), stderr.read())).await;
+        if self.allows_daemons && !was_stopped {
+            let out = stdout.pipe.take().map(ChildStdout::into_owned_fd);
+            let err = stderr.pipe.take().map(ChildStderr::into_owned_fd);
+            for pipe in [out, err].into_iter().flatten() {
+                if let Err(error) = pipe.and_then(relay) {
+                    tracing::warn!(program, %error, "failed to keep reading a background process's output");
+                }
+            }
+        }
         Ok(Output {
             program: program.to_owned(),
             exit: status.code(),
             signal: status.signal(),
-            stdout: stdout.0,
-            stderr: stderr.0,
-            dropped_bytes: stdout.1 + stderr.1,
+            stdout: stdout.start(),
+            stderr: stderr.start(),
+            ends: [stdout.end(), stderr.end()],
+            dropped_bytes: stdout.dropped_bytes() + stderr.dropped_bytes(),
+            survivors,
             was_stopped,
         })
     }
@@ -448,6 +478,27 @@ impl Runner {
         stop.requested().await;
         stop
     }
+}
+
+/// Returns the result of `work`, and makes progress on `other` until then.
+async fn alongside<T>(work: impl Future<Output = T>, other: impl Future) -> T {
+    tokio::select! {
+        result = work => result,
+        (_, never) = join(other, pending()) => never,
+    }
+}
+
+/// Passes a pipe that a background process still holds to a reader that outlives the node. The
+/// process would otherwise die of SIGPIPE. Its output goes to the journal, if there is one.
+fn relay(pipe: OwnedFd) -> io::Result<()> {
+    let argv = ["sh", "-c", "systemd-cat --identifier=hale-step; exec cat"];
+    let mut command =
+        tokio::process::Command::from(Runner::isolated().cwd("/").command("sh", &argv));
+    command
+        .stdin(pipe)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    command.spawn().map(drop)
 }
 
 fn program(argv: &[impl AsRef<str>]) -> Result<&str, Error> {
@@ -471,78 +522,6 @@ fn memory_file(bytes: &[u8]) -> io::Result<File> {
     file.write_all(bytes)?;
     file.rewind()?;
     Ok(file)
-}
-
-/// A process group, identified by its leader. Dropping it kills the group.
-struct Group(Option<Pid>);
-
-impl Group {
-    /// Sends SIGTERM, waits for the leader to exit, then sends SIGKILL. The leader is not reaped
-    /// in between, so the group's ID cannot be reused.
-    async fn terminate(&mut self, mut stop: Stop) {
-        let Some(leader) = self.0 else { return };
-        let _ = kill_process_group(leader, Signal::TERM);
-        let exited = async {
-            let peek = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
-            while let Ok(None) = waitid(WaitId::Pid(leader), peek) {
-                sleep(EXIT_POLL_INTERVAL).await;
-            }
-        };
-        tokio::select! {
-            () = exited => {}
-            () = sleep(KILL_DELAY) => {}
-            () = stop.immediate() => {}
-        }
-        self.kill();
-    }
-
-    fn kill(&mut self) {
-        if let Some(leader) = self.0.take() {
-            // This fails only if the group is already empty.
-            let _ = kill_process_group(leader, Signal::KILL);
-        }
-    }
-}
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-/// The start of an output stream, and the number of bytes dropped after it.
-struct Capture(Arc<Mutex<(Vec<u8>, u64)>>);
-
-impl Capture {
-    fn start(
-        pipe: Option<impl AsyncRead + Unpin + Send + 'static>,
-        max_bytes: usize,
-        readers: &mut JoinSet<()>,
-    ) -> Self {
-        let captured = Arc::new(Mutex::new((vec![], 0)));
-        let shared = Arc::clone(&captured);
-        readers.spawn(async move {
-            let Some(mut pipe) = pipe else { return };
-            let mut buffer = vec![0; 8192];
-            while let Ok(n @ 1..) = pipe.read(&mut buffer).await {
-                let mut captured = shared.lock().unwrap_or_else(PoisonError::into_inner);
-                let kept = max_bytes.saturating_sub(captured.0.len()).min(n);
-                captured.0.extend_from_slice(&buffer[..kept]);
-                captured.1 += (n - kept) as u64;
-            }
-        });
-        Self(captured)
-    }
-
-    fn finish(self) -> (String, u64) {
-        let captured = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let text = String::from_utf8_lossy(&captured.0).into_owned();
-        (text, captured.1)
-    }
-}
-
-async fn drain(readers: &mut JoinSet<()>) {
-    while readers.join_next().await.is_some() {}
 }
 
 #[cfg(test)]

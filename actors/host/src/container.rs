@@ -189,6 +189,25 @@ impl Container {
         Ok(process.cgroups()?.iter().any(is_own))
     }
 
+    /// Returns the containers that share its network. They lose it when this one restarts.
+    ///
+    /// # Errors
+    /// If the engine cannot be read.
+    pub async fn guests(&self) -> Result<Vec<Self>, ReadError> {
+        let mut all = match self.engine {
+            Engine::Docker => Box::pin(docker::guests()).await?,
+            Engine::Podman => Box::pin(podman::running()).await?,
+        };
+        all.retain(|other| {
+            other
+                .network_of
+                .as_ref()
+                .is_some_and(|name| self.is_named(name))
+        });
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
+    }
+
     /// Returns its latest output since a time, from both streams, oldest first.
     ///
     /// # Errors

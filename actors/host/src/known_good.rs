@@ -1,10 +1,11 @@
 //! Snapshots of healthy services, and how a service differs from them now.
 
+mod access;
 mod adopt;
 pub mod blame;
 mod capture;
 mod compare;
-mod diff;
+pub(crate) mod diff;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 mod layout;
@@ -12,6 +13,7 @@ mod mask;
 mod places;
 mod profile;
 mod recorder;
+mod reopening;
 mod revert;
 pub mod role;
 mod running;

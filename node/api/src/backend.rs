@@ -54,6 +54,10 @@ pub trait Backend:
 {
     /// Returns whether the node is ready, and the reasons if it is not.
     async fn readiness(&self) -> Readiness;
+    /// Describes a stall, which only a restart of the node may end.
+    fn stall(&self) -> Option<String> {
+        None
+    }
 
     /// Returns a summary of the node's state.
     async fn status(&self, consistency: Consistency) -> Reply<Status>;

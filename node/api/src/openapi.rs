@@ -63,6 +63,10 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         let redirect = json!({ "description": "Continues at `/ui/`." });
         responses.insert("302".into(), redirect);
     }
+    if route.name == "healthz" {
+        let stalled = response(&Content::json::<ErrorBody>(), "The node has stalled.");
+        responses.insert("503".into(), stalled);
+    }
     if route.name == "readyz" {
         let not_ready = response(&route.response, "The node is not ready.");
         responses.insert("503".into(), not_ready);

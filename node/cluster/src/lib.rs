@@ -163,6 +163,8 @@ pub struct BoundPort {
 /// The inputs of the profile that a node gossips.
 #[derive(Clone)]
 pub struct NodeInfo {
+    /// When each of its parts last responded.
+    pub liveness: hale_support::liveness::Liveness,
     /// This node's host name.
     pub host: HostName,
     /// This node's zone.
@@ -357,6 +359,19 @@ fn membership(
 impl NodeInfo {
     pub(crate) fn profile(&self, consensus: &Consensus) -> Profile {
         let tip = consensus.read_stale(hale_consensus::Ledger::tip);
+        let mut tags = self.config.current().telemetry.tags.clone();
+        if let Some(part) = self.liveness.stalled() {
+            // A profile that is too large is not sent.
+            if tags
+                .iter()
+                .map(|(name, value)| name.len() + value.len())
+                .sum::<usize>()
+                > hale_membership::MAX_PROFILE_BYTES / 3
+            {
+                tags.clear();
+            }
+            tags.insert(members::STALLED_TAG.into(), part.into());
+        }
         Profile {
             host: self.host.clone(),
             zone: self.zone.clone(),
@@ -365,7 +380,7 @@ impl NodeInfo {
                 .http
                 .filter(|a| !a.ip().is_loopback())
                 .map(|a| a.to_string()),
-            tags: self.config.current().telemetry.tags.clone(),
+            tags,
             chain: consensus.is_raft_member().then_some(hale_membership::Tip {
                 size: tip.entries,
                 hash: tip.hash,

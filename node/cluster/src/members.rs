@@ -12,6 +12,9 @@ use std::time::{Duration, Instant};
 /// How long the time of a member's failure is remembered.
 const LOSS_RETENTION: Duration = Duration::from_secs(3600);
 
+/// The tag with which a node's profile names a stalled part. Earlier releases could not decode a field.
+pub(crate) const STALLED_TAG: &str = "hale.stalled";
+
 #[derive(Default)]
 struct View {
     /// Sorted by ID.
@@ -109,6 +112,22 @@ impl Members {
         let mut profiles = view.members.iter().filter_map(|m| m.profile.as_ref());
         let profile = profiles.find(|profile| profile.host == *host);
         profile.map(|p| p.tags.clone()).unwrap_or_default()
+    }
+
+    /// Returns the live members that report a stall.
+    pub fn stalled(&self) -> Vec<NodeId> {
+        let view = self.read();
+        let has_stalled = |m: &&Member| {
+            m.state != State::Down
+                && m.profile
+                    .as_ref()
+                    .is_some_and(|p| p.tags.contains_key(STALLED_TAG))
+        };
+        view.members
+            .iter()
+            .filter(has_stalled)
+            .map(|m| m.contact.node)
+            .collect()
     }
 
     /// Returns the number of live members, including this node.

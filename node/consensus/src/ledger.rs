@@ -18,7 +18,7 @@ mod maintenance;
 mod notes;
 mod notifications;
 pub mod outbox;
-mod participation;
+pub(crate) mod participation;
 mod permissions;
 mod publications;
 mod queue;
@@ -121,7 +121,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_PROPOSALS;
+pub const RULES: u32 = RULES_WITH_RESERVES;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -150,6 +150,8 @@ pub const RULES_WITH_URGENCY: u32 = 12;
 pub const RULES_WITH_FLEETS: u32 = 13;
 /// Adds the role `proposer`, and bars a proposer from approving their own proposal.
 pub const RULES_WITH_PROPOSALS: u32 = 14;
+/// A join token with host patterns grants a vote only if its terms say so.
+pub const RULES_WITH_RESERVES: u32 = 15;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {
@@ -235,6 +237,10 @@ pub struct Ledger {
     recent: BTreeMap<u64, Recent>,
     tokens: BTreeMap<TokenId, StoredToken>,
     token_terms: BTreeMap<TokenId, hale_model::ledger::TokenTerms>,
+    /// The tokens with host patterns that grant a vote. The stored terms cannot gain a field.
+    voting_tokens: BTreeSet<TokenId>,
+    /// The nodes whose token granted no vote.
+    reserves: BTreeSet<NodeId>,
     removed: removed::Removed,
     /// The lease queue, by position.
     waiting: BTreeMap<u64, Waiting>,

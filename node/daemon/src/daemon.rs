@@ -155,6 +155,7 @@ pub async fn run(mut source: ConfigSource, token: Option<JoinToken>) -> Result<(
         _ = terminate.recv() => tracing::info!("stopping"),
         _ = interrupt.recv() => tracing::info!("stopping"),
         () = Box::pin(node.reload_on(hangup, source)) => {}
+        () = service_manager::feed_watchdog(&node.liveness) => {}
         () = memory::release_when_idle() => {}
         () = node.left() => {
             tracing::info!("this node has left its cluster; stopping");

@@ -81,6 +81,10 @@ pub(crate) struct NodeState {
     pub(crate) map_cache: map::MapCache,
     pub(crate) library: SharedLibrary,
     pub(crate) cache: Arc<Cache>,
+    pub(crate) liveness: hale_support::liveness::Liveness,
+    pub(crate) windows: Arc<hale_pipeline::windows::Windows>,
+    /// The host's present name, if the node is registered under another.
+    pub(crate) unregistered_name: Option<HostName>,
     pub(crate) feed: Feed,
     pub(crate) oidc: oidc::Discovery,
     pub(crate) access_log: access_log::Limits,

@@ -4,7 +4,7 @@ use hale_model::history::{AnnouncedPage, HostHistory, IncidentSummary, ObservedP
 use hale_model::notify::Notice;
 use hale_model::sync::lock;
 use hale_model::{HostName, Incident, IncidentId, Timestamp, human, redact};
-use hale_storage::store::{HostStore, Part};
+use hale_storage::store::{Change, HostStore, Part};
 use hale_support::{next_tick, now};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ pub struct History {
     state: Mutex<State>,
     changed: Notify,
     /// Held during a write, so that writes keep their order.
-    saving: Mutex<()>,
+    saving: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -70,7 +70,7 @@ impl History {
             started: Instant::now(),
             state: Mutex::new(state),
             changed: Notify::new(),
-            saving: Mutex::default(),
+            saving: tokio::sync::Mutex::default(),
         })
     }
 
@@ -184,15 +184,18 @@ impl History {
         }
     }
 
-    pub(super) async fn save(self: &Arc<Self>) {
-        let history = Arc::clone(self);
-        tokio::task::spawn_blocking(move || history.write())
-            .await
-            .ok();
+    pub(super) async fn save(&self) {
+        let _saving = self.saving.lock().await;
+        let (rows, unsaved) = self.take_unsaved();
+        if let Err(error) = self.store.save(Part::History, rows).await {
+            tracing::warn!(%error, "failed to save the incident history; retrying later");
+            lock(&self.state)
+                .unsaved
+                .extend(unsaved.into_iter().rev().take(MAX_INCIDENTS));
+        }
     }
 
-    fn write(&self) {
-        let _saving = lock(&self.saving);
+    fn take_unsaved(&self) -> (Vec<Change>, Vec<IncidentId>) {
         let mut state = lock(&self.state);
         state.prune(now());
         let header = serde_json::to_vec(&self.header(&state, Timestamp::default()));
@@ -205,13 +208,7 @@ impl History {
                 .and_then(|i| serde_json::to_vec(i).ok());
             rows.push((id.as_str().into(), value));
         }
-        drop(state);
-        if let Err(error) = self.store.write(Part::History, rows) {
-            tracing::warn!(%error, "failed to save the incident history; retrying later");
-            lock(&self.state)
-                .unsaved
-                .extend(unsaved.into_iter().rev().take(MAX_INCIDENTS));
-        }
+        (rows, unsaved.into_iter().collect())
     }
 
     /// Returns the header with the current period, whose length does not depend on the wall clock.

@@ -15,6 +15,7 @@ mod intervention;
 pub(crate) mod known_good;
 mod ledger_events;
 pub mod library;
+mod liveness;
 mod maintenance;
 pub mod map;
 mod notes;
@@ -37,6 +38,7 @@ pub mod step_helper;
 mod supervisor;
 mod timeline;
 pub mod watch;
+pub mod windows;
 mod wiring;
 
 use crate::library::SharedLibrary;
@@ -84,6 +86,10 @@ pub struct Dependencies {
     pub store: HostStore,
     /// The summaries of past incidents.
     pub history: Arc<History>,
+    /// When each part last responded.
+    pub liveness: hale_support::liveness::Liveness,
+    /// The maintenance windows.
+    pub windows: Arc<windows::Windows>,
     /// The current playbooks.
     pub library: SharedLibrary,
     /// The latest samples and outcomes.
@@ -219,6 +225,7 @@ impl Pipeline {
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)
             .await
             .map_err(|e| PipelineError(format!("cannot start the node: {e}")))?;
+        background.spawn(Arc::clone(&context).probe_forever());
         context.resume_paging().await;
         context.serve_profiles();
         background.spawn(Arc::clone(&context).page_forever());

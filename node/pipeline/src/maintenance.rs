@@ -21,13 +21,8 @@ impl Context {
         service: Option<ServiceName>,
     ) -> Option<Window> {
         let host = &self.deps.host;
-        let mut windows: Vec<Window> = self.read_stale(|ledger| {
-            ledger
-                .windows(now())
-                .filter(|w| w.concerns(host))
-                .cloned()
-                .collect()
-        });
+        let mut windows = self.read_stale(|ledger| self.deps.windows.active(ledger));
+        windows.retain(|window| window.concerns(host));
         windows.sort_by_key(|window| std::cmp::Reverse(window.until));
         if let Some(own) = windows.iter().find(|w| w.covers(host, service.as_ref())) {
             return Some(own.clone());

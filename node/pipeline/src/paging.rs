@@ -177,7 +177,7 @@ impl Context {
             let window = tokio::time::timeout_at(until, window).await.ok().flatten();
             held.extend(window.map(|_| service));
         }
-        let windows: Vec<_> = self.read_stale(|l| l.windows(now()).cloned().collect());
+        let windows: Vec<_> = self.read_stale(|l| self.deps.windows.active(l));
         let is_held = |incident: &Incident| {
             let root = incident
                 .root

@@ -46,6 +46,7 @@ impl Context {
     pub(super) fn executor_config(&self) -> ExecutorConfig {
         let mut config = self.deps.config.current().executor.clone();
         config.protected.push(self.deps.data_dir.clone());
+        config.data_dir = std::path::absolute(&self.deps.data_dir).ok();
         config.known_good = self.known_good.store.clone();
         config.step_helper = step_helper::command_line();
         config

@@ -81,7 +81,7 @@ impl Context {
             ),
             windows: context_port(self, |context, ()| async move {
                 let consensus = &context.deps.consensus;
-                let active = |l: &hale_consensus::Ledger| l.windows(now()).cloned().collect();
+                let active = |l: &hale_consensus::Ledger| context.deps.windows.active(l);
                 // A window that was just started on another node must already hold here.
                 let fresh = consensus.read(active).await;
                 fresh.unwrap_or_else(|_| consensus.read_stale(active))

@@ -166,6 +166,7 @@ impl FleetWatch {
         loop {
             let change = self.deps.consensus.next_change();
             let mut view = self.view();
+            self.deps.windows.save();
             is_disk_full = self.defer_to_disk_incident(&mut view, is_disk_full);
             for effect in policy.on(Instant::now(), now(), &view) {
                 match effect {
@@ -211,7 +212,8 @@ impl FleetWatch {
         };
         let path = self.deps.data_dir.join(INCIDENTS_FILE);
         let written = tokio::task::spawn_blocking(move || write_private(&path, &bytes));
-        if let Ok(Err(error)) = written.await {
+        // The incident may be about a disk that hangs.
+        if let Ok(Ok(Err(error))) = tokio::time::timeout(WRITE_TIMEOUT, written).await {
             tracing::warn!(%error, "failed to save an incident; a restart will forget it");
         }
     }
@@ -271,9 +273,10 @@ fn expand(
     let is_critical = matches!(&reported, Some(e) if e.level == Level::Critical);
     let (severity, level) = match stored.fault {
         _ if is_critical => (Severity::Critical, Level::Critical),
-        FleetFault::HostDown(_) | FleetFault::QuorumLost | FleetFault::DiskFull => {
-            (Severity::Critical, Level::Critical)
-        }
+        FleetFault::HostDown(_)
+        | FleetFault::QuorumLost
+        | FleetFault::DiskFull
+        | FleetFault::Stalled(_) => (Severity::Critical, Level::Critical),
         _ => (Severity::Warning, Level::Warning),
     };
     let key = key(&stored.fault);
@@ -342,6 +345,7 @@ fn alert(stored: &FleetIncident, incident: &Incident, view: &View) -> Alert {
 fn key(fault: &FleetFault) -> &'static str {
     match fault {
         FleetFault::HostDown(_) => HOST_DOWN_KEY,
+        FleetFault::Stalled(_) => "fleet/stalled",
         FleetFault::QuorumLost => "fleet/quorum",
         FleetFault::DiskFull => "fleet/disk_full",
         FleetFault::ClockSkew => "fleet/clock_skew",
@@ -361,6 +365,7 @@ fn title(incident: &FleetIncident) -> String {
     let host = &incident.host;
     match &incident.fault {
         FleetFault::HostDown(_) => format!("{host}: the host is down"),
+        FleetFault::Stalled(_) => format!("{host}: the Hale node has stalled"),
         FleetFault::QuorumLost => format!("{host}: the cluster has lost its quorum"),
         FleetFault::DiskFull => format!("{host}: the ledger's disk is full"),
         FleetFault::ClockSkew => format!("{host}: the clock is skewed"),

@@ -11,12 +11,13 @@ use hale_consensus::Ledger;
 use hale_decision::actor::{ConsumersAsked, DecisionActor, DiagnosisAsked, Endpoint, PolicyAsked};
 use hale_executor::actor::{self as executor, Executor};
 use hale_executor::journal::JournalWrite;
+use hale_model::error::with_causes;
 use hale_model::ledger::{Answer, Command, LedgerError};
 use hale_model::measurement::Measurement;
 use hale_model::{
     Diagnosis, Incident, IncidentId, PlaybookName, Reading, Sample, ServiceName, Timestamp,
 };
-use hale_storage::store::{Part, StoreError};
+use hale_storage::store::Part;
 use hale_telemetry::{ConsumersQuery, Telemetry};
 use std::sync::Arc;
 use std::time::Duration;
@@ -291,23 +292,18 @@ impl Context {
     }
 
     async fn load(&self, part: Part) -> Result<Vec<(Vec<u8>, Vec<u8>)>, String> {
-        let store = self.deps.store.clone();
-        blocking(move || store.scan(part)).await
+        self.deps
+            .store
+            .load(part)
+            .await
+            .map_err(|e| with_causes(&e))
     }
 
     async fn save(&self, part: Part, rows: Vec<(Vec<u8>, Option<Vec<u8>>)>) -> Result<(), String> {
-        let store = self.deps.store.clone();
-        blocking(move || store.write(part, rows)).await
-    }
-}
-
-/// Runs a store operation off the async threads.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
-) -> Result<T, String> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(Ok(value)) => Ok(value),
-        Ok(Err(e)) => Err(hale_model::error::with_causes(&e)),
-        Err(_) => Err("the local store's task was aborted".into()),
+        self.deps
+            .store
+            .save(part, rows)
+            .await
+            .map_err(|e| with_causes(&e))
     }
 }

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, RwLock};
+use std::time::Duration;
 
 /// A partition of the local store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,10 +78,14 @@ pub enum StoreError {
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
+    #[error("the local store in {0} does not respond; check the disk")]
+    Unresponsive(PathBuf),
 }
 
 /// A key and its value.
 pub(crate) type Row = (Vec<u8>, Vec<u8>);
+/// A key and its new value. `None` removes the key.
+pub type Change = (Vec<u8>, Option<Vec<u8>>);
 
 const FORMAT: &str = "hale host state 1";
 
@@ -90,7 +95,13 @@ pub struct HostStore {
     path: Arc<Path>,
     /// `None` after an I/O error, until the store is reopened.
     database: Arc<RwLock<Option<Database>>>,
+    /// Held during each partition's operation, so that one that times out cannot be overtaken.
+    turns: [Arc<tokio::sync::Mutex<()>>; Part::ALL.len()],
 }
+
+/// How long an actor waits for a write, and at its start for its rows.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// After a failed write, the store is reopened only if this many bytes are free.
 const MIN_FREE_BYTES: u64 = 4 << 20;
@@ -102,7 +113,42 @@ impl HostStore {
         Ok(Self {
             path: path.into(),
             database: Arc::new(RwLock::new(Some(database))),
+            turns: Default::default(),
         })
+    }
+
+    /// Like [`Self::write`], on another thread and with a time limit.
+    pub async fn save(&self, part: Part, changes: Vec<Change>) -> Result<(), StoreError> {
+        self.within(WRITE_TIMEOUT, part, move |store| store.write(part, changes))
+            .await
+    }
+
+    /// Like [`Self::scan`], on another thread and with a time limit.
+    pub async fn load(&self, part: Part) -> Result<Vec<Row>, StoreError> {
+        self.within(SCAN_TIMEOUT, part, move |store| store.scan(part))
+            .await
+    }
+
+    /// Returns when the operations that are in progress have ended.
+    pub async fn settled(&self) {
+        for turn in &self.turns {
+            drop(turn.lock().await);
+        }
+    }
+
+    async fn within<T: Send + 'static>(
+        &self,
+        limit: Duration,
+        part: Part,
+        work: impl FnOnce(Self) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let store = self.clone();
+        let done = tokio::time::timeout(limit, async {
+            let turn = Arc::clone(&self.turns[part as usize]).lock_owned().await;
+            tokio::task::spawn_blocking(move || (work(store), turn).0).await
+        });
+        let done = done.await.ok().and_then(Result::ok);
+        done.unwrap_or_else(|| Err(StoreError::Unresponsive(self.path.to_path_buf())))
     }
 
     /// Atomically inserts and removes (`None`) rows. They are on disk when this returns.
@@ -122,6 +168,7 @@ impl HostStore {
                     "failed to write to the local store; reopening it");
             }
             Some(result) => return result,
+            None if !self.has_free_space() => return Err(self.closed()),
             None => {}
         }
         self.reopen()?;
@@ -132,18 +179,24 @@ impl HostStore {
 
     /// Returns all rows of a partition in key order.
     pub fn scan(&self, part: Part) -> Result<Vec<Row>, StoreError> {
+        if self.with(|_| ()).is_none() && self.has_free_space() {
+            self.reopen()?;
+        }
         self.with(|database| database.scan(part))
             .unwrap_or_else(|| Err(self.closed()))
     }
 
-    /// Returns the size on disk in bytes.
+    /// Returns the size on disk in bytes, or 0 while the store is being replaced.
     pub fn size(&self) -> u64 {
-        self.with(Database::size).unwrap_or(0)
+        let database = self.database.try_read().ok();
+        database
+            .and_then(|open| open.as_ref().map(Database::size))
+            .unwrap_or(0)
     }
 
     fn with<T>(&self, f: impl FnOnce(&Database) -> T) -> Option<T> {
         let database = sync::read(&self.database);
-        database.as_ref().map(f)
+        database.as_ref().filter(|open| !open.has_failed()).map(f)
     }
 
     /// Reclaims leaked disk space, unless another thread just has. A failure closes the store.
@@ -178,7 +231,7 @@ impl HostStore {
     fn closed(&self) -> StoreError {
         StoreError::Write {
             path: self.path.to_path_buf(),
-            source: "the store is closed after an I/O error; the next write reopens it".into(),
+            source: "the store is closed after an I/O error; it reopens once 4 MiB are free".into(),
         }
     }
 
@@ -195,7 +248,7 @@ fn rewrite_files(dir: &Path) -> std::io::Result<()> {
     for file in fs::read_dir(dir)? {
         let file = file?;
         if file.file_type()?.is_file() {
-            fs::copy(file.path(), &new)?;
+            fs::copy(file.path(), &new).inspect_err(|_| drop(fs::remove_file(&new)))?;
             File::open(&new)?.sync_all()?;
             fs::rename(&new, file.path())?;
         }

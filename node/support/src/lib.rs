@@ -1,5 +1,6 @@
 //! Helpers that depend on no other module: the clock, logging, systemd, TLS and terminal text.
 
+pub mod liveness;
 pub mod logging;
 pub mod service_manager;
 pub mod text;

@@ -1,6 +1,7 @@
 //! Reports the node's state to systemd, in the protocol of `sd_notify(3)`. Programs that the node
 //! starts do not inherit the socket, because `hale_host` builds their environment from scratch.
 
+use crate::liveness::Liveness;
 use std::ffi::OsStr;
 use std::io;
 use std::os::linux::net::SocketAddrExt;
@@ -10,6 +11,9 @@ use std::time::Duration;
 
 /// How long a message waits for room in the manager's queue.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long after a stall systemd restarts the node. Its peers report the stall before that.
+const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(60);
+const MIN_FEED_INTERVAL: Duration = Duration::from_millis(100);
 /// Keeps a message below the 4,096 bytes beyond which systemd discards it.
 const MAX_STATUS_CHARS: usize = 800;
 
@@ -26,6 +30,31 @@ pub fn ready() {
 /// Reports that the node has begun to stop.
 pub fn stopping() {
     notify("STOPPING=1\nSTATUS=stopping");
+}
+
+/// Feeds systemd's watchdog for as long as no part has stalled. This never returns.
+///
+/// Unless the unit sets `WatchdogSec`, the node starts the watchdog itself. That also covers copies
+/// of an earlier unit, and the unit still suits an earlier binary, which would not feed it.
+pub async fn feed_watchdog(liveness: &Liveness) {
+    let configured = std::env::var("WATCHDOG_USEC")
+        .ok()
+        .and_then(|text| text.parse().ok());
+    let timeout = configured.map_or(WATCHDOG_TIMEOUT, Duration::from_micros);
+    let mut last = None;
+    notify(&format!("WATCHDOG_USEC={}", timeout.as_micros()));
+    loop {
+        crate::next_tick((timeout / 5).max(MIN_FEED_INTERVAL)).await;
+        let problem = liveness.problem();
+        if problem != last {
+            problem.iter().for_each(|why| tracing::error!("{why}"));
+            status(problem.as_deref().unwrap_or("running"));
+        }
+        if problem.is_none() {
+            notify("WATCHDOG=1");
+        }
+        last = problem;
+    }
 }
 
 /// The text can quote a peer, whose line breaks must not start further assignments.

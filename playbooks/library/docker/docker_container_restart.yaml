@@ -1,6 +1,6 @@
 metadata:
   name: docker_container_restart
-  version: "3.0.0"
+  version: "3.1.0"
   summary: Restart a container that has exited or is unhealthy.
   description: >
     A Docker container is unhealthy, has exited or hangs: docker ps shows "(unhealthy)", "Exited" or
@@ -29,7 +29,7 @@ metadata:
       - "container .* is unhealthy"
       - "container(killed|absent)"
   scope: service
-  max_duration: 10m
+  max_duration: 45m
   proof: proven
   references:
     - https://docs.docker.com/reference/cli/docker/container/restart/
@@ -85,14 +85,20 @@ steps:
   - name: restart
     type: command
     when: checks.before.facts.container.engine == 'docker'
-    argv: [docker, container, restart, -t, "30", "${params.container}"]
-    timeout: 90s
+    argv: [docker, container, restart, -t, "${facts.container.stop_timeout_seconds}", "${params.container}"]
+    timeout: 10m
   - name: restart_with_podman
     type: command
     when: checks.before.facts.container.engine == 'podman'
     # Podman would otherwise leave the container's monitor in the step's unit.
-    argv: [env, --unset=INVOCATION_ID, podman, container, restart, -t, "30", "${params.container}"]
-    timeout: 90s
+    argv: [env, --unset=INVOCATION_ID, podman, container, restart, -t, "${facts.container.stop_timeout_seconds}",
+      "${params.container}"]
+    timeout: 10m
+  - name: restart_sidecars
+    type: command
+    when: facts.container.sidecars != []
+    argv: [env, --unset=INVOCATION_ID, "${facts.container.engine}", container, restart, "${facts.container.sidecars}"]
+    timeout: 10m
 
 verification:
   - name: runs_and_is_healthy

@@ -1,6 +1,6 @@
 metadata:
   name: k8s_pod_memory_limit_raise
-  version: "2.1.0"
+  version: "2.2.0"
   summary: Double the memory limit of a container that was OOM-killed and follow the rollout.
   description: >
     A container of a Kubernetes pod was OOMKilled: it exited with code 137 at its own memory limit, working set bytes
@@ -59,10 +59,7 @@ parameters:
     from: service.memory_limit
     default: ""
     pattern: "|[1-9][0-9]*(Ki|Mi|Gi|k|M|G)"
-  usual_limits:
-    type: text_list
-    description: The limits that may be doubled without `new_limit`. If empty, any may.
-    default: []
+  usual_limits: { type: text_list, default: [], description: "If set, only these are doubled without `new_limit`." }
 
 diagnose:
   - name: was_oom_killed
@@ -124,6 +121,10 @@ steps:
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", set, resources, "${checks.workload.name}",
       "--containers=${params.container}", "--limits=${params.resource}=${checks.raised.limit}"]
+  - name: replace_stuck_pod # A StatefulSet's controller replaces no pod while one is not ready.
+    type: command
+    when: params.resource == 'memory' && checks.workload.name.startsWith('StatefulSet/')
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", delete, pod, "${params.pod}", --wait=false]
 
 verification:
   - name: rollout_completes

@@ -1,7 +1,7 @@
 metadata:
   name: k8s_rollout_rollback
-  version: "2.1.0"
-  summary: Roll a deployment whose rollout is stuck back to its previous revision.
+  version: "2.2.0"
+  summary: Roll a deployment whose rollout is stuck back to its last working revision.
   description: >
     A Kubernetes rollout is stuck: "ReplicaSet has timed out progressing", ProgressDeadlineExceeded,
     KubeDeploymentRolloutStuck or KubeDeploymentGenerationMismatch fires, the pods of the new revision never become
@@ -89,11 +89,19 @@ pre_execution_checks:
     type: command
     argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", rollout, history, "deployment/${params.deployment}"]
     timeout: 20s
+  - name: ready_sets
+    type: command
+    argv: [kubectl, "${params.cluster}", -n, "${params.namespace}", get, replicasets, -o,
+      "jsonpath={range .items[?(@.status.readyReplicas)]}<{.metadata.ownerReferences[0].name} \
+      {.metadata.annotations.deployment\\.kubernetes\\.io/revision}>{end}"]
+    timeout: 20s
   - name: previous
     type: value
     values:
       older: checks.history.stdout.captures('(?m)^[0-9]+').map(r, int(r)).filter(r, r < int(checks.revision.stdout))
-      revision: "size(result.older) > 0 ? max(result.older) : 0"
+      ready: result.older.filter(r, checks.ready_sets.stdout.contains('<' + params.deployment + ' ' + string(r) + '>'))
+      # With the strategy Recreate, no earlier revision has pods.
+      revision: "size(result.ready) > 0 ? max(result.ready) : max(result.older + [0])"
     expect: result.revision > 0
     fail_action: escalate
     reason: The deployment has kept no earlier revision.

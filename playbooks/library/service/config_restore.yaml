@@ -4,7 +4,7 @@ metadata:
   summary: Restore a service's last known good configuration, and reload or restart it.
   description: >
     A service rejects its configuration, or fails since a configuration file was edited, added or removed. Puts back
-    the version with which it last passed its checks, keeps the rejected one beside it, tests the result, and reloads
+    the version with which it last passed its checks, keeps a copy of the rejected one, tests the result, and reloads
     or restarts the service.
   tags: [restore, configuration]
   impact: change

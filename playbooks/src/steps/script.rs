@@ -15,7 +15,7 @@ fields! {
         script: String = must(Want::Text(own::MAX_NAME_BYTES)),
         /// Its arguments, as in a command's `argv`.
         args: Vec<Template> = may(Want::List(&Want::Template)),
-        /// Additional environment variables. Only PATH, LANG and HOME are inherited.
+        /// Additional environment variables. PATH, LANG, HOME, USER, LOGNAME and SHELL are set.
         env: Vec<(String, Template)> = may(Want::Map(&Want::Template)),
     }
 }
@@ -159,5 +159,11 @@ fn check_own(key: &Node, name: &str, root: &Node, findings: &mut Findings) {
     };
     if let Err(error) = own::check_path(name).and_then(|()| own::check_text(text)) {
         error.report(key, findings);
+    } else if !text.starts_with("#!") {
+        findings.warning(
+            key.at,
+            format!("the first line of `{name}` is not `#!`, so it runs in /bin/sh, which may not be Bash"),
+            own::ScriptError::Interpreter.fix(),
+        );
     }
 }

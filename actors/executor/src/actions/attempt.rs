@@ -3,6 +3,7 @@
 use super::command::{self, Invocation};
 use super::{Context, Stop, Tools, Tried};
 use crate::actions::ActionError::{self, Failed};
+use crate::journal::Phase;
 use crate::run::{ActionResult, Perform};
 use hale_host::Output;
 use hale_host::command::Locale;
@@ -46,9 +47,17 @@ impl Attempt<'_> {
         let (id, perform) = (&self.context.execution, self.perform);
         wanted.tag(id, perform.phase, &perform.step.name);
         let commands = &self.tools.commands;
-        commands
+        let done = commands
             .run(wanted, expect_exit, id, perform, self.stop.clone())
-            .await
+            .await;
+        if done.status == StepStatus::Interrupted
+            && matches!(perform.phase, Phase::Steps | Phase::Rollback)
+        {
+            // This finds the processes whose parent had already exited.
+            let (id, phase, step) = (id.clone(), perform.phase, perform.step.name.clone());
+            let _ = blocking(move || Ok(command::end_leftovers(&id, phase, &step))).await;
+        }
+        done
     }
 
     /// Runs a command that must succeed, outside the node's sandbox.

@@ -219,10 +219,12 @@ pub(super) fn failure(error: &Error) -> ActionResult {
 fn result_of(output: &Output, expect_exit: &[i32]) -> ActionResult {
     let program = &output.program;
     let (stdout, stderr) = (output.stdout.trim_end(), output.stderr.trim_end());
-    let last_line = stderr.lines().next_back().or(stdout.lines().next_back());
+    let [stdout_end, stderr_end] = output.ends.each_ref().map(Option::as_deref);
+    let streams = [stderr_end.unwrap_or(stderr), stdout_end.unwrap_or(stdout)];
+    let last_line = streams.iter().find_map(|text| text.lines().next_back());
     let excerpt = last_line.map(|line| format!(": {}", cut(line, MAX_EXCERPT_BYTES)));
     let excerpt = excerpt.unwrap_or_default();
-    let result = json!({
+    let mut result = json!({
         "exit": output.exit,
         "signal": output.signal,
         "stdout": stdout,
@@ -230,6 +232,13 @@ fn result_of(output: &Output, expect_exit: &[i32]) -> ActionResult {
         "dropped_bytes": output.dropped_bytes,
     });
     let (status, ending) = match (output.was_stopped, output.exit) {
+        (true, _) if !output.survivors.is_empty() => (
+            StepStatus::Interrupted,
+            format!(
+                "was terminated, but its child processes {:?} belong to another user and remain{excerpt}",
+                output.survivors
+            ),
+        ),
         (true, _) => (
             StepStatus::Interrupted,
             format!("and its child processes were terminated{excerpt}"),
@@ -249,6 +258,11 @@ fn result_of(output: &Output, expect_exit: &[i32]) -> ActionResult {
             (StepStatus::Failed, ending)
         }
     };
+    for (name, end) in [("stdout_end", stdout_end), ("stderr_end", stderr_end)] {
+        if end.is_some() && (status != StepStatus::Success || output.dropped_bytes > 0) {
+            result[name] = end.into();
+        }
+    }
     ActionResult::new(status, result, format!("`{program}` {ending}"))
 }
 
@@ -261,7 +275,7 @@ pub struct Leftover {
     pub step: String,
 }
 
-/// Kills the remaining processes of a step that was running when the node died, and returns them.
+/// Kills the remaining processes of a step that was interrupted, and returns them.
 /// Recovery calls this before it does anything else for the run.
 pub fn end_leftovers(execution: &ExecutionId, phase: Phase, step: &str) -> Vec<Leftover> {
     let tag = tag_of(phase, step);

@@ -55,6 +55,7 @@ pub(crate) enum State {
         from: PathBuf,
         to: PathBuf,
     },
+    Rejected(Box<revert::Rejected>),
 }
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &PathStep) -> Tried {
@@ -342,6 +343,7 @@ pub(super) async fn set(attempt: &Attempt<'_>, state: State) -> Result<bool, Act
         State::Absent { path, content } => create::remove(&path, content, protected),
         State::Link { path, from, to } => create::set_link(&path, from, to, protected),
         State::Moved { from, to } => rename(&from, &to, protected),
+        State::Rejected(rejected) => rejected.put_back(protected),
     })
     .await
 }

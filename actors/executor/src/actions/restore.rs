@@ -1,9 +1,9 @@
 //! `restore`: undoes changes to a service from its snapshots. No file content enters its result or
-//! the journal: the rejected version is renamed, and the rollback renames it back.
+//! the journal: the rejected version is kept in the data directory, also for the rollback.
 
 use super::attempt::blocking;
 use super::service::config_test;
-use super::{Attempt, Tools, Tried, now, path, text, undo};
+use super::{Attempt, Context, Tools, Tried, now, path, text, undo};
 use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::run::ActionResult;
 use hale_host::facts::restore::reverts;
@@ -11,6 +11,7 @@ use hale_host::known_good::Revert;
 use hale_model::change::Part;
 use hale_model::{Digest, ServiceName, StepStatus, Timestamp};
 use hale_playbooks::Env;
+use hale_playbooks::facts::FACTS;
 use hale_playbooks::steps::restore::RestoreStep;
 use hale_playbooks::steps::service::{ServiceOperation, ServiceStep};
 use serde::{Deserialize, Serialize};
@@ -25,23 +26,38 @@ pub(crate) struct State {
 }
 
 pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
-    let (service, reverts) = Box::pin(select(attempt.tools, step, attempt.env)).await?;
-    let known = attempt.tools.clients.known_good.rejections(&service);
-    let mut rejected = vec![];
+    let (name, env) = (&attempt.perform.step.name, attempt.env);
+    let (service, reverts) =
+        Box::pin(select(attempt.tools, attempt.context, name, step, env)).await?;
+    attempt
+        .remember(undo::State::Restoring(reverts.clone()))
+        .await?;
+    let state = |fingerprint, rejected_at| State {
+        service: service.clone(),
+        fingerprint,
+        rejected_at,
+    };
     // Directories and permissions come first, because the files may need them.
     for revert in reverts.iter().rev() {
-        rejected.extend(Box::pin(path::revert::apply(attempt, &service, revert)).await?);
-        let state = |rejected_at| {
-            let (service, fingerprint) = (service.clone(), revert.fingerprint);
-            undo::State::Rejection(State {
-                service,
-                fingerprint,
-                rejected_at,
-            })
-        };
-        let previous = state(known.get(&revert.fingerprint).copied());
-        attempt.change(previous, state(Some(now()))).await?;
+        Box::pin(path::revert::apply(attempt, &service, revert)).await?;
+        // A rollback leaves this, so that the next plan goes further back.
+        set(attempt, state(revert.attempt(), Some(now()))).await?;
     }
+    let known = attempt.tools.clients.known_good.rejections(&service);
+    let signatures = env
+        .get(FACTS)
+        .and_then(|all| Vec::<Digest>::deserialize(&all["restore"]["signatures"]).ok());
+    for key in reverts
+        .iter()
+        .map(|revert| revert.fingerprint)
+        .chain(signatures.unwrap_or_default())
+        .collect::<Vec<_>>()
+    {
+        let [previous, wanted] = [known.get(&key).copied(), Some(now())]
+            .map(|at| undo::State::Rejection(state(key, at)));
+        attempt.change(previous, wanted).await?;
+    }
+    let rejected = path::revert::copies(attempt);
     // The test takes its options from the unit, which systemd has not read again yet.
     let has = |part| reverts.iter().any(|revert| revert.part == part);
     if has(Part::Configuration) && !has(Part::Definition) {
@@ -59,6 +75,8 @@ pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
 /// Returns the reverts that a step names, if their files are still as they were when it was planned.
 pub(super) async fn select(
     tools: &Tools,
+    context: &Context,
+    name: &str,
     step: &RestoreStep,
     env: &Env,
 ) -> Result<(ServiceName, Vec<Revert>), ActionError> {
@@ -72,7 +90,19 @@ pub(super) async fn select(
     let actions = serde_json::from_value::<Vec<String>>(step.actions.render(env)?).ok();
     let actions = actions.filter(|actions| !actions.is_empty());
     let actions = actions.ok_or_else(|| Invalid("`actions` lists nothing to restore".into()))?;
-    let (possible, version) = (reverts(&facts, &service).await?, text(&step.version, env)?);
+    let version = text(&step.version, env)?;
+    let begun = context
+        .undo
+        .of_step(name)
+        .into_iter()
+        .find_map(|state| match state {
+            undo::State::Restoring(all) if Revert::version_of(&all) == version => Some(all),
+            _ => None,
+        });
+    let possible = match begun {
+        Some(all) => all,
+        None => reverts(&facts, &service).await?,
+    };
     let find = |action: &String| {
         possible
             .iter()
@@ -99,7 +129,7 @@ async fn validate(attempt: &Attempt<'_>) -> Result<(), ActionError> {
         Ok(tested) if tested.status != StepStatus::Success || tested.result["valid"] == false => {
             attempt.restore(&attempt.perform.step.name).await?;
             Err(Failed(format!(
-                "the known good version fails too: {}",
+                "the earlier version fails too: {}",
                 tested.message
             )))
         }

@@ -250,7 +250,10 @@ impl Tools {
                 resolved.targets.rules.insert(ANY_MATCH.into(), rule);
             }
             Subject::Snapshot(restore) => {
-                let (_, reverts) = Box::pin(super::restore::select(self, restore, env)).await?;
+                let (_, reverts) = Box::pin(super::restore::select(
+                    self, context, &step.name, restore, env,
+                ))
+                .await?;
                 let paths = reverts.into_iter().map(|revert| revert.path);
                 resolved.files = paths.map(|path| (path, Timestamp::default())).collect();
             }

@@ -26,6 +26,8 @@ pub(crate) enum State {
     Redis(redis_command::State),
     Running(running_state::State),
     Rejection(restore::State),
+    /// The plan of a restore that has begun. After a crash, the files no longer show it.
+    Restoring(Vec<hale_host::known_good::Revert>),
 }
 
 /// The state before a step changed it.
@@ -126,6 +128,7 @@ impl Attempt<'_> {
             State::Mysql(state) => mysql_query::set(self, state).await,
             State::Running(state) => running_state::set(self, state).await,
             State::Rejection(state) => restore::set(self, state).await,
+            State::Restoring(_) => Ok(false),
             State::Redis(state) => redis_command::set(self, state).await,
         }
     }

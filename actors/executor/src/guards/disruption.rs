@@ -1,7 +1,7 @@
 //! The guards on every start, restart, stop and kill: they protect work that is in progress.
 
 use super::subject::Subject;
-use super::{Answer, Guards, Reading, Verdict, operator_activity, runner};
+use super::{Answer, Guards, Reading, Verdict, approval, operator_activity, runner};
 use hale_host::ReadError;
 use hale_host::work::hazard::{self, Hazard};
 use hale_host::work::{self, packages};
@@ -41,6 +41,9 @@ impl Guards<'_> {
         }
         if !matches!(effect, Effect::Start(_)) {
             self.require_proven_check(subject).await?;
+        }
+        if self.is_unattended() && subject.chosen.is_none() {
+            self.apply(name, "shares its network", shared_network(subject).await)?;
         }
         Ok(())
     }
@@ -102,6 +105,33 @@ impl Guards<'_> {
             None => Answer::Clear,
         }
     }
+}
+
+/// A container gets a new network at each start, and those that share it stay in the old one.
+async fn shared_network(subject: &Subject) -> Reading {
+    let Some(container) = subject.container().await? else {
+        return Ok(None);
+    };
+    let guests = Vec::from_iter(
+        container
+            .guests()
+            .await?
+            .into_iter()
+            .map(|guest| guest.name),
+    );
+    let why = format!(
+        "{} shares its network with {}, which must be restarted too",
+        container.name,
+        guests.join(", ")
+    );
+    Ok((!guests.is_empty()).then(|| {
+        approval(
+            "shared_network",
+            why,
+            "a network of its own",
+            "approve the plan",
+        )
+    }))
 }
 
 async fn hazard(subject: &Subject, restarts: bool) -> Reading {

@@ -5,6 +5,7 @@ use super::subject::Subject;
 use super::{Checks, Guards, Reading, Verdict, approval};
 use crate::actions::now;
 use hale_host::ReadError;
+use hale_host::container::Health;
 use hale_host::facts::{Facts, cause, health};
 use hale_playbooks::effects::Effect;
 use hale_playbooks::language::Impact;
@@ -105,9 +106,11 @@ impl Guards<'_> {
 
     async fn unproven_check(&self, subject: &Subject) -> Reading {
         let checks = self.failing_checks(subject).await;
-        if checks.is_none_or(|checks| checks.passed_at.is_some()) {
-            return Ok(None);
-        }
+        let unproven = match (checks, subject.container().await?) {
+            (Some(checks), _) if checks.passed_at.is_none() => health::addresses(&subject.config),
+            (None, Some(c)) if c.health == Health::Unhealthy && !c.has_passed => [c.id].into(),
+            _ => return Ok(None),
+        };
         // A crash is its own evidence, even if it leaves processes behind.
         let status = self.status(subject).await?;
         if !status.is_some_and(|s| matches!(s.unit.get("ActiveState"), "" | "active" | "reloading"))
@@ -115,9 +118,7 @@ impl Guards<'_> {
             return Ok(None);
         }
         let snapshot = self.facts_about(subject).known_good()?;
-        if snapshot
-            .is_some_and(|known| health::addresses(&subject.config).is_subset(&known.passed_checks))
-        {
+        if snapshot.is_some_and(|known| unproven.is_subset(&known.passed_checks)) {
             return Ok(None);
         }
         let why = format!(

@@ -227,8 +227,8 @@ impl Guards<'_> {
         })
     }
 
-    /// Returns whether a step is a change that names a path at or below a mount point.
-    fn changes_below(&self, step: &Step, point: &Path) -> bool {
+    /// Returns whether a step is a change that names a path at or below another.
+    pub(super) fn changes_below(&self, step: &Step, point: &Path) -> bool {
         let is_below = |value: &Value| {
             let text = value.as_str().unwrap_or_default();
             let mut words = text.split([' ', '=', '"', '\'', ';']).chain([text]);

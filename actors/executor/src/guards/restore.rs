@@ -1,11 +1,12 @@
 //! Which restores need approval, whichever playbook has the step. `docs/restores.md` has the table.
 
-use super::{Guards, gate, withdrawal_gate};
+use super::{Guards, Reading, Verdict, gate, withdrawal_gate};
 use hale_model::Gate;
-use hale_playbooks::Step;
 use hale_playbooks::facts::FACTS;
 use hale_playbooks::steps::Subject;
+use hale_playbooks::{Remedy, Step};
 use serde_json::Value;
+use std::path::Path;
 
 /// The setting with which a service allows unattended reverts.
 pub const AUTO_REVERT: &str = "auto_revert";
@@ -26,6 +27,46 @@ impl Guards<'_> {
         }
         let status = self.status(own).await;
         matches!(status, Ok(Some(status)) if !status.startup.is_starting())
+    }
+
+    /// Applies the hazards of a restore to other steps that rewrite the broken file, such as a copy
+    /// of its backup.
+    pub(super) async fn rewrite_hazard(&self, steps: &[&Step]) -> Reading {
+        let mut tied = self
+            .intent
+            .incident
+            .changes
+            .iter()
+            .filter(|c| c.evidence.is_some());
+        if !tied.any(|c| {
+            steps
+                .iter()
+                .any(|step| self.changes_below(step, Path::new(&c.subject)))
+        }) {
+            return Ok(None);
+        }
+        let facts = self.facts_about(&self.own());
+        let hazard = facts
+            .restore()
+            .await?
+            .and_then(|restore| restore.hazard.as_deref());
+        Ok(hazard.map(hazard_gate).map(Verdict::NeedsApproval))
+    }
+
+    /// Refuses a general restart with a change that has broken the service before.
+    pub(super) async fn returned_change(&self) -> Reading {
+        let mut changes = self.intent.incident.changes.iter();
+        let tied = changes.find(|change| change.evidence.is_some());
+        let Some(change) = tied.filter(|_| self.playbook.remedy == Remedy::GenericRestart) else {
+            return Ok(None);
+        };
+        let facts = self.facts_about(&self.own());
+        let has_returned = facts
+            .restore()
+            .await?
+            .is_some_and(|restore| restore.has_returned);
+        let why = format!("a restart would not undo the change of {}", change.subject);
+        Ok(has_returned.then_some(Verdict::Refused(why)))
     }
 
     pub(super) fn restore_gate(&self, steps: &[&Step], may_reverse: bool) -> Option<Gate> {
@@ -50,8 +91,21 @@ impl Guards<'_> {
     }
 }
 
+fn hazard_gate(hazard: &str) -> Gate {
+    let flip = "correct the file yourself, or read `hale changes` and approve the plan";
+    gate(
+        "restore",
+        hazard.into(),
+        "a restore that undoes only the fault",
+        flip,
+    )
+}
+
 /// Judges a restore of `version` by `facts.restore`.
 fn objection(fact: &Value, version: &str, auto_revert: bool, may_reverse: bool) -> Option<Gate> {
+    if let Some(hazard) = fact["hazard"].as_str() {
+        return Some(hazard_gate(hazard));
+    }
     let doubt = match fact["doubt"].as_str() {
         _ if fact["version"] != version => Some("nothing ties these changes to the fault"),
         _ if fact["has_returned"] == true => Some("the change has returned after a restore"),
@@ -105,6 +159,7 @@ mod tests {
                 ["withdrawal", "withdrawal", ""],
             ),
             ("doubt", json!("it passed"), ["restore"; 3]),
+            ("hazard", json!("a credential"), ["restore"; 3]),
             ("has_returned", json!(true), ["restore"; 3]),
             ("version", json!("other"), ["restore"; 3]),
         ] {

@@ -183,8 +183,12 @@ impl Guards<'_> {
         };
         // A job is activating for as long as it runs; a kill of one of its processes is no restart.
         let is_part_of_job = unit.is_job() && subject.chosen.is_some();
+        let is_stopping = subject
+            .container()
+            .await?
+            .is_some_and(|c| c.state == hale_host::container::State::Stopping);
         let startup = Startup {
-            is_in_transition: unit.is_in_transition() && !is_part_of_job,
+            is_in_transition: is_stopping || unit.is_in_transition() && !is_part_of_job,
             age: Some(oldest.elapsed()),
             unhealthy_for: Some(self.unhealthy_for(subject, checks)),
         };

@@ -3,10 +3,10 @@
 use super::{Guards, runner};
 use crate::actions::process;
 use hale_host::belonging::{self, PidFile};
-use hale_host::container::Reference;
+use hale_host::container::{Container, Engine, Reference};
 use hale_host::proc::{self, Process, net};
 use hale_host::unit::state;
-use hale_host::{Properties, ReadError, facts, systemd, work};
+use hale_host::{Optional, Properties, ReadError, facts, systemd, work};
 use hale_model::ServiceName;
 use hale_playbooks::effects::Target;
 use serde_json::Value;
@@ -71,6 +71,14 @@ impl Subject {
         work::scan("its processes", move || subject.service_pids()).await
     }
 
+    /// Returns its container, if it has one.
+    pub(super) async fn container(&self) -> Result<Option<Container>, ReadError> {
+        match Reference::of(&self.config) {
+            Some(reference) => reference.inspect().await.optional(),
+            None => Ok(None),
+        }
+    }
+
     /// Returns the processes that the step acts on.
     pub(super) async fn affected_pids(&self) -> Result<Vec<i32>, ReadError> {
         match &self.chosen {
@@ -103,7 +111,8 @@ impl Guards<'_> {
         let chosen = match target {
             Target::Unit(unit) => return Ok(self.of_unit(unit)),
             Target::Service => return Ok(self.own()),
-            Target::Supervised(_, name) | Target::Container(_, name) => {
+            Target::Container(program, name) => return Ok(self.of_container(program, name)),
+            Target::Supervised(_, name) => {
                 return Ok(Subject {
                     name: name.clone(),
                     unit: None,
@@ -158,6 +167,21 @@ impl Guards<'_> {
             config,
             chosen: None,
         }
+    }
+
+    /// A container belongs to the service that names it, or else to the incident's.
+    fn of_container(&self, program: &str, name: &str) -> Subject {
+        let services = self.intent.plan.service.iter().chain(self.services.keys());
+        let mut all = services.map(|service| self.of_service(service));
+        let owner = all.find(|subject| subject.config.text("container") == Some(name));
+        let mut subject = owner.unwrap_or_else(|| self.own());
+        (subject.name, subject.unit) = (name.to_owned(), None);
+        if let Some(engine) = Engine::named(program.trim_start_matches("/usr/bin/")) {
+            let settings = &mut subject.config.settings;
+            settings.insert("container".into(), name.into());
+            settings.insert("container_engine".into(), engine.as_str().into());
+        }
+        subject
     }
 
     /// A timer or socket belongs to the service whose unit has the same stem.

@@ -167,6 +167,12 @@ impl Guards<'_> {
             (Effect::Resume(_), Target::Container(_, name)) => {
                 Ok(Some(format!("the container {name} is paused")))
             }
+            // A kill would cut short a shutdown that is in progress.
+            (Effect::Stop(_), _) if is_first => {
+                let running = subject.container().await?.filter(|c| c.pid > 0);
+                Ok(running
+                    .and_then(|c| Some(format!("the container {} {}", c.name, c.withdrawal()?))))
+            }
             (Effect::Stop(_) | Effect::Resume(_), _) => Ok(None),
             (_, Target::Container(engine, name)) => self.stopped_container(engine, name).await,
             (_, Target::Supervised(command, name)) => self.stopped_program(command, name).await,

@@ -1,7 +1,7 @@
 //! Reads Docker through its socket, and only while the daemon serves it. systemd starts the daemon
 //! for any other connection, even for one that arrives while it shuts down.
 
-use super::state::{orchestrator, text};
+use super::state::{network_of, orchestrator, text};
 use super::{Container, Engine, MAX_LISTED, MAX_RESPONSE_BYTES, State, not_found, now};
 use crate::facts::blocking;
 use crate::proc::{self, net};
@@ -103,7 +103,8 @@ fn json(bytes: &[u8]) -> Result<Value, ReadError> {
 pub(super) async fn inspect(name: &str) -> Result<Container, ReadError> {
     let inspected = json(&get(&format!("/containers/{name}/json")).await?)?;
     let status = text(&inspected["State"]["Status"]).map(State::parse);
-    let beside = text(&inspected["HostnamePath"]).filter(|_| status == Some(State::Exited));
+    let beside = text(&inspected["HostnamePath"])
+        .filter(|_| matches!(status, Some(State::Exited | State::Running)));
     let is_requested = match beside.zip(text(&inspected["Id"])) {
         Some((file, id)) => {
             let (file, id) = (file.to_owned(), id.to_owned());
@@ -132,11 +133,24 @@ pub(super) async fn running() -> Result<Vec<Container>, ReadError> {
     let listed = listed.as_array().into_iter().flatten();
     let unowned = listed.filter(|entry| orchestrator(&entry["Labels"]).is_none());
     let ids: Vec<&str> = unowned.filter_map(|entry| text(&entry["Id"])).collect();
+    inspect_each(&ids).await
+}
+
+async fn inspect_each(ids: &[&str]) -> Result<Vec<Container>, ReadError> {
     let mut containers = vec![];
-    for id in ids.into_iter().take(MAX_LISTED) {
+    for id in ids.iter().take(MAX_LISTED) {
         containers.extend(Box::pin(inspect(id)).await.optional()?);
     }
     Ok(containers)
+}
+
+/// Returns the running containers that use another container's network.
+pub(super) async fn guests() -> Result<Vec<Container>, ReadError> {
+    let listed = json(&get("/containers/json").await?)?;
+    let listed = listed.as_array().into_iter().flatten();
+    let guests = listed.filter(|entry| network_of(entry).is_some());
+    let ids: Vec<&str> = guests.filter_map(|entry| text(&entry["Id"])).collect();
+    inspect_each(&ids).await
 }
 
 pub(super) async fn log(container: &Container, max_lines: usize) -> Result<String, ReadError> {

@@ -16,6 +16,11 @@ const FAULTS: [i64; 5] = [132, 134, 135, 136, 139];
 const START_PERIOD: Duration = Duration::from_secs(10);
 /// Podman has no state for a pending restart. After this time, its policy has failed to start it.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time for the shutdown of a container that declares none.
+const DEFAULT_STOP_TIMEOUT_SECONDS: i64 = 30;
+/// The engines' defaults for a health check.
+const DEFAULT_RETRIES: u64 = 3;
+const DEFAULT_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_OUTPUT_CHARS: usize = 200;
 /// The length of the IDs that the engines print.
 const SHORT_ID_BYTES: usize = 12;
@@ -80,8 +85,19 @@ pub struct Container {
     pub was_oom_killed: bool,
     /// Whether it is down because its engine was asked to stop or kill it.
     pub was_stopped: bool,
-    /// Whether it has exited, and its engine does not show whether that was requested.
+    /// Whether it has exited, and its engine does not show whether that was requested; or it runs,
+    /// and its engine has sent it a signal.
     pub may_be_stopped: bool,
+    /// How long its shutdown may take: the time that it declares, or else 30. -1 is no limit.
+    pub stop_timeout_seconds: i64,
+    /// The running containers that share its network and can be restarted after it.
+    pub sidecars: Vec<String>,
+    /// The container whose network it uses.
+    #[serde(skip)]
+    pub network_of: Option<String>,
+    /// Whether one of the recent results of its own health check is a pass.
+    #[serde(skip)]
+    pub has_passed: bool,
     /// Its restart policy: `no`, `on-failure`, `always` or `unless-stopped`.
     pub restart_policy: String,
     /// How often that policy has restarted it since it was last started on request.
@@ -169,11 +185,18 @@ impl Container {
             json_log: log_path.map(PathBuf::from),
             ports: published_ports(inspected),
             definition: Definition::parse(inspected),
+            stop_timeout_seconds: config["StopTimeout"]
+                .as_i64()
+                .unwrap_or(DEFAULT_STOP_TIMEOUT_SECONDS),
+            network_of: network_of(inspected).map(str::to_owned),
             has_terminal: config["Tty"] == true,
             ..Self::default()
         };
         match container.state {
-            State::Running => container.read_health(state, now),
+            State::Running => {
+                container.may_be_stopped = engine == Engine::Docker && is_requested == Some(true);
+                container.read_health(state, &config["Healthcheck"], now);
+            }
             State::Exited | State::Restarting => {
                 container.was_oom_killed = state["OOMKilled"] == true;
                 let max_restarts = policy["MaximumRetryCount"].as_u64().filter(|n| *n > 0);
@@ -192,16 +215,35 @@ impl Container {
         Some(container)
     }
 
-    fn read_health(&mut self, state: &Value, now: Timestamp) {
+    fn read_health(&mut self, state: &Value, check: &Value, now: Timestamp) {
         self.uptime_seconds = now.since(self.started_at).as_secs();
         // Podman 3 has the second name.
         let health = state.get("Health").unwrap_or(&state["Healthcheck"]);
+        let mut results = health["Log"].as_array().into_iter().flatten();
+        self.has_passed =
+            health["Status"] == "healthy" || results.any(|result| result["ExitCode"] == 0);
+        let setting = |name: &str| check[name].as_u64().filter(|value| *value > 0);
+        let failures = health["FailingStreak"].as_u64().unwrap_or(0);
+        let has_failed = failures >= setting("Retries").unwrap_or(DEFAULT_RETRIES);
         self.health = match text(&health["Status"]) {
-            Some("starting") => Health::Starting,
             Some("healthy") => Health::Healthy,
-            Some("unhealthy") => Health::Unhealthy,
+            Some("unhealthy") if has_failed => Health::Unhealthy,
+            // Docker also reports this after it has suspended the checks, as for a pause.
+            Some("unhealthy") if self.has_passed => Health::Healthy,
+            Some("unhealthy" | "starting") => Health::Starting,
             _ => Health::None,
         };
+        // Docker has no state for a stop in progress, and records any signal as a request. A
+        // failure that outlasts the stop timeout is therefore reported after all.
+        let interval = setting("Interval").map_or(DEFAULT_CHECK_INTERVAL, Duration::from_nanos);
+        let failing_seconds = interval.as_secs_f64() * failures.saturating_sub(1) as f64;
+        if self.may_be_stopped
+            && failures > 0
+            && failing_seconds <= self.stop_timeout_seconds as f64
+        {
+            (self.state, self.health) = (State::Stopping, Health::None);
+            self.may_be_stopped = false;
+        }
         let last = health["Log"].as_array().and_then(|log| log.last());
         let output = last.and_then(|last| text(&last["Output"])).map(excerpt);
         self.health_output = output.filter(|o| self.health == Health::Unhealthy && !o.is_empty());
@@ -275,6 +317,9 @@ impl Container {
             State::Exited if self.was_stopped => Some("was stopped on request"),
             State::Exited if is_clean => Some("was shut down cleanly"),
             State::Exited if self.may_be_stopped => Some("may have been stopped on request"),
+            State::Running if self.may_be_stopped => {
+                Some("was asked to stop, or was sent another signal")
+            }
             State::Exited | State::Running | State::Restarting => None,
         }
     }
@@ -311,6 +356,10 @@ pub(super) fn orchestrator(labels: &Value) -> Option<&'static str> {
     let mut all = ORCHESTRATORS.iter();
     let found = all.find(|(label, _)| labels.get(*label).is_some());
     found.map(|(_, name)| *name)
+}
+
+pub(super) fn network_of(container: &Value) -> Option<&str> {
+    text(&container["HostConfig"]["NetworkMode"])?.strip_prefix("container:")
 }
 
 fn owner(inspected: &Value) -> Option<String> {

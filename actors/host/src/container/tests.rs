@@ -185,3 +185,34 @@ async fn a_name_that_no_container_can_have_reaches_no_engine() {
         assert!(matches!(result, Err(ReadError::Malformed(_))), "{result:?}");
     }
 }
+
+#[test]
+fn a_container_is_unhealthy_only_if_its_checks_have_failed() {
+    let after_pause = [
+        ("/State/Health/FailingStreak", json!(0)),
+        ("/State/Health/Log", json!([{"ExitCode": 0}])),
+    ];
+    assert!(parse(UNHEALTHY, None, &after_pause).is_up());
+    let wrong = parse(
+        UNHEALTHY,
+        None,
+        &[("/State/Health/Log", json!([{"ExitCode": 127}]))],
+    );
+    assert!(wrong.health == Health::Unhealthy && !wrong.has_passed);
+}
+
+#[test]
+fn a_stop_request_withdraws_a_running_container_but_hides_no_lasting_failure() {
+    for (failures, expected) in [
+        (1, (State::Stopping, Health::None)),
+        (500, (State::Running, Health::Unhealthy)),
+    ] {
+        let shop = parse(
+            UNHEALTHY,
+            Some(true),
+            &[("/State/Health/FailingStreak", json!(failures))],
+        );
+        assert_eq!((shop.state, shop.health), expected);
+        assert!(shop.withdrawal().is_some());
+    }
+}

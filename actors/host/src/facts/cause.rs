@@ -201,7 +201,18 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
     let edits = Box::pin(edits::read(facts, &mut evidence)).await?;
     Box::pin(servers::examine(facts, &mut evidence)).await;
     edits::apply(&mut evidence, edits);
-    Ok(Some(attempts::conclude(evidence)))
+    let (mut cause, mask) = (
+        attempts::conclude(evidence),
+        crate::known_good::mask(facts).await,
+    );
+    // A parser may take a part of a password for a host or for a relative path.
+    let quoted = (cause.evidence.iter_mut())
+        .chain(&mut cause.peer)
+        .chain(cause.path.iter_mut().filter(|path| !path.starts_with('/')));
+    for text in quoted.chain([&mut cause.summary]) {
+        *text = mask.apply(text);
+    }
+    Ok(Some(cause))
 }
 
 /// Collects the other facts. The log is read after the health check, which may cause an error in it.

@@ -38,7 +38,7 @@ static STACK_FRAME: Pattern = Pattern::new(r#"^\s+(at |File "|from |\.\.\. |[\^~
 pub struct Log {
     /// The last 15 lines, oldest first, without stack frames and lines about clients' requests.
     pub lines: Vec<String>,
-    /// All lines of the period, oldest first.
+    /// All lines of the period, oldest first. They are not masked, so that they can be diagnosed.
     #[serde(skip)]
     pub(super) all: Vec<Line>,
     /// The stack frames of the period.
@@ -131,13 +131,12 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
         all.extend(clean(reported_lines(target)));
     }
     let mask = crate::known_good::mask(facts).await;
-    for line in &mut all {
-        line.text = mask.apply(&line.text);
-    }
     all.sort_by_key(|line| line.at);
     let published = all.iter().filter(|line| line.author != Author::Client);
     let latest = published.rev().take(MAX_PUBLISHED_LINES);
-    let mut lines: Vec<String> = latest.map(|line| excerpt(&line.text)).collect();
+    let mut lines: Vec<String> = latest
+        .map(|line| excerpt(&mask.apply(&line.text)))
+        .collect();
     lines.reverse();
     Ok(Log { lines, all, frames })
 }

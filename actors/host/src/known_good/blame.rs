@@ -104,6 +104,9 @@ pub async fn annotate(facts: &Facts, changes: &mut [Change]) {
         };
         let tied = restore.tied.iter().find(is_same);
         change.evidence = tied.and_then(|tied| tied.evidence.clone());
+        if let Some(tied) = tied {
+            change.diff.clone_from(&tied.diff);
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use super::adopt::{self, Loads};
 use super::compare::{self, Difference};
 use super::running::{MAX_ADDRESSES, Running, identity};
 use super::scan::Scan;
+use super::store::edits;
 use super::{Snapshot, Store, now, places, sources, versions};
 use crate::ReadError;
 use crate::belonging::account_of;
@@ -12,6 +13,7 @@ use crate::proc::{self, mounts};
 use hale_model::change::{Change, Part};
 use hale_model::pattern::Pattern;
 use hale_model::{ServiceName, Timestamp};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// How long before and after a reload a server's complaint counts against it.
@@ -26,6 +28,8 @@ static COMPLAINT: Pattern = Pattern::new(
 pub(super) struct Capture {
     pub(super) scan: Scan,
     pub(super) differences: Vec<Difference>,
+    /// The edited files. After [`Self::settle`], only those that the service has not loaded.
+    pub(super) edits: Vec<(PathBuf, edits::Version)>,
 }
 
 impl Capture {
@@ -61,7 +65,12 @@ impl Capture {
         let other = (old.sources != found.sources).then(|| Scan::of(&old.sources));
         let differences =
             compare::with_scan(store, service, old, other.as_ref().unwrap_or(&scan), &table);
-        Ok(Self { scan, differences })
+        let edits = edits::edited(&scan, old);
+        Ok(Self {
+            scan,
+            differences,
+            edits,
+        })
     }
 
     /// Makes `scan.state` the successor of `old`. Returns the good and the remaining changes.
@@ -73,6 +82,8 @@ impl Capture {
     ) -> [Vec<Change>; 2] {
         let all = std::mem::take(&mut self.differences).into_iter();
         let (good, pending): (Vec<_>, Vec<_>) = all.partition(|d| loads.cover(old, d));
+        self.edits
+            .retain(|(path, _)| pending.iter().any(|(other, _)| other == path));
         let (next, load) = (&mut self.scan.state, loads.start.max(loads.reload));
         next.started_at = loads.start.unwrap_or(old.started_at);
         next.loaded_at = load.unwrap_or(old.loaded_at);

@@ -4,11 +4,13 @@
 //! values whose shape is known to be harmless. [`Mask`] removes the others from text that quotes them.
 
 mod line;
+mod parts;
 mod shapes;
 #[cfg(test)]
 mod tests;
 
-pub(super) use line::lines;
+pub(super) use line::{Line, lines};
+pub(super) use shapes::words;
 
 use super::scan::Scan;
 use super::sources::Role;
@@ -19,9 +21,11 @@ use hale_model::ServiceName;
 use hale_model::change::Part;
 use hale_model::redact::{self, MASK};
 use hale_model::sync::lock;
+use parts::Parts;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -58,6 +62,19 @@ pub(super) fn is_key_file(path: &Path) -> bool {
 pub struct Mask {
     /// Texts and their replacements, longest first.
     replacements: BTreeMap<(Reverse<usize>, String), String>,
+    parts: Parts,
+}
+
+/// Replaces the ranges of a text that may quote a secret.
+fn replace(text: &str, ranges: impl IntoIterator<Item = Range<usize>>, shown: &str) -> String {
+    let (mut masked, mut end) = (String::new(), 0);
+    for range in ranges {
+        if !parts::is_word_in_path(text, &range) {
+            masked.extend([&text[end..range.start], shown]);
+            end = range.end;
+        }
+    }
+    masked + &text[end..]
 }
 
 impl Mask {
@@ -66,10 +83,13 @@ impl Mask {
         let mut text = text.to_owned();
         for ((_, secret), shown) in &self.replacements {
             if text.contains(secret) {
-                text = text.replace(secret, shown);
+                let found = text
+                    .match_indices(secret)
+                    .map(|(at, _)| at..at + secret.len());
+                text = replace(&text, found, shown);
             }
         }
-        text
+        replace(&text, self.parts.find(&text), MASK)
     }
 
     /// Masks every string in a JSON value.
@@ -111,8 +131,21 @@ impl Mask {
                     self.insert(&redacted, line.shown.trim());
                 }
             }
+            // A certificate is long and public, and no parser quotes a part of a key.
+            if !layout::is_key(path) {
+                for (index, secret) in line.secrets(is_key_file).enumerate() {
+                    // A shell takes the second word of an unquoted passphrase for a command.
+                    let is_distinct = match is_code {
+                        true => shapes::is_generated(secret),
+                        false => !shapes::is_word(secret) || index > 0 && original.contains('='),
+                    };
+                    if is_distinct && secret.len() <= MAX_SECRET_BYTES {
+                        self.parts.learn(secret);
+                    }
+                }
+            }
             for value in line.hidden.iter().filter(|v| v.len() >= MIN_SECRET_BYTES) {
-                let is_word = value.len() < 12 && value.chars().all(char::is_alphabetic);
+                let is_word = shapes::is_word(value);
                 if !is_sensitive && (is_code || shapes::is_endpoint(value))
                     || shapes::is_rooted(value)
                     || shapes::is_harmless(value) && !shapes::is_number(value)
@@ -218,6 +251,7 @@ impl Cache {
                     for ((_, secret), shown) in &lock(&cache.mask).replacements {
                         mask.insert(secret, shown);
                     }
+                    mask.parts.inherit(&lock(&cache.mask).parts);
                     *lock(&cache.mask) = Arc::new(mask);
                     *basis = (snapshot.sources.clone(), watch);
                 }

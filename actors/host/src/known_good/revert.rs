@@ -1,12 +1,15 @@
 //! What it takes to undo a change. This only reads; the executor's `restore` step acts.
 
+mod hazard;
+
 use super::scan::Scan;
-use super::{Attributes, Purpose, Snapshot, layout};
+use super::{Attributes, Purpose, Snapshot, Store, layout};
 use crate::account::Names;
 use crate::path::{self, Access, Control, Last, Resolved};
 use crate::proc::mounts;
 use hale_model::change::{Change, Kind, Part, State};
 use hale_model::{Digest, Timestamp};
+use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,7 +20,7 @@ const PACKAGED: [&str; 5] = ["/usr", "/lib", "/lib64", "/bin", "/sbin"];
 const MAX_ENTRIES: usize = 1000;
 
 /// The state to which a path returns.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Goal {
     /// A file with the stored content.
     File(Digest, Attributes),
@@ -32,7 +35,7 @@ pub enum Goal {
 }
 
 /// The undoing of one change.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Revert {
     /// The part of the service.
     pub part: Part,
@@ -46,6 +49,8 @@ pub struct Revert {
     pub description: String,
     /// Identifies the rejected state when it returns. It never leaves the host.
     pub fingerprint: Digest,
+    /// The user of the service.
+    pub account: Option<u32>,
     /// The withdrawal that this would reverse.
     pub(crate) withdrawal: Option<String>,
     /// Identifies both versions by their metadata, which reveals nothing of their content.
@@ -53,8 +58,13 @@ pub struct Revert {
 }
 
 impl Revert {
-    /// Returns how to undo each change, if the snapshots, newest first, allow that. This blocks.
-    pub(crate) fn all(changes: &[Change], snapshots: &[Arc<Snapshot>]) -> Vec<Option<Self>> {
+    /// Returns the ways to undo each change, if the snapshots, newest first, allow that. The first
+    /// undoes only the last edit, and the last returns to a snapshot. This blocks.
+    pub(crate) fn all(
+        changes: &[Change],
+        snapshots: &[Arc<Snapshot>],
+        store: &Store,
+    ) -> Vec<Vec<Self>> {
         let has_additions = changes.iter().any(|change| change.kind == Kind::Added);
         let latest = snapshots.first().filter(|_| has_additions);
         let present = latest
@@ -62,8 +72,49 @@ impl Revert {
             .unwrap_or_default();
         changes
             .iter()
-            .map(|change| Self::of(change, snapshots, &present))
+            .map(|change| {
+                let whole = Self::of(change, snapshots, &present);
+                whole
+                    .map(|whole| whole.in_steps(change, store))
+                    .unwrap_or_default()
+            })
             .collect()
+    }
+
+    /// Precedes a return to the snapshot with a return to each version since.
+    fn in_steps(self, change: &Change, store: &Store) -> Vec<Self> {
+        let is_edit =
+            change.state != State::Good && matches!(self.goal, Goal::File(..) | Goal::Absent);
+        let edits = store
+            .edits(&change.service, &self.path)
+            .into_iter()
+            .filter(|_| is_edit);
+        let mut all = Vec::from_iter(edits.map(|(goal, at)| {
+            let description = describe(&self.path, &goal, at);
+            let version = format!("{description}\0{}", self.version);
+            Self {
+                goal,
+                description,
+                version,
+                ..self.clone()
+            }
+        }));
+        all.retain(|one| one.goal_fingerprint() != one.fingerprint);
+        all.push(self);
+        all
+    }
+
+    /// Identifies this attempt: a return from the current state to the goal.
+    pub fn attempt(&self) -> Digest {
+        Digest::of_parts(&[
+            self.fingerprint.as_bytes(),
+            self.goal_fingerprint().as_bytes(),
+        ])
+    }
+
+    /// Returns whether the path's state is the one that this undoes.
+    pub fn starts_from(&self, state: &Goal) -> bool {
+        fingerprint(&self.path, state) == self.fingerprint
     }
 
     fn of(change: &Change, snapshots: &[Arc<Snapshot>], present: &Snapshot) -> Option<Self> {
@@ -153,6 +204,7 @@ impl Revert {
             version: format!("{description}\0{identity}\0{directories:?}"),
             withdrawal: withdrawal(snapshot, found, &goal),
             fingerprint: fingerprint(&path, &current),
+            account: snapshot.account,
             part,
             path,
             goal,
@@ -279,9 +331,6 @@ fn withdrawal(snapshot: &Snapshot, found: &Resolved, goal: &Goal) -> Option<Stri
         .is_ok_and(|target| target == Path::new("/dev/null"))
     {
         return Some(format!("{name} was masked"));
-    }
-    if matches!(goal, Goal::File(..)) && is_private_key(&path) {
-        return Some(format!("the private key {name} was replaced"));
     }
     if now.is_file() && known.mode & !now.mode() & 0o111 != 0 {
         return Some(format!("an execute bit of {name} was removed"));

@@ -36,7 +36,8 @@ pub struct Snapshot {
     /// How it usually behaves.
     pub habits: Habits,
     /// The addresses of the health checks that have passed, as in `facts.health.address`. An HTTP
-    /// check with further settings is also listed with their digest.
+    /// check with further settings is also listed with their digest, and a container's own check
+    /// by the container's ID.
     pub passed_checks: BTreeSet<String>,
     /// How each file, link and place was found.
     pub origins: BTreeMap<PathBuf, Origin>,

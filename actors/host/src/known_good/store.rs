@@ -2,6 +2,7 @@
 //! full disk only delays the copy that survives a restart.
 
 mod disk;
+pub(super) mod edits;
 mod history;
 mod rejections;
 
@@ -60,7 +61,13 @@ impl Entry {
 
     fn digests(&self) -> BTreeSet<Digest> {
         let files = self.snapshots.iter().flat_map(|(_, s)| s.files.values());
-        files.filter_map(|file| file.content).collect()
+        let edits = self
+            .history
+            .edits
+            .values()
+            .flatten()
+            .map(|edit| edit.content);
+        files.filter_map(|file| file.content).chain(edits).collect()
     }
 
     fn push(&mut self, snapshot: Snapshot) {

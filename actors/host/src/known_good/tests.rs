@@ -87,6 +87,7 @@ impl Host {
         let [good, _] = capture.settle(&old, &running, &loads);
         // The edits that follow are newer than this start, however coarse the file system's clock is.
         capture.scan.state.started_at = Timestamp::from_secs(1);
+        self.store.keep_edits(&shop(), capture.edits);
         self.store
             .adopt(&shop(), capture.scan.state, capture.scan.contents, good);
     }
@@ -252,12 +253,6 @@ fn an_account_gets_no_copy_of_what_it_cannot_read() {
     };
     assert_eq!(copies(Control::default()), (3, 0));
     assert_eq!(copies(Control::of_user(54_321)), (1, 2));
-}
-
-#[test]
-fn a_diff_names_new_line_endings() {
-    let shown = diff::unified(&PathBuf::from("/etc/a.conf"), "port 80\n", "port 80\r\n");
-    assert!(shown.unwrap().ends_with("CRLF line endings"));
 }
 
 #[test]

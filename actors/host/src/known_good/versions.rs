@@ -10,7 +10,19 @@ use std::path::Path;
 
 async fn first_line(tool: Tool, arguments: &[&str]) -> Option<String> {
     let output = Box::pin(tool.run(arguments)).await.ok()?.checked().ok()?;
-    Some(output.stdout.lines().next()?.replace('\t', " "))
+    first_answer(&output.stdout)
+}
+
+/// dpkg lists the diversions of a file before its owner.
+fn first_answer(output: &str) -> Option<String> {
+    let is_diversion =
+        |line: &str| line.starts_with("diversion by ") || line.starts_with("local diversion ");
+    Some(
+        output
+            .lines()
+            .find(|line| !is_diversion(line))?
+            .replace('\t', " "),
+    )
 }
 
 /// Returns the name and version of the package that installed a program.
@@ -95,4 +107,13 @@ pub(super) async fn changes(
 pub(super) fn replaced_at(program: &Path, changes: &[Change]) -> Option<hale_model::Timestamp> {
     let is_it = |c: &&Change| c.part == Part::Release && Path::new(&c.subject) == program;
     changes.iter().find(is_it).map(|change| change.at)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_diversion_is_not_a_package() {
+        let output = "diversion by a from: /bin/x\ndiversion by a to: /bin/x.b\na, b: /bin/x\n";
+        assert_eq!(super::first_answer(output).unwrap(), "a, b: /bin/x");
+    }
 }

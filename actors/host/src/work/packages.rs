@@ -35,8 +35,29 @@ fn is_fresh(file: &Path, now: SystemTime) -> bool {
 /// Returns the command line of a package manager that is running on the host itself.
 pub fn installer() -> Result<Option<String>, ReadError> {
     let mut all = super::commands()?.into_iter();
-    let found = all.find(|(process, line)| installs(line) && proc::is_on_host(process.pid));
+    let found = all.find(|(process, line)| {
+        (installs(line) || is_updater(line) && holds_rpm_lock(process.pid))
+            && proc::is_on_host(process.pid)
+    });
     Ok(found.map(|(_, line)| line))
+}
+
+/// Returns whether a command line is that of an automatic updater. It may sleep for an hour first,
+/// or only download, so its presence alone shows no installation.
+fn is_updater(line: &str) -> bool {
+    let mut names = line
+        .split(' ')
+        .take(3)
+        .filter_map(|word| word.rsplit('/').next());
+    names.any(|name| ["dnf-automatic", "automatic", "yum-cron", "packagekitd"].contains(&name))
+}
+
+/// RPM keeps this file open for a whole transaction.
+fn holds_rpm_lock(pid: i32) -> bool {
+    match proc::of(pid).descriptors() {
+        Ok(all) => all.iter().any(|open| open.target.ends_with(".rpm.lock")),
+        Err(error) => !error.is_absent(),
+    }
 }
 
 /// Returns whether a command line installs, upgrades or removes packages.
@@ -70,7 +91,7 @@ fn installs(line: &str) -> bool {
             let verbs = ["--upgrade", "--freshen", "--install", "--erase"];
             letters.iter().any(|l| w.starts_with(l)) || verbs.contains(&w)
         }),
-        "dnf" | "dnf5" | "microdnf" | "yum" | "tdnf" | "zypper" => has_verb(&[
+        "dnf" | "dnf-3" | "dnf5" | "microdnf" | "yum" | "tdnf" | "zypper" => has_verb(&[
             "install",
             "in",
             "update",
@@ -103,6 +124,17 @@ mod tests {
         assert!(!is_fresh_after(Duration::from_secs(60)));
         assert!(!is_fresh(file.path(), changed - Duration::from_secs(1)));
         assert!(!is_fresh(Path::new("/no/such"), changed));
+    }
+
+    #[test]
+    fn an_automatic_updater_installs_while_it_holds_the_lock() {
+        assert!(is_updater(
+            "/usr/bin/python3 -s /usr/bin/dnf-automatic /etc/dnf/automatic.conf --timer"
+        ));
+        let (directory, own) = (tempfile::tempdir().unwrap(), std::process::id() as i32);
+        assert!(!holds_rpm_lock(own));
+        let _lock = fs::File::create(directory.path().join(".rpm.lock")).unwrap();
+        assert!(holds_rpm_lock(own));
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub enum FleetFault {
     DirectoryStalled(String),
     /// No running node can act on the outside signal with this ID.
     Undelivered(crate::Digest),
+    /// This member's node runs, but its pipeline has stalled.
+    Stalled(HostName),
 }
 
 impl FleetFault {

@@ -34,7 +34,7 @@ rules:
     verbs: [get, list]
   - apiGroups: [argoproj.io, helm.toolkit.fluxcd.io, kustomize.toolkit.fluxcd.io]
     resources: [applications, helmreleases, kustomizations]
-    verbs: [get]
+    verbs: [get, list]
   {{- if .Values.rbac.write }}
   - apiGroups: [""]
     resources: [nodes, persistentvolumeclaims]

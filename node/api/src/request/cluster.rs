@@ -102,6 +102,10 @@ pub struct CreateTokenRequest {
     /// Whether a host may take the name of a member that is dead or stopped. By default, it may.
     #[serde(default = "default_may_replace", skip_serializing_if = "Clone::clone")]
     pub may_replace: bool,
+    /// Whether its hosts may vote although it has `hosts`. Otherwise they vote only while fewer than
+    /// 3 other members may.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_vote: bool,
     /// The operator's name, for the audit log.
     #[schemars(length(min = 1, max = MAX_BY_BYTES))]
     pub by: String,

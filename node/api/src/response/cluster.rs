@@ -295,6 +295,9 @@ pub struct TokenView {
     /// Whether a host may take the name of a member that is dead or stopped.
     #[serde(default)]
     pub may_replace: bool,
+    /// Whether its hosts may vote. Otherwise they vote only while fewer than 3 other members may.
+    #[serde(default)]
+    pub may_vote: bool,
     /// The operator who created the token.
     pub by: String,
     /// The approximate expiry time. The leader's clock is authoritative.

@@ -19,7 +19,7 @@ async fn cluster_requests_reach_the_backend_unchanged() {
     }
     let calls = node.fake.calls.lock().unwrap().join("\n");
     for part in [
-        r#"CreateTokenRequest { ttl_seconds: 3600, uses: 1, hosts: [], may_replace: true, by: "ana" }"#,
+        r#"CreateTokenRequest { ttl_seconds: 3600, uses: 1, hosts: [], may_replace: true, may_vote: false, by: "ana" }"#,
         r#"tok_1 ByRequest { by: "ana" }"#,
         r#"RemoveRequest { by: "ana", reason: "retired" }"#,
         r#"TransferRequest { to: None, by: "ana" }"#,

@@ -356,6 +356,7 @@ pub(crate) fn token() -> TokenView {
         uses_left: 2,
         hosts: vec!["web-*".into()],
         may_replace: true,
+        may_vote: true,
         by: "ana".into(),
         expires_at: at(),
         state: TokenState::Valid,

@@ -54,6 +54,9 @@ pub(crate) struct CreateArgs {
     /// Do not let a host take the name of a dead or stopped member
     #[arg(long)]
     no_replace: bool,
+    /// Let these hosts vote; with --hosts, they otherwise vote only while fewer than 3 others may
+    #[arg(long, requires = "hosts")]
+    may_vote: bool,
     /// Name to record beside the authenticated one [default: your user name]
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
@@ -98,6 +101,7 @@ async fn create(args: CreateArgs, client: &Client, out: &Out) -> Exit {
         uses: args.uses,
         hosts: args.hosts,
         may_replace: !args.no_replace,
+        may_vote: args.may_vote,
         by: operator(args.by),
     };
     if request.lacks_hosts() {
@@ -143,6 +147,7 @@ fn table(tokens: &[TokenView]) -> Table {
         "EXPIRES",
         "BY",
         "REPLACES",
+        "VOTES",
         "HOSTS",
     ])
     .with_flexible_end();
@@ -163,6 +168,7 @@ fn table(tokens: &[TokenView]) -> Table {
             plain(when),
             plain(&t.by),
             plain(if t.may_replace { "yes" } else { "no" }),
+            plain(if t.may_vote { "yes" } else { "no" }),
             match t.hosts.is_empty() {
                 true => plain("*"),
                 false => plain(t.hosts.join(" ")),

@@ -7,7 +7,22 @@ use hale_model::NodeId;
 use hale_model::ledger::{EXPIRE_AFTER, EntryKind, Participation, Refusal, Signed};
 use std::time::Duration;
 
+/// With fewer members that may vote, those whose token granted no vote make up this many voters.
+pub(crate) const MIN_VOTERS: usize = 3;
+
 impl Ledger {
+    /// Returns whether a node joined with a token that granted no vote.
+    pub fn is_reserve(&self, node: &NodeId) -> bool {
+        self.reserves.contains(node)
+    }
+
+    /// Returns whether such nodes may get seats. Dead members count, so an outage opens none.
+    pub fn needs_reserves(&self) -> bool {
+        let may_vote =
+            |node: &&NodeId| !self.is_reserve(node) && self.participation(node).may_vote();
+        self.roster.keys().filter(may_vote).take(MIN_VOTERS).count() < MIN_VOTERS
+    }
+
     /// Returns how a node takes part in the cluster.
     pub fn participation(&self, node: &NodeId) -> Participation {
         self.participations.get(node).copied().unwrap_or_default()

@@ -43,7 +43,7 @@ impl Ledger {
         out.answer = admitted.answer;
         out.entries.extend(admitted.entries);
         out.news.extend(admitted.news);
-        self.spend_token(&token, &mut out);
+        self.spend_token(&token, node, &mut out);
         Ok(out)
     }
 

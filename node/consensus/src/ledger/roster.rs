@@ -48,7 +48,7 @@ impl Ledger {
         self.check_token(token, &host, &entry)?;
         self.check_newcomer(&node, &host)?;
         let mut out = self.register(node, host, entry);
-        self.spend_token(token, &mut out);
+        self.spend_token(token, node, &mut out);
         Ok(out)
     }
 
@@ -141,6 +141,9 @@ impl Ledger {
         self.forget_tags(&node);
         self.forget_signals(&node, &host);
         self.forget_notifications(&node, &host);
+        if self.reserves.remove(&node) {
+            self.touched.insert(Row::Reserve(node));
+        }
         if self.stopped.remove(&node) {
             self.touched.insert(Row::Stopped(node));
         }

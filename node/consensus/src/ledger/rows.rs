@@ -94,6 +94,10 @@ pub enum Row {
     Participation(NodeId),
     /// The terms of a join token.
     TokenTerms(TokenId),
+    /// A join token with host patterns that grants a vote.
+    VotingToken(TokenId),
+    /// A node whose token granted no vote.
+    Reserve(NodeId),
 }
 
 /// An error in encoding or decoding the ledger's state.
@@ -171,6 +175,8 @@ enum Content {
     Trial(Fence, super::rollout::Trial),
     Participation(NodeId, hale_model::ledger::Participation),
     TokenTerms(TokenId, hale_model::ledger::TokenTerms),
+    VotingToken(TokenId),
+    Reserve(NodeId),
 }
 
 impl Ledger {
@@ -239,6 +245,8 @@ impl Ledger {
         names.extend(self.trials.keys().copied().map(Row::Trial));
         names.extend(self.participations.keys().copied().map(Row::Participation));
         names.extend(self.token_terms.keys().cloned().map(Row::TokenTerms));
+        names.extend(self.voting_tokens.iter().cloned().map(Row::VotingToken));
+        names.extend(self.reserves.iter().copied().map(Row::Reserve));
         let with_content = |row: Row| {
             let content = self.content(&row);
             content
@@ -270,6 +278,8 @@ impl Ledger {
                 let terms = self.token_terms.get(t).cloned();
                 terms.map(|terms| Content::TokenTerms(t.clone(), terms))
             }
+            Row::VotingToken(t) => self.voting_tokens.get(t).cloned().map(Content::VotingToken),
+            Row::Reserve(n) => self.reserves.get(n).copied().map(Content::Reserve),
             Row::Removed(n) => self.removed.get(n).map(|at| Content::Removed(*n, *at)),
             Row::Wait(p) => self.waiting.get(p).cloned().map(Content::Wait),
             Row::Budget(b) => self.budgets.get(b).cloned().map(Content::Budget),
@@ -370,6 +380,8 @@ impl Ledger {
                 Content::TokenTerms(id, terms) => {
                     ledger.token_terms.insert(id, terms);
                 }
+                Content::VotingToken(id) => ledger.voting_tokens.extend([id]),
+                Content::Reserve(node) => ledger.reserves.extend([node]),
                 Content::Removed(node, at) => {
                     ledger.removed.insert(node, at);
                 }

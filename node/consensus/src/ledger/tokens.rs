@@ -1,11 +1,11 @@
 //! Creates, uses, revokes and expires join tokens.
 
 use super::{
-    Applied, Ledger, LedgerEvent, RULES_WITH_FLEETS, Row, StoredToken, bad_entry, check, full,
-    limits,
+    Applied, Ledger, LedgerEvent, RULES_WITH_FLEETS, RULES_WITH_RESERVES, Row, StoredToken,
+    bad_entry, check, full, limits,
 };
 use hale_model::ledger::{EntryKind, MAX_HOST_PATTERNS, Refusal, Signed, Token, TokenTerms};
-use hale_model::{HostName, Timestamp, TokenId};
+use hale_model::{HostName, NodeId, Timestamp, TokenId};
 use serde::Deserialize;
 
 impl Ledger {
@@ -22,6 +22,15 @@ impl Ledger {
     /// Returns a token's terms, unless they are the default.
     pub fn token_terms(&self, id: &TokenId) -> Option<&TokenTerms> {
         self.token_terms.get(id)
+    }
+
+    /// Returns whether the nodes that a token admits may vote like any other.
+    pub fn grants_vote(&self, id: &TokenId) -> bool {
+        self.rules() < RULES_WITH_RESERVES
+            || self.voting_tokens.contains(id)
+            || self
+                .token_terms(id)
+                .is_none_or(|terms| terms.hosts.is_empty())
     }
 
     fn known_token(&self, id: &TokenId) -> Result<&Token, Refusal> {
@@ -63,6 +72,11 @@ impl Ledger {
         if terms != TokenTerms::default() {
             self.token_terms.insert(id.clone(), terms);
             self.touched.insert(Row::TokenTerms(id.clone()));
+        }
+        let stated = serde_json::from_slice::<serde_json::Value>(&entry.body).unwrap_or_default();
+        if stated["may_vote"] == true && !self.grants_vote(&id) {
+            self.voting_tokens.insert(id.clone());
+            self.touched.insert(Row::VotingToken(id.clone()));
         }
         let made_for_ms = Some(token.ttl_ms);
         let since = index;
@@ -109,6 +123,9 @@ impl Ledger {
         }
         if self.token_terms.remove(&oldest).is_some() {
             self.touched.insert(Row::TokenTerms(oldest.clone()));
+        }
+        if self.voting_tokens.remove(&oldest) {
+            self.touched.insert(Row::VotingToken(oldest.clone()));
         }
         self.tokens.remove(&oldest);
         self.touched.insert(Row::Token(oldest));
@@ -190,7 +207,11 @@ impl Ledger {
         )))
     }
 
-    pub(super) fn spend_token(&mut self, id: &TokenId, out: &mut Applied) {
+    pub(super) fn spend_token(&mut self, id: &TokenId, node: NodeId, out: &mut Applied) {
+        if !self.grants_vote(id) {
+            self.reserves.insert(node);
+            self.touched.insert(Row::Reserve(node));
+        }
         if let Some(stored) = self.tokens.get_mut(id) {
             stored.token.uses_left = stored.token.uses_left.saturating_sub(1);
             self.emit_token(id, None, out);

@@ -4,6 +4,10 @@
 //! its log, and never deletes the blob of a page that is split or merged just after it was written.
 //! One small page also keeps a whole segment of the log in use. [`SledDir`] syncs blobs and log, and
 //! reclaims their space by replacing the directory with a copy.
+//!
+//! If sled fails to write a blob, it leaves the log's buffer reserved. Every later flush then waits
+//! for ever, including the one in its destructor, and holds a lock that all databases of the process
+//! share. So a database is never used again after a failed write; see [`SledDir::write`].
 
 use hale_model::sync::lock;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -11,7 +15,8 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 const CACHE_BYTES: u64 = 8 << 20;
@@ -24,6 +29,14 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 /// How long to wait for sled's threads, or for an exiting process, to release a database.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How often a flush that takes long is checked for an error that did not wake it.
+const FLUSH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Held from a write until its flush has ended, so that no flush meets another write's failure.
+static WRITING: Mutex<()> = Mutex::new(());
+/// The log files of the databases that could not be closed, by their directories.
+static ABANDONED: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
+
 /// An open sled database and its directory.
 pub struct SledDir {
     path: PathBuf,
@@ -32,6 +45,7 @@ pub struct SledDir {
     blobs: Mutex<BTreeMap<PathBuf, u64>>,
     /// The size above which a compaction is due.
     max_bytes: u64,
+    has_failed: AtomicBool,
 }
 
 impl SledDir {
@@ -40,6 +54,7 @@ impl SledDir {
     /// # Errors
     /// Fails if it is damaged, unreadable or in use. sled panics on some kinds of damage.
     pub fn open(path: &Path) -> sled::Result<Self> {
+        detach_abandoned(path)?;
         // If it stays locked, sled reports that.
         let _ = wait_until_closed(path);
         let db = sled::Config::new()
@@ -55,6 +70,7 @@ impl SledDir {
             blobs: Mutex::new(list_blobs(&path)?),
             // All blobs may have leaked.
             max_bytes: size_limit(log_bytes(&path)),
+            has_failed: AtomicBool::new(false),
             path,
             db,
         })
@@ -70,13 +86,67 @@ impl SledDir {
         self.db.size_on_disk().unwrap_or(0)
     }
 
-    /// Waits until the disk has all earlier writes.
+    /// Applies a batch to one of the database's trees, and waits until the disk has it.
     ///
     /// # Errors
-    /// Fails if the disk does. The database must then be reopened.
-    pub fn sync(&self) -> io::Result<()> {
-        // This only starts write-back (sync_file_range).
-        self.db.flush()?;
+    /// Fails if the disk does. Every later write then fails at once, until the database is reopened.
+    pub fn write(&self, tree: &sled::Tree, batch: sled::Batch) -> io::Result<()> {
+        self.commit(|| tree.apply_batch(batch))
+    }
+
+    /// Waits until the disk has all earlier writes.
+    fn sync(&self) -> io::Result<()> {
+        self.commit(|| Ok(()))
+    }
+
+    fn commit(&self, change: impl FnOnce() -> sled::Result<()>) -> io::Result<()> {
+        let writing = lock(&WRITING);
+        if self.has_failed() {
+            return Err(io::Error::other("an earlier write has failed"));
+        }
+        change()
+            .and_then(|()| self.flush())
+            .inspect_err(|_| self.abandon())?;
+        drop(writing);
+        self.sync_files()
+            .inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))
+    }
+
+    /// Returns whether a write has failed, so that the database must be reopened.
+    pub fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
+    }
+
+    /// Keeps sled's destructor from running, unless sled knows of the failure. This leaks its cache.
+    fn abandon(&self) {
+        self.has_failed.store(true, Ordering::Relaxed);
+        if self.db.context.global_error().is_ok() {
+            std::mem::forget(self.db.clone());
+            let log = File::options().write(true).open(self.path.join("db"));
+            lock(&ABANDONED).extend(log.map(|log| (self.path.clone(), log)));
+        }
+    }
+
+    /// Starts the write-back of the log. sled's threads record some errors without waking a flush
+    /// that waits for them, but a second flush does wake it.
+    fn flush(&self) -> sled::Result<()> {
+        let (running, ended) = mpsc::channel::<()>();
+        let wake = move || {
+            while ended.recv_timeout(FLUSH_CHECK_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+                if self.db.context.global_error().is_err() {
+                    let _ = self.db.flush();
+                }
+            }
+        };
+        std::thread::scope(|scope| {
+            let _ = std::thread::Builder::new().spawn_scoped(scope, wake);
+            let flushed = self.db.flush();
+            drop(running);
+            flushed.map(drop)
+        })
+    }
+
+    fn sync_files(&self) -> io::Result<()> {
         let mut synced = lock(&self.blobs);
         let blobs = list_blobs(&self.path)?;
         let is_new = |(blob, len): &(&PathBuf, &u64)| synced.get(*blob) != Some(*len);
@@ -94,7 +164,7 @@ impl SledDir {
 
     /// Returns whether [`Self::compact`] is due.
     pub fn needs_compaction(&self) -> bool {
-        log_bytes(&self.path) + self.blob_bytes() > self.max_bytes
+        !self.has_failed() && log_bytes(&self.path) + self.blob_bytes() > self.max_bytes
     }
 
     fn blob_bytes(&self) -> u64 {
@@ -143,7 +213,7 @@ impl SledDir {
             let tree = copy.tree(&name)?;
             for row in &self.tree(&name)? {
                 let (key, value) = row?;
-                tree.insert(key, value)?;
+                tree.insert(key, value).inspect_err(|_| copy.abandon())?;
             }
         }
         copy.sync()?;
@@ -169,6 +239,25 @@ impl SledDir {
             false => self.db.open_tree(name),
         }
     }
+}
+
+/// Gives a directory a new log file, because an abandoned database keeps the old one locked.
+fn detach_abandoned(path: &Path) -> io::Result<()> {
+    let (mut all, path) = (lock(&ABANDONED), path.canonicalize().unwrap_or_default());
+    let Some(old) = all.get(&path) else {
+        return Ok(());
+    };
+    let (log, copy) = (path.join("db"), path.with_added_extension("copy"));
+    if log.exists() {
+        let copied = fs::copy(&log, &copy).and_then(|_| sync_path(&copy));
+        copied.inspect_err(|_| drop(fs::remove_file(&copy)))?;
+        fs::rename(copy, log)?;
+        sync_path(&path)?;
+    }
+    // It stays open, so only this returns its space.
+    old.set_len(0)?;
+    all.remove(&path);
+    Ok(())
 }
 
 fn size_limit(compact_bytes: u64) -> u64 {
@@ -283,6 +372,31 @@ mod tests {
         }
         assert!(dir.size() < 2 * MIN_GROWTH_BYTES, "{} bytes", dir.size());
         assert_eq!(rows(&dir).len(), 1001);
+    }
+
+    #[test]
+    fn a_blob_that_cannot_be_written_blocks_neither_this_database_nor_another() {
+        let top = tempfile::tempdir().unwrap();
+        let [path, blobs, aside] = ["a", "a/blobs", "aside"].map(|name| top.path().join(name));
+        let put = |dir: &SledDir, key: &str, bytes| {
+            let mut batch = sled::Batch::default();
+            batch.insert(key, vec![7; bytes]);
+            dir.write(&dir.db, batch).is_ok()
+        };
+        let dir = SledDir::open(&path).unwrap();
+        assert!(put(&dir, "before", 1));
+        fs::rename(&blobs, &aside).unwrap();
+        assert!(!put(&dir, "large", 300_000));
+        fs::rename(&aside, &blobs).unwrap();
+        assert!(!put(&dir, "refused", 1));
+        drop(dir);
+        assert!(put(&SledDir::open(&top.path().join("b")).unwrap(), "a", 1));
+        let dir = SledDir::open(&path).unwrap();
+        assert!(put(&dir, "after", 300_000));
+        assert_eq!(
+            Vec::from_iter(rows(&dir).into_iter().map(|row| row.0)),
+            ["after", "before"]
+        );
     }
 
     #[test]

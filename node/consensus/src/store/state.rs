@@ -95,8 +95,7 @@ impl StateStore {
         }
         let progress = wire::encode(at).map_err(io::Error::other)?;
         batch.insert(APPLIED, sealed(APPLIED, &progress));
-        self.dir.db().apply_batch(batch)?;
-        self.dir.sync()
+        self.dir.write(self.dir.db(), batch)
     }
 
     /// Reclaims leaked disk space, if there is enough of it.

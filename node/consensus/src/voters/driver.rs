@@ -3,6 +3,7 @@
 
 use crate::checkpoints::plan;
 use crate::context::{Context, Running};
+use crate::ledger::participation::MIN_VOTERS;
 use crate::network::Alive;
 use crate::types::{Peer, voter_sets};
 use crate::voters::planner::{self, Candidate, Change};
@@ -106,8 +107,20 @@ fn next(
         .collect();
     let last = metrics.last_log_index.unwrap_or(0);
     let ledger = ctx.ledger.read();
+    let (mut policy, needs_reserves) = (ctx.config.seats, ledger.needs_reserves());
+    if needs_reserves && group.voters.len() <= MIN_VOTERS {
+        policy.max_voters = MIN_VOTERS;
+    }
     let candidate = |node: NodeId| {
-        let priority = ledger.participation(&node).into();
+        let participation = ledger.participation(&node);
+        let priority = match ledger.is_reserve(&node) && participation.may_vote() {
+            false => participation.into(),
+            true if !needs_reserves && group.voters.iter().all(|v| v.node != node) => {
+                planner::Priority::Never
+            }
+            true if participation.is_ephemeral() => planner::Priority::EphemeralReserve,
+            true => planner::Priority::Reserve,
+        };
         if node == ctx.me.node {
             return Candidate {
                 node,
@@ -151,7 +164,7 @@ fn next(
         joint_target: sets.pop().unwrap_or_default(),
         cosigners,
     };
-    planner::plan(&group, &roster, &ctx.config.seats)
+    planner::plan(&group, &roster, &policy)
 }
 
 async fn apply(

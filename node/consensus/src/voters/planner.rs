@@ -23,8 +23,12 @@ const MAX_WAITING_SILENCE: Duration = Duration::from_secs(2);
 pub enum Priority {
     /// The node gets no seat.
     Never,
+    /// An ephemeral host whose join token granted no vote.
+    EphemeralReserve,
     /// An ephemeral host without a preference.
     Last,
+    /// A lasting host whose join token granted no vote.
+    Reserve,
     /// Any other node that may vote.
     #[default]
     Normal,
@@ -413,7 +417,12 @@ impl View<'_> {
         let voters = &self.group.voters;
         let has_left = |v: &NodeId| self.has_left(*v) && *v != self.group.leader;
         let is_scaled_in = |v: &&NodeId| {
-            self.has_failed(**v) && (self.is_stopping(**v) || self.priority(**v) == Priority::Last)
+            self.has_failed(**v)
+                && (self.is_stopping(**v)
+                    || matches!(
+                        self.priority(**v),
+                        Priority::Last | Priority::EphemeralReserve
+                    ))
         };
         let needs_change = voters.len().is_multiple_of(2)
             || voters.iter().any(has_left)

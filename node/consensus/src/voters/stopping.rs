@@ -88,10 +88,12 @@ async fn announce(ctx: &Context) -> bool {
 fn has_successor(ctx: &Context) -> bool {
     let alive = ctx.client.transport.alive().unwrap_or_default();
     let ledger = ctx.view();
+    let needs_reserves = ledger.needs_reserves();
     alive.iter().map(|alive| &alive.peer.node).any(|node| {
         ledger.is_enrolled(node)
             && !ledger.is_stopped(node)
             && ledger.participation(node).may_vote()
+            && (needs_reserves || !ledger.is_reserve(node))
     })
 }
 

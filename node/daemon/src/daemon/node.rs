@@ -22,9 +22,11 @@ use hale_pipeline::audit::{AuditLog, Witnesses};
 use hale_pipeline::cache::Cache;
 use hale_pipeline::library::{Library, SharedLibrary};
 use hale_pipeline::watch::FleetWatch;
+use hale_pipeline::windows::Windows;
 use hale_storage::ballast::Ballast;
 use hale_storage::data_dir::DataDir;
 use hale_storage::store::HostStore;
+use hale_support::liveness::Liveness;
 use hale_support::now;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -37,6 +39,7 @@ pub(super) struct Node {
     pub(super) config: SharedConfig,
     pub(super) library: SharedLibrary,
     pub(super) pipeline: Pipeline,
+    pub(super) liveness: Liveness,
     audit_tasks: tokio::task::JoinSet<()>,
     watch_tasks: tokio::task::JoinSet<()>,
     consensus: Arc<Consensus>,
@@ -62,7 +65,6 @@ impl Node {
         config.redaction.compile()?.install();
         config.heartbeat.url()?;
         resolve_mode(&mut config, &data);
-        let shared_config = SharedConfig::new(config.clone(), config_file);
         let ballast = Ballast::start(&data_dir);
         let api_token = data.token()?;
         let playbooks = Library::load(&config.playbooks);
@@ -99,7 +101,10 @@ impl Node {
         consensus.start_checkpoints(witnesses.port());
         let consensus = Arc::new(consensus);
         found_or_resume(&consensus, &config, &settings, &data_dir).await?;
+        let (host, unregistered_name) = keep_registered_name(&consensus, &mut config, host);
+        let shared_config = SharedConfig::new(config.clone(), config_file);
         let info = NodeInfo {
+            liveness: Liveness::default(),
             host: host.clone(),
             zone: settings.zone.clone().unwrap_or_default(),
             http: Some(server.addr()),
@@ -128,6 +133,8 @@ impl Node {
             consensus: Arc::clone(&consensus),
             cluster: cluster.as_ref().map(|c| Arc::clone(&c.shared)),
             store: store.clone(),
+            liveness: info.liveness.clone(),
+            windows: Arc::new(Windows::open(&data_dir)),
             history: hale_pipeline::History::open(host.clone(), store.clone()),
             library: library.clone(),
             cache: Arc::clone(&cache),
@@ -155,6 +162,9 @@ impl Node {
             audit,
             witnesses,
             fleet_watch,
+            liveness: info.liveness.clone(),
+            windows: Arc::clone(&deps.windows),
+            unregistered_name,
             fleet_cache: Default::default(),
             slots: pipeline.slots.clone(),
             notifier: pipeline.notifier(),
@@ -191,6 +201,7 @@ impl Node {
             config: shared_config,
             library,
             pipeline,
+            liveness: info.liveness,
             audit_tasks,
             watch_tasks,
             consensus,
@@ -238,6 +249,23 @@ impl Node {
             Err(shared) => drop(shared),
         }
     }
+}
+
+/// Returns the name under which the ledger knows this node, and the configured one if that differs.
+/// Windows, scopes and records all refer to the registered name.
+fn keep_registered_name(
+    consensus: &Consensus,
+    config: &mut Config,
+    configured: HostName,
+) -> (HostName, Option<HostName>) {
+    let registered = consensus.read_stale(|ledger| ledger.host_of(&consensus.node()).cloned());
+    let Some(registered) = registered.filter(|name| *name != configured) else {
+        return (configured, None);
+    };
+    tracing::warn!(%registered, %configured, "the host's name has changed; keeping the registered one");
+    config.node.host = Some(registered.clone());
+    config.telemetry.host = Some(registered.clone());
+    (registered, Some(configured))
 }
 
 /// Binds the API's address, and returns whether it serves HTTPS.

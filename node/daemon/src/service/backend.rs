@@ -64,6 +64,10 @@ impl NodeBackend {
 
 #[async_trait]
 impl Backend for NodeBackend {
+    fn stall(&self) -> Option<String> {
+        self.node.liveness.problem()
+    }
+
     async fn readiness(&self) -> Readiness {
         self.node.readiness()
     }

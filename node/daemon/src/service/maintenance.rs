@@ -17,7 +17,9 @@ use std::time::Duration;
 #[async_trait]
 impl MaintenanceBackend for NodeBackend {
     async fn windows(&self, consistency: Consistency) -> Reply<Vec<Window>> {
-        self.node.ledger(consistency, active_windows).await
+        self.node
+            .ledger(consistency, |l| self.node.windows.active(l))
+            .await
     }
 
     async fn start_window(&self, request: StartWindowRequest) -> Reply<StartedWindow> {
@@ -62,7 +64,7 @@ impl MaintenanceBackend for NodeBackend {
 impl NodeState {
     /// Returns the active windows that apply to this host or to a service on it.
     pub(super) fn own_windows(&self, ledger: &Ledger) -> Vec<Window> {
-        let mut windows = active_windows(ledger);
+        let mut windows = self.windows.active(ledger);
         windows.retain(|window| window.concerns(&self.host));
         windows
     }
@@ -72,12 +74,6 @@ impl NodeState {
         self.propose_as(caller, Command::Maintenance { entry })
             .await
     }
-}
-
-fn active_windows(ledger: &Ledger) -> Vec<Window> {
-    let mut windows: Vec<Window> = ledger.windows(now()).cloned().collect();
-    windows.sort_by_key(|window| window.started_at);
-    windows
 }
 
 /// Checks a new window against the cluster's state and returns the warnings.

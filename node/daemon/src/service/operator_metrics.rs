@@ -26,7 +26,7 @@ pub(super) fn families(n: &NodeState, out: &mut Vec<Family>) {
     let at = now();
     n.consensus.read_stale(|ledger| {
         out.extend(approvals(ledger, at));
-        out.extend(pauses(ledger, at));
+        out.extend(pauses(ledger, n.windows.active(ledger).len(), at));
         out.extend(budgets(ledger));
         out.extend([alerts(ledger), signals(ledger, at), notes(ledger)]);
     });
@@ -49,12 +49,12 @@ fn approvals(ledger: &Ledger, at: Timestamp) -> [Family; 2] {
     ]
 }
 
-fn pauses(ledger: &Ledger, at: Timestamp) -> [Family; 2] {
+fn pauses(ledger: &Ledger, windows: usize, at: Timestamp) -> [Family; 2] {
     [
         Family::gauge(
             "hale_maintenance_windows",
             "Active maintenance windows in the cluster.",
-            ledger.windows(at).count() as f64,
+            windows as f64,
         ),
         Family::gauge(
             "hale_silences",

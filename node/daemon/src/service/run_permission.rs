@@ -5,7 +5,6 @@ use hale_api::{Code, Problem, Reply};
 use hale_executor::actor::Draft;
 use hale_model::ServiceName;
 use hale_model::access::{Caller, Role, scope_refusal};
-use hale_support::now;
 
 /// Checks that the caller's scope includes the named service, or at least a part of this host.
 pub(super) fn check_host(n: &NodeState, caller: &Caller, named: Option<&ServiceName>) -> Reply<()> {
@@ -63,7 +62,11 @@ impl Restrictions {
         let read = n.consensus.read(|l| Self {
             freeze: l.frozen().map(|f| (f.by.clone(), f.reason.clone())),
             has_policy: l.approval_rule(&n.host, service, is_host_wide).is_some(),
-            is_in_maintenance: l.windows(now()).any(|w| w.covers(&n.host, service)),
+            is_in_maintenance: n
+                .windows
+                .active(l)
+                .iter()
+                .any(|w| w.covers(&n.host, service)),
         });
         read.await.map_err(Problem::from)
     }

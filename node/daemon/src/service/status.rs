@@ -21,7 +21,7 @@ const MAX_LEDGER_AGE: Duration = Duration::from_secs(10);
 
 impl NodeState {
     pub(crate) fn readiness(&self) -> Readiness {
-        let mut reasons = Vec::new();
+        let mut reasons = Vec::from_iter(self.liveness.problem());
         let metrics = self.consensus.metrics();
         let me = self.key.node_id();
         if self.consensus.read_stale(|l| !l.is_enrolled(&me)) {
@@ -93,7 +93,15 @@ impl NodeState {
                 .to_owned()
         });
         let few = too_few_voters(members, eligible);
-        few.into_iter().chain(stranded).collect()
+        let renamed = self.unregistered_name.as_ref().map(|name| {
+            format!(
+                "this host is named {name}, but its node is registered as {0} and keeps that name; \
+                 set [node] host = \"{0}\". To rename it, or if the data directory was copied from \
+                 another host, start with an empty one",
+                self.host
+            )
+        });
+        few.into_iter().chain(stranded).chain(renamed).collect()
     }
 
     /// Returns the signals that wait for an incident. Readiness reports an actor that is down.

@@ -8,7 +8,7 @@ use hale_api::{
     ByRequest, Consistency, CreateTokenRequest, NewToken, Problem, Reply, TokenState, TokenView,
 };
 use hale_consensus::Ledger;
-use hale_consensus::ledger::RULES_WITH_FLEETS;
+use hale_consensus::ledger::{RULES_WITH_FLEETS, RULES_WITH_RESERVES};
 use hale_membership::join::JoinToken;
 use hale_model::ledger::{Command, EntryKind, Token};
 use hale_model::{Timestamp, TokenId};
@@ -34,7 +34,14 @@ impl TokenBackend for NodeBackend {
         let caller = &self.claiming(&request.by)?;
         let cluster = self.node.cluster.as_ref().ok_or_else(standalone_error)?;
         let rules = self.node.ledger(Consistency::Linearizable, Ledger::rules);
-        let has_terms = rules.await? >= RULES_WITH_FLEETS;
+        let rules = rules.await?;
+        if request.may_vote && rules < RULES_WITH_RESERVES {
+            return Err(Problem::refused(
+                "a token cannot state a right to vote until every running node has been upgraded",
+                "`hale members` shows their versions",
+            ));
+        }
+        let has_terms = rules >= RULES_WITH_FLEETS;
         if !has_terms && !request.hosts.is_empty() {
             return Err(Problem::refused(
                 "a token cannot be limited to hosts until every running node has been upgraded",
@@ -55,6 +62,7 @@ impl TokenBackend for NodeBackend {
             "uses": uses,
             "hosts": request.hosts,
             "may_replace": has_terms && request.may_replace,
+            "may_vote": request.may_vote || request.hosts.is_empty(),
             "by": caller.name(),
             "expires_at": expires_at,
             "at": now(),
@@ -131,6 +139,7 @@ fn token_view(ledger: &Ledger, token: &Token) -> TokenView {
         uses_left: u64::from(token.uses_left),
         hosts: terms.hosts.into_iter().map(String::from).collect(),
         may_replace: terms.may_replace,
+        may_vote: ledger.grants_vote(&token.id),
         by: token.by.clone(),
         expires_at,
         state: match token {

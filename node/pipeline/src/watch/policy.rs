@@ -43,6 +43,8 @@ pub(super) struct View {
     pub(super) is_in_maintenance: bool,
     /// The members, including this node, in the same order on every node.
     pub(super) members: Vec<Member>,
+    /// The hosts whose nodes report a stall.
+    pub(super) stalled: BTreeSet<HostName>,
     /// The free space under the data directory, unless it is unknown or another incident covers it.
     pub(super) free_bytes: Option<u64>,
     /// For each voter, the milliseconds by which this node's clock is ahead of the voter's.
@@ -205,7 +207,7 @@ impl Policy {
                     lasted >= FIRST_START_DELAY && is_settled
                 }
                 FleetFault::HostDown(_) => lasted >= OUTAGE_DELAY && is_settled,
-                FleetFault::QuorumLost => lasted >= OUTAGE_DELAY,
+                FleetFault::QuorumLost | FleetFault::Stalled(_) => lasted >= OUTAGE_DELAY,
                 _ => lasted >= FAULT_DELAY,
             };
             // A storm of outside signals leaves room for the cluster's own faults, and warnings
@@ -234,7 +236,7 @@ fn incident(
     at: Timestamp,
 ) -> FleetIncident {
     let host = match &fault {
-        FleetFault::HostDown(host) => host,
+        FleetFault::HostDown(host) | FleetFault::Stalled(host) => host,
         _ => reporter,
     };
     let entropy = Digest::of(format!("{fault:?} {host} {}", at.as_millis()).as_bytes()).short();
@@ -270,7 +272,28 @@ fn findings(view: &View, uptime: Duration) -> BTreeMap<FleetFault, Finding> {
             finding.map(|f| if is_excused { Finding::Undecided } else { f })?,
         ))
     });
-    found.collect()
+    let stalls = view
+        .stalled
+        .iter()
+        .map(|host| (FleetFault::Stalled(host.clone()), stall(view, host)));
+    found.chain(stalls).collect()
+}
+
+/// One working voter reports a stall. It bypasses the ledger, whose leader may be the stalled node.
+fn stall(view: &View, host: &HostName) -> Finding {
+    let works = |m: &&Member| m.is_voter && m.is_alive && !view.stalled.contains(&m.host);
+    let is_reporter = match view.members.iter().find(works) {
+        Some(voter) => voter.host == view.host,
+        None => !view.members.is_empty() && *host == view.host,
+    };
+    if !is_reporter || view.members.iter().any(|m| m.host == *host && m.is_excused) {
+        return Finding::Undecided;
+    }
+    Finding::Present(
+        "A part of the node has not responded for over a minute, so faults on this host may be \
+         neither fixed nor reported. Next: `hale status`"
+            .into(),
+    )
 }
 
 fn host_down(member: &Member) -> Finding {

@@ -13,7 +13,12 @@ use std::time::Duration;
 const EVENT_PERIOD: Duration = Duration::from_secs(900);
 
 /// Returns the signals that would open an incident on their host.
-pub(super) fn find(ledger: &Ledger, members: &[Member], now: Timestamp) -> Vec<Undelivered> {
+pub(super) fn find(
+    ledger: &Ledger,
+    members: &[Member],
+    windows: &[hale_model::ledger::Window],
+    now: Timestamp,
+) -> Vec<Undelivered> {
     let mut found = vec![];
     for (upstream, feed) in ledger.feeds() {
         let is_active = |routed: &&Routed| match routed.signal.state {
@@ -26,7 +31,7 @@ pub(super) fn find(ledger: &Ledger, members: &[Member], now: Timestamp) -> Vec<U
                 |host: &HostName| members.iter().any(|m| m.host == *host && m.is_alive);
             let why = match (host, signal.hosts.first()) {
                 (Some(host), _) if is_running(host) => continue,
-                (Some(host), _) if ledger.windows(now).any(|w| w.covers(host, None)) => continue,
+                (Some(host), _) if windows.iter().any(|w| w.covers(host, None)) => continue,
                 (Some(host), _) => {
                     format!("The node on {host} is not running. Next: `hale members`")
                 }

@@ -5,7 +5,7 @@ use super::{FleetWatch, lock, undelivered};
 use hale_consensus::ledger::RULES_WITH_USERS;
 use hale_consensus::{Ledger, Metrics};
 use hale_model::ledger::{FleetFault, Window};
-use hale_model::{NodeId, redact};
+use hale_model::{HostName, NodeId, redact};
 use hale_storage::ballast;
 use hale_support::now;
 use std::collections::BTreeSet;
@@ -29,18 +29,19 @@ impl FleetWatch {
         // Only a possible leader, and a survivor without a quorum, need the members.
         let needs_members = metrics.is_raft_member || metrics.leader.is_none();
         let alive = needs_members.then(|| self.alive(&metrics));
+        let windows = consensus.read_stale(|l| self.deps.windows.active(l));
         let (members, is_in_maintenance, is_upgraded) = consensus.read_stale(|l| {
             let alive = alive.filter(|_| l.is_enrolled(&consensus.node()));
             (
-                alive.map_or_else(Vec::new, |alive| members(l, &metrics, &alive)),
-                l.windows(now()).any(|window| window.covers(host, None)),
+                alive.map_or_else(Vec::new, |alive| members(l, &metrics, &alive, &windows)),
+                windows.iter().any(|window| window.covers(host, None)),
                 l.rules() >= RULES_WITH_USERS,
             )
         });
         let may_store_shared = metrics.leads && is_upgraded;
         View {
             undelivered: match may_store_shared {
-                true => consensus.read_stale(|l| undelivered::find(l, &members, now())),
+                true => consensus.read_stale(|l| undelivered::find(l, &members, &windows, now())),
                 false => vec![],
             },
             host: host.clone(),
@@ -49,6 +50,7 @@ impl FleetWatch {
             is_ledger_stopped: metrics.trouble.is_some(),
             is_in_maintenance,
             members,
+            stalled: self.stalled(),
             free_bytes: ballast::free_space(&self.deps.data_dir),
             clock_offsets: lock(&self.clock_offsets).clone(),
             // Nothing is archived during a rolling upgrade.
@@ -58,6 +60,16 @@ impl FleetWatch {
             },
             incidents: self.stored(),
         }
+    }
+
+    fn stalled(&self) -> BTreeSet<HostName> {
+        let (consensus, own) = (&self.deps.consensus, self.deps.liveness.stalled());
+        let nodes = self
+            .cluster
+            .iter()
+            .flat_map(|cluster| cluster.members.stalled());
+        let hosts = nodes.filter_map(|node| consensus.read_stale(|l| l.host_of(&node).cloned()));
+        hosts.chain(own.map(|_| self.deps.host.clone())).collect()
     }
 
     fn alive(&self, metrics: &Metrics) -> BTreeSet<NodeId> {
@@ -106,8 +118,12 @@ impl FleetWatch {
     }
 }
 
-fn members(ledger: &Ledger, metrics: &Metrics, alive: &BTreeSet<NodeId>) -> Vec<Member> {
-    let windows: Vec<&Window> = ledger.windows(now()).collect();
+fn members(
+    ledger: &Ledger,
+    metrics: &Metrics,
+    alive: &BTreeSet<NodeId>,
+    windows: &[Window],
+) -> Vec<Member> {
     let members = ledger.roster().map(|(node, host)| Member {
         host: host.clone(),
         is_alive: alive.contains(node),

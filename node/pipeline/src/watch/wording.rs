@@ -50,6 +50,9 @@ pub(super) fn briefing(stored: &FleetIncident, incident: &Incident) -> Briefing 
             briefing.action = match fault {
                 FleetFault::DiskFull => format!("needs a person to {advice}"),
                 FleetFault::QuorumLost => "keeps monitoring and notifying".into(),
+                FleetFault::Stalled(_) => {
+                    "leaves the restart of the node to systemd or Kubernetes".into()
+                }
                 _ => "cannot fix this".into(),
             };
             briefing.next = next(stored);
@@ -74,6 +77,7 @@ fn next(stored: &FleetIncident) -> Vec<NextStep> {
             let effect = "explains how to go on if the voters are gone for good";
             vec![members, NextStep::new("hale recover --help", effect)]
         }
+        FleetFault::Stalled(_) => there("journalctl --unit hale", "which part has stalled"),
         FleetFault::DiskFull => there("df -h", "the free space"),
         FleetFault::ClockSkew => there("timedatectl status", "whether the clock is synchronized"),
         FleetFault::BucketStalled(_) | FleetFault::DirectoryStalled(_) => {

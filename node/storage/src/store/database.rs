@@ -109,6 +109,10 @@ impl Database {
         self.dir.size()
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        self.dir.has_failed()
+    }
+
     pub(super) fn needs_compaction(&self) -> bool {
         self.dir.needs_compaction()
     }
@@ -202,9 +206,10 @@ impl Database {
         }
         count.writes += 1;
         batch.insert(COUNT_KEY, with_checksum(&count.bytes()));
-        tree.apply_batch(batch).map_err(|e| self.write_error(e))?;
+        self.dir
+            .write(tree, batch)
+            .map_err(|e| self.write_error(e))?;
         *current = count;
-        self.dir.sync().map_err(|e| self.write_error(e))?;
         // The witness must never be ahead of the data. If it lags, it can only miss a loss.
         let writes = count.writes.to_be_bytes();
         let mut witness = writes.to_vec();

@@ -140,3 +140,25 @@ fn a_newer_format_is_rejected() {
         Err(StoreError::Newer { .. })
     ));
 }
+
+#[tokio::test]
+async fn a_stuck_operation_times_out_and_is_not_overtaken() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = HostStore::open(&dir.path().join("state")).unwrap();
+    let (limit, part) = (Duration::from_millis(20), Part::Journal);
+    let put = move |store: HostStore, value| store.write(part, [(vec![1], Some(vec![value]))]);
+    let (release, released) = std::sync::mpsc::channel();
+    let stuck = store.within(limit, part, move |store| {
+        put(store, released.recv().unwrap())
+    });
+    assert!(matches!(stuck.await, Err(StoreError::Unresponsive(_))));
+    assert!(
+        store
+            .within(limit, part, move |store| put(store, 2))
+            .await
+            .is_err()
+    );
+    assert!(tokio::time::timeout(limit, store.settled()).await.is_err());
+    release.send(1).unwrap();
+    assert_eq!(store.load(part).await.unwrap(), [(vec![1], vec![1])]);
+}

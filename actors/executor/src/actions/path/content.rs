@@ -246,7 +246,7 @@ fn replace(entry: &Entry, old: &File, text: &str) -> io::Result<()> {
     install(entry, text.as_bytes(), RenameFlags::empty(), |new| {
         let metadata = old.metadata()?;
         fchown(new, Some(metadata.uid()), Some(metadata.gid()))?;
-        copy_extended_attributes(old, new)?;
+        set_extended_attributes(new, &extended_attributes(old)?)?;
         new.set_permissions(metadata.permissions())
     })
 }
@@ -297,8 +297,11 @@ pub(super) fn install(
     Ok(fsync(openat(directory, ".", flags, Mode::empty())?)?)
 }
 
-/// Copies ACLs, security labels and other extended attributes.
-pub(super) fn copy_extended_attributes(from: &File, to: &File) -> io::Result<()> {
+/// The names and values of ACLs, security labels and other extended attributes.
+pub(super) type ExtendedAttributes = Vec<(Vec<u8>, Vec<u8>)>;
+
+pub(super) fn extended_attributes(from: &File) -> io::Result<ExtendedAttributes> {
+    let mut all = vec![];
     let (mut names, mut value) = (vec![0_u8; MAX_XATTR_BYTES], vec![0_u8; MAX_XATTR_BYTES]);
     // The file system may not support them.
     let length = flistxattr(from, &mut names[..]).unwrap_or(0);
@@ -307,7 +310,14 @@ pub(super) fn copy_extended_attributes(from: &File, to: &File) -> io::Result<()>
         .filter(|name| !name.is_empty())
     {
         let length = fgetxattr(from, name, &mut value[..])?;
-        fsetxattr(to, name, &value[..length], XattrFlags::empty())?;
+        all.push((name.to_vec(), value[..length].to_vec()));
+    }
+    Ok(all)
+}
+
+pub(super) fn set_extended_attributes(to: &File, all: &[(Vec<u8>, Vec<u8>)]) -> io::Result<()> {
+    for (name, value) in all {
+        fsetxattr(to, &name[..], value, XattrFlags::empty())?;
     }
     Ok(())
 }

@@ -1,50 +1,104 @@
-//! Returns one path to its known good state, with the journaled operations of the `file` step.
+//! Returns one path to an earlier version. The rejected one is first copied to the data directory,
+//! and one rename replaces it, so the path always has one whole version.
 
 use super::attributes::Wanted;
-use super::entry::{Entry, kind};
-use super::{State, change, content, create, directory, set_attributes, with_protected};
+use super::content::ExtendedAttributes;
+use super::entry::Entry;
+use super::{State, content, create, directory, set_attributes, with_protected};
 use crate::actions::ActionError::{self, Refused};
-use crate::actions::{Attempt, undo};
+use crate::actions::{Attempt, kept, undo};
 use hale_host::known_good::{Attributes, Goal, Revert};
 use hale_host::path::{Access, Last};
 use hale_model::{Digest, ServiceName};
-use rustix::fs::{FileType, RenameFlags, renameat_with, symlinkat};
+use rustix::fs::{AtFlags, RenameFlags, renameat, symlinkat, unlinkat};
 use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
 use std::fs::{File, Permissions};
-use std::os::unix::fs::{PermissionsExt, fchown};
+use std::io::{self, Read};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 const ACL_ATTRIBUTE: &str = "system.posix_acl_access";
+/// The directory of the rejected versions, in the data directory.
+const REJECTED: &str = "rejected";
+/// The limit for a rejected file, which is also that for planning its restore.
+const MAX_REJECTED_BYTES: u64 = 16 << 20;
+const CHANGED_MEANWHILE: &str = "another program has changed it";
 
-/// Applies a revert, and returns where the rejected version is kept.
+/// What is at a path, except for a file's bytes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Version {
+    state: Goal,
+    /// `None` leaves what a new file inherits from its directory.
+    extended: Option<ExtendedAttributes>,
+    modified: Option<SystemTime>,
+}
+
+/// A rejected version, which a rollback puts back in place of the restored one.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Rejected {
+    path: PathBuf,
+    version: Version,
+    /// The copy of its bytes.
+    copy: Option<PathBuf>,
+    restored: Goal,
+}
+
+/// Applies a revert, unless an interrupted attempt has done so.
 pub(in crate::actions) async fn apply(
     attempt: &Attempt<'_>,
     service: &ServiceName,
     revert: &Revert,
-) -> Result<Option<String>, ActionError> {
+) -> Result<(), ActionError> {
     for (path, known) in &revert.directories {
         directory(attempt, path.clone(), Wanted::from(*known)).await?;
     }
-    let path = revert.path.clone();
-    match &revert.goal {
-        Goal::Directory => Ok(None),
+    let bytes = match &revert.goal {
+        Goal::Directory => return Ok(()),
         Goal::Attributes(known) => {
-            set_attributes(attempt, vec![path], Wanted::from(*known), false, 1).await?;
-            Ok(None)
+            let paths = vec![revert.path.clone()];
+            return set_attributes(attempt, paths, Wanted::from(*known), false, 1)
+                .await
+                .map(drop);
         }
-        Goal::Absent => Ok(set_aside(attempt, path).await?.0),
-        Goal::File(digest, known) => {
-            let bytes = attempt.tools.clients.known_good.content(service, digest)?;
-            let (kept, rejected) = set_aside(attempt, path.clone()).await?;
-            write(attempt, path, bytes, *known, rejected).await?;
-            Ok(kept)
-        }
-        Goal::Link(target, known) => {
-            let (kept, _) = set_aside(attempt, path.clone()).await?;
-            link(attempt, path, target.clone(), *known).await?;
-            Ok(kept)
-        }
-    }
+        Goal::File(digest, _) => attempt.tools.clients.known_good.content(service, digest)?,
+        Goal::Link(..) | Goal::Absent => vec![],
+    };
+    let data_dir = attempt.tools.data_dir.clone();
+    let data_dir =
+        data_dir.ok_or_else(|| Refused("a restore needs a node's data directory".into()))?;
+    let (owned, run) = (revert.clone(), attempt.context.execution.to_string());
+    let keep = move |protected: &[PathBuf]| {
+        Rejected::keep(
+            &open(&owned.path, protected)?,
+            &owned,
+            &data_dir.join(REJECTED),
+            &run,
+        )
+    };
+    let Some(rejected) = with_protected(attempt, keep).await? else {
+        return Ok(());
+    };
+    let previous = State::Rejected(Box::new(rejected.clone()));
+    attempt.remember(undo::State::Path(previous)).await?;
+    let wanted = rejected.version.successor(revert);
+    with_protected(attempt, move |protected| {
+        let entry = open(&rejected.path, protected)?;
+        replace(&entry, &rejected.version.state, &wanted, &bytes).map(drop)
+    })
+    .await
+}
+
+/// Returns where the rejected versions of a step are kept.
+pub(in crate::actions) fn copies(attempt: &Attempt<'_>) -> Vec<String> {
+    let states = attempt.context.undo.of_step(&attempt.perform.step.name);
+    let mut all = Vec::from_iter(states.into_iter().filter_map(|state| match state {
+        undo::State::Path(State::Rejected(rejected)) => Some(rejected.copy?.display().to_string()),
+        _ => None,
+    }));
+    all.dedup();
+    all
 }
 
 /// Opens an entry, unless a link has appeared on the way to it.
@@ -59,61 +113,149 @@ fn open(path: &Path, protected: &[PathBuf]) -> Result<Entry, ActionError> {
     }
 }
 
-/// Renames what is at a path, which keeps its owner and mode. Returns the new path, and the file if
-/// it is a regular one. Include patterns skip a name that is hidden and ends like a backup's.
-async fn set_aside(
-    attempt: &Attempt<'_>,
-    path: PathBuf,
-) -> Result<(Option<String>, Option<File>), ActionError> {
-    let name = path.file_name().unwrap_or_default().display().to_string();
-    let kept = path.with_file_name(format!(".{name}.hale-{}~", attempt.context.execution));
-    let from = path.clone();
-    let (exists, file) = with_protected(attempt, move |protected| {
-        let entry = open(&from, protected)?;
-        match entry.stat()?.map(|stat| kind(&stat)) {
-            Some(FileType::Directory) => Err(entry.error("replace", "it is a directory")),
-            found => Ok((found.is_some(), entry.resolved.open().ok())),
+impl Rejected {
+    /// Copies what a revert replaces. Returns `None` if the path is restored already.
+    fn keep(
+        entry: &Entry,
+        revert: &Revert,
+        directory: &Path,
+        run: &str,
+    ) -> Result<Option<Self>, ActionError> {
+        let (version, bytes) = Version::read(entry).map_err(|e| entry.error("read", e))?;
+        if has_same_content(&version.state, &revert.goal) {
+            return Ok(None);
+        } else if !revert.starts_from(&version.state) {
+            return Err(entry.error("restore", CHANGED_MEANWHILE));
         }
-    })
-    .await?;
-    if exists {
-        let moved = |from: &Path, to: &Path| State::Moved {
-            from: from.into(),
-            to: to.into(),
+        let name = match version.state {
+            Goal::File(..) => Some(entry.path.clone()),
+            Goal::Link(..) => Some(entry.path.with_added_extension("link")),
+            _ => None,
         };
-        change(attempt, moved(&kept, &path), moved(&path, &kept)).await?;
+        let copy = name
+            .map(|name| kept::write(directory, run, &name, &bytes))
+            .transpose();
+        Ok(Some(Self {
+            copy: copy.map_err(|e| {
+                entry.error("keep a copy of", format!("{}: {e}", directory.display()))
+            })?,
+            path: entry.path.clone(),
+            restored: revert.goal.clone(),
+            version,
+        }))
     }
-    Ok((exists.then(|| kept.display().to_string()), file))
+
+    pub(super) fn put_back(&self, protected: &[PathBuf]) -> Result<bool, ActionError> {
+        let entry = open(&self.path, protected)?;
+        let bytes = self.copy.as_deref().map_or(Ok(vec![]), kept::read);
+        let bytes = bytes.map_err(|e| entry.error("read the copy of", e))?;
+        if matches!(self.version.state, Goal::File(digest, _) if digest != Digest::of(&bytes)) {
+            return Err(entry.error("put back", "its copy is damaged"));
+        }
+        replace(&entry, &self.restored, &self.version, &bytes)
+    }
 }
 
-async fn write(
-    attempt: &Attempt<'_>,
-    path: PathBuf,
-    bytes: Vec<u8>,
-    known: Attributes,
-    rejected: Option<File>,
-) -> Result<(), ActionError> {
-    let previous = State::Absent {
-        path: path.clone(),
-        content: Digest::of(&bytes),
-    };
-    attempt.remember(undo::State::Path(previous)).await?;
-    // An account must not read another user's file through an ACL on its own replacement.
-    let is_owners =
-        move |file: &File| rustix::fs::fstat(file).is_ok_and(|stat| stat.st_uid == known.uid);
-    with_protected(attempt, move |protected| {
-        let entry = open(&path, protected)?;
-        let written = content::install(&entry, &bytes, RenameFlags::NOREPLACE, |file| {
-            drop_foreign_acl(file, rustix::fs::fstat(&entry.directory)?.st_uid, known.uid)?;
-            fchown(file, Some(known.uid), Some(known.gid))?;
-            if let Some(rejected) = rejected.filter(is_owners) {
-                content::copy_extended_attributes(&rejected, file)?;
+impl Version {
+    fn of(state: Goal) -> Self {
+        Self {
+            state,
+            extended: None,
+            modified: None,
+        }
+    }
+
+    /// Returns the version at an entry, with a file's bytes or a link's target.
+    fn read(entry: &Entry) -> io::Result<(Self, Vec<u8>)> {
+        let Ok(metadata) = entry.resolved.metadata() else {
+            return Ok((Self::of(Goal::Absent), vec![]));
+        };
+        if metadata.is_symlink() {
+            let target = entry.resolved.link_target()?;
+            let bytes = target.as_os_str().as_encoded_bytes().to_vec();
+            return Ok((Self::of(Goal::Link(target, metadata.into())), bytes));
+        }
+        let (file, mut bytes) = (entry.resolved.open()?, vec![]);
+        (&file)
+            .take(MAX_REJECTED_BYTES + 1)
+            .read_to_end(&mut bytes)?;
+        let version = Self {
+            state: Goal::File(Digest::of(&bytes), metadata.into()),
+            extended: Some(content::extended_attributes(&file)?),
+            modified: metadata.modified().ok(),
+        };
+        Ok((version, bytes))
+    }
+
+    /// Returns the version with which a revert replaces this one. It never widens access.
+    fn successor(&self, revert: &Revert) -> Self {
+        let (Goal::File(_, now), Goal::File(digest, known)) = (&self.state, &revert.goal) else {
+            return Self::of(revert.goal.clone());
+        };
+        let attributes = known.narrowed_to(*now, revert.account);
+        // An account must not read another user's file through an ACL on its own replacement.
+        let extended = self.extended.clone().filter(|_| attributes.uid == now.uid);
+        Self {
+            extended: Some(extended.unwrap_or_default()),
+            ..Self::of(Goal::File(*digest, attributes))
+        }
+    }
+
+    fn write(&self, entry: &Entry, attributes: Attributes, bytes: &[u8]) -> io::Result<()> {
+        content::install(entry, bytes, RenameFlags::empty(), |file| {
+            let directory_owner = rustix::fs::fstat(&entry.directory)?.st_uid;
+            match self.extended {
+                Some(_) => drop_acl(file)?,
+                None => drop_foreign_acl(file, directory_owner, attributes.uid)?,
             }
-            file.set_permissions(Permissions::from_mode(known.mode & 0o777))
-        });
-        written.map_err(|e| entry.error("restore", e))
-    })
-    .await
+            fchown(file, Some(attributes.uid), Some(attributes.gid))?;
+            content::set_extended_attributes(file, self.extended.as_deref().unwrap_or_default())?;
+            file.set_permissions(Permissions::from_mode(attributes.mode & 0o777))?;
+            self.modified.map_or(Ok(()), |at| file.set_modified(at))?;
+            // The sync can take seconds, and an edit in that time must not be lost.
+            file.sync_all()?;
+            let identity = |m: &std::fs::Metadata| (m.ino(), m.ctime(), m.ctime_nsec());
+            let now = hale_host::path::resolve(&entry.path, Last::Keep)?;
+            match now.metadata().ok().map(identity) == entry.resolved.metadata().ok().map(identity)
+            {
+                true => Ok(()),
+                false => Err(io::Error::other(CHANGED_MEANWHILE)),
+            }
+        })
+    }
+}
+
+fn has_same_content(a: &Goal, b: &Goal) -> bool {
+    match (a, b) {
+        (Goal::File(a, _), Goal::File(b, _)) => a == b,
+        (Goal::Link(a, _), Goal::Link(b, _)) => a == b,
+        _ => a == b,
+    }
+}
+
+/// Replaces the `expected` state of an entry in one step. Returns whether that was necessary.
+fn replace(
+    entry: &Entry,
+    expected: &Goal,
+    wanted: &Version,
+    bytes: &[u8],
+) -> Result<bool, ActionError> {
+    let (directory, temporary) = (&entry.directory, content::temporary(entry));
+    let (now, _) = Version::read(entry).map_err(|e| entry.error("read", e))?;
+    let replaced = match &wanted.state {
+        state if has_same_content(&now.state, state) => return Ok(false),
+        _ if !has_same_content(&now.state, expected) => Err(io::Error::other(CHANGED_MEANWHILE)),
+        Goal::File(_, attributes) => wanted.write(entry, *attributes, bytes),
+        // The link gets its known owner, because one of root's could lead anywhere.
+        Goal::Link(target, known) => symlinkat(target, directory, &temporary)
+            .and_then(|()| create::set_link_owner(entry, &temporary, known.uid, known.gid))
+            .and_then(|()| renameat(directory, &temporary, directory, &entry.name))
+            .map_err(Into::into),
+        _ => unlinkat(directory, &entry.name, AtFlags::empty()).map_err(Into::into),
+    };
+    replaced
+        .map(|()| true)
+        .map_err(|e| entry.error("restore", e))
 }
 
 /// Removes the ACL that a new file inherits from another account's directory. That account could
@@ -122,41 +264,14 @@ fn drop_foreign_acl(file: &File, directory_owner: u32, owner: u32) -> Result<(),
     if directory_owner == 0 || directory_owner == owner {
         return Ok(());
     }
+    drop_acl(file)
+}
+
+fn drop_acl(file: &File) -> Result<(), Errno> {
     match rustix::fs::fremovexattr(file, ACL_ATTRIBUTE) {
         Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(()),
         other => other,
     }
-}
-
-/// Creates a link with its known owner, because one of root's could lead anywhere.
-async fn link(
-    attempt: &Attempt<'_>,
-    path: PathBuf,
-    target: PathBuf,
-    known: Attributes,
-) -> Result<(), ActionError> {
-    let previous = State::Link {
-        path: path.clone(),
-        from: Some(target.clone()),
-        to: None,
-    };
-    attempt.remember(undo::State::Path(previous)).await?;
-    with_protected(attempt, move |protected| {
-        let entry = open(&path, protected)?;
-        let directory = &entry.directory;
-        let created = match known.uid {
-            // A link of root's that has been renamed counts as placed by the directory's writers.
-            0 => symlinkat(target, directory, &entry.name),
-            _ => {
-                let (new, flags) = (content::temporary(&entry), RenameFlags::NOREPLACE);
-                symlinkat(target, directory, &new)
-                    .and_then(|()| create::set_link_owner(&entry, &new, known.uid, known.gid))
-                    .and_then(|()| renameat_with(directory, &new, directory, &entry.name, flags))
-            }
-        };
-        created.map_err(|e| entry.error("link", e))
-    })
-    .await
 }
 
 #[cfg(test)]

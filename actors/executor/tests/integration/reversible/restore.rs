@@ -31,8 +31,10 @@ fn recorded() -> Site {
     store
         .save(&shop, serde_json::from_value(snapshot).unwrap())
         .unwrap();
+    fs::create_dir(site.path("node")).unwrap();
     site.tools = tools(ExecutorConfig {
         known_good: store,
+        data_dir: Some(site.path("node")),
         ..ExecutorConfig::default()
     });
     site
@@ -70,9 +72,14 @@ async fn the_rejected_versions_are_kept_and_a_rollback_puts_them_back() {
     assert_eq!(site.read("shop.conf"), CONFIG);
     assert!(!site.path("new.conf").exists());
     let kept = done.result["rejected"][0].as_str().unwrap();
+    assert_eq!(site.read(kept), "broken hunter3");
+    assert!(Path::new(kept).starts_with(site.path("node/rejected")));
+    assert_eq!(site.attributes(kept).2 & 0o077, 0);
+    assert_eq!(site.attributes("shop.conf").2, 0o600, "it stays closed");
     assert_eq!(
-        (site.read(kept).as_str(), site.attributes(kept).2),
-        ("broken hunter3", 0o600)
+        site.snapshot().len(),
+        before.len() - 1,
+        "no copy is beside it"
     );
     assert!(changed(&site.undo(RESTORE).await));
     assert_eq!(site.snapshot(), before);
@@ -82,16 +89,17 @@ async fn the_rejected_versions_are_kept_and_a_rollback_puts_them_back() {
 
 #[tokio::test]
 async fn a_plan_covers_one_version_and_a_change_that_returns_is_recognized() {
-    let site = recorded();
+    let mut site = recorded();
     fs::write(site.path("shop.conf"), "broken").unwrap();
     let first = restore(&site, TEST, None).await;
     assert!(changed(&first));
-    fs::write(site.path("shop.conf"), "broken").unwrap();
+    site.context = context();
+    fs::write(site.path("shop.conf"), "broken\n# 10:15").unwrap();
     assert_failed(
         &restore(&site, TEST, Some(&first.result["facts"])).await,
         "have changed since",
     );
-    assert_eq!(site.read("shop.conf"), "broken");
+    assert_eq!(site.read("shop.conf"), "broken\n# 10:15");
     let second = restore(&site, TEST, None).await;
     assert_eq!(second.result["facts"]["restore"]["has_returned"], true);
 }

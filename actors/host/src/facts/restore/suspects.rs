@@ -1,7 +1,7 @@
 //! Adds to each change its other paths and the difference in its text. Every function blocks.
 
 use crate::known_good::blame::{Edit, Suspect};
-use crate::known_good::{Goal, Revert, Snapshot, Store};
+use crate::known_good::{Revert, Snapshot, Store};
 use crate::path::{self, Last};
 use crate::proc::net;
 use crate::{ReadError, address};
@@ -10,20 +10,20 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Returns the suspects, and for each the way to undo it.
+/// Returns the suspects, and for each the ways to undo it.
 pub(super) fn all(
     changes: Vec<Change>,
     snapshots: &[Arc<Snapshot>],
     store: &Store,
-) -> Result<(Vec<Suspect>, Vec<Option<Revert>>), ReadError> {
-    let reverts = Revert::all(&changes, snapshots);
+) -> Result<(Vec<Suspect>, Vec<Vec<Revert>>), ReadError> {
+    let reverts = Revert::all(&changes, snapshots, store);
     let known = snapshots
         .iter()
         .take(1)
         .flat_map(|latest| latest.links.keys());
     let links = Vec::from_iter(known.filter_map(|link| Some((link, target(link)?))));
     let live = live_addresses(snapshots)?;
-    let examine = |(change, revert): (Change, Option<Revert>)| {
+    let examine = |(change, revert): (Change, Vec<Revert>)| {
         let path = Path::new(&change.subject);
         let through =
             |(link, target): &(&PathBuf, PathBuf)| Some(link.join(path.strip_prefix(target).ok()?));
@@ -31,8 +31,8 @@ pub(super) fn all(
         let aliases = aliases.map(|alias| alias.to_string_lossy().trim_end_matches('/').to_owned());
         let aliases = aliases.collect();
         let texts = revert
-            .as_ref()
-            .and_then(|revert| texts(&change, revert, store));
+            .last()
+            .and_then(|revert| revert.texts(store, &change.service));
         let edit = texts.map(|(old, new)| Edit::between(&old, &new, &live));
         (
             Suspect {
@@ -52,22 +52,6 @@ fn target(link: &Path) -> Option<PathBuf> {
         .ok()
         .filter(|_| link.is_absolute())?;
     Some(path::resolve(link, Last::Follow).ok()?.path())
-}
-
-/// Returns the known good text and the current one.
-fn texts(change: &Change, revert: &Revert, store: &Store) -> Option<(String, String)> {
-    let old = match &revert.goal {
-        Goal::File(digest, _) => {
-            String::from_utf8(store.content(&change.service, digest).ok()?).ok()?
-        }
-        Goal::Absent => String::new(),
-        Goal::Link(..) | Goal::Attributes(_) | Goal::Directory => return None,
-    };
-    let new = match path::is_absent(&revert.path) {
-        true => String::new(),
-        false => path::read_to_string(&revert.path).ok()?,
-    };
-    Some((old, new))
 }
 
 /// Returns this host's names and open ports, and the hosts and ports of the service's peers.

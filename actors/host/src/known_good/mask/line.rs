@@ -9,7 +9,7 @@ const PUNCTUATION: &str = "=,;{}()<>[]\\";
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 const COMMENTS: [&str; 6] = ["#", ";", "//", "/*", "<!--", "-- "];
 /// The rest of a longer line is masked unread.
-const MAX_TOKENS: usize = 512;
+const MAX_TOKENS: usize = 4096;
 /// The delimiters of text that spans lines.
 const BLOCKS: [(&str, &str); 6] = [
     ("-----BEGIN", "-----END"),
@@ -35,6 +35,25 @@ pub(in crate::known_good) struct Line {
     open_quote: Option<char>,
 }
 
+impl Line {
+    /// Returns the masked values that a name, a URL's login or their shape marks as secrets.
+    pub(in crate::known_good) fn secrets(&self, is_key_file: bool) -> impl Iterator<Item = &str> {
+        // The password is the first part of a URL that is masked.
+        let has_login = self.shown.contains("://***@");
+        let is_secret = move |(index, value): &(usize, &String)| {
+            let is_marked = is_key_file
+                || self.is_sensitive
+                || has_login && (*index == 0 || shapes::is_opaque(value));
+            (is_marked || shapes::is_generated(value)) && !shapes::is_setting(value)
+        };
+        self.hidden
+            .iter()
+            .enumerate()
+            .filter(is_secret)
+            .map(|(_, value)| value.as_str())
+    }
+}
+
 /// What earlier lines imply for the next one.
 #[derive(Default)]
 struct Context {
@@ -53,7 +72,8 @@ struct Context {
 /// Returns one masked line for each line of a text.
 pub(in crate::known_good) fn lines(text: &str) -> Vec<Line> {
     let mut context = Context::default();
-    text.lines().map(|line| context.mask(line)).collect()
+    let lines = text.lines().map(|line| line.trim_start_matches('\u{feff}'));
+    lines.map(|line| context.mask(line)).collect()
 }
 
 impl Context {
@@ -229,7 +249,7 @@ impl<'a> Parser<'a> {
         };
         let inner = &self.advance(length)[1..length - 1];
         self.line.shown.push(quote);
-        if self.rest.trim_start().starts_with(':') && shapes::is_name(inner) {
+        if self.rest.trim_start().starts_with(':') && shapes::is_assigned_name(inner) {
             // A secret that was a single value has ended; an object of secrets has not.
             self.is_in_secret &= self.line.shown.matches(['{', '[']).count() > 1
                 || !self.line.shown.starts_with('{');
@@ -276,7 +296,10 @@ impl<'a> Parser<'a> {
             || is_tag
             || ends_secret
             || !self.is_in_secret && (is_option || is_assigned);
-        if is_name && shapes::is_name(word) {
+        let is_key = is_directive
+            && !self.is_in_secret
+            && (is_assigned || after.trim_start().starts_with("= "));
+        if is_name && shapes::is_name(word) || is_key && shapes::is_assigned_name(word) {
             self.is_in_secret &= !ends_secret;
             self.advance(word.len());
             self.show_name(word);

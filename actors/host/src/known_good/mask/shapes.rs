@@ -38,7 +38,7 @@ static URL: Pattern =
     Pattern::new(r"^([a-z][a-z0-9+:]{1,20}://)(.*@|)([a-z0-9._-]*(?::\d{1,6})?)(/.*|\?.*|)$");
 
 /// Splits `maxPoolSize` and `MAX_POOL_SIZE` into lower-case words.
-fn words(name: &str) -> Vec<String> {
+pub(in crate::known_good) fn words(name: &str) -> Vec<String> {
     let (mut spaced, mut previous) = (String::new(), ' ');
     for c in name.chars() {
         if c.is_ascii_uppercase() && previous.is_ascii_lowercase() {
@@ -78,7 +78,7 @@ fn is_descriptive(name: &str) -> bool {
 }
 
 /// Returns whether a text consists of words and short numbers, unlike a generated one.
-fn is_plain(text: &str) -> bool {
+pub(super) fn is_plain(text: &str) -> bool {
     let is_word = |word: &String| {
         let letters = word.trim_matches(|c: char| c.is_ascii_digit());
         let mut consonants = letters.split(['a', 'e', 'i', 'o', 'u', 'y']);
@@ -121,6 +121,33 @@ pub(super) fn is_opaque(value: &str) -> bool {
     !value.starts_with(['/', '$'])
         && !value.contains(' ')
         && (is_mixed || !is_plain(value) || value.len() >= 20)
+}
+
+/// Returns whether a word is a name, or one with a number, such as `worker2`. Without an assignment,
+/// that could be a password.
+pub(super) fn is_assigned_name(word: &str) -> bool {
+    word.matches(char::is_numeric).count() <= 3
+        && is_plain(word)
+        && is_name(&word.replace(char::is_numeric, ""))
+}
+
+pub(super) fn is_word(value: &str) -> bool {
+    value.len() < 12 && value.chars().all(char::is_alphabetic)
+}
+
+/// Returns whether a value looks like a token or a generated password, whatever its name is.
+pub(super) fn is_generated(value: &str) -> bool {
+    let is_random =
+        |part: &str| part.len() >= 8 && part.contains(char::is_numeric) && !is_plain(part);
+    let mut parts = value.split(|c: char| !c.is_ascii_alphanumeric());
+    parts.any(|part| is_random(part) && part.contains(char::is_alphabetic))
+}
+
+/// Returns whether a value under the name of a secret is rather a size, a place or a class.
+pub(super) fn is_setting(value: &str) -> bool {
+    let is_class = value.matches('.').count() >= 2
+        && value.chars().all(|c| c.is_alphabetic() || "._".contains(c));
+    is_class || is_harmless(value) || is_rooted(value)
 }
 
 pub(super) fn is_number(value: &str) -> bool {

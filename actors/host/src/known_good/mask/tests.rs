@@ -139,3 +139,41 @@ fn a_very_long_value_is_not_kept() {
     let text = format!("blob {}", "x1".repeat(MAX_SECRET_BYTES));
     assert!(mask_of(&text).replacements.is_empty());
 }
+
+#[test]
+fn a_part_of_a_secret_is_masked_wherever_a_parser_cuts_it() {
+    for (line, error, expected) in [
+        (
+            "password = k%Tq9zVw8Lp3",
+            "found: '%Tq9zVw8Lp3'",
+            "found: '***'",
+        ),
+        (
+            "url = mysql://a:Tq9zVw8L/p@db/orders",
+            "port 'Tq9zVw8L' of orders",
+            "port '***' of orders",
+        ),
+        (
+            "PW=a&swordfish",
+            "sh: swordfish: not found",
+            "sh: ***: not found",
+        ),
+        (
+            "PW=correct battery",
+            "sh: battery: not found",
+            "sh: ***: not found",
+        ),
+        ("partner: Zq8xT3v#Lm9RwK2pX", "near Lm9RwK", "near ***"),
+        ("token = größer-als-7", "bad größer", "bad ***"),
+    ] {
+        assert_eq!(mask_of(line).apply(error), expected);
+    }
+}
+
+#[test]
+fn paths_and_the_words_of_ordinary_settings_survive() {
+    let mask = mask_of("secret = ledger-web\nauth = django.contrib.auth\ntype application/x-woff2");
+    let error = "django application: cannot read /etc/ledger-web/ledger.ini";
+    assert_eq!(mask.apply(error), error);
+    assert_eq!(mask.apply("bad ledger-web"), "bad ***");
+}

@@ -219,6 +219,9 @@ impl Recorder {
         }
         let mut next = capture.scan.state;
         next.passed_checks = health::ids(facts);
+        let container = facts.container().await.ok().flatten();
+        next.passed_checks
+            .extend(container.filter(|c| c.has_passed).map(|c| c.id.clone()));
         next.habits.response_ms = match (old.habits.response_ms, response_ms) {
             // One slow response must not redefine what is usual.
             (Some(usual), Some(new)) => {
@@ -235,6 +238,7 @@ impl Recorder {
         let awaits_reload = running.property("CanReload") == "yes"
             && running.workers.is_empty()
             && (!next.unloaded.is_empty() || pending.iter().any(|c| c.part == Part::Configuration));
+        self.store.keep_edits(&self.service, capture.edits);
         self.store
             .adopt(&self.service, next, capture.scan.contents, good);
         if let Some(latest) = self.store.latest(&self.service)? {

@@ -16,6 +16,7 @@ pub(super) struct History {
     closed: Vec<Change>,
     /// The states that restores have undone, newest first.
     pub(super) rejections: Vec<(Digest, Timestamp)>,
+    pub(super) edits: super::edits::Edits,
 }
 
 fn is_same(a: &Change, b: &Change) -> bool {

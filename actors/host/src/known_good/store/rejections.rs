@@ -6,7 +6,7 @@ use hale_model::{Digest, ServiceName, Timestamp};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const MAX_REJECTIONS: usize = 64;
+const MAX_REJECTIONS: usize = 256;
 const RETENTION_PERIOD: Duration = Duration::from_hours(7 * 24);
 
 /// When each state was rejected, by its [fingerprint](crate::known_good::Revert::fingerprint).

@@ -6,7 +6,7 @@ use super::*;
 fn reverts(host: &Host, amend: impl FnOnce(&mut Snapshot)) -> Vec<Revert> {
     let mut snapshot = Snapshot::clone(&host.latest());
     amend(&mut snapshot);
-    let all = Revert::all(&host.changes(), &[Arc::new(snapshot)]);
+    let all = Revert::all(&host.changes(), &[Arc::new(snapshot)], &host.store);
     all.into_iter().flatten().collect()
 }
 
@@ -77,9 +77,12 @@ fn a_restored_file_is_recognized_in_any_encoding() {
     host.record(later(), None);
     host.write("etc/shop.conf", "port 81\n");
     let changes = host.changes();
-    assert!(Revert::all(&changes, &[host.latest()])[0].is_some());
+    assert_eq!(
+        Revert::all(&changes, &[host.latest()], &host.store)[0].len(),
+        1
+    );
     fs::write(&path, b"# caf\xe9\n").unwrap();
-    assert!(Revert::all(&changes, &[host.latest()])[0].is_none());
+    assert_eq!(Revert::all(&changes, &[host.latest()], &host.store)[0], []);
 }
 
 #[test]
@@ -98,4 +101,39 @@ fn what_another_account_wrote_is_not_given_to_root() {
     assert!(returns_to_root());
     host.write("etc/shop.conf", "port 81\n");
     assert!(!returns_to_root());
+}
+
+#[test]
+fn the_last_edit_is_undone_first_also_after_a_restart_of_the_node() {
+    let mut host = started();
+    for text in ["port 81\n", "port 82\n", "prot 82\n"] {
+        host.write("etc/shop.conf", text);
+        host.record(None, None);
+    }
+    host.store.flush(&shop()).unwrap();
+    host.store = Store::open(host.path("store"));
+    let goals = || {
+        let all = reverts(&host, |_| {}).into_iter();
+        Vec::from_iter(all.map(|one| one.texts(&host.store, &shop()).unwrap().0[..7].to_owned()))
+    };
+    assert_eq!(goals(), ["port 82", "port 81", "port 80"]);
+    host.record(later(), None);
+    host.write("etc/shop.conf", "port 83\n");
+    assert_eq!(goals(), ["prot 82"]);
+}
+
+#[test]
+fn a_release_link_does_not_bring_back_a_credential_unnoticed() {
+    let host = Host::new();
+    host.write("releases/41/.env", "API_TOKEN=swordfish\n");
+    host.record(later(), None);
+    host.link("current", "releases/42");
+    for (value, has_hazard) in [("swordfish", false), ("hunter2", true)] {
+        host.write(
+            "releases/42/.env",
+            &format!("API_TOKEN={value}\nWORKERS=2\n"),
+        );
+        let hazard = reverts(&host, |_| {})[0].hazard(&host.store, &shop(), &host.latest());
+        assert_eq!(hazard.is_some(), has_hazard);
+    }
 }

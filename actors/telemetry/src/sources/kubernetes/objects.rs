@@ -67,6 +67,7 @@ pub(super) struct ObjectStatus {
     pub(super) addresses: Vec<Address>,
     pub(super) conditions: Vec<Condition>,
     pub(super) phase: String,
+    pub(super) available_replicas: i64,
     pub(super) container_statuses: Vec<ContainerStatus>,
     pub(super) init_container_statuses: Vec<ContainerStatus>,
     /// A CronJob's running Jobs.

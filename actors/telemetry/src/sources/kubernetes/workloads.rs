@@ -19,6 +19,9 @@ const MIN_RESTARTS: i64 = 3;
 /// A container without a readiness probe is ready between its crashes.
 const POD_RECOVERY_PERIOD: Duration = Duration::from_secs(120);
 
+/// A single replica is unavailable for a while whenever it moves to another node.
+const UNAVAILABLE_DELAY: Duration = Duration::from_secs(60);
+
 /// A kind of object whose state shows a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -50,6 +53,8 @@ impl Kind {
 
 enum Health {
     Faulty(Fault),
+    /// A fault begins at this time, unless the state changes before.
+    FaultyFrom(Timestamp, Fault),
     /// The state neither starts nor ends a fault.
     Unsettled,
     /// A fault ends at this time, unless the state changes before.
@@ -69,6 +74,8 @@ struct Firing {
     workload: Option<(String, String)>,
     message: String,
     ends_at: Option<Timestamp>,
+    /// The signal, and when it is due, if it has not been sent yet.
+    held: Option<(Timestamp, Signal)>,
 }
 
 /// The firing signals of one kind.
@@ -105,6 +112,15 @@ impl Workloads {
         let key = self.key(object);
         let ends_at = match self.kind.health(object, now) {
             Health::Faulty(fault) => return self.fire(key, object, fault, now),
+            Health::FaultyFrom(..) if self.is_firing(&key) => None,
+            Health::FaultyFrom(at, fault) => {
+                let signal = self.fire(key.clone(), object, fault, now)?.pop();
+                self.firing.get_mut(&key)?.held = signal.map(|signal| (at, signal));
+                None
+            }
+            Health::Unsettled if self.firing.get(&key).is_some_and(|f| f.held.is_some()) => {
+                Some(now)
+            }
             Health::Unsettled => None,
             Health::GoodFrom(at) => Some(at),
         };
@@ -115,10 +131,25 @@ impl Workloads {
         Some(self.expire(now))
     }
 
-    /// Resolves the signals of the objects that have been healthy for long enough.
+    /// Resolves the signals of the objects that have been healthy for long enough, and fires
+    /// those that are due.
     pub(super) fn expire(&mut self, now: Timestamp) -> Vec<Signal> {
         let has_ended = |_: &str, firing: &Firing| firing.ends_at.is_some_and(|at| at <= now);
-        self.resolve(has_ended, "has recovered", now)
+        let mut signals = self.resolve(has_ended, "has recovered", now);
+        let due = self
+            .firing
+            .values_mut()
+            .filter_map(|f| f.held.take_if(|(at, _)| *at <= now));
+        signals.extend(due.map(|(_, signal)| Signal { at: now, ..signal }));
+        signals
+    }
+
+    /// Returns the time until the next signal is due.
+    pub(super) fn next_due(&self, now: Timestamp) -> Option<Duration> {
+        self.firing
+            .values()
+            .filter_map(|f| Some(f.held.as_ref()?.0.since(now)))
+            .min()
     }
 
     /// Resolves the signals whose keys fail a test.
@@ -155,6 +186,7 @@ impl Workloads {
             workload,
             message: signal.message.clone(),
             ends_at: None,
+            held: None,
         };
         let before = self.firing.insert(key, firing);
         let is_news = before.is_none_or(|before| before.message != signal.message);
@@ -170,7 +202,7 @@ impl Workloads {
         let mut signals = vec![];
         self.firing.retain(|key, firing| {
             let has_ended = has_ended(key, firing);
-            if has_ended {
+            if has_ended && firing.held.is_none() {
                 let resolved = signal(key, SignalState::Resolved, "Resolved", what, now);
                 signals.push(resolved.with_labels([]));
             }
@@ -220,6 +252,10 @@ fn of_container(container: &ContainerStatus) -> Option<Fault> {
             "ImagePullBackOff",
             format!("cannot pull its image {}", container.image),
         ),
+        "CreateContainerConfigError" => (
+            "CreateContainerConfigError",
+            "cannot be created, for example because a Secret is missing".to_owned(),
+        ),
         "CrashLoopBackOff" if container.restart_count < MIN_RESTARTS => return None,
         "CrashLoopBackOff" if last.reason == "OOMKilled" => {
             ("OOMKilled", "keeps running out of memory".to_owned())
@@ -246,9 +282,28 @@ fn of_deployment(deployment: &Object, now: Timestamp) -> Health {
             what: format!("has a stuck rollout ({STUCK}): {}", condition.message),
             labels: vec![],
         }),
+        // A rollout in progress has its own deadline.
         Some(condition) if condition.reason != "NewReplicaSetAvailable" => Health::Unsettled,
-        _ => Health::GoodFrom(now),
+        _ => availability(deployment, now),
     }
+}
+
+/// Covers every reason for which all pods are lost, such as a missing secret or a failing probe.
+fn availability(deployment: &Object, now: Timestamp) -> Health {
+    let status = &deployment.status;
+    if status.available_replicas > 0
+        || status
+            .condition("Available")
+            .is_none_or(|c| c.status != "False")
+    {
+        return Health::GoodFrom(now);
+    }
+    let fault = Fault {
+        name: "DeploymentUnavailable",
+        what: "has no available pod".into(),
+        labels: vec![],
+    };
+    Health::FaultyFrom(now.plus(UNAVAILABLE_DELAY), fault)
 }
 
 /// A failed Job stays failed, whereas its CronJob also shows whether a later run succeeded.

@@ -159,9 +159,12 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Metrics, Reach::Node)
             .respond(Content::of::<Text>("text/plain"), h::metrics),
         get("/healthz", "healthz")
-            .about("Checks liveness")
+            .about("Checks liveness; responds with 503 if the node has stalled")
             .access(Access::Open)
-            .json(async |_| Ok(Health { status: "ok" })),
+            .json(async |c| match c.backend().stall() {
+                Some(why) => Err(crate::Problem::unavailable(why, "restart the node")),
+                None => Ok(Health { status: "ok" }),
+            }),
         get("/readyz", "readyz")
             .about("Checks readiness; responds with 503 and the reasons if the node is not ready")
             .access(Access::Open)

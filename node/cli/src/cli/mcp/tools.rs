@@ -5,6 +5,7 @@ use crate::cli::client::part;
 use crate::cli::{CliError, Client, Globals, period};
 use rmcp::model::{self, ToolAnnotations};
 use schemars::JsonSchema;
+use schemars::transform::RecursiveTransform;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::pin::Pin;
@@ -13,7 +14,7 @@ use std::pin::Pin;
 pub(super) type Data = Result<Value, CliError>;
 
 type Call = Pin<Box<dyn Future<Output = Data> + Send>>;
-type Handler = dyn Fn(Client, Value) -> serde_json::Result<Call> + Send + Sync;
+type Handler = dyn Fn(Client, Value) -> Result<Call, CliError> + Send + Sync;
 
 pub(super) fn all() -> Vec<Tool> {
     vec![
@@ -95,7 +96,11 @@ impl Tool {
         // Some assistants do not follow references, and some require `properties`.
         let settings = schemars::generate::SchemaSettings::draft2020_12();
         let generator = settings
-            .with(|s| s.inline_subschemas = true)
+            .with(|s| (s.inline_subschemas, s.meta_schema) = (true, None))
+            // Google's client cannot convert a schema with this keyword.
+            .with_transform(RecursiveTransform(|schema: &mut schemars::Schema| {
+                schema.remove("additionalProperties");
+            }))
             .into_generator();
         let mut schema = generator
             .into_root_schema_for::<A>()
@@ -107,10 +112,7 @@ impl Tool {
         Self {
             definition: model::Tool::new(name, about, schema).with_annotations(hints),
             handler: Box::new(move |client, arguments| {
-                Ok(Box::pin(handler(
-                    client,
-                    serde_json::from_value(arguments)?,
-                )))
+                Ok(Box::pin(handler(client, parse(arguments)?)))
             }),
         }
     }
@@ -123,8 +125,30 @@ impl Tool {
 
     /// Finds the node for each call, because a session can outlast a node's restart.
     pub(super) async fn call(&self, globals: &Globals, arguments: Value) -> Data {
-        let call = (self.handler)(Client::new(globals)?, arguments);
-        call.map_err(invalid)?.await
+        (self.handler)(Client::new(globals)?, arguments)?.await
+    }
+}
+
+/// Decodes a tool's arguments. Clients send `null` or `""` for one that is not set, and `5.0` for 5.
+fn parse<A: DeserializeOwned>(mut arguments: Value) -> Result<A, CliError> {
+    if let Some(fields) = arguments.as_object_mut() {
+        fields.retain(|_, value| !value.is_null() && *value != "");
+    }
+    make_integers(&mut arguments);
+    serde_path_to_error::deserialize(arguments).map_err(|error| match error.path().iter().next() {
+        Some(name) => invalid(format!("`{name}`: {}", error.inner())),
+        None => invalid(error.inner()),
+    })
+}
+
+fn make_integers(value: &mut Value) {
+    if let Some(fields) = value.as_object_mut() {
+        fields.values_mut().for_each(make_integers);
+    } else if let Some(number) = value
+        .as_f64()
+        .filter(|n| value.is_f64() && n.fract() == 0.0)
+    {
+        *value = (number as i64).into();
     }
 }
 
@@ -175,4 +199,41 @@ impl Default for Limit {
 pub(super) fn pick(object: &Value, names: &str) -> Value {
     let fields = names.split_whitespace();
     Value::from_iter(fields.map(|name| (name, object[name].clone())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[derive(serde::Deserialize)]
+    struct Arguments {
+        #[serde(default)]
+        limit: Limit,
+    }
+
+    #[test]
+    fn an_unset_argument_may_be_null_or_empty_and_an_error_names_its_argument() {
+        let limit = |value| parse::<Arguments>(json!({ "limit": value })).map(|a| a.limit.0);
+        for (value, expected) in [(json!(null), 20), (json!(""), 20), (json!(5.0), 5)] {
+            assert_eq!(limit(value).unwrap(), expected);
+        }
+        assert!(
+            limit(json!(5.5))
+                .unwrap_err()
+                .to_string()
+                .contains("`limit`")
+        );
+    }
+
+    #[test]
+    fn the_schemas_omit_the_keywords_that_some_clients_reject() {
+        for tool in all() {
+            let schema = json!(tool.definition.input_schema).to_string();
+            assert!(
+                !schema.contains("additionalProperties") && !schema.contains("$schema"),
+                "{schema}"
+            );
+        }
+    }
 }

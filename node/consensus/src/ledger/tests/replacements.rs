@@ -153,3 +153,30 @@ fn a_refused_replacement_removes_no_member() {
         assert!(refused.contains(cause), "{refused}");
     }
 }
+
+#[test]
+fn a_token_with_host_patterns_grants_a_vote_only_if_it_says_so() {
+    let limited = json!({"hosts": ["host-*"]});
+    for (version, terms, is_reserve) in [
+        (RULES, &limited, true),
+        (
+            RULES,
+            &json!({"hosts": ["host-*"], "may_vote": true}),
+            false,
+        ),
+        (RULES, &json!({}), false),
+        (RULES_WITH_RESERVES - 1, &limited, false),
+    ] {
+        let stored = |ledger: &Ledger| Ledger::decode(&ledger.encode().unwrap()).unwrap();
+        let mut ledger = founded();
+        ledger.apply(8, Command::Rules { version });
+        done(&mut ledger, 9, create_with(1, 1, 60_000, terms));
+        let mut ledger = stored(&ledger);
+        done(&mut ledger, 10, admit(1, 5));
+        assert_eq!(
+            stored(&ledger).is_reserve(&key(5).node_id()),
+            is_reserve,
+            "{terms}"
+        );
+    }
+}

@@ -50,6 +50,7 @@ impl Cluster {
                 is_ledger_stopped: false,
                 is_in_maintenance: false,
                 members: vec![],
+                stalled: BTreeSet::new(),
                 free_bytes: Some(1 << 30),
                 clock_offsets: vec![Some(0); 3],
                 archives: vec![],

@@ -261,8 +261,10 @@ impl<'a> Watcher<'a> {
         loop {
             if due.is_some_and(|due| due <= Instant::now()) {
                 self.report_working();
+                self.resolve_workloads(|workloads| workloads.expire(now()));
                 self.flush().await;
-                due = None;
+                let wait = self.workloads.as_ref().and_then(|all| all.next_due(now()));
+                due = wait.map(|wait| Instant::now() + wait);
             }
             let chunk = match due {
                 Some(due) => timeout_at(due, response.chunk()).await,
@@ -278,7 +280,7 @@ impl<'a> Watcher<'a> {
             for change in changes {
                 self.change(api, permission, change).await?;
             }
-            due.get_or_insert_with(|| Instant::now() + BATCH_DELAY);
+            due = due.into_iter().chain([Instant::now() + BATCH_DELAY]).min();
         }
     }
 

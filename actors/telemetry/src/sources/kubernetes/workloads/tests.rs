@@ -97,3 +97,19 @@ fn faults_beyond_the_limit_and_malformed_names_are_refused() {
     }
     assert!(all.apply(&object("more", &stuck), NOW).is_none());
 }
+
+#[test]
+fn a_deployment_without_an_available_pod_fires_only_if_that_lasts() {
+    let all = &mut Workloads::new(Kind::Deployment, &BTreeSet::new());
+    let with = |pods| json!({"availableReplicas": pods, "conditions": [{"type": "Available", "status": "False"}]});
+    for (name, pods) in [("moved", 0), ("down", 0), ("moved", 1), ("down", 0)] {
+        assert_eq!(apply(all, name, &with(pods)), []);
+    }
+    let due = all.expire(NOW.plus(all.next_due(NOW).unwrap()));
+    assert_eq!(states(&due), [SignalState::Firing]);
+    assert!(due[0].message.contains("shop/down has no available pod"));
+    assert_eq!(
+        states(&apply(all, "down", &with(1))),
+        [SignalState::Resolved]
+    );
+}

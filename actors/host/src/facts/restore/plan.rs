@@ -1,0 +1,205 @@
+//! Chooses how far back each change that is tied to the fault is undone. Every function blocks.
+
+use super::Restore;
+use crate::facts::text::excerpt;
+use crate::known_good::blame::{Fault, Suspect, Tie};
+use crate::known_good::{Mask, Rejections, Revert, Snapshot, Store, diff};
+use hale_model::change::{Change, Kind, Part};
+use hale_model::log_meaning::without_time;
+use hale_model::{Digest, ServiceName};
+
+/// The most paths that one restore changes.
+const MAX_REVERTS: usize = 32;
+
+pub(super) struct Planner<'a> {
+    pub(super) store: &'a Store,
+    pub(super) service: &'a ServiceName,
+    pub(super) latest: &'a Snapshot,
+    pub(super) fault: &'a Fault,
+    pub(super) mask: &'a Mask,
+    pub(super) rejections: Rejections,
+}
+
+impl Planner<'_> {
+    pub(super) fn plan(
+        &self,
+        suspects: &[Suspect],
+        ties: Vec<Option<Tie>>,
+        reverts: &[Vec<Revert>],
+    ) -> Restore {
+        let (mut restore, mut chosen) = (Restore::default(), Vec::<Revert>::new());
+        let (mut is_partial, mut hazards) = (false, vec![]);
+        for ((suspect, tie), ways) in suspects.iter().zip(ties).zip(reverts) {
+            // A change away from a rejected state is Hale's own restore.
+            let Some(tie) = tie.filter(|_| !ways.last().is_some_and(|way| self.is_rejected(way)))
+            else {
+                continue;
+            };
+            let errors = self.errors(&tie);
+            let evidence = excerpt(&without_private_values(
+                self.mask.apply(&tie.evidence),
+                suspects,
+            ));
+            let mut change = Change {
+                evidence: Some(evidence),
+                ..suspect.change.clone()
+            };
+            if let Some((skipped, revert)) = self.choose(ways, &errors) {
+                self.note_return(revert, &mut change, &mut restore);
+                if let Some((old, new)) = revert.texts(self.store, self.service) {
+                    change.diff = change
+                        .diff
+                        .and_then(|_| diff::blaming(&revert.path, &old, &new, &errors));
+                }
+                hazards.extend(revert.hazard(self.store, self.service, self.latest));
+                if skipped > 0 {
+                    hazards.push(format!(
+                        "it would undo the last {} edits of {}",
+                        skipped + 1,
+                        change.subject
+                    ));
+                }
+                if !chosen.contains(revert) {
+                    chosen.push(revert.clone());
+                }
+            }
+            // The earlier version does not use what has been added.
+            is_partial |= ways.is_empty() && change.kind != Kind::Added;
+            restore.doubt = restore.doubt.or(tie.doubt.map(str::to_owned));
+            restore.fails_test |= tie.is_tested;
+            restore.needs_auto_revert |= match change.part {
+                Part::Permissions | Part::Directory => false,
+                Part::Configuration => !tie.is_tested,
+                _ => true,
+            };
+            restore.tied.push(change);
+        }
+        if is_partial || chosen.len() > MAX_REVERTS {
+            chosen.clear();
+        }
+        chosen.sort_by(|a, b| (a.part, &a.path).cmp(&(b.part, &b.path)));
+        restore.parts = chosen
+            .iter()
+            .map(|one| format!("{:?}", one.part).to_lowercase())
+            .collect();
+        restore.parts.dedup();
+        restore.version = Revert::version_of(&chosen);
+        restore.withdrawal = chosen
+            .iter()
+            .find_map(|one| one.withdrawal.as_deref().map(excerpt));
+        restore.hazard = (!hazards.is_empty()).then(|| excerpt(&hazards.join("; ")));
+        restore.actions = chosen.into_iter().map(|one| one.description).collect();
+        restore
+    }
+
+    fn is_rejected(&self, way: &Revert) -> bool {
+        self.rejections.contains_key(&way.goal_fingerprint())
+    }
+
+    /// Returns the texts that may name the faulty line, the most telling first.
+    fn errors<'a>(&'a self, tie: &'a Tie) -> Vec<&'a str> {
+        let tested = self
+            .fault
+            .rejection
+            .iter()
+            .flat_map(|output| output.lines());
+        let logged = self.fault.errors.iter().map(|(_, text)| text.as_str());
+        tie.evidence.lines().chain(tested).chain(logged).collect()
+    }
+
+    /// Returns the newest version that may work, and the number of newer ones.
+    fn choose<'a>(&self, ways: &'a [Revert], errors: &[&str]) -> Option<(usize, &'a Revert)> {
+        let (whole, partial) = ways.split_last()?;
+        let (known, current) = whole.texts(self.store, self.service).unwrap_or_default();
+        let blamed = diff::blamed_line(&known, &current, errors);
+        let count = |text: &str| text.lines().filter(|line| Some(*line) == blamed).count();
+        let may_work = |(_, way): &(usize, &Revert)| {
+            let texts = way.texts(self.store, self.service);
+            texts.is_some_and(|(old, _)| blamed.is_none() || count(&old) < count(&current))
+                && !self.is_rejected(way)
+                && !self.rejections.contains_key(&way.attempt())
+        };
+        partial
+            .iter()
+            .enumerate()
+            .find(may_work)
+            .or(Some((partial.len(), whole)))
+    }
+
+    /// Recognizes a change that Hale has undone before, by its content or by its error.
+    fn note_return(&self, revert: &Revert, change: &mut Change, restore: &mut Restore) {
+        let evidence = change.evidence.get_or_insert_default();
+        let signature = signature(&change.subject, evidence);
+        restore.signatures.push(signature.to_string());
+        if let Some(at) = [revert.fingerprint, signature]
+            .iter()
+            .find_map(|key| self.rejections.get(key))
+        {
+            restore.has_returned = true;
+            *evidence = format!(
+                "the change has returned since Hale undid it at {at}; correct it at its source, \
+                 such as configuration management"
+            );
+        }
+    }
+}
+
+/// Identifies an error of a path, whatever its time, process and line number are.
+fn signature(path: &str, error: &str) -> Digest {
+    const CALENDAR: &str =
+        "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec";
+    let error = without_time(error);
+    let is_lasting = |word: &&str| {
+        !word.is_empty()
+            && !word.contains(char::is_numeric)
+            && !CALENDAR.split(' ').any(|name| name == *word)
+    };
+    let words = error
+        .split(|c: char| !c.is_alphanumeric())
+        .filter(is_lasting);
+    Digest::of_parts(&Vec::from_iter(words.chain([path]).map(str::as_bytes)))
+}
+
+/// Masks what an error quotes from the files whose values are never shown.
+fn without_private_values(evidence: String, suspects: &[Suspect]) -> String {
+    let is_private = |one: &&Suspect| one.change.diff.is_none() && one.change.part != Part::Release;
+    let edits = suspects
+        .iter()
+        .filter(is_private)
+        .filter_map(|one| one.edit.as_ref());
+    edits.fold(evidence, |text, edit| edit.mask(&text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signature_depends_only_on_the_path_and_the_words_of_the_error() {
+        let first = signature(
+            "/a",
+            "fails: [Mon Jan 4 10:00:01] 7#7: unknown `brotli` in a:4",
+        );
+        assert_eq!(
+            first,
+            signature(
+                "/a",
+                "fails: [Tue Jan 5 09:10:00] 81#81: unknown `brotli` in a:15"
+            )
+        );
+        assert_ne!(
+            first,
+            signature(
+                "/a",
+                "fails: [Mon Jan 4 10:00:01] 7#7: unknown `gzp` in a:4"
+            )
+        );
+        assert_ne!(
+            first,
+            signature(
+                "/b",
+                "fails: [Mon Jan 4 10:00:01] 7#7: unknown `brotli` in a:4"
+            )
+        );
+    }
+}
