@@ -12,7 +12,7 @@ from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 # Without kubelets, the controller of the nodes' life cycle would mark every node as lost.
-CONTROLLERS = "deployment,replicaset,job,cronjob,horizontalpodautoscaling,resourcequota"
+CONTROLLERS = "deployment,replicaset,statefulset,job,cronjob,horizontalpodautoscaling,resourcequota"
 # GKE's rule, as in https://github.com/open-policy-agent/gatekeeper/issues/1120 and
 # https://kubernetes.io/docs/concepts/policy/resource-quotas/#limit-priority-class-consumption-by-default
 ADMISSION = """

@@ -168,6 +168,48 @@ def check_false_reports_change_nothing(tenant, start):
     hale.escalates("knows no fix that applies")
 
 
+def check_a_stateful_set_gets_its_new_limit(tenant, start):
+    hale, labels = start(), {"app": "db"}
+    app = {"name": "app", "image": "app:1", "resources": {"limits": {"memory": "300Mi"}}}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [app]}}
+    spec = {"serviceName": "db", "selector": {"matchLabels": labels}, "template": template}
+    tenant.create("StatefulSet", "db", spec=spec)
+    tenant.kubectl("rollout status statefulset/db --timeout=3m")
+
+    def limit(pod):
+        return container(pod)["resources"]["limits"]["memory"]
+
+    tenant.state_of = lambda pod: crashing("OOMKilled", 137) if limit(pod) == "300Mi" else READY
+    hale.approve("k8s_pod_memory_limit_raise")
+    wait_for("the pod is replaced", lambda: [limit(pod) for pod in tenant.pods()] == ["600Mi"])
+
+
+def check_a_rollback_skips_a_broken_revision(tenant, start):
+    release_broken_image(tenant)
+    tenant.state_of = lambda pod: READY if container(pod)["image"] == "app:1" else UNREADY
+    wait_for("the second revision has a pod", lambda: len(tenant.pods()) == 3)
+    tenant.kubectl("set image deployment/web app=app:3")
+    start().approve("k8s_rollout_rollback")
+    wait_for("the image changes", lambda: image_of(tenant, "web") != "app:3")
+    require(image_of(tenant, "web") == "app:1", f"rolled back to {image_of(tenant, 'web')}")
+
+
+def check_a_missing_secret_is_reported_in_one_incident(tenant, start):
+    hale = start()
+    break_running_pods(tenant, waiting("CreateContainerConfigError"))
+    [incident] = wait_for("an incident opens", hale.incidents)
+    path = f"incidents/{incident['id']}"
+    wait_for("the deployment joins", lambda: "no available pod" in str(hale.api(path)))
+
+
+def check_the_instance_label_of_an_application_shows_argo_cd(tenant, start):
+    hale = start()
+    tenant.create_custom("Application", "storefront")
+    release_broken_image(tenant)
+    tenant.kubectl("label deployment/web app.kubernetes.io/instance=storefront")
+    hale.escalates("Argo CD would revert")
+
+
 # In the rest, the test plays the controller. They check Hale's requests, and prove no playbook.
 
 

@@ -13,6 +13,7 @@ READY = {"ready": True, "state": {"running": {}}}
 UNREADY = {"ready": False, "state": {"running": {}}}
 GROUPS = {
     "Deployment": "apps/v1",
+    "StatefulSet": "apps/v1",
     "CronJob": "batch/v1",
     "Application": "argoproj.io/v1",
     "HelmRelease": "helm.toolkit.fluxcd.io/v1",

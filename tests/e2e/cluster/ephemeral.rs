@@ -63,3 +63,43 @@ fn a_terminated_host_expires_without_a_page_and_joins_again_with_a_token() {
     fleet.wait_until_idle();
     assert_writes_and_verifies(&fleet, 0, &trust);
 }
+
+#[test]
+fn the_hosts_of_an_images_token_vote_only_until_three_others_may() {
+    let mut fleet = Fleet::new(None);
+    fleet.found();
+    let join = |fleet: &mut Fleet, count: usize, may_vote: bool, settings: &str| {
+        let request = json!({"uses": count, "hosts": ["*"], "may_vote": may_vote, "by": "ana"});
+        let token = fleet.members[0].post("/v1/tokens", &request)["token"]
+            .as_str()
+            .map(str::to_owned);
+        for _ in 0..count {
+            let n = fleet.add(Start::Join(vec![fleet.members[0].seed()], token.clone()));
+            fleet.members[n].sections.insert_str(0, settings);
+            fleet.members[n].run();
+        }
+    };
+    let has_seats = |fleet: &Fleet, expected: [usize; 2]| {
+        let roles = fleet.raft_roles(&fleet.members[0]);
+        roles.is_some_and(|(voters, learners)| {
+            [voters.len(), learners.len()] == expected && voters.contains(&fleet.members[0].host)
+        })
+    };
+    join(&mut fleet, 1, true, "");
+    join(
+        &mut fleet,
+        3,
+        false,
+        "ephemeral = true\nvoter = \"prefer\"\n",
+    );
+    wait_until("one of them makes up 3 voters", SETTLE_TIMEOUT, || {
+        has_seats(&fleet, [3, 2])
+    });
+    join(&mut fleet, 1, true, "");
+    wait_until("none of them has a seat", SETTLE_TIMEOUT, || {
+        has_seats(&fleet, [3, 0])
+    });
+    let mut voters = fleet.raft_roles(&fleet.members[0]).unwrap().0;
+    voters.sort();
+    assert_eq!(voters, [0, 1, 5].map(|n| fleet.members[n].host.clone()));
+}

@@ -232,3 +232,47 @@ fn only_a_token_that_may_replace_takes_the_name_of_a_stopped_host() {
     wait_for_log(&new, "node started");
     wait_for_log(&fleet.members[0], "replaced a member");
 }
+
+#[test]
+fn a_stalled_node_fails_its_probes_starves_the_watchdog_and_is_reported_by_a_peer() {
+    let mut fleet = Fleet::new(None);
+    let (url, pages) = hale_harness::webhook();
+    fleet.members[0].sections += &format!("[notify]\nwebhook_url = \"{url}\"\n");
+    fleet.found();
+    let n = fleet.add(fleet.joining());
+    let manager = Manager::of(&mut fleet.members[n]);
+    fleet.members[n]
+        .env
+        .push(("WATCHDOG_USEC".into(), "5000000".into()));
+    fleet.members[n].run();
+    manager.wait_for("WATCHDOG=1", 1);
+    let node = &fleet.members[n];
+    let hang = hale_harness::Tampering::start(
+        node.pid(),
+        &node.data.join("state/db"),
+        "fdatasync",
+        "delay_enter=600s",
+    );
+    fleet.hold(n, "a");
+    let probes =
+        || ["/healthz", "/readyz"].map(|path| node.anonymous_client().try_get(path).status);
+    wait_until("both probes fail", WAIT_TIMEOUT * 2, || {
+        probes() == [503; 2]
+    });
+    manager.wait_for("STATUS=the node has stalled", 1);
+    let fed = manager.count("WATCHDOG=1");
+    wait_until("the peer pages", WAIT_TIMEOUT, || {
+        pages
+            .try_iter()
+            .any(|page| page.contains("node has stalled") && page.contains(&node.host))
+    });
+    assert_eq!(manager.count("WATCHDOG=1"), fed);
+    assert!(
+        node.get("/v1/status")["problems"]
+            .to_string()
+            .contains("local store")
+    );
+    drop(hang);
+    wait_until("it recovers", WAIT_TIMEOUT, || probes() == [200; 2]);
+    manager.wait_for("WATCHDOG=1", fed + 1);
+}

@@ -1,6 +1,9 @@
 //! Maintenance windows, through the command line of a real node.
 
-use hale_harness::{Node, Playbook, Scene, Scratch, WAIT_TIMEOUT, check, command, hale, wait_for};
+use hale_harness::{
+    Fleet, Node, Playbook, Scene, Scratch, Start, WAIT_TIMEOUT, check, command, hale, skipped,
+    wait_for, wait_until,
+};
 use serde_json::{Value, json};
 
 /// Runs a command line that has no spaces within its arguments, and returns its JSON output.
@@ -214,4 +217,79 @@ fn a_command_runs_in_a_window_of_its_own_and_keeps_its_exit_code() {
     assert_eq!((refused.code, &*refused.stdout), (Some(3), ""));
     let forced = wrapped(&node, &["--best-effort", "--", "echo", "ran"]);
     assert_eq!((forced.code, &*forced.stdout), (Some(0), "ran\n"));
+}
+
+#[test]
+fn an_expired_window_stays_expired_when_the_clock_is_set_back() {
+    let library = format!(
+        "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
+        std::env::consts::ARCH
+    );
+    if !std::path::Path::new(&library).exists() {
+        return skipped("a clock that is set back", "libfaketime is not installed");
+    }
+    let mut fleet = Fleet::new(None);
+    let clock = fleet.scratch.write("clock", "+2h");
+    let variables = [
+        ("LD_PRELOAD", library.as_str()),
+        ("FAKETIME_TIMESTAMP_FILE", clock.to_str().unwrap()),
+        ("FAKETIME_NO_CACHE", "1"),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+    ];
+    fleet.members[0]
+        .env
+        .extend(variables.map(|(name, value)| (name.into(), value.into())));
+    fleet.found();
+    let node = &mut fleet.members[0];
+    let reasons = |node: &hale_harness::Member| {
+        let windows = node.get("/v1/status")["maintenance"].clone();
+        Vec::from_iter(
+            windows
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|w| w["reason"].clone()),
+        )
+    };
+    for length in ["4s", "1h"] {
+        node.cli(&["maintenance", "start", "--for", length, "--reason", length])
+            .succeeded();
+    }
+    wait_until("the expiry is stored", WAIT_TIMEOUT, || {
+        node.data.join("expired-windows.json").exists()
+    });
+    fleet.scratch.write("clock", "+0");
+    assert_eq!(reasons(node), ["1h"]);
+    node.stop();
+    node.run();
+    assert_eq!(reasons(node), ["1h"]);
+}
+
+#[test]
+fn a_renamed_member_keeps_its_registered_name_and_its_windows() {
+    let mut fleet = Fleet::of(2);
+    let node = &mut fleet.members[1];
+    node.stop();
+    let registered = std::mem::replace(&mut node.host, "web.example.com".into());
+    node.start = Start::Node;
+    node.run();
+    node.cli(&[
+        "maintenance",
+        "start",
+        "--host",
+        &registered,
+        "--for",
+        "1h",
+        "--reason",
+        "upgrade",
+    ])
+    .succeeded();
+    let status = node.get("/v1/status");
+    assert_eq!(status["host"], registered);
+    assert_eq!(status["maintenance"][0]["reason"], "upgrade");
+    assert!(
+        status["problems"]
+            .to_string()
+            .contains("is named web.example.com")
+    );
 }

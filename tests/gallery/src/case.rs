@@ -204,8 +204,8 @@ impl Case {
 
     /// Returns whether this playbook may run.
     pub(crate) fn allows(&self, playbook: &str) -> bool {
-        self.spec.expect == Expect::Resolved
-            && (self.is_resolved_by(playbook) || self.spec.also.iter().any(|p| p == playbook))
+        self.spec.expect == Expect::Resolved && self.is_resolved_by(playbook)
+            || self.spec.also.iter().any(|p| p == playbook)
     }
 
     /// Returns whether this playbook may run without success.

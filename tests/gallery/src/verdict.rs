@@ -161,7 +161,9 @@ impl Seen {
     }
 
     fn is_escalated(&self, wanted: Option<&str>) -> bool {
-        let mut recorded = self.unattended().filter(|r| is_declined(r));
+        let mut recorded = self
+            .unattended()
+            .filter(|r| is_declined(r) || status(r) == "rolled_back");
         recorded.any(|r| wanted.is_none_or(|w| playbook(r) == w))
     }
 

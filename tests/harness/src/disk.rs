@@ -52,6 +52,20 @@ impl Disk {
         }
     }
 
+    /// Takes every byte that is free now.
+    ///
+    /// # Panics
+    /// If the filler cannot be created.
+    pub fn top_up(&self) {
+        let mut file = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.filler())
+            .unwrap();
+        let block = vec![0; 1 << 20];
+        while std::io::Write::write_all(&mut file, &block).is_ok() {}
+    }
+
     /// Frees the space that [`Self::fill`] used.
     ///
     /// # Panics

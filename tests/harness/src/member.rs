@@ -275,6 +275,11 @@ impl Member {
         process.signal(rustix::process::Signal::STOP);
     }
 
+    /// Returns the ID of the running process.
+    pub fn pid(&self) -> u32 {
+        self.process.as_ref().unwrap().pid()
+    }
+
     /// Resumes the suspended process.
     pub fn resume(&self) {
         let process = self.process.as_ref().unwrap();
