@@ -50,6 +50,8 @@ pub struct Header {
     pub impact: Impact,
     /// See [`Playbook::remedy`].
     pub remedy: Remedy,
+    /// See [`Playbook::treats`].
+    pub treats: Vec<hale_model::cause::Kind>,
     /// See [`Playbook::is_ranked`].
     pub is_ranked: bool,
     /// Whether the first step restarts the unit of the incident's service.
@@ -111,6 +113,7 @@ impl From<&Playbook> for Header {
             service_keys: p.service_keys(),
             impact: p.effective_impact(),
             remedy: p.remedy,
+            treats: p.treats.clone(),
             is_ranked: p.is_ranked,
             begins_with_a_restart: p.target.is_empty()
                 && p.steps.first().is_some_and(restarts_its_service),

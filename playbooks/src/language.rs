@@ -57,6 +57,9 @@ pub struct Playbook {
     /// The kind of remedy, for ranking. Not part of the digest.
     #[serde(skip)]
     pub remedy: Remedy,
+    /// The causes for which it is a candidate, instead of its text. Not part of the digest.
+    #[serde(skip)]
+    pub treats: Vec<hale_model::cause::Kind>,
     /// Whether it can be a candidate for an incident. Not part of the digest.
     #[serde(skip)]
     pub is_ranked: bool,

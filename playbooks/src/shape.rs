@@ -251,6 +251,11 @@ const METADATA: &[Field] = &[
          until it has earned autonomy.",
     ),
     may(
+        "treats",
+        Want::List(&Want::OneOf(hale_model::cause::Kind::NAMES)),
+        "Kinds of `facts.cause`. The playbook is a candidate exactly when the host confirms one of them.",
+    ),
+    may(
         "remedy",
         Want::OneOf(&["generic_restart", "partial_restart", "other"]),
         "Keeps equivalent playbooks from competing in ranking. `generic_restart` restarts the incident's service, whatever the product; `partial_restart` does part of that, such as flushing a cache. Default: the value of the built-in playbook with the same name, otherwise `other`.",

@@ -74,6 +74,11 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
         is_experimental: false,
         impact: impact(meta).unwrap_or_default(),
         remedy: remedy(meta),
+        treats: meta
+            .list("treats")
+            .iter()
+            .filter_map(|kind| serde_json::from_value(kind.json()).ok())
+            .collect(),
         is_ranked: meta.field("ranked").unwrap_or(true),
         requires: crate::requirements::declared(meta),
         target: fields::read(root, "target", Want::Map(&Want::Bound), None)?,

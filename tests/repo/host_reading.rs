@@ -53,6 +53,7 @@ const DIRECT_FILE_ACCESS: &[&str] = &[
     "node/support/src/tls.rs",
     // Hale's data directory, backups and audit archive.
     "actors/audit/",
+    "actors/executor/src/actions/kept.rs",
     "actors/telemetry/src/sources/journal/sensor/position.rs",
     "actors/telemetry/src/sources/logs/sensor/positions.rs",
     "node/cluster/src/",
@@ -61,6 +62,7 @@ const DIRECT_FILE_ACCESS: &[&str] = &[
     "node/pipeline/src/paging.rs",
     "node/pipeline/src/recorder.rs",
     "node/pipeline/src/safety.rs",
+    "node/pipeline/src/windows.rs",
     "node/storage/src/",
 ];
 

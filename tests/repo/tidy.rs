@@ -61,7 +61,7 @@ const HOMES: &[(&str, &[&str])] = &[
         &["actors/model/src/crypto.rs", "actors/model/src/crypto/"],
     ),
     ("cel", &["playbooks/src/expr.rs", "playbooks/src/expr/"]),
-    ("similar", &["actors/host/src/known_good/diff.rs"]),
+    ("similar", &["actors/host/src/known_good/diff/rows.rs"]),
     ("strsim", &["playbooks/src/finding.rs"]),
     ("serde_saphyr", &["playbooks/src/"]),
     ("hickory_proto", &["actors/host/src/facts/dns/query.rs"]),
@@ -249,6 +249,7 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "host/src/unit/intentionally_stopped.rs",
     // The node's own files.
     "host/src/known_good/store/disk.rs",
+    "executor/src/actions/kept.rs",
     "executor/src/actions/command/transient/channel.rs",
     "telemetry/src/receivers/access.rs",
     "telemetry/src/sources/journal/sensor/position.rs",

@@ -19,11 +19,11 @@ use crate::recording::Recording;
 use crate::schedule::{Attempts, Effect, Event, Scheduler};
 use evaluation::Evaluation;
 use hale_model::decision::Withheld;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::{History, Window};
-use hale_model::measurement::Measurement;
 use hale_model::port::Port;
 use hale_model::{
-    Consumer, Diagnosis, Digest, EarlyStop, Incident, IncidentId, Observed, PlaybookName,
+    Consumer, Digest, EarlyStop, Incident, IncidentId, Observed, PlaybookName, ProbeResults,
     SeriesKey, ServiceName, Timestamp,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
@@ -89,9 +89,9 @@ pub struct Ports {
     /// Returns the maintenance window that covers a service on this host, or the host itself.
     pub maintenance: Port<Option<ServiceName>, Option<Window>>,
     /// Runs probes. Returns `None` if the executor does not respond.
-    pub diagnose: Port<DiagnosisAsked, Option<Diagnosis>>,
+    pub diagnose: Port<DiagnosisAsked, Option<ProbeResults>>,
     /// Reads the cause, changes and holders of an incident.
-    pub measure: Port<Incident, Measurement>,
+    pub measure: Port<Incident, Diagnosis>,
     /// Returns the top consumers of a resource.
     pub consumers: Port<ConsumersAsked, Vec<Consumer>>,
     /// Receives what each evaluation saw, if the node records its decisions.

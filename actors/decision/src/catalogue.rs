@@ -36,6 +36,10 @@ pub struct Entry {
     pub changes: Vec<Part>,
     /// The resources whose holder nominates it.
     pub holders: Vec<String>,
+    /// The causes that nominate it.
+    pub treats: Vec<hale_model::cause::Kind>,
+    /// Whether it is the general restart with the checks of certain products.
+    pub is_product_restart: bool,
     /// Whether it can be a candidate.
     pub is_ranked: bool,
     /// Whether it is safe to repeat.
@@ -90,6 +94,8 @@ impl From<Header> for Entry {
             events: header.signature.events,
             changes: header.signature.changes,
             holders: header.signature.holders,
+            treats: header.treats,
+            is_product_restart: header.is_product_restart,
             is_ranked: header.is_ranked,
             restarts: header.restarts,
             name: header.name,
@@ -155,6 +161,8 @@ impl Entry {
             restarts: false,
             changes: vec![],
             holders: vec![],
+            treats: vec![],
+            is_product_restart: false,
             is_ranked: true,
             remedy: Remedy::Other,
             is_escalation: false,
@@ -177,7 +185,10 @@ impl Entry {
 
     /// Returns whether it competes for an incident's text.
     pub(crate) fn is_ranked_by_text(&self) -> bool {
-        self.is_ranked && self.changes.is_empty() && self.holders.is_empty()
+        self.is_ranked
+            && self.changes.is_empty()
+            && self.holders.is_empty()
+            && self.treats.is_empty()
     }
 
     /// Returns the text that the lexical search indexes.

@@ -1,20 +1,24 @@
-//! The order in which one evaluation chooses a playbook.
+//! Gathers the candidates of one evaluation for [`decide()`].
 //!
 //! It performs no I/O and reads no clock: all that it learns comes from an [`Observer`]. The functions
 //! are `async` only so that they can pause for an answer, and need no runtime.
 
+mod decide;
+
+use crate::catalogue::Entry;
 use crate::confidence::{self, GateInput, Policy, ProbeStatus, last_resort};
 use crate::incident::describe;
-use crate::ranking::nomination::{self, Basis};
+use crate::ranking::nomination::{self, Basis, Nominee};
 use crate::ranking::query::Query;
 use crate::ranking::{Ranker, Ranking, early_stop};
 use crate::schedule::attempts::Findings;
 use crate::schedule::search::{Next, Search};
-use crate::schedule::selection::{Choice, Selection};
+use crate::schedule::transient::shows_failure;
 use crate::schedule::{Attempts, Decided, RecheckState};
+use decide::{Choice, Situation, Tier, decide};
+use hale_model::diagnosis::{Diagnosis, Prospect};
 use hale_model::ledger::History;
-use hale_model::measurement::{Condition, Measurement};
-use hale_model::{Decision, EarlyStop, Incident, PlaybookName, Route, ServiceName};
+use hale_model::{Decision, EarlyStop, Incident, PlaybookName, Route, ServiceName, products};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -24,14 +28,14 @@ pub(crate) trait Observer {
     type Error;
 
     /// Returns the incident's cause, changes and holders.
-    async fn measure(&self, incident: Incident) -> Measurement;
+    async fn measure(&self, incident: Incident) -> Diagnosis;
 
     /// Measures while `search` makes progress, and also returns its result if it ends first.
     async fn measure_during<F: Future>(
         &self,
         incident: Incident,
         search: F,
-    ) -> (Measurement, Option<F::Output>);
+    ) -> (Diagnosis, Option<F::Output>);
 
     /// Returns the results of the probes of these catalogue entries.
     async fn probe(
@@ -55,6 +59,26 @@ pub(crate) trait Observer {
     ) -> Result<(Ranking, Option<String>), Self::Error>;
 }
 
+/// Returns whether an application's incident matches a playbook for a kind of server that the host
+/// does not have. An alert may be about a server that Hale does not watch.
+fn lacks_server(entry: &Entry, query: &Query, software: &BTreeMap<ServiceName, String>) -> bool {
+    let is_absent = |name: &String| {
+        products::of_service(name).is_some_and(|wanted| {
+            wanted.is_backend()
+                && software
+                    .values()
+                    .all(|own| products::of_service(own) != Some(wanted))
+        })
+    };
+    let is_application = query.is_own_service
+        && query
+            .service
+            .as_deref()
+            .and_then(products::of_service)
+            .is_none();
+    is_application && !query.is_alerted && entry.services.iter().all(is_absent)
+}
+
 /// The state of one evaluation.
 pub(crate) struct Chooser<'a, O> {
     pub(crate) incident: Incident,
@@ -63,7 +87,7 @@ pub(crate) struct Chooser<'a, O> {
     pub(crate) observer: &'a O,
 }
 
-impl<O: Observer> Chooser<'_, O> {
+impl<'a, O: Observer> Chooser<'a, O> {
     /// Decides on the incident. `software` has each service's product.
     pub(crate) async fn decide(
         mut self,
@@ -74,7 +98,16 @@ impl<O: Observer> Chooser<'_, O> {
             Query::from(&*describe::by_software(&focused, software))
         };
         let (mut measurement, mut choice) = Box::pin(self.choose(&query)).await?;
-        let mut offer = Box::pin(self.last_resort(&choice)).await;
+        if choice.decision.route == Route::Ask
+            && choice.is_foreign(&query)
+            && choice
+                .entry
+                .is_some_and(|entry| lacks_server(entry, &query, software))
+        {
+            confidence::withhold(&mut choice.decision, "this host does not run its product");
+            choice.entry = None;
+        }
+        let mut offer = Box::pin(self.last_resort(&query, &measurement, &choice)).await;
         if offer.is_some()
             && let Some(found) = Box::pin(self.late_restore(&query)).await
         {
@@ -82,14 +115,19 @@ impl<O: Observer> Chooser<'_, O> {
             offer = None;
         }
         let (mut decision, mut probes) = (offer.unwrap_or(choice.decision), choice.probes);
-        self.selection().explain_withheld(&mut decision);
+        if decision.proposed().is_none() && !probes.timed_out.is_empty() {
+            decision
+                .remarks
+                .push("its probes timed out, so it does not know yet whether a fix applies".into());
+        }
+        self.attempts.explain_withheld(&mut decision);
         *probes.measurement = measurement;
         let incident = self.attempts.for_run(self.incident);
         Ok((Decided { incident, decision }, probes))
     }
 
     /// Measures the incident while it searches by text. A restore without a rival ends the search.
-    async fn choose(&mut self, query: &Query) -> Result<(Measurement, Choice), O::Error> {
+    async fn choose(&mut self, query: &Query) -> Result<(Diagnosis, Choice<'a>), O::Error> {
         let before = Self {
             incident: self.incident.clone(),
             ..*self
@@ -107,38 +145,51 @@ impl<O: Observer> Chooser<'_, O> {
         };
         let found = found.transpose()?;
         measurement.apply_to(&mut self.incident);
-        let selection = self.selection();
         // The cause may quote a log that no sensor follows.
         let mut logged = query.clone();
         logged.logs.extend(measurement.cause.clone());
-        let restore = self.nominated(query, &measurement, &[Basis::Change]).await;
-        let is_plan = restore
-            .as_ref()
-            .is_some_and(|r| selection.is_nominated_plan(r));
-        let is_final = is_plan
-            && found.is_none()
-            && !self.may_confirm(selection.specific_repairs(&logged)).await;
-        let restore = match restore {
-            Some(restore) if is_final => return Ok((measurement, restore)),
-            other => other,
+        let situation = Situation {
+            diagnosis: &measurement,
+            attempts: self.attempts,
+            query: &logged,
         };
-        let mut choice = match found {
+        let mut restore = self.nominated(query, &measurement, Basis::Change).await;
+        let is_final = restore
+            .as_ref()
+            .is_some_and(|r| r.tier(situation) == Tier::Restore)
+            && found.is_none()
+            && !self.may_have_correction(&logged).await;
+        if let Some(restore) = restore.take_if(|_| is_final) {
+            return Ok((measurement, restore));
+        }
+        let matched = match found {
             Some(found) => found,
             None => searching.await?,
         };
-        let restore = restore.filter(|restore| !selection.precedes(&choice, restore, &logged));
-        let mut bases = vec![Basis::Report, Basis::Holder, Basis::Unblocked];
-        bases.retain(|basis| selection.yields_to(&choice, *basis));
-        let other = self.nominated(query, &measurement, &bases).await;
-        for nominated in other.into_iter().chain(restore) {
-            choice = selection.nominated_or_matched(nominated, choice);
+        let mut nominated = Vec::from_iter(restore);
+        for basis in [
+            Basis::Cause,
+            Basis::Holder,
+            Basis::Report,
+            Basis::Unblocked,
+            Basis::Failure,
+        ] {
+            // Probes take time, so a nominee that cannot win gets none.
+            let can_win = nominated
+                .iter()
+                .chain([&matched])
+                .all(|known| known.tier(situation) > Tier::of(basis));
+            if can_win {
+                nominated.extend(self.nominated(query, &measurement, basis).await);
+            }
         }
+        let choice = decide(situation, matched, nominated);
         Ok((measurement, choice))
     }
 
     /// Looks for a restore once more before a restart is offered. A service that was starting at the
     /// first measurement may have failed during the search, and so tied the fault to a change.
-    async fn late_restore(&mut self, query: &Query) -> Option<(Measurement, Choice)> {
+    async fn late_restore(&mut self, query: &Query) -> Option<(Diagnosis, Choice<'a>)> {
         if self.incident.changes.is_empty() {
             return None;
         }
@@ -147,15 +198,22 @@ impl<O: Observer> Chooser<'_, O> {
             .measure(self.attempts.annotate(&self.incident))
             .await;
         measurement.apply_to(&mut self.incident);
-        let restore = self
-            .nominated(query, &measurement, &[Basis::Change])
-            .await?;
-        let is_plan = self.selection().is_nominated_plan(&restore);
+        let restore = self.nominated(query, &measurement, Basis::Change).await?;
+        let is_plan = restore.tier(Situation {
+            diagnosis: &measurement,
+            attempts: self.attempts,
+            query,
+        }) == Tier::Restore;
         is_plan.then_some((measurement, restore))
     }
 
-    /// Returns whether the probes of one of these entries support it. That is cheaper than a search.
-    async fn may_confirm(&self, entries: Vec<usize>) -> bool {
+    /// Returns whether probes support a repair of the logged error. That is cheaper than a search.
+    async fn may_have_correction(&self, query: &Query) -> bool {
+        let is_rival = |(_, e): &(usize, &Entry)| {
+            !self.attempts.includes(&e.name) && nomination::is_specific_repair(e, query)
+        };
+        let rivals = self.ranker.entries().iter().enumerate().filter(is_rival);
+        let entries = Vec::from_iter(rivals.map(|(at, _)| at));
         if entries.is_empty() {
             return false;
         }
@@ -170,15 +228,8 @@ impl<O: Observer> Chooser<'_, O> {
         })
     }
 
-    fn selection(&self) -> Selection<'_> {
-        Selection {
-            entries: self.ranker.entries(),
-            attempts: self.attempts,
-        }
-    }
-
     /// Returns the best match of the text or, if that was attempted, its fallback.
-    async fn by_text(&self, query: &Query) -> Result<Choice, O::Error> {
+    async fn by_text(&self, query: &Query) -> Result<Choice<'a>, O::Error> {
         let exclusions = self.attempts.exclusions(self.ranker.entries());
         if exclusions.is_empty() {
             return self.search(query, exclusions).await;
@@ -192,25 +243,39 @@ impl<O: Observer> Chooser<'_, O> {
             };
             confidence::hold_to(&mut fallback.decision, &policy);
         }
-        if self.selection().is_final(&fallback) {
+        if self.attempts.is_unreported
+            || fallback.decision.route == Route::Execute && fallback.is_confirmed()
+        {
             return Ok(fallback);
         }
         let best = self.search(query, Findings::new()).await?;
-        Ok(self.selection().best_or_fallback(best, fallback))
+        let is_better = !best.is_usable(self.attempts)
+            && fallback.is_usable(self.attempts)
+            && fallback.is_confirmed();
+        Ok(match is_better {
+            true => fallback.over(best),
+            false => best.over(fallback),
+        })
     }
 
-    /// Probes the playbooks that are nominated on one of these bases, and returns the best.
+    /// Probes the playbooks that are nominated on a basis, and returns the best.
     async fn nominated(
         &self,
         query: &Query,
-        measurement: &Measurement,
-        bases: &[Basis],
-    ) -> Option<Choice> {
-        let entries = self.ranker.entries();
-        let is_unblocked = measurement.condition == Condition::Unblocked;
-        let mut nominees = nomination::nominees(entries, &self.incident, query, is_unblocked);
+        diagnosis: &Diagnosis,
+        basis: Basis,
+    ) -> Option<Choice<'a>> {
+        let (entries, attempts) = (self.ranker.entries(), self.attempts);
+        let is_allowed = match basis {
+            Basis::Unblocked => attempts.allows_restart(entries),
+            Basis::Failure => {
+                attempts.allows_first_restart(entries) && shows_failure(&self.incident)
+            }
+            _ => true,
+        };
+        let mut nominees = nomination::nominees(entries, &self.incident, query, diagnosis);
         nominees.retain(|n| {
-            !self.attempts.includes(&entries[n.entry].name) && bases.contains(&n.basis)
+            is_allowed && n.basis == basis && !attempts.includes(&entries[n.entry].name)
         });
         if nominees.is_empty() {
             return None;
@@ -218,28 +283,75 @@ impl<O: Observer> Chooser<'_, O> {
         let probed = nominees.iter().map(|nominee| nominee.entry).collect();
         let (findings, status) = self.probe_all(probed).await;
         let ranking = nomination::rank(entries, query, &nominees, findings);
-        Some(self.apply_gates(query, &ranking, &status).await)
+        let mut choice = self.apply_gates(query, &ranking, &status).await;
+        choice.basis = Some(basis);
+        Some(choice)
     }
 
-    /// Returns the offer of a restart, if `choice` has no plan and nothing forbids one.
-    async fn last_resort(&self, choice: &Choice) -> Option<Decision> {
-        let entries = self.ranker.entries();
-        let [offered, general] = self.selection().last_resort(&self.incident, choice)?;
-        for entry in [offered, general] {
+    /// Returns a restart, if `choice` has no plan and nothing forbids one. It runs unattended if it
+    /// is due, and the service's other restarts may do so too.
+    async fn last_resort(
+        &self,
+        query: &Query,
+        diagnosis: &Diagnosis,
+        choice: &Choice<'_>,
+    ) -> Option<Decision> {
+        let (entries, attempts) = (self.ranker.entries(), self.attempts);
+        let position = |name: &str| entries.iter().position(|e| e.name.as_str() == name);
+        let (offered, general) = (
+            position(last_resort::PLAYBOOK)?,
+            position(nomination::GENERAL_RESTART)?,
+        );
+        let has_plan = choice.is_usable(attempts);
+        let is_due = diagnosis.prospect == Prospect::Due;
+        let yields = is_due && choice.decision.route == Route::Ask && choice.is_foreign(query);
+        let is_needed =
+            shows_failure(&self.incident) && (!has_plan || yields) && !choice.needs_person();
+        let is_allowed =
+            attempts.allows_restart(entries) && !attempts.includes(&entries[offered].name);
+        if !is_needed || !is_allowed || diagnosis.prospect == Prospect::Useless {
+            return None;
+        }
+        let mut restarts = vec![&entries[offered], &entries[general]];
+        restarts.extend(
+            entries
+                .iter()
+                .filter(|e| e.is_product_restart && nomination::applies(e, query)),
+        );
+        let mut level = Route::Execute;
+        for entry in restarts {
             let (_, policy) = self
                 .observer
-                .query_ledger(&self.incident, &entries[entry].name)
+                .query_ledger(&self.incident, &entry.name)
                 .await;
-            if policy.max_route == Route::Escalate {
-                return None;
-            }
+            level = level.min(policy.max_route);
         }
-        let (mut findings, _) = self.probe_all(vec![offered]).await;
-        last_resort::offer(
+        if level == Route::Escalate {
+            return None;
+        }
+        let (findings, status) = self.probe_all(vec![offered]).await;
+        let offer = last_resort::offer(
             &choice.decision,
             &entries[offered],
-            findings.remove(&offered)?,
-        )
+            findings.get(&offered)?.clone(),
+        )?;
+        let offer = Some(offer).filter(|_| !has_plan);
+        // Another playbook may yet apply.
+        let is_early =
+            choice.probes.is_top_candidate_pending || !choice.probes.timed_out.is_empty();
+        if !is_due || level < Route::Execute || attempts.needs_operator() || is_early {
+            return offer;
+        }
+        let nominee = Nominee {
+            entry: offered,
+            basis: Basis::Failure,
+            reason: "the service has stopped working, and nothing measured blocks a start".into(),
+        };
+        let ranking = nomination::rank(entries, query, &[nominee], findings);
+        let run = self.apply_gates(query, &ranking, &status).await.decision;
+        Some(run)
+            .filter(|run| run.route == Route::Execute)
+            .or(offer)
     }
 
     async fn probe_all(&self, entries: Vec<usize>) -> (Findings, ProbeStatus) {
@@ -251,7 +363,7 @@ impl<O: Observer> Chooser<'_, O> {
     }
 
     /// Drives one search and applies the gates to its result.
-    async fn search(&self, query: &Query, exclusions: Findings) -> Result<Choice, O::Error> {
+    async fn search(&self, query: &Query, exclusions: Findings) -> Result<Choice<'a>, O::Error> {
         let (incident, ranker, observer) = (&self.incident, self.ranker, self.observer);
         let annotated = self.attempts.annotate(incident);
         let (ranking, mut read_by) = match observer.rank_fast(query).await? {
@@ -287,7 +399,7 @@ impl<O: Observer> Chooser<'_, O> {
         query: &Query,
         ranking: &Ranking,
         probe_status: &ProbeStatus,
-    ) -> Choice {
+    ) -> Choice<'a> {
         let (incident, entries) = (&self.incident, self.ranker.entries());
         let (history, policy) = match ranking.playbooks.first() {
             Some(first) => {
@@ -306,10 +418,18 @@ impl<O: Observer> Chooser<'_, O> {
             history,
             policy: &policy,
         };
+        let decision = confidence::route(&input);
+        let first = ranking
+            .playbooks
+            .first()
+            .filter(|_| decision.proposed().is_some());
         Choice {
-            decision: confidence::route(&input),
+            entry: first.map(|first| &entries[first.entry]),
+            basis: None,
+            decision,
             probes: RecheckState::of(ranking, entries, confidence::is_contradicted(&input)),
-            is_forbidden: policy.max_route == Route::Escalate,
+            level: policy.max_route,
+            is_custom: !policy.needs_measurement,
         }
     }
 }

@@ -9,7 +9,7 @@ pub(crate) use measurement::readings;
 
 use crate::catalogue::Entry;
 use crate::ranking::{Candidate, Ranking, features};
-use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE, format_confidence};
+use hale_model::decision::{SUPPORT_GATE, rationale, unsupported_rationale};
 use hale_model::ledger::History;
 use hale_model::{Confidence, Decision, Incident, Match, Route, SeriesKey, Share};
 use serde::{Deserialize, Serialize};
@@ -205,17 +205,11 @@ pub fn hold_to(decision: &mut Decision, policy: &Policy) {
     if decision.route <= policy.max_route {
         return;
     }
-    decision.route = policy.max_route;
     for gate in decision.gates.iter_mut().filter(|g| g.name == gates::LEVEL) {
         gate.passed = false;
         gate.value = gates::describe_level(policy.max_route, &policy.level);
     }
-    decision.rationale = rationale(
-        &decision.matches,
-        &decision.confidence,
-        decision.route,
-        &decision.gates,
-    );
+    decision.set_route(policy.max_route);
 }
 
 /// Turns a decision into an escalation, because its plan could not run.
@@ -235,10 +229,6 @@ pub(crate) fn add_objection(decision: &mut Decision, objection: &str) {
     if decision.is_poor_match() && decision.gate(SUPPORT_GATE).is_none() {
         decision.gates.push(gates::unsupported(objection));
     }
-}
-
-fn unsupported_rationale(why: &str) -> String {
-    format!("No playbook matches, so the incident is escalated: {why}.")
 }
 
 /// Returns whether a playbook matches but needs approval because the incident keeps recurring.
@@ -292,56 +282,6 @@ fn matched(entry: &Entry, candidate: &Candidate, similarity: f64) -> Match {
         similarity,
         features,
         findings: candidate.findings.clone(),
-    }
-}
-
-fn rationale(
-    matches: &[Match],
-    c: &Confidence,
-    route: Route,
-    gates: &[hale_model::Gate],
-) -> String {
-    let Some(first) = matches.first() else {
-        return "No playbook is loaded, so the incident is escalated.".into();
-    };
-    let named = |name: &str| gates.iter().find(|gate| gate.name == name);
-    if let Some(gate) = named(SUPPORT_GATE) {
-        return unsupported_rationale(&gate.value);
-    }
-    if gates.iter().any(hale_model::Gate::rejects_match) {
-        return format!(
-            "No playbook matches (best confidence {}), so the incident is escalated.",
-            format_confidence(c.total)
-        );
-    }
-    let summary = match named(NOMINATED_GATE) {
-        Some(gate) => format!("Hale chose {} because {}", first.playbook, gate.value),
-        None => format!(
-            "The top candidate is {}, with confidence {} (similarity {:.2}, history {:+.2}, \
-         recurrence {:+.2})",
-            first.playbook,
-            format_confidence(c.total),
-            c.similarity,
-            c.history,
-            c.recurrence
-        ),
-    };
-    let failed_gates: Vec<&str> = gates
-        .iter()
-        .filter(|g| !g.passed)
-        .map(|g| g.name.as_str())
-        .collect();
-    match (route, failed_gates.is_empty()) {
-        // `Decision::require_approval` looks for "; every gate passed".
-        (Route::Execute, _) => format!("{summary}; every gate passed, so it runs."),
-        (Route::Ask, _) => format!(
-            "{summary}; approval is required (failed gates: {}).",
-            failed_gates.join(", ")
-        ),
-        (Route::Escalate, _) => format!(
-            "{summary}; the incident is escalated (failed gates: {}).",
-            failed_gates.join(", ")
-        ),
     }
 }
 
@@ -412,7 +352,7 @@ mod tests {
 
     #[test]
     fn a_confidence_below_a_threshold_is_shown_below_it() {
-        let shown = [0.8999, 0.9, 0.29, 0.9969].map(format_confidence);
+        let shown = [0.8999, 0.9, 0.29, 0.9969].map(hale_model::decision::format_confidence);
         assert_eq!(shown, ["0.89", "0.90", "0.29", "1.00"]);
     }
 

@@ -18,7 +18,7 @@ mod traces;
 pub(crate) use admission::is_about_limit;
 pub use admission::{Backlog, Priority};
 use admission::{MAX_OPEN, Waiting};
-use hale_model::measurement::Measurement;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::{
     Anomaly, Digest, Event, Incident, IncidentId, Level, Observed, SeriesKey, Severity, Timestamp,
 };
@@ -136,6 +136,9 @@ pub struct Correlator {
 struct Open {
     incident: Incident,
     subject: Subject,
+    /// The last kind of cause that was measured while it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cause: Option<hale_model::cause::Kind>,
     #[serde(default = "Tracker::inherited")]
     tracker: Tracker,
     /// How its symptoms changed in the last cycle.
@@ -294,9 +297,16 @@ impl Correlator {
     }
 
     /// Sets an incident's cause, changes and holders.
-    pub(crate) fn explain(&mut self, id: &IncidentId, measurement: &Measurement) {
+    pub(crate) fn explain(&mut self, id: &IncidentId, measurement: &Diagnosis) {
         if let Some(open) = self.open.iter_mut().find(|o| o.incident.id == *id) {
-            measurement.apply_to(&mut open.incident);
+            let incident = &mut open.incident;
+            measurement.apply_to(incident);
+            if measurement.is_failing() && open.cause != measurement.kind {
+                open.cause = measurement.kind;
+                incident.recurrence_30d =
+                    self.memory
+                        .count_before(&incident.signature, open.cause, incident.updated_at);
+            }
         }
     }
 

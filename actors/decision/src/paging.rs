@@ -30,8 +30,8 @@ pub use root_cause::{Failure, Upstream, Upstreams};
 
 use crate::incident::{Change, Doubt};
 use episode::Episode;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::map::Root;
-use hale_model::measurement::Measurement;
 use hale_model::notify::NoticeKind;
 use hale_model::{ApprovalId, Digest, Incident, IncidentId, SymptomKind, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
@@ -78,7 +78,7 @@ pub struct Report<M> {
 #[derive(Debug, Clone)]
 pub enum Event<M> {
     /// Its cause was measured.
-    Measured(Box<Measurement>),
+    Measured(Box<Diagnosis>),
     /// A run is about to start.
     Running(M),
     /// A run has ended without anything to report.

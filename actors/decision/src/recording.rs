@@ -9,8 +9,8 @@ use crate::ranking::query::Query;
 use crate::ranking::{Ranker, Ranking};
 use crate::schedule::attempts::Findings;
 use crate::schedule::{Attempts, Decided, RecheckState};
+use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::History;
-use hale_model::measurement::Measurement;
 use hale_model::{EarlyStop, Finding, Incident, PlaybookName, Route, ServiceName};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -45,7 +45,11 @@ pub struct Verdict {
 impl Verdict {
     pub(crate) fn of(decided: &Decided, probes: &RecheckState) -> Self {
         Self {
-            cause: probes.measurement.kind.clone(),
+            cause: probes
+                .measurement
+                .kind
+                .map(|kind| format!("{kind:?}"))
+                .unwrap_or_default(),
             playbook: decided.decision.proposed().cloned(),
             route: decided.decision.route,
         }
@@ -55,7 +59,7 @@ impl Verdict {
 /// The answers of an [`Observer`], each kind in the order of its arrival.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Observations {
-    pub(crate) measurements: Vec<Measurement>,
+    pub(crate) measurements: Vec<Diagnosis>,
     pub(crate) search_ended_first: bool,
     pub(crate) rounds: Vec<Round>,
     pub(crate) ledger: Vec<(PlaybookName, (History, Policy))>,
@@ -141,7 +145,7 @@ fn next<T: Clone>(answers: &mut Vec<T>, fits: impl Fn(&T) -> bool) -> Option<T> 
 impl Observer for Player<'_> {
     type Error = Infallible;
 
-    async fn measure(&self, _: Incident) -> Measurement {
+    async fn measure(&self, _: Incident) -> Diagnosis {
         next(&mut self.left.borrow_mut().measurements, |_| true).unwrap_or_default()
     }
 
@@ -149,7 +153,7 @@ impl Observer for Player<'_> {
         &self,
         incident: Incident,
         search: F,
-    ) -> (Measurement, Option<F::Output>) {
+    ) -> (Diagnosis, Option<F::Output>) {
         let search_ended_first = self.left.borrow().search_ended_first;
         let found = match search_ended_first {
             true => Some(search.await),
@@ -190,7 +194,12 @@ impl Observer for Player<'_> {
         if recorded.is_none() {
             self.unrecorded.borrow_mut().insert(playbook.clone());
         }
-        recorded.map(|(_, answer)| answer).unwrap_or_default()
+        let assumed = || Policy {
+            needs_measurement: hale_playbooks::built_in_names()
+                .any(|name| name == playbook.as_str()),
+            ..Policy::default()
+        };
+        recorded.map_or_else(|| (History::default(), assumed()), |(_, answer)| answer)
     }
 
     async fn rank_fast(&self, query: &Query) -> Result<Option<Ranking>, Infallible> {

@@ -46,8 +46,7 @@ mod record;
 mod recovering;
 mod remeasure;
 pub(crate) mod search;
-pub(crate) mod selection;
-mod transient;
+pub(crate) mod transient;
 mod worsening;
 
 pub use attempts::Attempts;
@@ -62,8 +61,8 @@ use attention::Attention;
 use changes::Unsettled;
 use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY, MAX_RUN_TIME, RUN_GRACE_PERIOD};
 use hale_model::decision::Withheld;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::Window;
-use hale_model::measurement::Measurement;
 use hale_model::{
     Decision, Digest, Incident, IncidentId, Observed, PlaybookName, ServiceName, Timestamp,
 };
@@ -136,7 +135,7 @@ pub enum Event {
     /// A guard stopped the run, and an approval request follows.
     NeedsApproval(IncidentId),
     /// The response to an [`Effect::Measure`].
-    Measured(IncidentId, Box<Measurement>),
+    Measured(IncidentId, Box<Diagnosis>),
 }
 
 /// An action for the driver, which completes each one before it starts the next.
@@ -213,7 +212,7 @@ struct IncidentState {
     post_check: Option<PostCheck>,
     watch: Option<Watch>,
     /// What the latest evaluation that counts has measured.
-    measurement: Measurement,
+    measurement: Diagnosis,
     /// A guard has turned the last decision's run into an approval request.
     needs_approval: bool,
     /// When an operator responded, until the outcome is reported.

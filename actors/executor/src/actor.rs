@@ -25,12 +25,12 @@ use crate::run::{Event, Progress, Running, Setup};
 use driver::Handle;
 pub use dry_run::{DryRun, DryStep};
 use hale_model::decision::Withheld;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::{Answer, Approval, Command, Lease, LedgerError, Refusal};
-use hale_model::measurement::Measurement;
 use hale_model::port::Port;
 use hale_model::{
-    ApprovalId, Decision, Diagnosis, EarlyStop, ExecutionId, HostName, Incident, IncidentId,
-    Keypair, PlaybookName, Reading, Timestamp, Urgency,
+    ApprovalId, Decision, EarlyStop, ExecutionId, HostName, Incident, IncidentId, Keypair,
+    PlaybookName, ProbeResults, Reading, Timestamp, Urgency,
 };
 use hale_playbooks::{LazyPlaybook, Playbook};
 pub use inspection::{Inspected, Inspection};
@@ -136,10 +136,10 @@ pub enum Message {
         Box<Incident>,
         Vec<PlaybookName>,
         EarlyStop,
-        RpcReplyPort<Diagnosis>,
+        RpcReplyPort<ProbeResults>,
     ),
     /// Reads the cause, changes and holders of an incident.
-    Measure(Box<Incident>, RpcReplyPort<Measurement>),
+    Measure(Box<Incident>, RpcReplyPort<Diagnosis>),
     /// Reads every fact about a service, or about the host alone.
     Inspect(Option<hale_model::ServiceName>, RpcReplyPort<Inspected>),
     /// Lists the runs in progress.

@@ -184,6 +184,13 @@ impl Systemd {
         Ok(())
     }
 
+    /// Kills all processes of a unit.
+    pub async fn kill(&self, unit: &str) -> Result<(), Error> {
+        self.systemctl(&["kill", "--signal=KILL", "--", unit])
+            .await?;
+        Ok(())
+    }
+
     /// Queues the start of a transient unit. systemd unloads it when it exits, even after a failure.
     pub async fn start_transient(&self, unit: TransientUnit<'_>) -> Result<(), Error> {
         let properties = unit.properties.iter().map(|p| format!("--property={p}"));

@@ -5,8 +5,10 @@ pub mod intentionally_stopped;
 pub mod last_run;
 pub mod managers;
 pub mod propagation;
+pub mod shutdown;
 pub mod start_blocker;
 pub mod state;
+pub mod upgrade;
 
 use crate::Properties;
 use std::time::Duration;

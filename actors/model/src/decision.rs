@@ -1,5 +1,9 @@
 //! The result of matching an incident to playbooks: candidates, confidence, gates and route.
 
+mod rationale;
+
+pub use rationale::{rationale, unsupported_rationale};
+
 use crate::id::{Fence, IncidentId, PlaybookName};
 use crate::schema::Optional;
 use crate::time::Timestamp;
@@ -89,7 +93,7 @@ impl Finding {
 
 /// The probe results of several playbooks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Diagnosis {
+pub struct ProbeResults {
     /// The results by playbook.
     pub found: Vec<(PlaybookName, Vec<Finding>)>,
     /// The shared lease under which the probes ran; `None` if no probe ran.
@@ -332,12 +336,16 @@ impl Decision {
 
     /// Adds a gate that the host closed after the decision was made. The route becomes `ask`.
     pub fn require_approval(&mut self, gate: Gate) {
-        self.rationale = match self.rationale.split_once("; every gate passed") {
-            Some((fit, _)) => format!("{fit}; approval is required (failed gates: {}).", gate.name),
-            None => std::mem::take(&mut self.rationale),
-        };
-        self.route = self.route.min(Route::Ask);
         self.guard_gates.push(gate.name.clone());
         self.gates.push(gate);
+        if self.route == Route::Execute {
+            self.set_route(Route::Ask);
+        }
+    }
+
+    /// Sets the route, and words the rationale from the current gates.
+    pub fn set_route(&mut self, route: Route) {
+        self.route = route;
+        self.rationale = rationale(&self.matches, &self.confidence, route, &self.gates);
     }
 }

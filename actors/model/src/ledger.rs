@@ -279,6 +279,8 @@ pub enum Sighting {
     Disagreed,
     /// The playbook ran and passed its verification, and the incident then resolved.
     Resolved,
+    /// The same fault returned soon after a successful run.
+    Relapsed,
 }
 
 /// A request for an exclusive lease on a scope.

@@ -11,11 +11,13 @@ pub mod analysis;
 pub mod briefing;
 pub mod bytes;
 pub mod canonical;
+pub mod cause;
 pub mod chain;
 pub mod change;
 pub mod config_test;
 pub mod crypto;
 pub mod decision;
+pub mod diagnosis;
 pub mod duration;
 pub mod error;
 pub mod event;
@@ -31,7 +33,6 @@ pub mod labels;
 pub mod ledger;
 pub mod log_meaning;
 pub mod map;
-pub mod measurement;
 pub mod mode;
 pub mod notify;
 pub mod pattern;
@@ -64,7 +65,7 @@ pub use analysis::Analysis;
 pub use change::Change;
 pub use crypto::{Digest, Hasher, Keypair, NodeId, Signature};
 pub use decision::{
-    Confidence, Decision, Diagnosis, EarlyStop, Finding, Gate, Match, Route, Share,
+    Confidence, Decision, EarlyStop, Finding, Gate, Match, ProbeResults, Route, Share,
 };
 pub use duration::ConfigDuration;
 pub use event::{EventFields, EventKind};

@@ -389,6 +389,18 @@ pub fn name_of_service(service: &str) -> Option<&'static str> {
     lookup_service(service).map(|(name, _)| name)
 }
 
+/// Words that mark a program which only works with a product, as in `redis-dashboard`.
+const COMPANIONS: [&str; 8] = [
+    "admin",
+    "console",
+    "consumer",
+    "dashboard",
+    "gui",
+    "producer",
+    "ui",
+    "webui",
+];
+
 fn lookup_service(service: &str) -> Option<(&'static str, Product)> {
     let name = normalize(service);
     // An exporter is not the product that it monitors.
@@ -396,6 +408,9 @@ fn lookup_service(service: &str) -> Option<(&'static str, Product)> {
         return None;
     }
     lookup(&name).or_else(|| {
+        if name.split(' ').any(|word| COMPANIONS.contains(&word)) {
+            return None;
+        }
         let mut words = name.split(' ').map(lookup);
         let first = words.next()??;
         // `prometheus-alertmanager` is Alertmanager, prefixed with the name of its project.

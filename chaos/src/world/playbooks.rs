@@ -50,6 +50,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
     let condition = |condition| Action::Condition(ConditionStep { condition });
     let check = |name: &str| step(name, Expr::parse("true").ok().map(condition));
     Playbook {
+        treats: vec![],
         // Both literals are valid names.
         name: PlaybookName::new(name).unwrap_or_else(|_| unreachable!("a literal")),
         version: "1.0.0".into(),

@@ -121,7 +121,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_RESERVES;
+pub const RULES: u32 = RULES_WITH_RELAPSES;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -152,6 +152,8 @@ pub const RULES_WITH_FLEETS: u32 = 13;
 pub const RULES_WITH_PROPOSALS: u32 = 14;
 /// A join token with host patterns grants a vote only if its terms say so.
 pub const RULES_WITH_RESERVES: u32 = 15;
+/// A relapse counts as a failure of the playbook that had fixed the fault.
+pub const RULES_WITH_RELAPSES: u32 = 16;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {
@@ -169,6 +171,10 @@ pub fn rules_for(command: &Command) -> u32 {
             what: Sighting::Resolved,
             ..
         } => RULES_WITH_SAFETY,
+        Command::Seen {
+            what: Sighting::Relapsed,
+            ..
+        } => RULES_WITH_RELAPSES,
         Command::Trial { .. } => RULES_WITH_URGENCY,
         Command::Replace(_) => RULES_WITH_FLEETS,
         Command::Participation { .. } | Command::ExpireHost { .. } => RULES_WITH_FLEETS,

@@ -26,6 +26,7 @@ mod peers;
 mod reconfigure;
 mod recorder;
 mod recovery;
+mod relapses;
 pub mod relay;
 mod reload;
 mod resolving;
@@ -146,6 +147,7 @@ struct Context {
     notifier: Notifier,
     paging: paging::Paging,
     shadow: ShadowTracker,
+    relapses: relapses::Relapses,
     resolving: resolving::Resolving,
     checks: check_results::CheckResults,
     known_good: KnownGood,
@@ -194,6 +196,7 @@ impl Pipeline {
             slots: slots.clone(),
             notifier: notifier.clone(),
             shadow: ShadowTracker::default(),
+            relapses: relapses::Relapses::default(),
             resolving: resolving::Resolving::default(),
             checks: check_results::CheckResults::default(),
             senders: senders::Senders::default(),

@@ -1,8 +1,8 @@
 //! Looks at a service's dependencies once more before an unattended run changes it.
 
 use super::Context;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::map::RootKind;
-use hale_model::measurement::Measurement;
 use hale_model::{Incident, SymptomKind};
 use hale_support::now;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ impl Context {
         if !is_down && !self.map.dependencies(incident.service.as_ref()?).is_empty() {
             tokio::time::sleep(DETECTION_LAG.saturating_sub(now().since(incident.opened_at))).await;
         }
-        let mut found = Measurement::default();
+        let mut found = Diagnosis::default();
         self.add_root(&incident.id, &mut found).await;
         let root = found.root?;
         matches!(root.kind, RootKind::Incident | RootKind::HostDown).then_some(root.title)

@@ -92,6 +92,9 @@ impl Context {
             let checks = incident.service.as_ref().and_then(|s| self.checks.get(s));
             let passed_at = checks.and_then(|checks| checks.failing_at.and(checks.passed_at));
             self.deps.history.detected(incident, passed_at);
+            if let Some(service) = &incident.service {
+                self.relapses.opened(service, now());
+            }
         }
         let follow = hale_telemetry::Message::Follow(incident.id.clone(), series);
         self.slots.telemetry.send(follow);
@@ -144,6 +147,13 @@ impl Context {
         self.known_good.peers.annotate(&mut incident);
         let changed_at = self.changed_at.lock().await;
         self.limit_to_level(&incident, &mut decision, &changed_at);
+        if let Some(relapse) = incident
+            .service
+            .as_ref()
+            .and_then(|s| self.relapses.decided(s))
+        {
+            decision.rationale = format!("{} {relapse}", decision.rationale);
+        }
         self.page_decision(&decision);
         for event in timeline::decided(&incident, &decision) {
             self.publish(event);

@@ -11,11 +11,11 @@ use hale_consensus::Ledger;
 use hale_decision::actor::{ConsumersAsked, DecisionActor, DiagnosisAsked, Endpoint, PolicyAsked};
 use hale_executor::actor::{self as executor, Executor};
 use hale_executor::journal::JournalWrite;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::error::with_causes;
 use hale_model::ledger::{Answer, Command, LedgerError};
-use hale_model::measurement::Measurement;
 use hale_model::{
-    Diagnosis, Incident, IncidentId, PlaybookName, Reading, Sample, ServiceName, Timestamp,
+    Incident, IncidentId, PlaybookName, ProbeResults, Reading, Sample, ServiceName, Timestamp,
 };
 use hale_storage::store::Part;
 use hale_telemetry::{ConsumersQuery, Telemetry};
@@ -127,17 +127,30 @@ impl Context {
         )
     }
 
-    async fn diagnose(self: Arc<Self>, request: DiagnosisAsked) -> Option<Diagnosis> {
+    async fn diagnose(self: Arc<Self>, request: DiagnosisAsked) -> Option<ProbeResults> {
         let (incident, playbooks) = (Box::new(request.incident), request.playbooks);
         let message =
             |reply| executor::Message::Diagnose(incident, playbooks, request.enough, reply);
         self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await
     }
 
-    pub(super) async fn measure(self: Arc<Self>, incident: Incident) -> Measurement {
+    pub(super) async fn measure(self: Arc<Self>, incident: Incident) -> Diagnosis {
         let id = incident.id.clone();
-        let message = |reply| executor::Message::Measure(Box::new(incident), reply);
-        let response = self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await;
+        let message = |reply| executor::Message::Measure(Box::new(incident.clone()), reply);
+        let began_at = hale_support::now();
+        let mut response = self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await;
+        if let Some((service, found)) = incident.service.as_ref().zip(response.as_ref()) {
+            self.report_evidence(Vec::from_iter(
+                self.relapses.measured(service, found, began_at),
+            ));
+            let fixed_at = self.relapses.failed_fix_at(service);
+            // A relapse changes which changes are tied to the fault.
+            if self.known_good.store.set_failed_fix(service, fixed_at)
+                && found.changes.iter().flatten().next().is_some()
+            {
+                response = self.slots.executor.call(DIAGNOSIS_TIMEOUT, message).await;
+            }
+        }
         if let Some(measurement) = response.clone() {
             let measured = hale_decision::paging::Event::Measured(Box::new(measurement));
             self.paging.on(&id, measured);

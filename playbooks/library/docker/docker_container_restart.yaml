@@ -85,18 +85,18 @@ steps:
   - name: restart
     type: command
     when: checks.before.facts.container.engine == 'docker'
-    argv: [docker, container, restart, -t, "${facts.container.stop_timeout_seconds}", "${params.container}"]
+    argv: [docker, container, restart, -t, "${facts.container.?stop_timeout_seconds.orValue(30)}", "${params.container}"]
     timeout: 10m
   - name: restart_with_podman
     type: command
     when: checks.before.facts.container.engine == 'podman'
     # Podman would otherwise leave the container's monitor in the step's unit.
-    argv: [env, --unset=INVOCATION_ID, podman, container, restart, -t, "${facts.container.stop_timeout_seconds}",
+    argv: [env, --unset=INVOCATION_ID, podman, container, restart, -t, "${facts.container.?stop_timeout_seconds.orValue(30)}",
       "${params.container}"]
     timeout: 10m
   - name: restart_sidecars
     type: command
-    when: facts.container.sidecars != []
+    when: facts.container.?sidecars.orValue([]) != []
     argv: [env, --unset=INVOCATION_ID, "${facts.container.engine}", container, restart, "${facts.container.sidecars}"]
     timeout: 10m
 

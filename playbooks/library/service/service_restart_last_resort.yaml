@@ -1,17 +1,17 @@
 metadata:
   name: service_restart_last_resort
-  version: "1.0.0"
+  version: "2.0.0"
   summary: Restart a failing service for which no other playbook applies.
   description: >
     A service is failing and no other playbook applies. Nothing shows that a restart treats the cause, but nothing
-    that Hale measured rules it out either, so an operator may approve one. Restarts the service and watches until
-    its health check holds.
+    that Hale measured rules it out either. It needs approval unless the service serves nothing.
+    Restarts the service and watches until its health check holds.
   tags: [service, restart]
   ranked: false
   impact: routine
   idempotent: true
-  proof: tested
-  max_route: ask
+  proof: proven
+  max_route: execute
   scope: service
   max_duration: 12m
   references:

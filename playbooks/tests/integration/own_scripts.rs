@@ -50,7 +50,11 @@ fn an_unusable_script_is_an_error_at_its_step() {
         ("fix.sh", &[1; MAX_SCRIPT_BYTES / 2], "as JSON"),
     ];
     for (name, script, expected) in cases {
-        let found = &load(&source(name), script).unwrap_err()[0];
+        let all = load(&source(name), script).unwrap_err();
+        let found = all
+            .iter()
+            .find(|f| f.severity == hale_playbooks::FindingSeverity::Error)
+            .unwrap();
         assert!(
             found.line == 2 && found.message.contains(expected),
             "{found}"
@@ -62,7 +66,7 @@ fn an_unusable_script_is_an_error_at_its_step() {
 
 #[test]
 fn an_embedded_script_needs_no_file_and_must_not_differ_from_one() {
-    let script = "echo ${HOME} ${secret.key}\n".repeat(200);
+    let script = "#!/bin/sh\necho ${HOME} ${secret.key}\n".repeat(200);
     let whole = embed("p.yaml", &source("fix.sh"), |_| Ok(script.clone().into())).unwrap();
     assert_eq!(lint("p.yaml", &whole), []);
     assert_eq!(

@@ -31,7 +31,7 @@ fn write(events: &[Value], evidence: &[String]) -> Result<Playbook, RunbookError
         description: incident.events.last().map_or("", |e| &e.message),
         evidence,
         script_path: "fix.sh",
-        script: "echo ${HOME}",
+        script: "#!/bin/sh\necho ${HOME}",
     };
     let (files, _) = runbook.write()?;
     let text = scripts::embed("p.yaml", &files.playbook, |_| Ok(runbook.script.into())).unwrap();

@@ -96,10 +96,9 @@ fn the_hosts_of_an_images_token_vote_only_until_three_others_may() {
         has_seats(&fleet, [3, 2])
     });
     join(&mut fleet, 1, true, "");
-    wait_until("none of them has a seat", SETTLE_TIMEOUT, || {
-        has_seats(&fleet, [3, 0])
+    let lasting = [0, 1, 5].map(|n| fleet.members[n].host.clone());
+    wait_until("only the others have seats", SETTLE_TIMEOUT, || {
+        let (voters, _) = fleet.raft_roles(&fleet.members[0]).unwrap_or_default();
+        has_seats(&fleet, [3, 0]) && lasting.iter().all(|host| voters.contains(host))
     });
-    let mut voters = fleet.raft_roles(&fleet.members[0]).unwrap().0;
-    voters.sort();
-    assert_eq!(voters, [0, 1, 5].map(|n| fleet.members[n].host.clone()));
 }

@@ -51,10 +51,14 @@ fn promoted() -> Scene {
     playbook(&scratch, "one").write(&scratch);
     let autonomy = "[decision.autonomy]\npromote_after = 2\n";
     let mut scene = Scene::prepare("echo", scratch, autonomy, "");
-    scene.node.start_again();
-    scene.learn();
-    let node = &scene.node;
     for count in 1..=2 {
+        // A node that remembers the first fix would take the second fault for a relapse.
+        if count == 2 {
+            scene.node.stop();
+        }
+        scene.node.start_again();
+        scene.learn();
+        let node = &scene.node;
         assert_eq!(row(node)["level"], "ask", "{}", row(node));
         scene.service.break_it();
         node.cli(&["approve", scene.pending_approval()["id"].as_str().unwrap()]);
@@ -63,6 +67,7 @@ fn promoted() -> Scene {
         });
         scene.wait_until_resolved();
     }
+    let node = &scene.node;
     let promotion = level_change(node, 1);
     assert_eq!(
         [&promotion["from"], &promotion["to"], &promotion["service"]],
@@ -88,6 +93,18 @@ fn manual_runs_on_a_healthy_service_earn_nothing() {
         });
     }
     assert_eq!(row(&node)["history"]["succeeded"], 2);
+}
+
+#[test]
+fn a_relapse_counts_as_a_failure_and_is_recorded() {
+    let scene = promoted();
+    scene.service.break_it();
+    assert_eq!(level_change(&scene.node, 2)["evidence"]["failed"], 1);
+    wait_until("an entry reports the relapse", WAIT_TIMEOUT, || {
+        let entries = ["record", "approval"].map(|kind| bodies(&scene.node, kind));
+        json!(entries).to_string().contains("did not hold")
+    });
+    assert_eq!(row(&scene.node)["history"]["succeeded"], 2);
 }
 
 fn successes(node: &Node) -> usize {

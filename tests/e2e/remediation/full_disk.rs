@@ -7,6 +7,10 @@ use std::time::{Duration, Instant};
 const SETTINGS: &str = "[breakers]\nruns_per_hour = 1000\n[baseline]\nsave_every_seconds = 1\n";
 
 /// Each round has a service of its own, because Hale stops repairing a fault that keeps returning.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the seeded moments are the input of the test"
+)]
 fn fill_and_free(rounds: u8) {
     let (scratch, mut settings) = (Scratch::new(), SETTINGS.to_owned());
     let services = Vec::from_iter((0..rounds * 2).map(|n| {

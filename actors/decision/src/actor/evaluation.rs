@@ -9,8 +9,8 @@ use crate::ranking::{Ranker, Ranking, Stage};
 use crate::recording::{Observations, Recording, Round, Verdict};
 use crate::schedule::attempts::Findings;
 use crate::schedule::{Attempts, RecheckState};
+use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::History;
-use hale_model::measurement::Measurement;
 use hale_model::sync::lock;
 use hale_model::{Consumer, EarlyStop, Incident, PlaybookName, Route, ServiceName};
 use std::collections::BTreeMap;
@@ -76,7 +76,7 @@ impl Evaluation {
 impl Observer for Evaluation {
     type Error = JoinError;
 
-    async fn measure(&self, incident: Incident) -> Measurement {
+    async fn measure(&self, incident: Incident) -> Diagnosis {
         let measurement = measure(incident, &self.ports).await;
         self.note(|seen| seen.measurements.push(measurement.clone()));
         measurement
@@ -86,7 +86,7 @@ impl Observer for Evaluation {
         &self,
         incident: Incident,
         search: F,
-    ) -> (Measurement, Option<F::Output>) {
+    ) -> (Diagnosis, Option<F::Output>) {
         let mut measuring = Box::pin(self.measure(incident));
         tokio::select! {
             // The measurement is requested first, so that the probes share its facts.
@@ -163,7 +163,7 @@ async fn rank_blocking<T: Send + 'static>(
 }
 
 /// Reads an incident's cause, changes and holders. After a timeout all of them are unknown.
-pub(super) async fn measure(incident: Incident, ports: &Ports) -> Measurement {
+pub(super) async fn measure(incident: Incident, ports: &Ports) -> Diagnosis {
     let response = tokio::time::timeout(PROBE_TIMEOUT, (ports.measure)(incident)).await;
     response.unwrap_or_default()
 }

@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 
 /// The playbook that is offered. Its probes rule out the causes that a restart cannot help.
 pub(crate) const PLAYBOOK: &str = "service_restart_last_resort";
-/// A configuration that forbids this playbook forbids the offer too.
-pub(crate) const GENERAL_RESTART: &str = "service_restart";
 
 /// Returns the offer that replaces `unmatched`, if all strong probes allow it. Nothing shows that
 /// the restart will help, so it has no confidence.

@@ -42,8 +42,7 @@ impl Correlator {
                 || open.quiet_rounds >= self.settings.quiet_rounds && is_silent;
             let quiet = open.note_quiet(now, has_stopped, observed);
             if quiet.is_some_and(|quiet| may_end(&open.incident.id, &quiet)) {
-                self.memory
-                    .ended(open.incident.signature, open.incident.opened_at, now);
+                self.memory.ended(&open.incident, open.cause, now);
                 self.leftovers.add(now, &open);
                 // Its lines must not open it again.
                 self.recent.retain(|(of, _)| *of != open.subject);

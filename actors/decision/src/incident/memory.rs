@@ -1,7 +1,8 @@
 //! The bounded, persisted history of ended incidents, for cooldowns and recurrence counts.
 
 use super::Open;
-use hale_model::{Digest, Timestamp};
+use hale_model::cause::Kind;
+use hale_model::{Digest, Incident, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,6 +18,8 @@ pub struct Remembered {
     ended_at: Timestamp,
     opened_at: Timestamp,
     signature: Digest,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cause: Option<Kind>,
 }
 
 impl Remembered {
@@ -36,13 +39,14 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) fn ended(&mut self, signature: Digest, opened_at: Timestamp, now: Timestamp) {
+    pub(super) fn ended(&mut self, incident: &Incident, cause: Option<Kind>, now: Timestamp) {
         if self.past.len() == MAX_PAST {
             self.past.pop_front();
         }
         self.past.push_back(Remembered {
-            signature,
-            opened_at,
+            signature: incident.signature,
+            opened_at: incident.opened_at,
+            cause,
             ended_at: now,
         });
         self.past.retain(|r| now.since(r.opened_at) <= HORIZON);
@@ -71,11 +75,18 @@ impl Memory {
         same.filter(is_recent).count()
     }
 
-    pub(super) fn count_before(&self, signature: &Digest, now: Timestamp) -> u32 {
+    /// Counts the earlier incidents with a signature and, once that is measured, the same cause.
+    pub(super) fn count_before(
+        &self,
+        signature: &Digest,
+        cause: Option<Kind>,
+        now: Timestamp,
+    ) -> u32 {
         let same = self
             .past
             .iter()
-            .filter(|r| r.signature == *signature && now.since(r.opened_at) <= HORIZON);
+            .filter(|r| r.signature == *signature && now.since(r.opened_at) <= HORIZON)
+            .filter(|r| cause.is_none() || r.cause == cause);
         u32::try_from(same.count()).unwrap_or(u32::MAX)
     }
 }

@@ -188,13 +188,14 @@ impl Correlator {
             dependency_recovered_at: None,
             urgency: Urgency::None,
             top_consumers: vec![],
-            recurrence_30d: self.memory.count_before(&signature, now),
+            recurrence_30d: self.memory.count_before(&signature, None, now),
             signature,
         };
         let mut open = Open {
             incident,
             relief: self.leftovers.relief_of(&subject),
             subject,
+            cause: None,
             tracker: Tracker::default(),
             development: Development::Unchanged,
             has_new_evidence: true,

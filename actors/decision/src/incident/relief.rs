@@ -158,15 +158,17 @@ impl Correlator {
     pub(crate) fn take_return(&mut self, id: &IncidentId) -> bool {
         let has_returned = |o: &&mut Open| o.incident.id == *id && o.relief.has_returned;
         let Some(Open {
-            incident, relief, ..
+            incident,
+            relief,
+            cause,
+            ..
         }) = self.open.iter_mut().find(has_returned)
         else {
             return false;
         };
         relief.has_returned = false;
         incident.recurrence_30d = incident.recurrence_30d.saturating_add(1);
-        self.memory
-            .ended(incident.signature, incident.opened_at, incident.updated_at);
+        self.memory.ended(incident, *cause, incident.updated_at);
         true
     }
 }

@@ -4,8 +4,8 @@ use super::root_cause::{Dependent, Failure, Link, Upstream, Upstreams, is_resour
 use super::tracked::Tracked;
 use super::{Message, Pager, alert_key};
 use hale_model::briefing::headline;
+use hale_model::diagnosis::Blame;
 use hale_model::map::{Root, RootKind};
-use hale_model::measurement::Blame;
 use hale_model::notify::NoticeKind;
 use hale_model::{Digest, IncidentId, ServiceName, SymptomKind, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Measures for how long harm has lasted, through the pauses of a check that flaps.
 
-use hale_model::measurement::Explanation;
+use hale_model::diagnosis::Explanation;
 use hale_model::{Symptom, SymptomKind, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

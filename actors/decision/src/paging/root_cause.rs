@@ -5,8 +5,8 @@
 
 use hale_model::IncidentId;
 use hale_model::ServiceName;
+use hale_model::diagnosis::Blame;
 use hale_model::map::{Root, RootKind};
-use hale_model::measurement::Blame;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::Duration;

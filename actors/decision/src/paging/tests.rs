@@ -5,7 +5,7 @@ mod episodes;
 use super::*;
 use Step::*;
 use hale_model::SymptomKind::{Alert, Check, Deviation, Down, Logged};
-use hale_model::measurement::{Condition, Explanation};
+use hale_model::diagnosis::{Condition, Explanation};
 use hale_model::{OutcomeStatus, Symptom, SymptomKind};
 
 #[derive(Debug, Clone, Copy)]
@@ -114,9 +114,9 @@ fn check(steps: &[(i64, Step)], expected: &str) {
         every_anomaly: false,
     };
     let mut incident = new_incident(Timestamp::from_secs(0));
-    let mut found = Measurement {
+    let mut found = Diagnosis {
         condition: Condition::Failing,
-        ..Measurement::default()
+        ..Diagnosis::default()
     };
     let (mut pager, mut is_held, mut log) = (Pager::<u8>::default(), false, vec![]);
     for second in 0..900 {

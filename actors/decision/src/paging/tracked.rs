@@ -4,7 +4,7 @@ use super::dependents::Grouping;
 use super::outage::Outage;
 use super::{Event, Report, Withheld};
 use crate::incident::{CONFIRMED_KEY, is_mere_deviation};
-use hale_model::measurement::{Explanation, Measurement};
+use hale_model::diagnosis::{Diagnosis, Explanation};
 use hale_model::notify::NoticeKind;
 use hale_model::{
     ApprovalId, Digest, Incident, IncidentId, OutcomeStatus, Symptom, SymptomKind, Timestamp,
@@ -237,7 +237,7 @@ impl<M: Clone> Tracked<M> {
         }
     }
 
-    fn on_measured(&mut self, now: Timestamp, measurement: &Measurement) {
+    fn on_measured(&mut self, now: Timestamp, measurement: &Diagnosis) {
         measurement.apply_to(&mut self.incident);
         self.copy_root();
         if measurement.is_failing() {

@@ -6,10 +6,14 @@ use super::query::Query;
 use crate::catalogue::Entry;
 use crate::catalogue::log_pattern::Lines;
 use crate::text::words;
+use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
 use hale_model::{Event, EventKind, Finding, Incident, Level, Route};
 use hale_playbooks::Remedy;
 use std::collections::BTreeMap;
+
+/// The restart of any service. Its level also limits the restart of last resort.
+pub(crate) const GENERAL_RESTART: &str = "service_restart";
 
 /// Besides errors of the operating system, the lines that report what can block a start for a time.
 const BLOCKERS: [Meaning; 10] = [
@@ -30,12 +34,16 @@ const BLOCKERS: [Meaning; 10] = [
 pub(crate) enum Basis {
     /// Evidence ties a change to the fault.
     Change,
+    /// The host confirms a cause that the playbook `treats`.
+    Cause,
     /// Kubernetes, an alert or a container engine reports a fault of an object that probes can read.
     Report,
     /// A resource is exhausted and has a holder.
     Holder,
     /// The service is down, and what made it fail is gone.
     Unblocked,
+    /// The service has failed in a way that a restart treats.
+    Failure,
 }
 
 /// A nominated playbook.
@@ -44,7 +52,7 @@ pub(crate) struct Nominee {
     pub(crate) entry: usize,
     pub(crate) basis: Basis,
     /// The measurement, as a clause.
-    reason: String,
+    pub(crate) reason: String,
 }
 
 /// Returns the playbooks that an incident's measurements nominate.
@@ -52,34 +60,49 @@ pub(crate) fn nominees(
     entries: &[Entry],
     incident: &Incident,
     query: &Query,
-    is_unblocked: bool,
+    diagnosis: &Diagnosis,
 ) -> Vec<Nominee> {
     let nominate = |(at, entry): (usize, &Entry)| {
-        let (basis, reason) = basis_of(entry, incident, is_unblocked)?;
-        let applies =
-            basis == Basis::Report || entry.services.is_empty() || is_for_service(query, entry);
+        let (basis, reason) = basis_of(entry, incident, diagnosis)?;
+        let applies = basis == Basis::Report || applies(entry, query);
         (entry.is_ranked && applies).then_some(Nominee {
             entry: at,
             basis,
             reason,
         })
     };
-    entries.iter().enumerate().filter_map(nominate).collect()
+    let mut all: Vec<Nominee> = entries.iter().enumerate().filter_map(nominate).collect();
+    // The general restart must not overrule the probes of a product's own.
+    let is_own = |n: &Nominee| entries[n.entry].is_product_restart;
+    if all.iter().any(is_own) {
+        all.retain(|n| n.basis != Basis::Failure || is_own(n));
+    }
+    all
+}
+
+/// Returns whether a playbook is for the incident's product, or for any.
+pub(crate) fn applies(entry: &Entry, query: &Query) -> bool {
+    entry.services.is_empty() || is_for_service(query, entry)
 }
 
 /// Returns whether a playbook is a repair, not a restart, for an error that the service logged.
 pub(crate) fn is_specific_repair(entry: &Entry, query: &Query) -> bool {
     let is_repair =
         entry.remedy == Remedy::Other && !entry.is_restart() && entry.max_route > Route::Escalate;
-    let applies = entry.services.is_empty() || is_for_service(query, entry);
-    if !(is_repair && applies && entry.is_ranked_by_text()) {
+    if !(is_repair && applies(entry, query) && entry.is_ranked_by_text()) {
         return false;
     }
     let lines: Lines<'_> = query.logs.iter().map(String::as_str).collect();
     entry.logs.iter().any(|pattern| pattern.is_in(&lines))
 }
 
-fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(Basis, String)> {
+fn basis_of(entry: &Entry, incident: &Incident, diagnosis: &Diagnosis) -> Option<(Basis, String)> {
+    if !entry.treats.is_empty() {
+        let kind = diagnosis
+            .confirmed()
+            .filter(|kind| entry.treats.contains(kind))?;
+        return Some((Basis::Cause, kind.description().into()));
+    }
     if !entry.changes.is_empty() {
         let mut tied = incident.changes.iter().filter(|c| c.evidence.is_some());
         let change = tied.find(|c| entry.changes.contains(&c.part))?;
@@ -103,12 +126,21 @@ fn basis_of(entry: &Entry, incident: &Incident, is_unblocked: bool) -> Option<(B
     }
     let is_own_restart = !entry.services.is_empty() && entry.has_restart_tag() && entry.restarts;
     let starts = entry.is_generic_restart() || is_own_restart;
-    (is_unblocked && starts).then(|| {
-        (
-            Basis::Unblocked,
-            "what made the service fail is gone".into(),
-        )
-    })
+    if diagnosis.condition == Condition::Unblocked {
+        return starts.then(|| {
+            (
+                Basis::Unblocked,
+                "what made the service fail is gone".into(),
+            )
+        });
+    }
+    let kind = diagnosis.calls_for_restart()?;
+    let is_container = incident
+        .events
+        .iter()
+        .any(|e| e.kind == EventKind::ContainerFailed);
+    let is_plain_restart = entry.is_product_restart || entry.name.as_str() == GENERAL_RESTART;
+    (is_plain_restart && !is_container).then(|| (Basis::Failure, kind.description().into()))
 }
 
 /// Returns the outside report that the signature of a playbook for Kubernetes lists.
@@ -174,7 +206,7 @@ pub(crate) fn rank(
 fn is_eligible(nominee: &Nominee, candidate: &Candidate) -> bool {
     let mut strong = candidate.findings.iter().filter(|f| f.is_strong).peekable();
     if strong.peek().is_none() {
-        return nominee.basis != Basis::Unblocked;
+        return nominee.basis < Basis::Unblocked;
     }
     candidate.has_strong_match() && !candidate.evidence.is_refuted && strong.all(|f| !f.timed_out)
 }
@@ -187,5 +219,8 @@ fn danger(query: &Query, basis: Basis) -> Option<&'static str> {
             .logs
             .retain(|line| !is_os_error(line) && !is_any(line, &BLOCKERS));
     }
-    query.danger(&words::split(""), true)
+    match basis {
+        Basis::Holder | Basis::Report => query.danger(&words::split(""), true),
+        _ => query.damage(),
+    }
 }

@@ -125,9 +125,30 @@ impl Query {
     /// Returns a phrase in `words` or the logs that reports damage which a run could make worse.
     /// [`DOUBTS`] are ignored if a probe has confirmed the fault.
     pub(crate) fn danger(&self, words: &Words, has_strong_match: bool) -> Option<&'static str> {
+        self.phrase(words, |phrase| {
+            !(has_strong_match && DOUBTS.contains(phrase))
+        })
+    }
+
+    /// Returns a phrase in the logs that reports damage or an intrusion, and so overrules a measurement.
+    pub(crate) fn damage(&self) -> Option<&'static str> {
+        self.phrase(&words::split(""), |phrase| {
+            !DOUBTS.contains(phrase) && !EVERYDAY.contains(phrase)
+        })
+    }
+
+    fn phrase(&self, words: &Words, counts: impl Fn(&&str) -> bool) -> Option<&'static str> {
+        let own = self
+            .service
+            .as_deref()
+            .filter(|_| self.is_live && self.is_own_service);
+        let own = words::split(own.unwrap_or_default());
         let logs: Vec<Words> = self.logs.iter().map(|line| words::split(line)).collect();
         let rest = std::iter::once(words).chain(&logs);
-        let terms: Vec<&str> = rest.flat_map(Words::iter).collect();
+        let terms: Vec<&str> = rest
+            .flat_map(Words::iter)
+            .filter(|term| own.iter().all(|word| word != *term))
+            .collect();
         let begins = |rest: &[&str], phrase: &str| {
             let mut rest = rest.iter();
             let mut words = phrase.split(' ');
@@ -144,7 +165,7 @@ impl Query {
             let phrases = DANGERS[from..].iter();
             let mut phrases = phrases.take_while(|p| first_two(p) == two);
             let found = phrases.find(|phrase| begins(rest, phrase)).copied();
-            found.filter(|phrase| !(has_strong_match && DOUBTS.contains(phrase)))
+            found.filter(|phrase| counts(phrase))
         })
     }
 
@@ -169,6 +190,19 @@ fn first_two(word: &str) -> u16 {
 
 /// The [`DANGERS`] that only suggest a misleading text match, rather than damage.
 const DOUBTS: &[&str] = &["deprecat", "licence", "license", "out of date", "outdated"];
+
+/// The [`DANGERS`] that working applications log about their requests.
+const EVERYDAY: &[&str] = &[
+    "accepted password",
+    "accepted publickey",
+    "incomplete",
+    "permanent",
+    "quota",
+    "removed from",
+    "revoked",
+    "successful login",
+    "unauthori",
+];
 
 /// Sequences of word prefixes that indicate data loss, an attack, an operator's intent or a false
 /// alarm. Each requires approval, however good the match. Sorted for binary search.

@@ -1,8 +1,9 @@
 //! The rules for choosing a fallback after a playbook did not resolve an incident.
 
 use crate::catalogue::Entry;
+use crate::confidence::{self, last_resort};
 use hale_model::decision::Withheld;
-use hale_model::{Finding, Incident, PlaybookName};
+use hale_model::{Decision, Finding, Incident, PlaybookName, Route};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ pub struct Attempts {
     pub(super) ineffective: Vec<PlaybookName>,
     /// The last of those reported success, so the operator does not know that the fault persists.
     #[serde(default, rename = "is_untold")]
-    pub(super) is_unreported: bool,
+    pub(crate) is_unreported: bool,
     /// Playbooks that escalated before their first step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) gave_up: Vec<PlaybookName>,
@@ -110,6 +111,53 @@ impl Attempts {
             was_tried || was_refused
         };
         !self.is_denied && !entries.iter().any(forbids)
+    }
+
+    /// Escalates a decision whose plan was withheld, and adds why other plans are not offered.
+    pub(crate) fn explain_withheld(&self, decision: &mut Decision) {
+        let own = decision
+            .proposed()
+            .and_then(|name| self.withheld(name.as_str()));
+        if let Some(plan) = own {
+            confidence::withhold(decision, &plan.reason);
+        }
+        if decision.route != Route::Escalate {
+            return;
+        }
+        let mut stated = std::collections::BTreeSet::new();
+        for plan in &self.withheld {
+            let reason = plan.reason.trim_end_matches('.');
+            let subject = match plan.playbook.as_str() {
+                last_resort::PLAYBOOK => "A restart",
+                name => name,
+            };
+            if stated.insert(reason) {
+                let remark = format!("{} is not offered: {reason}", subject.to_lowercase());
+                decision.remarks.push(remark);
+                if own.is_none_or(|own| own.reason != plan.reason) {
+                    confidence::add_objection(
+                        decision,
+                        &format!("{subject} is not offered: {reason}"),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Returns whether a playbook may be reported. Once a request stands in for a declined playbook,
+    /// the scheduler decides whether that playbook gets another try.
+    pub(crate) fn is_open(&self, playbook: &PlaybookName) -> bool {
+        !self.includes(playbook) || self.is_requested && self.declined.contains(playbook)
+    }
+
+    /// Returns whether no restart has been chosen yet, and one may run without an operator.
+    pub(crate) fn allows_first_restart(&self, entries: &[Entry]) -> bool {
+        self.allows_restart(entries)
+            && !self.needs_operator()
+            && self.all().count() < MAX_ATTEMPTS
+            && !entries
+                .iter()
+                .any(|e| e.is_restart() && self.includes(&e.name))
     }
 
     /// Forgets the attempts that changed nothing, because the host is no longer as they found it.

@@ -3,8 +3,8 @@
 use super::remeasure::Difference;
 use super::{RecheckState, Scheduler};
 use hale_model::decision::{DEPENDENCY_GATE, SUPPORT_GATE};
+use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::map::RootKind;
-use hale_model::measurement::{Condition, Measurement};
 use hale_model::{Decision, Gate, IncidentId, Route};
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ impl Scheduler {
         &mut self,
         now: Instant,
         id: &IncidentId,
-        found: &Measurement,
+        found: &Diagnosis,
     ) -> Option<String> {
         let silent_since = &mut self.state(id).silent_since;
         *silent_since = found
@@ -56,7 +56,7 @@ impl Scheduler {
         &mut self,
         now: Instant,
         id: &IncidentId,
-        found: &Measurement,
+        found: &Diagnosis,
     ) -> bool {
         let waits = self.reason_to_wait(now, id, found).is_some();
         self.set_waiting(id, waits)

@@ -10,7 +10,7 @@
 use super::delays::{MAX_RECHECK_INTERVAL, MIN_RECHECK_INTERVAL};
 use crate::catalogue::Entry;
 use crate::ranking::Ranking;
-use hale_model::measurement::Measurement;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::{Finding, PlaybookName};
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -33,15 +33,15 @@ pub struct RecheckState {
     /// Playbooks with a `recheck` probe that another probe contradicts.
     pub(super) refuted: BTreeSet<PlaybookName>,
     /// One of the pending playbooks is top-ranked.
-    pub(super) is_top_candidate_pending: bool,
+    pub(crate) is_top_candidate_pending: bool,
     /// Only log text shows the fault, and the health checks pass.
     pub(super) is_contradicted: bool,
     /// Top-ranked playbooks with a strong probe that timed out.
-    pub(super) timed_out: BTreeSet<PlaybookName>,
+    pub(crate) timed_out: BTreeSet<PlaybookName>,
     /// The chosen playbook, if its strong probes all finished in time and support it.
-    pub(super) confirmed: Option<PlaybookName>,
+    pub(crate) confirmed: Option<PlaybookName>,
     /// What the evaluation measured besides its probes.
-    pub(crate) measurement: Box<Measurement>,
+    pub(crate) measurement: Box<Diagnosis>,
 }
 
 impl RecheckState {

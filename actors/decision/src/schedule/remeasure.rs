@@ -2,9 +2,9 @@
 //! when it differs. A blocker can go away without any new signal of the service that it stopped.
 
 use super::delays::{MAX_MEASURE_INTERVAL, MIN_MEASURE_INTERVAL};
-use super::selection::shows_failure;
+use super::transient::shows_failure;
 use super::{Effect, Scheduler, Timer};
-use hale_model::measurement::{Condition, Measurement};
+use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::{Digest, IncidentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -41,13 +41,13 @@ pub(super) struct Considered {
 
 impl Considered {
     /// Records the measurement behind a decision.
-    pub(super) fn record_decision(&mut self, measurement: &Measurement, has_plan: bool) {
+    pub(super) fn record_decision(&mut self, measurement: &Diagnosis, has_plan: bool) {
         self.fingerprint = fingerprint(measurement);
         self.is_start_used |= has_plan && measurement.condition == Condition::Unblocked;
     }
 
     /// Records a measurement. One that the next does not repeat may show a service in transition.
-    fn compare(&mut self, measurement: &Measurement, is_repeated: bool) -> Option<Difference> {
+    fn compare(&mut self, measurement: &Diagnosis, is_repeated: bool) -> Option<Difference> {
         let current = Some(fingerprint(measurement)?);
         self.is_start_used &= measurement.condition != Condition::Blocked;
         let difference = if measurement.condition == Condition::Unblocked
@@ -68,7 +68,7 @@ impl Considered {
 }
 
 /// Identifies what a decision on a failing service depends on.
-fn fingerprint(measurement: &Measurement) -> Option<Digest> {
+fn fingerprint(measurement: &Diagnosis) -> Option<Digest> {
     let changes = measurement.changes.iter().flatten();
     let tied = changes.filter(|change| change.evidence.is_some());
     let tied: BTreeSet<_> = tied.map(|change| (&change.summary, &change.diff)).collect();
@@ -76,7 +76,13 @@ fn fingerprint(measurement: &Measurement) -> Option<Digest> {
     let exhausted: BTreeSet<_> = holders.map(|h| (&h.resource, h.holder_kind())).collect();
     let text = format!(
         "{:?}",
-        (measurement.condition, &measurement.kind, tied, exhausted)
+        (
+            measurement.condition,
+            measurement.kind,
+            measurement.prospect,
+            tied,
+            exhausted
+        )
     );
     measurement
         .is_failing()
@@ -147,7 +153,7 @@ impl Scheduler {
         }
     }
 
-    pub(super) fn on_measured(&mut self, now: Instant, id: &IncidentId, measurement: &Measurement) {
+    pub(super) fn on_measured(&mut self, now: Instant, id: &IncidentId, measurement: &Diagnosis) {
         self.schedule_measurement(now, id);
         if !self.is_waiting(now, id) {
             return;

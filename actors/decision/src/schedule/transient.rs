@@ -39,6 +39,11 @@ pub(super) fn is_only_logged(incident: &Incident) -> bool {
     events.all(|e| e.source == EventSource::Log) && incident.anomalies.iter().all(is_deviation)
 }
 
+/// Returns whether an incident is about a service, and has more than log lines and deviations.
+pub(crate) fn shows_failure(incident: &Incident) -> bool {
+    incident.service.is_some() && !is_only_logged(incident)
+}
+
 fn is_deviation(anomaly: &Anomaly) -> bool {
     let r = &anomaly.reading;
     let is_state = STATE_SERIES.iter().any(|s| r.series.metric.starts_with(s));

@@ -13,12 +13,12 @@ use hale_decision::catalogue::Entry;
 use hale_decision::confidence::Policy;
 use hale_decision::incident::{Change, Settings};
 use hale_decision::schedule::Why;
+use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::History;
-use hale_model::measurement::Measurement;
 use hale_model::port::port;
 use hale_model::{
-    Anomaly, Diagnosis, Event, EventSource, Finding, IncidentId, IncidentState, Level, Observed,
-    PlaybookName, Route,
+    Anomaly, Event, EventSource, Finding, IncidentId, IncidentState, Level, Observed, PlaybookName,
+    ProbeResults, Route,
 };
 use ractor::{Actor, ActorRef, call};
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ struct Setup {
     refuted: &'static [&'static str],
     /// Playbooks besides the small library.
     added: Vec<Entry>,
-    measurement: Measurement,
+    measurement: Diagnosis,
 }
 
 struct Node {
@@ -91,7 +91,7 @@ async fn start(setup: Setup) -> Node {
             let findings: Vec<Finding> = results.map(|(_, found)| finding(found)).collect();
             (name, findings)
         };
-        Diagnosis {
+        ProbeResults {
             found: request.playbooks.into_iter().map(probe).collect(),
             share: None,
         }

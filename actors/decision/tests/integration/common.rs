@@ -300,6 +300,8 @@ const SKETCHES: &[Sketch] = &[
 /// Returns the entries of the small library.
 pub(crate) fn library() -> Vec<Entry> {
     let entry = |s: &Sketch| Entry {
+        treats: vec![],
+        is_product_restart: false,
         name: PlaybookName::new(s.name).unwrap(),
         version: "1.0.0".into(),
         description: s.description.into(),

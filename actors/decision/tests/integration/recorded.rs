@@ -145,3 +145,125 @@ fn a_replay_decides_from_the_observations_and_names_those_that_it_lacks() {
             .contains(run.verdict.playbook.as_ref().unwrap())
     );
 }
+
+/// Returns the recordings that use only the default library, as JSON.
+fn recordings() -> Vec<(String, serde_json::Value)> {
+    let root = in_tests("decisions");
+    let case = |path: PathBuf| {
+        Some(
+            path.strip_prefix(&root)
+                .ok()?
+                .to_str()?
+                .strip_suffix(".jsonl.gz")?
+                .to_owned(),
+        )
+    };
+    let cases = files(&root)
+        .into_iter()
+        .filter_map(case)
+        .filter(|case| custom_playbooks(case).is_empty());
+    cases
+        .flat_map(|case| {
+            read(&case)
+                .into_iter()
+                .map(move |r| (case.clone(), serde_json::json!(r)))
+        })
+        .collect()
+}
+
+fn verdict(json: &str, ranker: &Arc<Ranker>) -> Verdict {
+    serde_json::from_str::<Recording>(json)
+        .unwrap()
+        .replay(ranker)
+        .verdict
+}
+
+#[test]
+fn a_restart_or_restore_depends_on_neither_the_name_nor_an_unrelated_line() {
+    let (ranker, mut differing, mut count) = (ranker(&[]), vec![], 0);
+    let is_general = |name: &str| {
+        [
+            "service_restart",
+            "config_restore",
+            "definition_restore",
+            "release_restore",
+        ]
+        .contains(&name)
+    };
+    // The general restarts have the same effect.
+    let effect = |verdict: Verdict| {
+        let is_general_restart = |e: &Entry| {
+            e.remedy == hale_playbooks::Remedy::GenericRestart
+                && Some(&e.name) == verdict.playbook.as_ref()
+        };
+        match ranker.entries().iter().any(is_general_restart) {
+            true => ("service_restart".parse().ok(), verdict.route),
+            false => (verdict.playbook, verdict.route),
+        }
+    };
+    for (case, json) in recordings() {
+        let is_measured = !["", "None", "Starting", "Stopped"]
+            .contains(&json["verdict"]["cause"].as_str().unwrap());
+        if json["incident"]["service"] != "shop"
+            || !is_measured
+            || !json["verdict"]["playbook"].as_str().is_some_and(is_general)
+        {
+            continue;
+        }
+        let text = json.to_string();
+        let renamed = ["quotations", "maintenance-portal", "redis-dashboard"]
+            .map(|name| (name, text.replace("shop", name)));
+        let noisy = ["order 17 has an incomplete address", "client 12 rejected: 401 Unauthorized"].map(|line| {
+            let mut json = json.clone();
+            let event = serde_json::json!({
+                "at": json["incident"]["opened_at"], "source": "log", "service": "shop", "level": "error",
+                "template": line, "message": line, "count": 1, "origin": "shop.log",
+            });
+            json["incident"]["events"].as_array_mut().unwrap().push(event);
+            (line, json.to_string())
+        });
+        let expected = effect(verdict(&text, &ranker));
+        for (variant, text) in renamed.into_iter().chain(noisy) {
+            let found = effect(verdict(&text, &ranker));
+            differing.extend(
+                (found != expected)
+                    .then(|| format!("{case}, {variant}: {found:?}, not {expected:?}")),
+            );
+            count += 1;
+        }
+    }
+    assert!(count > 200, "{count}");
+    assert!(differing.is_empty(), "{differing:#?}");
+}
+
+#[test]
+fn a_playbook_for_another_cause_changes_no_decision() {
+    let default = ranker(&[]);
+    let mut entries = Vec::from_iter(
+        default
+            .entries()
+            .iter()
+            .filter(|e| !e.is_escalation)
+            .cloned(),
+    );
+    let restart = entries
+        .iter()
+        .find(|e| e.name.as_str() == "service_restart")
+        .unwrap();
+    entries.push(Entry {
+        name: "zone_remount".parse().unwrap(),
+        treats: vec![hale_model::cause::Kind::ReadOnlyFilesystem],
+        ..restart.clone()
+    });
+    let extended = Arc::new(Ranker::build(Embedder::embedded().unwrap(), entries));
+    for (case, json) in recordings() {
+        if json["verdict"]["cause"] != "ReadOnlyFilesystem" {
+            let text = json.to_string();
+            assert_eq!(
+                verdict(&text, &extended),
+                verdict(&text, &default),
+                "{case}"
+            );
+        }
+    }
+}

@@ -93,7 +93,19 @@ impl UnitJob<'_> {
             Operation::Start | Operation::Restart => self.invocation_id().await,
             _ => None,
         };
-        let mut applied = self.systemd.apply(operation, self.unit).await;
+        let mut applying = Box::pin(self.systemd.apply(operation, self.unit));
+        let deadlock = Box::pin(hale_host::unit::shutdown::until_deadlocked(
+            &self.systemd,
+            self.unit,
+        ));
+        let (mut applied, was_killed) = tokio::select! {
+            applied = &mut applying => (applied, false),
+            () = deadlock, if operation == Operation::Restart => {
+                // If this fails, systemd kills the processes after its own timeout.
+                let killed = self.systemd.kill(self.unit).await;
+                (applying.await, killed.is_ok())
+            }
+        };
         if before.is_some()
             && applied.is_err()
             && !self.stop.is_requested()
@@ -109,7 +121,11 @@ impl UnitJob<'_> {
                 if operation == Operation::ResetFailed && output.stderr.contains("not loaded") => {}
             applied => applied?,
         }
-        self.await_state(false).await
+        let mut done = self.await_state(false).await?;
+        if was_killed {
+            done.result["killed_in_deadlock"] = true.into();
+        }
+        Ok(done)
     }
 
     /// Returns the ID of the latest start attempt, if there was one.

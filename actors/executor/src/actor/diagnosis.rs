@@ -16,7 +16,7 @@ use crate::run::Perform;
 use crate::{env, facts};
 use hale_host::facts::Facts;
 use hale_model::{
-    Diagnosis, EarlyStop, ExecutionId, Finding, Incident, LogLine, PlaybookName, StepStatus,
+    EarlyStop, ExecutionId, Finding, Incident, LogLine, PlaybookName, ProbeResults, StepStatus,
 };
 use hale_playbooks::facts::names;
 use hale_playbooks::language::{Action, FailAction, Probe, Step, Weight};
@@ -60,7 +60,7 @@ impl State {
         incident: Incident,
         playbooks: &[PlaybookName],
         early_stop: EarlyStop,
-        reply: RpcReplyPort<Diagnosis>,
+        reply: RpcReplyPort<ProbeResults>,
     ) {
         let known = playbooks.iter().filter_map(|name| self.playbook(name));
         let known: Vec<Arc<Playbook>> = known.collect();
@@ -77,7 +77,7 @@ async fn diagnose(
     playbooks: &[Arc<Playbook>],
     early_stop: &EarlyStop,
     cache: Arc<facts::Cache>,
-) -> Diagnosis {
+) -> ProbeResults {
     let incident = crate::plan::settled(crate::plan::with_finite_numbers(incident.clone()));
     let context = Context {
         execution: ExecutionId::at(wall(), entropy()),
@@ -196,7 +196,7 @@ async fn diagnose(
             }
         }
     }
-    Diagnosis { found: all, share }
+    ProbeResults { found: all, share }
 }
 
 /// Appends the probes' findings to those of their playbooks, in probe order.

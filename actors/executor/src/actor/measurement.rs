@@ -8,7 +8,8 @@ use crate::facts::Cache;
 use crate::plan;
 use hale_host::facts::cause::{Cause, Kind};
 use hale_host::facts::{Facts, Read};
-use hale_model::measurement::{Blame, Condition, Measurement};
+use hale_model::cause::{Origin, Restart};
+use hale_model::diagnosis::{Blame, Condition, Diagnosis, Prospect};
 use hale_model::{Consumer, Incident, IncidentId, redact};
 use ractor::RpcReplyPort;
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ const MAX_ITEMS: usize = 16;
 
 impl State {
     /// Reads the facts in a background task. A diagnosis that starts meanwhile shares them.
-    pub(super) fn measure(&mut self, incident: Incident, reply: RpcReplyPort<Measurement>) {
+    pub(super) fn measure(&mut self, incident: Incident, reply: RpcReplyPort<Diagnosis>) {
         let shared = Arc::clone(&self.shared);
         let cache = Arc::new(Cache::new(Arc::clone(&shared.tools.clients)));
         self.measuring.retain(|_, cache| cache.strong_count() > 0);
@@ -62,7 +63,7 @@ impl State {
     }
 }
 
-async fn read(facts: &Facts, incident: &Incident) -> Measurement {
+async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
     let cause = async {
         match incident.service.is_some() {
             true => known(facts.cause()).await.flatten(),
@@ -71,6 +72,21 @@ async fn read(facts: &Facts, incident: &Incident) -> Measurement {
     };
     let (cause, changes, holders) =
         tokio::join!(cause, known(facts.changes()), known(facts.holders()));
+    // The cause was derived from these, so this reads nothing.
+    let (unit, service) = match cause {
+        Some(_) => (
+            known(facts.unit()).await.flatten(),
+            known(facts.service()).await.flatten(),
+        ),
+        None => (None, None),
+    };
+    // The database cannot recover before this client lets go, so the client must not wait for it.
+    let starves_itself = unit
+        .zip(holders.flatten())
+        .is_some_and(|(unit, all)| all.is_exhausted_by(&unit.name))
+        && service.is_some_and(|service| !service.is_backend && !service.is_proxy)
+        && cause.is_some_and(|cause| cause.kind.restart() != Restart::Harms)
+        && facts.known_good().is_ok_and(|snapshot| snapshot.is_some());
     let changes = changes.map(|fact| {
         let mut items = fact.map(|fact| fact.items.clone()).unwrap_or_default();
         items.sort_by_key(|change| change.evidence.is_none());
@@ -90,11 +106,9 @@ async fn read(facts: &Facts, incident: &Incident) -> Measurement {
             let trigger = known(facts.trigger()).await.flatten();
             trigger
                 .filter(|t| !t.is_active && !t.is_failed)
-                .map(|_| hale_model::measurement::Explanation::Deliberate)
+                .map(|_| hale_model::diagnosis::Explanation::Deliberate)
         }
         Some(cause) => {
-            // The cause was derived from the unit, so this reads nothing.
-            let unit = known(facts.unit()).await.flatten();
             let changes = changes.as_deref().unwrap_or_default();
             explanation::of(cause.kind, unit, changes, incident, wall())
         }
@@ -104,25 +118,30 @@ async fn read(facts: &Facts, incident: &Incident) -> Measurement {
         .iter()
         .flatten()
         .any(|change| change.evidence.is_some());
-    let is_paused = match cause {
-        Some(cause) if cause.kind == Kind::Hung => {
-            (known(facts.service()).await.flatten()).is_some_and(|service| service.is_suspended)
-        }
-        _ => false,
-    };
-    Measurement {
+    let kind = cause.map(|cause| cause.kind);
+    let is_paused = kind == Some(Kind::Hung) && service.is_some_and(|service| service.is_suspended);
+    Diagnosis {
         explanation,
         blame: cause
-            .map(|cause| blame(cause, is_tied || is_paused))
+            .map(|cause| blame(cause, is_tied || is_paused || starves_itself))
             .unwrap_or_default(),
-        condition: cause.map(condition).unwrap_or_default(),
-        kind: cause
-            .map(|cause| format!("{:?}", cause.kind))
-            .unwrap_or_default(),
+        condition: match unit.is_some_and(|unit| unit.left_stopped_by.is_some()) {
+            true => Condition::Unblocked,
+            false => cause.map(condition).unwrap_or_default(),
+        },
+        kind,
+        is_hint: cause.is_some_and(|cause| !cause.is_confirmed),
+        may_be_killed: is_paused
+            || service.is_some_and(|service| !service.is_running)
+                && unit.is_none_or(|unit| unit.result == "signal"),
+        prospect: match starves_itself {
+            true => Prospect::Due,
+            false => cause.map(|cause| cause.prospect).unwrap_or_default(),
+        },
         cause: cause.and_then(describe),
         changes,
         holders,
-        ..Measurement::default()
+        ..Diagnosis::default()
     }
 }
 
@@ -148,38 +167,23 @@ fn condition(cause: &Cause) -> Condition {
             Condition::Failing
         }
         Kind::Crashed if cause.cleared.is_some() => Condition::Unblocked,
-        Kind::BadConfig
-        | Kind::DependencyDown
-        | Kind::DiskFull
-        | Kind::ReadOnlyFilesystem
-        | Kind::PortInUse
-        | Kind::MissingFile
-        | Kind::PermissionDenied
-        | Kind::StaleLock
-        | Kind::Locked
-            if cause.is_confirmed =>
-        {
-            Condition::Blocked
-        }
+        kind if kind.restart() == Restart::Blocked && cause.is_confirmed => Condition::Blocked,
         _ => Condition::Failing,
     }
 }
 
-/// `is_own` is set if the service is paused, or evidence ties one of its changes to the failure.
+/// `is_own` is set if another measurement has found the cause in the service.
 fn blame(cause: &Cause, is_own: bool) -> Blame {
     let measured = |value: &Option<String>| value.clone().filter(|_| cause.is_confirmed);
-    match cause.kind {
+    match cause.kind.origin() {
         _ if is_own => Blame::Own,
-        Kind::DependencyDown => Blame::Dependency(measured(&cause.peer)),
-        Kind::DiskFull | Kind::ReadOnlyFilesystem => Blame::Disk(measured(&cause.path)),
-        Kind::OutOfMemory if cause.is_confirmed => Blame::Memory,
-        Kind::ResourceLimit if cause.is_confirmed => Blame::Own,
+        Origin::Dependency => Blame::Dependency(measured(&cause.peer)),
+        Origin::Disk => Blame::Disk(measured(&cause.path)),
         // A client logs the errors of its server.
-        Kind::QueryRejected | Kind::ResourceLimit | Kind::OutOfMemory => Blame::Dependency(None),
-        Kind::None | Kind::Starting | Kind::Hung | Kind::Erroring | Kind::Busy | Kind::Unknown => {
-            Blame::Unknown
-        }
-        _ => Blame::Own,
+        Origin::Memory | Origin::Limit if !cause.is_confirmed => Blame::Dependency(None),
+        Origin::Memory => Blame::Memory,
+        Origin::Own | Origin::Limit => Blame::Own,
+        Origin::Unknown => Blame::Unknown,
     }
 }
 
@@ -189,6 +193,9 @@ fn describe(cause: &Cause) -> Option<String> {
     let text = match (cause.kind, evidence) {
         (Kind::None, _) => return None,
         (Kind::Unknown, None) if !cause.is_confirmed => return None,
+        (kind, Some(line)) if !cause.is_confirmed && kind.origin() != Origin::Unknown => {
+            format!("its output suggests that {} ({line})", cause.summary)
+        }
         (_, Some(line)) => format!("{} ({line})", cause.summary),
         (_, None) => cause.summary.clone(),
     };
@@ -221,7 +228,7 @@ mod tests {
         };
         assert_eq!(
             describe(&cause).unwrap(),
-            "a password was rejected (login with password=*** failed)"
+            "its output suggests that a password was rejected (login with password=*** failed)"
         );
         assert_eq!(describe(&Cause::default()), None);
     }

@@ -24,9 +24,7 @@ fn without_gate(request: &Asked) -> Option<Decision> {
     let count = decision.gates.len();
     decision.gates.retain(|gate| gate.name != DOWNSTREAM);
     let is_only = decision.gates.len() < count && decision.gates.iter().all(|gate| gate.passed);
-    let (fit, _) = decision.rationale.split_once("; approval is required")?;
-    decision.rationale = format!("{fit}; every gate passed once no downstream was at fault.");
-    decision.route = Route::Execute;
+    decision.set_route(Route::Execute);
     is_only.then_some(decision)
 }
 

@@ -5,7 +5,7 @@ use super::{Guards, Reading, Steps, runner, stem, target_of};
 use hale_host::container::{Engine, Reference};
 use hale_host::proc::{self, mounts, net};
 use hale_host::unit::state::{self, Job};
-use hale_host::unit::{attribution, managers};
+use hale_host::unit::{attribution, managers, upgrade};
 use hale_host::{Optional, Properties, work};
 use hale_model::{Route, Timestamp};
 use hale_playbooks::effects::{Effect, Target, Withdrawal};
@@ -311,6 +311,11 @@ impl Guards<'_> {
         };
         let object = stem(id).split('@').next().unwrap_or(id);
         let who = self.requested_by(verbs, object, at).await;
+        if let Some(at) = at.filter(|_| who.is_empty())
+            && Box::pin(upgrade::that_stopped(id, at)).await.is_some()
+        {
+            return Ok(None);
+        }
         Ok(Some(format!("{id} {state}{who}")))
     }
 

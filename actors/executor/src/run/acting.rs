@@ -122,6 +122,23 @@ impl Run {
         self.write(record, Then::Perform(cursor));
     }
 
+    /// A built-in playbook cannot know how long a unit may take, so the unit's own timeouts end its
+    /// restart, within the time of the whole run.
+    fn time_limit(&self, step: &Step) -> std::time::Duration {
+        use hale_playbooks::steps::service::{Control, ServiceOperation};
+        let playbook = &self.setup.playbook;
+        match &step.action {
+            hale_playbooks::Action::Service(action)
+                if action.operation == ServiceOperation::Restart
+                    && matches!(action.control(&self.setup.env), Ok(Control::Unit(_)))
+                    && crate::actions::is_built_in(&playbook.name) =>
+            {
+                playbook.max_duration
+            }
+            _ => step.timeout,
+        }
+    }
+
     /// Starts a journaled action, unless the run was halted or lost its lease during the write.
     pub(super) fn perform(&mut self, mut cursor: Cursor) {
         if self.is_halted(cursor) {
@@ -140,7 +157,9 @@ impl Run {
         self.ticket += 1;
         let timeout = match cursor.phase {
             Phase::Rollback => step.timeout,
-            _ => step.timeout.min(self.deadline().saturating_sub(self.now)),
+            _ => self
+                .time_limit(&step)
+                .min(self.deadline().saturating_sub(self.now)),
         };
         let ticket = self.ticket;
         let cursor = Cursor {
@@ -286,7 +305,10 @@ impl Run {
             };
             let message = match status {
                 StepStatus::TimedOut => {
-                    format!("timed out after {} s: {output}", step.timeout.as_secs_f64())
+                    format!(
+                        "timed out after {} s: {output}",
+                        self.time_limit(step).as_secs_f64()
+                    )
                 }
                 _ => format!("stopped: {output}"),
             };

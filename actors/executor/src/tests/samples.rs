@@ -98,6 +98,7 @@ pub(crate) fn undo(name: &str, undoes: Option<&str>) -> Step {
 /// Returns a playbook with 1 check, 2 steps, 1 verification and a rollback.
 pub(crate) fn playbook() -> Playbook {
     Playbook {
+        treats: vec![],
         name: PlaybookName::new("disk_log_cleanup").unwrap(),
         version: "1.0.0".into(),
         description: "frees room".into(),

@@ -9,7 +9,7 @@ use hale_executor::actor::{Manual, ManualAnswer, Message};
 use hale_model::execution::Mode;
 use hale_model::ledger::{ApprovalState, Disposition};
 use hale_model::{
-    Diagnosis, EarlyStop, Fence, Finding, IncidentState, OutcomeStatus, PlaybookName, Route,
+    EarlyStop, Fence, Finding, IncidentState, OutcomeStatus, PlaybookName, ProbeResults, Route,
     ServiceName, Share, Stage, StepStatus,
 };
 use hale_playbooks::Expr;
@@ -42,7 +42,7 @@ fn wait_for_file(file: &Path, status: u8) -> Action {
     command(&["sh", "-c", &script])
 }
 
-async fn diagnose(world: &World, playbooks: &[&str], early_stop: EarlyStop) -> Diagnosis {
+async fn diagnose(world: &World, playbooks: &[&str], early_stop: EarlyStop) -> ProbeResults {
     let names = playbooks
         .iter()
         .map(|name| PlaybookName::new(*name).unwrap())

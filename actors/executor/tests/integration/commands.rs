@@ -78,7 +78,7 @@ async fn a_command_receives_only_the_configured_stdin() {
 }
 
 #[tokio::test]
-async fn a_command_inherits_nothing_but_path_home_and_language() {
+async fn a_command_inherits_nothing_but_path_login_and_language() {
     let tools = tools(ExecutorConfig::default());
     let mut action = command(&["env"]);
     if let Action::Command(CommandStep { env, .. }) = &mut action {
@@ -96,6 +96,9 @@ async fn a_command_inherits_nothing_but_path_home_and_language() {
     let known = [
         "PATH",
         "HOME",
+        "USER",
+        "LOGNAME",
+        "SHELL",
         "LANG",
         "MINE",
         "HALE_EXECUTION",

@@ -450,6 +450,7 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
         ..logging_step(n, file)
     };
     Playbook {
+        treats: vec![],
         name: PlaybookName::new(name).unwrap(),
         version: "1.0.0".into(),
         description: "revives the shop".into(),

@@ -127,5 +127,5 @@ async fn a_daemon_outlives_a_step_but_not_a_sensor() {
     let pid = output.unwrap().stdout;
     assert!(is_running(&pid));
     let pid = Pid::from_raw(pid.trim().parse().unwrap()).unwrap();
-    rustix::process::kill_process(pid, Signal::KILL).unwrap();
+    rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
 }

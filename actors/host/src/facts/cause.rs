@@ -14,8 +14,11 @@ mod findings;
 mod load;
 mod lock;
 pub(super) mod patterns;
+mod prospect;
 mod servers;
+mod slow;
 
+pub use hale_model::cause::Kind;
 pub use load::overload;
 
 use super::database::State;
@@ -27,6 +30,7 @@ use crate::health::FailureKind;
 use crate::proc::{requests, sysctl};
 use crate::{Optional, ReadError};
 use evidence::Evidence;
+use hale_model::diagnosis::Prospect;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -61,74 +65,9 @@ pub struct Cause {
     /// A cause that the service logged and that is gone now, such as a port that is free again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cleared: Option<Kind>,
-}
-
-/// The kinds of cause.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "docs/facts.md has the table")]
-pub enum Kind {
-    None,
-    Crashed,
-    Hung,
-    Erroring,
-    Stopped,
-    Finished,
-    Starting,
-    Busy,
-    Maintenance,
-    CrashLoop,
-    BadConfig,
-    DependencyDown,
-    AuthFailed,
-    QueryRejected,
-    Unreachable,
-    DiskFull,
-    ReadOnlyFilesystem,
-    OutOfMemory,
-    ResourceLimit,
-    PortInUse,
-    MissingFile,
-    PermissionDenied,
-    StaleLock,
-    Locked,
-    DataCorrupt,
-    #[default]
-    Unknown,
-}
-
-impl Kind {
-    fn description(self) -> &'static str {
-        match self {
-            Self::None => "no failure was found",
-            Self::Crashed => "the service crashed",
-            Self::Hung => "the service does not respond",
-            Self::Erroring => "the service responds with errors and blames nothing else",
-            Self::Stopped => hale_model::analysis::STOPPED,
-            Self::Finished => "the job has finished",
-            Self::Starting => "the service is starting or restarting",
-            Self::Busy => "the service is too busy to respond",
-            Self::Maintenance => "the service was put into maintenance",
-            Self::CrashLoop => "the service fails again after each start",
-            Self::BadConfig => "the configuration is invalid",
-            Self::DependencyDown => "a dependency is unavailable",
-            Self::AuthFailed => "a password, certificate or license was rejected",
-            Self::QueryRejected => "the database rejects the service's queries",
-            Self::Unreachable => "connections do not reach the service",
-            Self::DiskFull => "a disk is full",
-            Self::ReadOnlyFilesystem => "a file system is read-only",
-            Self::OutOfMemory => "the service ran out of memory",
-            Self::ResourceLimit => "a limit on connections, files or processes was reached",
-            Self::PortInUse => "the service's address is in use",
-            Self::MissingFile => "a file is missing",
-            Self::PermissionDenied => "permission was denied",
-            Self::StaleLock => "a stale lock or PID file blocks the start",
-            Self::Locked => "a lock that may be in use blocks the start",
-            Self::DataCorrupt => "data is damaged",
-            Self::Unknown => "the cause is unknown",
-        }
-    }
+    /// What to expect of a restart.
+    #[serde(skip)]
+    pub prospect: Prospect,
 }
 
 impl Cause {
@@ -201,10 +140,12 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
     let edits = Box::pin(edits::read(facts, &mut evidence)).await?;
     Box::pin(servers::examine(facts, &mut evidence)).await;
     edits::apply(&mut evidence, edits);
+    Box::pin(edits::retest(facts, &mut evidence)).await;
     let (mut cause, mask) = (
-        attempts::conclude(evidence),
+        attempts::conclude(evidence.clone()),
         crate::known_good::mask(facts).await,
     );
+    cause.prospect = prospect::of(&cause, &evidence);
     // A parser may take a part of a password for a host or for a relative path.
     let quoted = (cause.evidence.iter_mut())
         .chain(&mut cause.peer)
@@ -254,6 +195,7 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         lines: log?.all,
         was_oom_killed: reports(target, "process_oom_killed", None),
         check_timed_out: reports(target, "check_failed", Some("timeout")),
+        check_failed: reports(target, "check_failed", None),
         sensor_failed: reports(target, "health_check_failed", None),
         ..Evidence::default()
     })
@@ -280,6 +222,13 @@ async fn examine_process(facts: &Facts, evidence: &mut Evidence) {
     let is_silent = failure == Some(FailureKind::Timeout)
         || evidence.database == Some(State::Timeout)
         || evidence.health.is_none() && evidence.check_timed_out;
+    if evidence.is_failing_worker() {
+        let activity = facts.activity().await;
+        evidence.is_idle = matches!(activity, Ok(Some(activity)) if !activity.is_working);
+    }
+    if failure == Some(FailureKind::Timeout) {
+        evidence.fails_slowly = slow::fails(facts, &evidence.service);
+    }
     if evidence.service.is_backend && is_silent {
         let activity = facts.activity().await.ok().flatten();
         evidence.is_working = activity.is_some_and(|activity| activity.is_working);

@@ -131,12 +131,19 @@ impl Check {
         all.get(self.position).copied()
     }
 
+    /// Returns the probe with the options of its sensor, if it has one.
+    pub(super) fn as_monitored(&self, facts: &Facts) -> Option<Probe> {
+        let probe = self
+            .monitored(facts)
+            .map(|request| Probe::Http(Box::new(request.clone())));
+        probe.or_else(|| self.probe())
+    }
+
     async fn run(&self, facts: &Facts) -> Result<Health, ReadError> {
         let address = self.address();
         let invalid = || ReadError::Malformed(format!("`{address}` is not an HTTP or HTTPS URL"));
         let monitored = self.monitored(facts);
-        let probe = monitored.map(|request| Probe::Http(Box::new(request.clone())));
-        let probe = probe.or_else(|| self.probe()).ok_or_else(invalid)?;
+        let probe = self.as_monitored(facts).ok_or_else(invalid)?;
         let timeout = self
             .timeout_ms
             .map_or(DEFAULT_TIMEOUT, Duration::from_millis);

@@ -61,6 +61,9 @@ pub struct Holder {
     pub job: Option<String>,
     /// All of this as one statement.
     pub text: String,
+    /// The share leaves out the clients on other hosts.
+    #[serde(skip)]
+    is_partial: bool,
 }
 
 /// The kinds of holder.
@@ -99,6 +102,15 @@ impl Holders {
             true => Err(ReadError::TimedOut(all.unreadable.join("; "))),
             false => Ok(all),
         }
+    }
+
+    /// Returns whether a unit holds most of the connections of a database that has none left.
+    pub fn is_exhausted_by(&self, unit: &str) -> bool {
+        let mut own = self
+            .items
+            .iter()
+            .filter(|h| h.kind == Kind::Unit && h.name == unit);
+        own.any(|h| h.resource == "connections" && h.percent > 50 && !h.is_partial)
     }
 
     /// Returns the holders as an incident carries them, each named `KIND:NAME`.

@@ -74,8 +74,8 @@ impl Tool {
     }
 }
 
-/// Returns the output of the service's configuration test, if it can run and rejects the files.
-pub(super) async fn config_rejection(target: &super::Target) -> Option<String> {
+/// Returns whether the service's configuration test passes, with its output, if it can run.
+pub(super) async fn config_test(target: &super::Target) -> Option<(bool, String)> {
     let given = target.settings.get("config_test").cloned();
     let given = given.and_then(|argv| serde_json::from_value::<Vec<String>>(argv).ok());
     let runner = runner().timeout(CONFIG_TEST_TIMEOUT);
@@ -86,7 +86,7 @@ pub(super) async fn config_rejection(target: &super::Target) -> Option<String> {
         .run(given.filter(|argv| !argv.is_empty()), runner)
         .await
         .ok()?;
-    (verdict.is_valid == Some(false)).then_some(verdict.output)
+    Some((verdict.is_valid?, verdict.output))
 }
 
 /// Returns the client for reading the journal.

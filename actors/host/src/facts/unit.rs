@@ -101,6 +101,9 @@ pub struct Unit {
     pub(super) shown: Properties,
     #[serde(skip)]
     pub(super) history: History,
+    /// The package whose finished upgrade has left it stopped.
+    #[serde(skip)]
+    pub left_stopped_by: Option<String>,
 }
 
 impl Unit {
@@ -177,6 +180,14 @@ impl Unit {
         self.restored_path = restored.map(text);
         self.was_stopped = self.history.stopped_at.is_some();
         self.stopped_by = stopped_by.as_deref().map(excerpt);
+        if let Some(at) = self
+            .history
+            .stopped_at
+            .filter(|_| self.stopped_by.is_none() && !self.is_job)
+        {
+            self.left_stopped_by =
+                Box::pin(crate::unit::upgrade::that_stopped(&self.name, at)).await;
+        }
         self.conflicts = conflicts?;
         let conflict = self.conflicts.first();
         let conflict = conflict.map(|other| format!("starting it would stop {other}"));

@@ -46,6 +46,8 @@ pub(crate) struct Fault {
     pub(crate) is_isolated: bool,
     /// Whether it has failed again after a restart.
     pub(crate) was_restarted: bool,
+    /// When a run ended after which this fault has returned.
+    pub(crate) failed_fix_at: Option<Timestamp>,
     /// Whether a server or unit that it used while it was healthy is down.
     pub(crate) has_lost_peer: bool,
     /// The server that it cannot reach.
@@ -117,7 +119,7 @@ pub(crate) fn ties(suspects: &[Suspect], fault: &Fault) -> Vec<Option<Tie>> {
     if suspects.iter().any(is_unmounted) {
         return vec![None; suspects.len()];
     }
-    let rules = [named, implied, rejected, eliminated, failed_later];
+    let rules = [named, implied, rejected, eliminated, failed_later, relapsed];
     let mut by_rule = rules.iter().map(|rule| {
         let ties = suspects.iter().map(|one| rule(one, suspects, fault));
         ties.collect::<Vec<_>>()
@@ -258,6 +260,22 @@ fn failed_later(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> 
     let line = suspect.errors(fault).find(points)?;
     let tie = Tie::new(format!("a restart has not helped: {line}"));
     (is_own && !fault.is_explained_by_the_host())
+        .then(|| tie.doubted_if(true, "the service passed its checks after the change"))
+}
+
+/// The fault has returned after a fix, and this is the last change before that fix.
+fn relapsed(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> {
+    let fixed_at = fault.failed_fix_at?;
+    let counts = |one: &&Suspect| {
+        one.change.state == State::Good
+            && one.change.at < fixed_at
+            && one.is_content()
+            && !one.is_cosmetic()
+    };
+    let last = all.iter().filter(counts).map(|one| one.change.at).max()?;
+    let is_own = fault.is_failing && !fault.has_lost_peer && !fault.is_explained_by_the_host();
+    let tie = Tie::new("the fault has returned after a fix, and this was the last change");
+    (is_own && counts(&suspect) && suspect.change.at == last)
         .then(|| tie.doubted_if(true, "the service passed its checks after the change"))
 }
 

@@ -50,14 +50,15 @@ pub(super) fn of(path: &Path, is_code: bool, old: &str, new: &str) -> Option<Str
     );
     changed.first()?;
     let file = path.display();
-    let is_certificate = old.contains("CERTIFICATE-----") && !old.contains("PRIVATE KEY");
-    if mask::is_key_file(path) && !is_certificate {
+    let is_public = (old.contains("CERTIFICATE-----") || old.contains("PARAMETERS-----"))
+        && !old.contains("PRIVATE KEY");
+    if mask::is_key_file(path) && !is_public {
         return Some(format!(
             "it would take back a change of the credentials in {file}"
         ));
     }
     let secrets = Vec::from_iter(changed_secrets(&rows).into_iter().take(MAX_NAMES));
-    if !secrets.is_empty() && !is_certificate {
+    if !secrets.is_empty() && !is_public {
         let names = secrets.join(", ");
         return Some(format!(
             "it would take back a change of a credential ({names}) in {file}"
@@ -68,7 +69,7 @@ pub(super) fn of(path: &Path, is_code: bool, old: &str, new: &str) -> Option<Str
         is_access_rule(row.text, row.side)
             || !is_code && parent.is_some_and(|parent| is_access_rule(parent.text, Side::New))
     };
-    let rule = changed.iter().find(is_rule).filter(|_| !is_certificate);
+    let rule = changed.iter().find(is_rule).filter(|_| !is_public);
     match rule.or_else(|| narrowed_listener(&changed)) {
         Some(row) => Some(format!(
             "it would take back a change of an access rule in {file}: {:.80}",
@@ -223,6 +224,7 @@ mod tests {
                 "DB=mysql://a:hunter2@db/a",
                 "DB=mysql://a:hunter2@db:1/a",
             ),
+            ("dh.pem", "-----BEGIN DH PARAMETERS-----", ""),
             ("app.py", "", "token = require('auth')"),
         ] {
             assert_eq!(check(name, old, new), None, "{new}");

@@ -52,6 +52,7 @@ struct Entry {
     /// Why a stored snapshot could not be read.
     damage: Option<ReadError>,
     mask: Arc<mask::Cache>,
+    failed_fix_at: Option<Timestamp>,
 }
 
 impl Entry {
@@ -114,6 +115,19 @@ impl Store {
 
     fn update<T>(&self, service: &ServiceName, change: impl FnOnce(&mut Entry) -> T) -> T {
         change(lock(&self.0.services).entry(key(service)).or_default())
+    }
+
+    /// Sets when a run ended after which the service's current fault has returned. It is not saved.
+    /// Returns whether the time has changed.
+    pub fn set_failed_fix(&self, service: &ServiceName, at: Option<Timestamp>) -> bool {
+        let mut services = lock(&self.0.services);
+        services
+            .get_mut(&key(service))
+            .is_some_and(|entry| std::mem::replace(&mut entry.failed_fix_at, at) != at)
+    }
+
+    pub(crate) fn failed_fix(&self, service: &ServiceName) -> Option<Timestamp> {
+        self.read(service, |entry| entry.failed_fix_at)?
     }
 
     /// Returns the checks that have passed according to the latest snapshots.

@@ -144,29 +144,66 @@ fn wait_of(state: &str, channel: &str, syscall: &str) -> Option<Wait> {
 /// Returns the IDs of a process's other threads, if each waits without a timeout for a lock that is
 /// private to the process, while the main thread only waits on one socket.
 pub(crate) fn locked_workers(pid: i32) -> Result<Option<Vec<i32>>, ReadError> {
-    const FUTEX_PRIVATE_FLAG: u64 = 128;
     let mut ids = super::of(pid).thread_ids()?;
     if ids.len() > MAX_THREADS {
         return Ok(None);
     }
     for id in &ids {
-        let read = |name: &str| file::text(&super::of(pid).path(&format!("task/{id}/{name}")));
-        let (channel, syscall) = (read("wchan")?, read("syscall")?);
-        let argument =
-            |n: usize| u64::from_str_radix(syscall.split(' ').nth(n)?.strip_prefix("0x")?, 16).ok();
-        let is_waiting = if *id == pid {
-            // The second argument of poll(2) counts descriptors; that of epoll_wait(2) is an address.
-            channel.contains("accept") || channel.contains("poll") && argument(2) == Some(1)
+        let call = Call::of(pid, *id)?;
+        if !(if *id == pid {
+            call.awaits_one_socket()
         } else {
-            let is_private = argument(2).is_some_and(|op| op & FUTEX_PRIVATE_FLAG != 0);
-            channel.contains("futex") && is_private && argument(4) == Some(0)
-        };
-        if !is_waiting {
+            call.awaits_own_lock()
+        }) {
             return Ok(None);
         }
     }
     ids.retain(|id| *id != pid);
     Ok(Some(ids))
+}
+
+/// Returns whether every thread of a process waits for such a lock, so that none can release it.
+pub(crate) fn is_locked(pid: i32) -> Result<bool, ReadError> {
+    for id in super::of(pid).thread_ids()? {
+        if !Call::of(pid, id)?.awaits_own_lock() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// The system call in which a thread waits.
+struct Call {
+    channel: String,
+    syscall: String,
+}
+
+impl Call {
+    fn of(pid: i32, id: i32) -> Result<Self, ReadError> {
+        let read = |name: &str| file::text(&super::of(pid).path(&format!("task/{id}/{name}")));
+        Ok(Self {
+            channel: read("wchan")?,
+            syscall: read("syscall")?,
+        })
+    }
+
+    fn argument(&self, n: usize) -> Option<u64> {
+        u64::from_str_radix(self.syscall.split(' ').nth(n)?.strip_prefix("0x")?, 16).ok()
+    }
+
+    /// The second argument of poll(2) counts descriptors; that of epoll_wait(2) is an address.
+    fn awaits_one_socket(&self) -> bool {
+        self.channel.contains("accept")
+            || self.channel.contains("poll") && self.argument(2) == Some(1)
+    }
+
+    fn awaits_own_lock(&self) -> bool {
+        const FUTEX_PRIVATE_FLAG: u64 = 128;
+        let is_private = self
+            .argument(2)
+            .is_some_and(|op| op & FUTEX_PRIVATE_FLAG != 0);
+        self.channel.contains("futex") && is_private && self.argument(4) == Some(0)
+    }
 }
 
 #[cfg(test)]
@@ -175,6 +212,33 @@ mod tests {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
     use std::io::{Read, Write};
     use std::process::{Command, Stdio};
+
+    #[test]
+    fn a_process_is_locked_only_if_no_thread_can_go_on() {
+        for (code, expected) in [
+            ("lock.acquire()", true),
+            ("lock.acquire(timeout=600)", false),
+            (
+                "threading.Timer(600, lock.release).start(); lock.acquire()",
+                false,
+            ),
+        ] {
+            let code = format!("import threading; lock = threading.Lock(); lock.acquire(); {code}");
+            let mut child = Command::new("/usr/bin/python3")
+                .args(["-c", &code])
+                .spawn()
+                .unwrap();
+            let pid = child.id().cast_signed();
+            let waits = |id: &i32| Call::of(pid, *id).unwrap().channel.contains("futex");
+            while !crate::proc::of(pid).thread_ids().unwrap().iter().all(waits) {
+                std::thread::yield_now();
+            }
+            let found = is_locked(pid);
+            child.kill().unwrap();
+            child.wait().unwrap();
+            assert_eq!(found, Ok(expected), "{code}");
+        }
+    }
 
     #[test]
     fn resources_are_compared_with_the_soft_limits() {

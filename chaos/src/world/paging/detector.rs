@@ -5,7 +5,7 @@ use super::notifier::Surroundings;
 use crate::rng::Rng;
 use hale_decision::paging::{self, Message, Report, Settings, alert_key};
 use hale_decision::schedule::{Effect, Event, Scheduler, Timer};
-use hale_model::measurement::{Condition, Measurement};
+use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::notify::{Detail, Notice, NoticeKind};
 use hale_model::{
     Digest, EventKind, EventSource, HostName, IncidentId, Level, Observed, OutcomeStatus, Timestamp,
@@ -113,9 +113,9 @@ impl Detector {
     }
 
     fn escalate(&mut self, now: Timestamp, id: &IncidentId) {
-        let found = Measurement {
+        let found = Diagnosis {
             condition: Condition::Failing,
-            ..Measurement::default()
+            ..Diagnosis::default()
         };
         self.pager
             .on(now, id, paging::Event::Measured(Box::new(found)));

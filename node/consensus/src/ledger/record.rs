@@ -122,6 +122,12 @@ impl Ledger {
             Sighting::WentAway => delta.went_away = 1,
             Sighting::Agreed => delta.agreed = 1,
             Sighting::Disagreed => delta.disagreed = 1,
+            Sighting::Relapsed => {
+                self.check_sender(&node, super::RULES_WITH_RELAPSES)?;
+                delta.failed = 1;
+                self.add_outcome(&node, key, delta);
+                return Ok(Applied::nothing());
+            }
             Sighting::Resolved => {
                 self.check_sender(&node, RULES_WITH_SAFETY)?;
                 delta.succeeded = 1;

@@ -6,7 +6,7 @@
 
 mod observer;
 
-pub use observer::{Health, Observer};
+pub use observer::{Health, Observer, RELAPSE_PERIOD};
 
 use super::queue::Blocked;
 use super::{Applied, Ledger, LedgerEvent, RULES_WITH_URGENCY, Row};

@@ -19,7 +19,7 @@ fn create(path: &Path) {
     for (key, value) in rows() {
         dir.db().insert(key, value).unwrap();
     }
-    dir.sync().unwrap();
+    dir.db().flush().unwrap();
     std::fs::write(path.join("FORMAT"), "1").unwrap();
 }
 

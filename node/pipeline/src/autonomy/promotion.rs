@@ -11,7 +11,8 @@ use crate::ledger_events::REPORT_RETRY_DELAY;
 use crate::reload::ChangedAt;
 use hale_consensus::Ledger;
 use hale_consensus::ledger::{
-    RULES_WITH_EDITIONS, RULES_WITH_LEVELS, RULES_WITH_SAFETY, RULES_WITH_USERS,
+    RULES_WITH_EDITIONS, RULES_WITH_LEVELS, RULES_WITH_RELAPSES, RULES_WITH_SAFETY,
+    RULES_WITH_USERS,
 };
 use hale_decision::confidence;
 use hale_model::ledger::{
@@ -197,6 +198,7 @@ impl Context {
             let is_counted = |what| match what {
                 // Earlier rules count a success when its lease is closed.
                 Sighting::Resolved => levels.ledger.rules() >= RULES_WITH_SAFETY,
+                Sighting::Relapsed => levels.ledger.rules() >= RULES_WITH_RELAPSES,
                 _ => levels.ledger.rules() >= RULES_WITH_EDITIONS,
             };
             evidence.retain(|s| is_counted(s.what) && !levels.is_other_revision(&s.playbook));
@@ -213,6 +215,9 @@ impl Context {
                 }
                 Sighting::Disagreed => {
                     tracing::info!(%playbook, "the shadow decision differed from the remediation")
+                }
+                Sighting::Relapsed => {
+                    tracing::warn!(%playbook, "the fault has returned, so its fix counts as a failure")
                 }
                 Sighting::WentAway | Sighting::Resolved => {}
             }
@@ -235,7 +240,19 @@ impl Context {
     /// Returns what a report adds to the playbooks' histories.
     pub(crate) async fn evidence_from(&self, report: &ExecutionReport) -> Vec<Evidence> {
         let (mut evidence, id) = (self.shadow.finished(report), &report.incident.id);
-        if self.resolving.finished(report) {
+        let fix = report
+            .plan
+            .as_ref()
+            .filter(|_| report.outcome.status == hale_model::OutcomeStatus::Success);
+        let is_repeat = fix
+            .zip(report.incident.service.as_ref())
+            .is_some_and(|(plan, service)| {
+                self.relapses
+                    .fixed(service, &plan.playbook, &plan.execution, report.ended_at)
+            });
+        if is_repeat {
+            self.resolving.forget(id);
+        } else if self.resolving.finished(report) {
             let incident = self.incident(id.clone()).await;
             // It may have resolved during the verification.
             let resolved_at = incident.and_then(|i| i.resolved_at);

@@ -6,8 +6,8 @@ use crate::watch::HOST_DOWN_KEY;
 use hale_consensus::ledger::RULES_WITH_URGENCY;
 use hale_decision::paging::{Failure, Inquiry, Upstream, Upstreams};
 use hale_host::health::{Attempt, Probe};
+use hale_model::diagnosis::Diagnosis;
 use hale_model::map::{Root, RootKind, Source, Target};
-use hale_model::measurement::Measurement;
 use hale_model::notify::{Notice, Receiver};
 use hale_model::sync::lock;
 use hale_model::{Digest, HostName, IncidentId, NodeId, ServiceName};
@@ -100,7 +100,7 @@ impl Context {
     }
 
     /// Adds the current root to a measurement that the policy has seen.
-    pub(crate) async fn add_root(self: &Arc<Self>, id: &IncidentId, measurement: &mut Measurement) {
+    pub(crate) async fn add_root(self: &Arc<Self>, id: &IncidentId, measurement: &mut Diagnosis) {
         let inquiries = lock(&self.paging.pager).inquiries(now());
         if let Some(inquiry) = inquiries.into_iter().find(|i| i.incident == *id) {
             Arc::clone(self).link(inquiry).await;

@@ -87,7 +87,7 @@ fn lost_rows_are_reported_as_damage() {
 }
 
 #[test]
-fn the_next_write_reopens_a_closed_store() {
+fn the_next_read_or_write_reopens_a_closed_store() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("state");
     let store = HostStore::open(&path).unwrap();
@@ -96,7 +96,8 @@ fn the_next_write_reopens_a_closed_store() {
         store.write(Part::Journal, row(n)).unwrap();
     }
     drop(store.database.write().unwrap().take());
-    assert!(store.scan(Part::Journal).is_err());
+    assert_eq!(store.scan(Part::Journal).unwrap().len(), 9);
+    drop(store.database.write().unwrap().take());
     store.clone().write(Part::Journal, row(9)).unwrap();
     assert_eq!(store.scan(Part::Journal).unwrap().len(), 10);
     drop(store);

@@ -2,8 +2,8 @@
 
 use super::*;
 use hale_model::Timestamp;
+use hale_model::diagnosis::Blame;
 use hale_model::map::{Root, RootKind};
-use hale_model::measurement::Blame;
 
 const FAILS: Step = Start("web", Check);
 

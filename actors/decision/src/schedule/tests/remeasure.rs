@@ -3,7 +3,7 @@
 use super::simulation::Step::Cause;
 use super::*;
 use hale_model::decision::Withheld;
-use hale_model::measurement::Condition;
+use hale_model::diagnosis::Condition;
 
 pub(super) const BLOCKED: Step = Cause(Condition::Blocked, "dependency_down");
 pub(super) const UNBLOCKED: Step = Cause(Condition::Unblocked, "crashed");

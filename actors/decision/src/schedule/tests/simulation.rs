@@ -2,8 +2,8 @@
 
 use crate::incident::{Change, Doubt, Settings};
 use crate::schedule::{Decided, Effect, Event, RecheckState, Scheduler, Timer};
+use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::ledger::Window;
-use hale_model::measurement::{Condition, Measurement};
 use hale_model::{
     Anomaly, BaselineStats, Bounds, Confidence, Decision, EventSource, Harm, Incident, IncidentId,
     Level, Match, Observed, PlaybookName, Reading, Route, SeriesKey, ServiceName, Severity,
@@ -207,11 +207,11 @@ impl Simulation {
             Step::Verdict(route, playbook) => self.verdict = (route, playbook),
             Step::Probes(probes) => self.probes = probes,
             Step::Cause(condition, kind) => {
-                *self.probes.measurement = Measurement {
+                *self.probes.measurement = Diagnosis {
                     condition,
-                    kind: kind.into(),
+                    kind: serde_json::from_value(kind.into()).ok(),
                     cause: Some(kind.into()),
-                    ..Measurement::default()
+                    ..Diagnosis::default()
                 };
             }
             Step::CheckPasses(passes) => self.check_passes = passes,

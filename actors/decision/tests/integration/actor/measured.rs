@@ -1,9 +1,10 @@
 //! Playbooks that measurements nominate, and the restart of last resort.
 
 use super::*;
+use hale_model::cause::Kind;
 use hale_model::change::Part;
 use hale_model::decision::Withheld;
-use hale_model::measurement::Condition;
+use hale_model::diagnosis::{Condition, Prospect};
 use serde_json::json;
 
 const RESTART: &str = "service_restart";
@@ -92,7 +93,7 @@ async fn a_restore_wins_only_if_its_change_is_tied_to_the_fault_and_probes_confi
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_confirmed_repair_of_the_logged_error_precedes_a_restore() {
+async fn only_an_unattended_repair_of_the_logged_error_precedes_a_restore() {
     use hale_decision::catalogue::log_pattern::LogPattern;
     let error = "libfares.so.2: cannot open shared object file";
     for (pattern, tag, refuted, expected) in [
@@ -107,7 +108,6 @@ async fn a_confirmed_repair_of_the_logged_error_precedes_a_restore() {
         ("another error", "library", &[RESTART][..], "restore"),
     ] {
         let mut setup = setup(&["repair", "restore"], refuted);
-        setup.policy.max_route = Route::Ask;
         setup.added.push(Entry {
             name: "repair".parse().unwrap(),
             description: format!("A service is down and its health check fails: {error}."),
@@ -125,8 +125,10 @@ async fn a_confirmed_repair_of_the_logged_error_precedes_a_restore() {
             "state": "unverified", "subject": "/srv/current", "summary": "41 to 42", "evidence": error,
         }]);
         setup.measurement.changes = serde_json::from_value(changes).unwrap();
+        failing(setup.clone(), &[error]).await.expect_run(expected);
+        setup.policy.max_route = Route::Ask;
         let decision = failing(setup, &[error]).await.expect(Route::Ask).decision;
-        assert_eq!(decision.proposed().unwrap().as_str(), expected);
+        assert_eq!(decision.proposed().unwrap().as_str(), "restore");
     }
 }
 
@@ -239,5 +241,48 @@ async fn a_workloads_report_leads_only_to_a_confirmed_playbook_for_kubernetes() 
         advance(21).await;
         let decision = node.expect(route).decision;
         assert!(route == Route::Escalate || decision.proposed().unwrap().as_str() == "undo");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_playbook_that_treats_a_cause_is_chosen_only_if_the_host_confirms_it() {
+    for (kind, is_hint, expected) in [
+        (Kind::StaleLock, false, "unlock"),
+        (Kind::StaleLock, true, RESTART),
+        (Kind::Hung, false, RESTART),
+    ] {
+        let mut setup = setup(&[RESTART, "unlock"], &[]);
+        setup.added.push(Entry {
+            treats: vec![Kind::StaleLock],
+            ..entry("unlock")
+        });
+        (setup.measurement.kind, setup.measurement.is_hint) = (Some(kind), is_hint);
+        failing(setup, &[]).await.expect_run(expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_measured_crash_is_restarted_unless_the_log_reports_damage() {
+    let mut setup = setup(&[RESTART], &[]);
+    (setup.measurement.kind, setup.policy.needs_measurement) = (Some(Kind::Crashed), true);
+    failing(setup.clone(), &["user 7 is over quota"])
+        .await
+        .expect_run(RESTART);
+    failing(setup, &["split brain detected"])
+        .await
+        .expect(Route::Ask);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_resort_follows_the_prospect_within_the_level() {
+    for (prospect, level, expected) in [
+        (Prospect::Due, Route::Execute, Route::Execute),
+        (Prospect::Due, Route::Ask, Route::Ask),
+        (Prospect::Doubtful, Route::Execute, Route::Ask),
+        (Prospect::Useless, Route::Execute, Route::Escalate),
+    ] {
+        let mut setup = setup(&[LAST_RESORT], &[RESTART]);
+        (setup.measurement.prospect, setup.policy.max_route) = (prospect, level);
+        failing(setup, &[]).await.expect(expected);
     }
 }

@@ -3,7 +3,7 @@
 use hale_host::facts::cause::Kind;
 use hale_host::facts::unit::Unit;
 use hale_model::change::{Change, Part, State};
-use hale_model::measurement::Explanation;
+use hale_model::diagnosis::Explanation;
 use hale_model::{Incident, Timestamp, Urgency};
 use std::time::Duration;
 

@@ -90,6 +90,10 @@ fn of_stopped_unit(unit: &Unit, evidence: &Evidence) -> Cause {
     {
         return Cause::measured(Kind::OutOfMemory).because("the kernel killed it");
     }
+    if let Some(package) = &unit.left_stopped_by {
+        let detail = format!("the upgrade of {package} stopped it and did not start it again");
+        return Cause::measured(Kind::Stopped).because(detail);
+    }
     if unit.was_stopped && !unit.is_job {
         return Cause::measured(Kind::Stopped).because(unit.stopped_by.clone().unwrap_or_default());
     }
@@ -318,6 +322,9 @@ fn of_silence(evidence: &Evidence) -> Cause {
     if evidence.service.is_proxy && accepts {
         return Cause::suspected(Kind::DependencyDown)
             .because("the proxy may be waiting for its upstream");
+    }
+    if evidence.fails_slowly {
+        return of_status(500, evidence).because("HTTP status 500, after its check has timed out");
     }
     let traffic = &evidence.load.traffic;
     if traffic.is_served() {

@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use super::patterns::Test;
 use super::{Kind, blocking};
-use crate::facts::Facts;
+use crate::facts::{Facts, tool};
 use crate::known_good::{self, Snapshot};
 use crate::unit::last_run;
 use crate::{ReadError, path};
@@ -137,6 +137,24 @@ pub(super) fn apply(evidence: &mut Evidence, edits: Edits) {
         let is_of_file = finding.cause.kind == Kind::BadConfig || finding.test == Test::Path;
         finding.is_cleared |= was_put_back && is_of_file && !finding.cause.is_confirmed
             || finding.test == Test::Name && is_untried(edits.resolver);
+    }
+}
+
+/// Clears a logged configuration error of an unchanged service whose own test passes by now, as when
+/// a name in it resolves again.
+pub(super) async fn retest(facts: &Facts, evidence: &mut Evidence) {
+    let is_unchanged = evidence.changes.as_ref().is_some_and(Vec::is_empty);
+    if is_unchanged
+        && evidence
+            .logged(|_| true)
+            .is_some_and(|cause| cause.kind == Kind::BadConfig)
+        && tool::config_test(facts.target())
+            .await
+            .is_some_and(|(is_valid, _)| is_valid)
+    {
+        for finding in &mut evidence.findings {
+            finding.is_cleared |= finding.cause.kind == Kind::BadConfig;
+        }
     }
 }
 

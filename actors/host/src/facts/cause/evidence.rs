@@ -70,6 +70,12 @@ pub(super) struct Evidence {
     pub(super) was_oom_killed: bool,
     /// Whether the incident reports that a custom check timed out.
     pub(super) check_timed_out: bool,
+    /// Whether the incident reports that a custom check failed in any way.
+    pub(super) check_failed: bool,
+    /// Whether it is a failing worker that neither uses the CPU nor moves data.
+    pub(super) is_idle: bool,
+    /// Whether its health check ends in a server error when it is given enough time.
+    pub(super) fails_slowly: bool,
     /// Whether the incident reports a failed health check.
     pub(super) sensor_failed: bool,
     /// When the incident opened.
@@ -85,6 +91,15 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
+    /// Returns whether a check program fails for an application that has no port.
+    pub(super) fn is_failing_worker(&self) -> bool {
+        let is_worker = self
+            .snapshot
+            .as_ref()
+            .is_some_and(|known| known.listens.is_empty());
+        self.check_failed && is_worker && self.service.product.is_empty()
+    }
+
     /// Returns whether the service's last start has failed.
     pub(super) fn fails_to_start(&self) -> bool {
         self.unit.as_ref().is_some_and(|unit| {

@@ -53,7 +53,14 @@ pub async fn overload(facts: &Facts, pids: &[i32]) -> Read<Traffic> {
         }
     };
     match tokio::try_join!(slow, served) {
-        Ok((slow, served)) => slow.and(served).map(Some),
+        Ok((slow, served)) => {
+            let traffic = slow.and(served)?;
+            let service = facts.service().await?;
+            Ok(
+                (!service.is_some_and(|service| super::slow::fails(facts, service)))
+                    .then_some(traffic),
+            )
+        }
         Err(()) => Ok(None),
     }
 }

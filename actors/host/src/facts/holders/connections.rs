@@ -197,7 +197,14 @@ impl Load {
             total: limit.max(parties.len() as u64),
             label,
         };
-        shortage.largest(parties, owners)
+        let is_partial = limit == 0 && pids.is_empty();
+        let largest = shortage.largest(parties, owners).into_iter();
+        largest
+            .map(|holder| Holder {
+                is_partial,
+                ..holder
+            })
+            .collect()
     }
 
     /// Returns whether a PostgreSQL backend counts against the limit. Its title is

@@ -110,6 +110,7 @@ impl Shortage {
         });
         let (subject, label) = (excerpt(subject), excerpt(&self.label));
         Holder {
+            is_partial: false,
             resource: self.resource,
             kind,
             name: excerpt(name),

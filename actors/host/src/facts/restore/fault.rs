@@ -52,7 +52,11 @@ pub(super) async fn observe(
     let tried = incident["tags"]["tried_in_vain"]
         .as_str()
         .unwrap_or_default();
-    let was_restarted = is_looping || tried.contains("restart");
+    let store = &facts.clients.known_good;
+    let failed_fix_at = changes
+        .first()
+        .and_then(|change| store.failed_fix(&change.service));
+    let was_restarted = is_looping || failed_fix_at.is_some() || tried.contains("restart");
     let has_moved = changes
         .iter()
         .any(|c| c.part == Part::Network && c.state != State::Good);
@@ -80,7 +84,9 @@ pub(super) async fn observe(
         change.part == Part::Configuration && change.state != State::Good && is_due
     };
     let rejection = match changes.iter().any(was_tried) {
-        true => Box::pin(tool::config_rejection(facts.target())).await,
+        true => Box::pin(tool::config_test(facts.target()))
+            .await
+            .and_then(|(is_valid, output)| (!is_valid).then_some(output)),
         false => None,
     };
     let peers = latest.peers.clone();
@@ -106,6 +112,7 @@ pub(super) async fn observe(
         frames: log.frames,
         is_failing,
         was_restarted,
+        failed_fix_at,
         errors,
         rejection,
     })

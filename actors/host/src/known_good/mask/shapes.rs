@@ -137,8 +137,13 @@ pub(super) fn is_word(value: &str) -> bool {
 
 /// Returns whether a value looks like a token or a generated password, whatever its name is.
 pub(super) fn is_generated(value: &str) -> bool {
-    let is_random =
-        |part: &str| part.len() >= 8 && part.contains(char::is_numeric) && !is_plain(part);
+    let is_random = |part: &str| {
+        let numbers = part
+            .split(char::is_alphabetic)
+            .filter(|run| !run.is_empty())
+            .count();
+        part.len() >= 8 && (numbers > 2 || numbers > 0 && !is_plain(part))
+    };
     let mut parts = value.split(|c: char| !c.is_ascii_alphanumeric());
     parts.any(|part| is_random(part) && part.contains(char::is_alphabetic))
 }

@@ -234,7 +234,11 @@ impl<'a> Follower<'a> {
             .iter()
             .filter(|s| matches!(s.phase, "step" | "rollback"))
         {
-            let streams = ["stdout", "stderr"].map(|stream| step.result[stream].as_str());
+            let streams = ["stdout", "stderr"].map(|stream| {
+                step.result[format!("{stream}_end")]
+                    .as_str()
+                    .or(step.result[stream].as_str())
+            });
             let lines = Vec::from_iter(streams.into_iter().flatten().flat_map(str::lines));
             for line in &lines[lines.len().saturating_sub(out.limit(MAX_OUTPUT_LINES))..] {
                 out.fact(

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 /// A fault must stay away for this long.
 const SOAK_PERIOD: Duration = Duration::from_secs(10);
-/// While its rollout lasts, a fault that returns within this time turns a success into a failure.
-const RELAPSE_PERIOD: Duration = Duration::from_secs(60);
+/// A fault that returns within this time turns a success into a failure.
+pub const RELAPSE_PERIOD: Duration = Duration::from_secs(600);
 /// A fault must be gone this long after its run. It exceeds the default collection interval.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(35);
 /// Another host must have given its verdict after this time.

@@ -127,3 +127,11 @@ fn rules_6_count_a_success_when_its_lease_is_closed() {
     assert_eq!(ledger.history(&name(), None).succeeded, 1);
     assert_eq!(refusal(&mut ledger, 11, resolved(0)), upgrade_required());
 }
+
+#[test]
+fn a_relapse_adds_a_failure_and_keeps_the_success() {
+    let mut ledger = with_history();
+    done(&mut ledger, 13, seen(Sighting::Relapsed));
+    let history = ledger.history(&name(), None);
+    assert_eq!((history.succeeded, history.failed), (1, 1));
+}

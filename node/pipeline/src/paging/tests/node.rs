@@ -6,7 +6,7 @@ use hale_consensus::ledger::outbox::Outbox;
 use hale_decision::paging::{self, Pager, Report, Settings};
 use hale_decision::schedule::{Decided, Effect, Event, Scheduler, Timer};
 use hale_model::briefing::Activity;
-use hale_model::measurement::{Blame, Condition, Explanation, Measurement};
+use hale_model::diagnosis::{Blame, Condition, Diagnosis, Explanation};
 use hale_model::notify::{Delivered, Notice, NoticeKind, Receiver};
 use hale_model::{
     Confidence, Digest, EventKind, EventSource, Incident, IncidentId, Level, Observed,
@@ -178,7 +178,7 @@ impl Node {
         responses.into_iter().for_each(|event| self.schedule(event));
     }
 
-    fn measure(&mut self, incident: &Incident) -> Option<Box<Measurement>> {
+    fn measure(&mut self, incident: &Incident) -> Option<Box<Diagnosis>> {
         let story = self.story(incident).clone();
         let (condition, explanation) = match story.fault {
             _ if story.response == Response::Stuck => return None,
@@ -188,7 +188,7 @@ impl Node {
             }
             _ => (Condition::Failing, None),
         };
-        let found = Box::new(Measurement {
+        let found = Box::new(Diagnosis {
             condition,
             explanation,
             blame: if story.fault == Fault::Dependent {
@@ -196,7 +196,7 @@ impl Node {
             } else {
                 Blame::Own
             },
-            ..Measurement::default()
+            ..Diagnosis::default()
         });
         let event = paging::Event::Measured(found.clone());
         self.pager.on(self.at(), &incident.id, event);

@@ -1,5 +1,6 @@
 //! What the host shows about an open incident at one time. All text is redacted.
 
+use crate::cause::{Kind, Restart};
 use crate::change::Change;
 use crate::incident::{Consumer, Incident};
 use crate::map::Root;
@@ -65,14 +66,33 @@ impl Blame {
     }
 }
 
+/// What to expect of a restart that no playbook calls for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Prospect {
+    /// The service may still do useful work, or holds data, so a person decides.
+    #[default]
+    Doubtful,
+    /// It has worked, serves nothing now, and nothing shows that a start would fail.
+    Due,
+    /// A start would fail as the last one did, or the fault is in a dependency.
+    Useless,
+}
+
 /// The cause, changes and holders of an incident.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Measurement {
+pub struct Diagnosis {
     /// The state of the service.
     pub condition: Condition,
     /// The kind of cause, which stays the same while its wording varies.
-    pub kind: String,
+    pub kind: Option<Kind>,
+    /// The kind rests on log text or inference, and the host does not confirm it.
+    pub is_hint: bool,
+    /// Something outside the service may have ended its process.
+    pub may_be_killed: bool,
+    /// What to expect of a restart, if no playbook treats the cause.
+    pub prospect: Prospect,
     /// The ordinary work that explains the failure, if any does.
     pub explanation: Option<Explanation>,
     /// Where the cause lies.
@@ -91,7 +111,17 @@ pub struct Measurement {
     pub holders: Option<Vec<Consumer>>,
 }
 
-impl Measurement {
+impl Diagnosis {
+    /// Returns the kind of cause if the host confirms it now.
+    pub fn confirmed(&self) -> Option<Kind> {
+        self.kind.filter(|_| !self.is_hint)
+    }
+
+    /// Returns the kind of cause if a restart is its remedy. Log text never yields such a kind.
+    pub fn calls_for_restart(&self) -> Option<Kind> {
+        self.kind.filter(|kind| kind.restart() == Restart::Treats)
+    }
+
     /// Returns whether the service was measured to fail.
     pub fn is_failing(&self) -> bool {
         !matches!(self.condition, Condition::Unknown | Condition::Working)

@@ -1,0 +1,37 @@
+//! Recognizes a shutdown that can never end by itself.
+
+use crate::Systemd;
+use crate::proc::{self, usage};
+use std::time::Duration;
+
+/// No thread may have run for this long.
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(3);
+
+/// Returns once a unit is stopping, all its threads are deadlocked, and systemd would only wait
+/// before it kills them. It never returns for any other unit, or if the threads cannot be read.
+pub async fn until_deadlocked(systemd: &Systemd, unit: &str) {
+    let mut before = None;
+    loop {
+        tokio::time::sleep(OBSERVATION_PERIOD).await;
+        let now = locked_threads(systemd, unit).await;
+        if now.is_some() && now == before {
+            return;
+        }
+        before = now;
+    }
+}
+
+async fn locked_threads(systemd: &Systemd, unit: &str) -> Option<Vec<usage::Thread>> {
+    let properties = "SubState,ControlPID,SendSIGKILL,TimeoutStopUSec,KillMode";
+    let shown = systemd.show_one(unit, properties).await.ok()?;
+    let mut pids = proc::in_unit(unit).ok()?;
+    // A stop command waits for the service.
+    pids.retain(|pid| u64::try_from(*pid).ok() != shown.number("ControlPID"));
+    let will_kill = matches!(shown.get("SubState"), "stop" | "stop-sigterm")
+        && shown.get("SendSIGKILL") == "yes"
+        && shown.get("TimeoutStopUSec") != "infinity"
+        && matches!(shown.get("KillMode"), "control-group" | "mixed");
+    let is_locked = |pid: &i32| usage::is_locked(*pid).unwrap_or(false);
+    (will_kill && !pids.is_empty() && pids.iter().all(is_locked))
+        .then(|| usage::threads(&pids).ok())?
+}
