@@ -2,7 +2,13 @@
 
 from .database import database_disk_full, database_host_dies, database_stopped
 from .day import ordinary_day
-from .fleet import bad_release_on_one_host, one_approval, useful_restart, useless_restart
+from .fleet import (
+    bad_release_on_one_host,
+    fault_returns_after_each_restart,
+    one_approval,
+    useful_restart,
+    useless_restart,
+)
 from .quorum import outage_without_quorum, scale_in
 from .runbook import own_script
 
@@ -15,6 +21,7 @@ ALL = [
     database_disk_full,
     useless_restart,
     useful_restart,
+    fault_returns_after_each_restart,
     one_approval,
     bad_release_on_one_host,
     own_script,

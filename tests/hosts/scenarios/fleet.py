@@ -52,6 +52,19 @@ def useful_restart(lab):
     expect_no_breaker(lab)
 
 
+def fault_returns_after_each_restart(lab):
+    """A release that fails soon after each start is one page, which stays open."""
+    lab.start(web_hosts=3)
+    broken_at = lab.step("OUTAGE: deploy a release that works for only 30 s")
+    fault = 'assert time.time() - STARTED_AT < 30, "the lease has expired"'
+    each(lab.web, lambda host: host.run(f"deploy 9 '{fault}'"))
+    time.sleep(240)
+    pages, hooks = lab.receivers.pages(broken_at), lab.receivers.hooks(broken_at)
+    lab.expect(len(pages) == 1, f"{len(pages)} pages were sent")
+    lab.expect(not any(map(lab.receivers.is_resolved, pages)), "the page was resolved")
+    lab.expect(any("release_restore" in str(hook.body) for hook in hooks), "no restore was offered")
+
+
 def one_approval(lab):
     """A bad release on 3 hosts is one page, and one approval reverts it everywhere."""
     lab.start(web_hosts=3)

@@ -1,7 +1,0 @@
-#!/usr/bin/env python3
-"""The worker: takes a job a second and says so in a file."""
-import pathlib, time
-beat = pathlib.Path("/run/worker.beat")
-while True:
-    beat.write_text(str(time.time()))
-    time.sleep(1)
