@@ -18,7 +18,6 @@ use crate::ranking::Ranker;
 use crate::recording::Recording;
 use crate::schedule::{Attempts, Effect, Event, Scheduler};
 use evaluation::Evaluation;
-use hale_model::decision::Withheld;
 use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::{History, Window};
 use hale_model::port::Port;
@@ -136,40 +135,10 @@ pub enum Message {
     Why(IncidentId, RpcReplyPort<Option<Why>>),
     /// Returns the number of indexed playbooks, or `None` until the first index is built.
     Indexed(RpcReplyPort<Option<usize>>),
-    /// See [`Event::RunStarted`].
-    RunStarted(IncidentId),
-    /// See [`Event::RunEnded`].
-    RunEnded(IncidentId),
-    /// See [`Event::Declined`].
-    Declined(IncidentId),
-    /// See [`Event::Refused`].
-    Refused(IncidentId, PlaybookName),
-    /// See [`Event::GaveUp`].
-    GaveUp(IncidentId),
-    /// See [`Event::Ineffective`].
-    Ineffective(IncidentId),
-    /// See [`Event::Changes`].
-    Changes(IncidentId, Changes),
-    /// See [`Event::Answered`].
-    Answered(IncidentId),
-    /// See [`Event::Denied`].
-    Denied(IncidentId),
-    /// See [`Event::Withheld`].
-    Withheld(IncidentId, Withheld),
-    /// See [`Event::NeedsApproval`].
-    NeedsApproval(IncidentId),
-    /// See [`Event::Succeeded`].
-    Succeeded(IncidentId),
-    /// See [`Event::Verified`].
-    Verified(IncidentId),
-    /// See [`Event::Skipped`].
-    Skipped(IncidentId),
-    /// See [`Event::Notified`].
-    Notified(IncidentId),
     /// Internal: the index of this generation is built.
     Built(u64, Arc<Ranker>),
-    /// Internal: a timer expired or an evaluation ended.
-    Completed(Event),
+    /// Passes an event to the scheduler.
+    Event(Event),
 }
 
 impl ractor::Message for Message {}
@@ -232,22 +201,7 @@ impl Actor for DecisionActor {
                 effects
             }
             Message::CausesFound(found) => state.on(Event::CausesFound(found)),
-            Message::RunStarted(id) => state.on(Event::RunStarted(id)),
-            Message::RunEnded(id) => state.on(Event::RunEnded(id)),
-            Message::Declined(id) => state.on(Event::Declined(id)),
-            Message::Refused(id, playbook) => state.on(Event::Refused(id, playbook)),
-            Message::GaveUp(id) => state.on(Event::GaveUp(id)),
-            Message::Ineffective(id) => state.on(Event::Ineffective(id)),
-            Message::Changes(id, changes) => state.on(Event::Changes(id, changes)),
-            Message::Answered(id) => state.on(Event::Answered(id)),
-            Message::Denied(id) => state.on(Event::Denied(id)),
-            Message::Withheld(id, plan) => state.on(Event::Withheld(id, plan)),
-            Message::NeedsApproval(id) => state.on(Event::NeedsApproval(id)),
-            Message::Succeeded(id) => state.on(Event::Succeeded(id)),
-            Message::Verified(id) => state.on(Event::Verified(id)),
-            Message::Skipped(id) => state.on(Event::Skipped(id)),
-            Message::Notified(id) => state.on(Event::Notified(id)),
-            Message::Completed(event) => state.on(event),
+            Message::Event(event) => state.on(event),
             Message::Reload(playbooks) => {
                 state.generation += 1;
                 build_index(myself, state.generation, playbooks);
@@ -306,7 +260,7 @@ impl State {
                     queue.extend(self.on(Event::Window(query, window.map(Box::new))));
                 }
                 Effect::StartTimer(id, timer, delay) => {
-                    myself.send_after(delay, move || Message::Completed(Event::Timer(id, timer)));
+                    myself.send_after(delay, move || Message::Event(Event::Timer(id, timer)));
                 }
             }
         }
@@ -340,7 +294,7 @@ impl State {
                     Event::EvaluationFailed(id)
                 }
             };
-            let _ = myself.cast(Message::Completed(event));
+            let _ = myself.cast(Message::Event(event));
         });
     }
 
@@ -351,7 +305,7 @@ impl State {
             let _permit = evaluations.acquire(Priority::of(&incident)).await;
             let id = incident.id.clone();
             let measurement = Box::new(evaluation::measure(incident, &ports).await);
-            let _ = myself.cast(Message::Completed(Event::Measured(id, measurement)));
+            let _ = myself.cast(Message::Event(Event::Measured(id, measurement)));
         });
     }
 

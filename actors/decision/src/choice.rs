@@ -16,6 +16,7 @@ use crate::schedule::search::{Next, Search};
 use crate::schedule::transient::shows_failure;
 use crate::schedule::{Attempts, Decided, RecheckState};
 use decide::{Choice, Situation, Tier, decide};
+use hale_model::decision::{Grounds, ORDER};
 use hale_model::diagnosis::{Diagnosis, Prospect};
 use hale_model::ledger::History;
 use hale_model::{Decision, EarlyStop, Incident, PlaybookName, Route, ServiceName, products};
@@ -114,7 +115,25 @@ impl<'a, O: Observer> Chooser<'a, O> {
             (measurement, choice) = found;
             offer = None;
         }
+        let mut logged = query;
+        logged.logs.extend(measurement.cause.clone());
+        let place = match offer {
+            Some(_) => Some(ORDER.len() as u8),
+            None => choice
+                .tier(Situation {
+                    diagnosis: &measurement,
+                    attempts: self.attempts,
+                    query: &logged,
+                })
+                .place(),
+        };
         let (mut decision, mut probes) = (offer.unwrap_or(choice.decision), choice.probes);
+        decision.grounds = Some(Grounds {
+            cause: measurement.cause.clone(),
+            is_hint: measurement.is_hint,
+            tried: self.attempts.all().cloned().collect(),
+            place,
+        });
         if decision.proposed().is_none() && !probes.timed_out.is_empty() {
             decision
                 .remarks
@@ -236,9 +255,11 @@ impl<'a, O: Observer> Chooser<'a, O> {
         }
         let mut fallback = self.search(query, exclusions).await?;
         if self.attempts.needs_operator() {
+            let why = "another playbook has called for an operator";
             let policy = Policy {
                 max_route: Route::Ask,
-                level: "another playbook has called for an operator".into(),
+                level: why.into(),
+                restriction: Some(why.into()),
                 ..Policy::default()
             };
             confidence::hold_to(&mut fallback.decision, &policy);

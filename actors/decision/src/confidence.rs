@@ -41,6 +41,8 @@ pub struct Policy {
     pub max_route: Route,
     /// The reason for `max_route`: the earned or configured level.
     pub level: String,
+    /// The same in plain words, for a message.
+    pub restriction: Option<String>,
     /// Number of similar incidents in 30 days after which runs need approval. 0 disables the limit.
     pub root_cause_after: u32,
     /// Baseline age, in seconds, that a deviation needs to start a run on its own.
@@ -64,6 +66,7 @@ impl Default for Policy {
             lead: 0.20,
             max_route: Route::Execute,
             level: String::new(),
+            restriction: None,
             root_cause_after: 10,
             learn_first_seconds: 600,
             frozen: None,
@@ -186,6 +189,7 @@ pub fn route(input: &GateInput<'_>) -> Decision {
         route,
         gates,
         guard_gates: vec![],
+        grounds: None,
         remarks: vec![],
         took_us: 0,
     }
@@ -206,8 +210,7 @@ pub fn hold_to(decision: &mut Decision, policy: &Policy) {
         return;
     }
     for gate in decision.gates.iter_mut().filter(|g| g.name == gates::LEVEL) {
-        gate.passed = false;
-        gate.value = gates::describe_level(policy.max_route, &policy.level);
+        *gate = gates::level_gate(policy.max_route, &policy.level, policy.restriction.clone());
     }
     decision.set_route(policy.max_route);
 }
@@ -301,6 +304,7 @@ mod tests {
                 findings: vec![],
             };
             let gate = hale_model::Gate {
+                objection: None,
                 name: failed_gate.into(),
                 passed: false,
                 value: String::new(),

@@ -3,33 +3,24 @@
 //! [`Scheduler::on`] takes the time and an [`Event`] and returns [`Effect`]s. It reads no clock and
 //! performs no I/O; [`crate::actor`] is its driver. All delays are in `delays.rs`.
 //!
-//! | Event | Transition |
-//! | --- | --- |
-//! | incident opens or changes | Evaluate, unless it is held, being remediated or out of decisions. |
-//! | an outage joins a lesser incident | Evaluate, without the earlier decisions and attempts. |
-//! | checks pass again | Postpone re-evaluations and pending probes, for at most 60 s. |
-//! | harm is over, incident stays open | Withdraw its request; publish only what concerns another fault. |
-//! | harm returns after that | Evaluate, without the earlier decisions and attempts. |
-//! | incident resolves | Drop its deferred decision. If a run fixed it, evaluate the others. |
-//! | evaluation ends, incident changed | Discard the result and evaluate again, at most twice. |
-//! | evaluation ends, a run can start | Publish. |
-//! | evaluation ends, no run | Defer if it is the first decision or follows a decline; else publish. |
-//! | evaluation fails | Publish the decision that it was to replace; else retry twice, then escalate. |
-//! | publishing in a maintenance window | Hold the decision; evaluate again after the window. |
-//! | playbook declined | Evaluate now, and once more on [`Timer::DeclinedRetry`]. |
-//! | playbook gave up | Evaluate on [`Timer::Fallback`]. |
-//! | run was ineffective | Evaluate, preferring another playbook. |
-//! | run succeeded, fault persists or returns | Evaluate, and report the result in any case. |
-//! | run was skipped, fault returns | Evaluate; the same playbook may run. |
-//! | signals stop, recovery not measured | Stay open until a person is notified, then close. |
-//! | signals stop, changes are pending or were left | Stay open. |
-//! | a notification is overdue | Escalate on [`Timer::Escalate`]. |
-//! | pending probe is due | Evaluate; use the result only if that probe now matches. |
-//! | operator responded | Stop running pending probes. |
-//! | a run is approved or holds its lease | Publish nothing until it ends. |
-//! | plan was withheld | Evaluate without it, and with it again on [`Timer::WithheldRetry`]. |
-//! | a dependency fails, or has recovered | Evaluate; a decision has no plan until the service's turn. |
-//! | measured cause differs | Evaluate, also after an escalation, a request or a failed run. |
+//! An open incident is in one phase. It is evaluated when its signals change, when a plan ends without
+//! a fix, and when the loop in `look.rs` finds a reason. A decision is reported only if it changes the
+//! phase or the plan.
+//!
+//! | Phase | Ends when | Next |
+//! | --- | --- | --- |
+//! | any | a decision calls for another phase | `Waiting`, `Asked`, `Running` or `Escalated` |
+//! | `Asked` | the request is approved | `Running` |
+//! | `Asked` | it is denied or expires | `Escalated` |
+//! | `Asked` | its plan could not run, the cause differs or the harm is over | `Watching` |
+//! | `Running` | the run succeeds or is not needed | `Verifying` |
+//! | `Running` | its checks decline | `Watching` |
+//! | `Running` | a guard requires approval | `Asked` |
+//! | `Running` | it fails or is refused | `Escalated` |
+//! | `Verifying` | the fault shows again | `Relapsed` |
+//!
+//! A first decision that starts no run waits for more evidence, and a maintenance window holds every
+//! decision. An incident closes only after a measured recovery or a notification.
 
 pub(crate) mod attempts;
 mod attention;
@@ -37,9 +28,11 @@ mod changes;
 mod delays;
 mod evaluation;
 mod incident_store;
+mod look;
 mod maintenance;
 mod order;
 mod persistence;
+mod phase;
 mod post_check;
 mod recheck;
 mod record;
@@ -54,23 +47,21 @@ pub use changes::Changes;
 pub use delays::Timer;
 pub use incident_store::Why;
 pub use maintenance::WindowQuery;
+pub use phase::Outcome;
 pub use recheck::RecheckState;
 
 use crate::incident::{Backlog, Change, Correlator, Remembered, is_about_limit};
 use attention::Attention;
-use changes::Unsettled;
-use delays::{DECLINED_RETRY_DELAY, FALLBACK_DELAY, MAX_RUN_TIME, RUN_GRACE_PERIOD};
-use hale_model::decision::Withheld;
+use delays::{MAX_RUN_TIME, RUN_GRACE_PERIOD};
 use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::Window;
-use hale_model::{
-    Decision, Digest, Incident, IncidentId, Observed, PlaybookName, ServiceName, Timestamp,
-};
+use hale_model::{Decision, Digest, Incident, IncidentId, Observed, ServiceName, Timestamp};
 use incident_store::IncidentStore;
+use look::Look;
+use phase::Phase;
 use post_check::PostCheck;
 use recheck::Recheck;
 use record::Record;
-use remeasure::Watch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -103,24 +94,12 @@ pub enum Event {
     Window(WindowQuery, Option<Box<Window>>),
     /// A timer of an [`Effect::StartTimer`] expired.
     Timer(IncidentId, Timer),
-    /// A run has acquired its lease.
+    /// A run has started.
     RunStarted(IncidentId),
-    /// Precedes the outcome of such a run.
-    RunEnded(IncidentId),
-    /// The chosen playbook's pre-checks failed; it changed nothing.
-    Declined(IncidentId),
-    /// The chosen playbook escalated before its first step.
-    GaveUp(IncidentId),
-    /// Precedes [`Event::GaveUp`] if a run of this playbook had started.
-    Refused(IncidentId, PlaybookName),
-    /// The chosen playbook ran without effect.
-    Ineffective(IncidentId),
-    /// The chosen playbook ran and succeeded.
-    Succeeded(IncidentId),
-    /// Follows [`Event::Succeeded`] if the playbook has a verification, which then passed.
+    /// The executor has finished with a decision.
+    Ended(IncidentId, Outcome),
+    /// Accompanies [`Outcome::Succeeded`] if the playbook has a verification, which then passed.
     Verified(IncidentId),
-    /// The run changed nothing, because the service seemed to have recovered.
-    Skipped(IncidentId),
     /// A person was notified that the incident needs them, or denied its plan. An approval request
     /// counts only once it has ended.
     Notified(IncidentId),
@@ -128,12 +107,6 @@ pub enum Event {
     Changes(IncidentId, Changes),
     /// An operator approved or denied a request.
     Answered(IncidentId),
-    /// Follows [`Event::Answered`] if the request was denied.
-    Denied(IncidentId),
-    /// No approval was requested for the chosen playbook, because it could not have run.
-    Withheld(IncidentId, Withheld),
-    /// A guard stopped the run, and an approval request follows.
-    NeedsApproval(IncidentId),
     /// The response to an [`Effect::Measure`].
     Measured(IncidentId, Box<Diagnosis>),
 }
@@ -210,31 +183,18 @@ struct IncidentState {
     is_postponed: bool,
     recheck: Option<Recheck>,
     post_check: Option<PostCheck>,
-    watch: Option<Watch>,
+    look: Option<Look>,
     /// What the latest evaluation that counts has measured.
     measurement: Diagnosis,
-    /// A guard has turned the last decision's run into an approval request.
-    needs_approval: bool,
-    /// When an operator responded, until the outcome is reported.
-    answered_at: Option<Instant>,
-    /// When a run acquired its lease, until it ends.
-    run_started_at: Option<Instant>,
+    /// Until when an approved or started run keeps decisions back, if no outcome is reported.
+    runs_until: Option<Instant>,
     /// The time in the last [`Effect::ReportRecovery`].
     reported_recovery: Option<Timestamp>,
-    /// How often withheld plans were tried again.
-    withheld_retries: usize,
-    /// A [`Timer::WithheldRetry`] is outstanding.
-    awaits_withheld_retry: bool,
 }
 
 impl IncidentState {
-    /// Returns whether a run holds its lease, or was approved and is about to.
     fn is_running(&self, now: Instant) -> bool {
-        let is_within = |at: Option<Instant>, limit: Duration| {
-            at.is_some_and(|at| now.saturating_duration_since(at) < limit)
-        };
-        is_within(self.answered_at, RUN_GRACE_PERIOD)
-            || is_within(self.run_started_at, MAX_RUN_TIME)
+        self.runs_until.is_some_and(|until| now < until)
     }
 }
 
@@ -261,11 +221,13 @@ impl Scheduler {
         let mut store = IncidentStore::new(records);
         let mut lost = store.list(std::iter::empty());
         lost.retain(|i| i.resolved_at.is_none() && correlator.open().all(|open| open.id != i.id));
-        correlator.open().for_each(|open| store.adopt(open));
+        for open in correlator.open() {
+            store.record(open);
+        }
         let restored = |incident: &Incident| {
             let id = &incident.id;
             let is_verified = store.attention(id) == Some(Attention::Verified);
-            let is_pending = store.held(id).is_some() || store.unreported(id).is_some();
+            let is_pending = store.held(id).is_some() || store.phase(id) == Phase::Relapsed;
             let state = IncidentState {
                 awaits_index: !store.is_decided(id) || is_pending,
                 post_check: (is_verified || store.unsettled(id).is_left)
@@ -289,28 +251,16 @@ impl Scheduler {
 
     /// Handles an event and returns the effects to perform, in order.
     pub fn on(&mut self, now: Instant, event: Event) -> Vec<Effect> {
-        if let Event::Declined(id)
-        | Event::GaveUp(id)
-        | Event::Ineffective(id)
-        | Event::Succeeded(id)
-        | Event::Skipped(id)
-        | Event::Denied(id) = &event
-        {
-            self.on_outcome(id);
-        }
         match event {
             Event::Measured(id, measurement) => self.on_measured(now, &id, &measurement),
             Event::RunStarted(id) => {
-                let has_plan = self.is_open(&id) && self.store.is_decided(&id);
-                self.state(&id).run_started_at = has_plan.then_some(now);
+                if self.expect_run(&id, now + MAX_RUN_TIME)
+                    && let Some(record) = self.store.get_mut(&id)
+                {
+                    record.enter(Phase::Running);
+                }
             }
-            Event::RunEnded(id) => self.on_outcome(&id),
-            Event::Withheld(id, plan) => self.on_withheld(now, &id, plan),
-            Event::NeedsApproval(id) => self.state(&id).needs_approval = self.is_open(&id),
-            Event::Denied(id) => {
-                let writes = self.store.mark_denied(&id);
-                self.save(writes);
-            }
+            Event::Ended(id, outcome) => self.on_outcome(now, &id, &outcome),
             Event::Observed(observed) => self.on_cycle(now, &observed),
             Event::IndexReady => self.on_index_ready(now),
             Event::CausesFound(found) => {
@@ -318,30 +268,12 @@ impl Scheduler {
                 self.save(vec![]);
             }
             Event::Evaluated(decided, probes) => self.on_evaluated(now, decided, &probes),
-            Event::EvaluationFailed(id) => self.on_evaluation_failed(&id),
+            Event::EvaluationFailed(id) => self.on_evaluation_failed(now, &id),
             Event::Window(query, window) => self.on_window(now, query, window.as_deref()),
-            Event::Timer(id, timer) => self.on_timer(now, &id, timer),
-            Event::Declined(id) => {
-                let current = self.incident(&id);
-                self.store.mark_declined(&id, current.as_ref());
-                self.evaluate(now, &id);
-                self.start_timer(&id, Timer::DeclinedRetry, DECLINED_RETRY_DELAY);
-            }
-            Event::Refused(id, playbook) => self.store.mark_refused(&id, playbook),
-            Event::GaveUp(id) => {
-                self.store.mark_gave_up(&id);
-                self.start_timer(&id, Timer::Fallback, FALLBACK_DELAY);
-            }
-            Event::Ineffective(id) => {
-                self.store.mark_ineffective(&id);
-                self.evaluate(now, &id);
-            }
+            Event::Timer(id, Timer::Publish) => self.on_deadline(now, &id),
+            Event::Timer(id, Timer::Look(due)) => self.on_look(now, &id, due),
+            Event::Timer(id, Timer::Escalate) => self.request_escalation(&id),
             Event::Changes(id, changes) => self.on_changes(now, &id, changes),
-            Event::Succeeded(id) => {
-                self.set_unsettled(&id, Unsettled::default());
-                self.state(&id).post_check = Some(PostCheck::new(now, false));
-            }
-            Event::Skipped(id) => self.state(&id).post_check = Some(PostCheck::new(now, true)),
             Event::Verified(id) => {
                 // A decision since `Succeeded` has ended the post-check, which alone revokes this.
                 let check = &mut self.state(&id).post_check;
@@ -351,10 +283,8 @@ impl Scheduler {
             }
             Event::Notified(id) => self.set_attention(&id, Attention::Notified),
             Event::Answered(id) => {
-                let has_plan = self.is_open(&id) && self.store.is_decided(&id);
-                self.state(&id).answered_at = has_plan.then_some(now);
-                let writes = self.store.mark_answered(&id);
-                self.save(writes);
+                self.expect_run(&id, now + RUN_GRACE_PERIOD);
+                self.update(&id, Record::answer);
             }
         }
         let idle = IncidentState::default();
@@ -406,19 +336,21 @@ impl Scheduler {
             }
         }
         self.report_recoveries(now);
-        self.start_watches(now);
+        for id in Vec::from_iter(self.correlator.open().map(|i| i.id.clone())) {
+            if self.state(&id).look.is_none() {
+                self.look_soon(now, &id);
+            }
+        }
         self.run_postponed(now);
         self.run_post_checks(now, observed);
-        self.run_rechecks(now);
         self.run_escalations(observed.at);
     }
 
     fn on_resolved(&mut self, now: Instant, id: &IncidentId) {
-        // An evaluation in progress is still recorded, and `Timer::Window` ends a hold.
+        // An evaluation in progress is still recorded.
         let state = self.state(id);
         *state = IncidentState {
             evaluation: state.evaluation,
-            is_held: state.is_held,
             ..IncidentState::default()
         };
         if !self.store.has_run(id) {
@@ -429,7 +361,12 @@ impl Scheduler {
         // Those whose checks pass again need none, and would run the probes of every candidate.
         open.retain(|other| !self.correlator.is_recovering(other));
         for other in open {
-            if self.store.allow_retry(&other) || self.deferred(&other).is_some() {
+            if self
+                .store
+                .get_mut(&other)
+                .is_some_and(Record::forget_attempts)
+                || self.deferred(&other).is_some()
+            {
                 self.evaluate(now, &other);
             }
         }
@@ -444,47 +381,20 @@ impl Scheduler {
         }
     }
 
-    fn on_timer(&mut self, now: Instant, id: &IncidentId, timer: Timer) {
-        match timer {
-            Timer::Publish => self.on_deadline(now, id),
-            Timer::Reevaluate => {
-                if self.deferred(id).is_some() {
-                    self.reevaluate(now, id);
-                }
-            }
-            Timer::DeclinedRetry => {
-                if self.store.take_declined_retry(id) {
-                    self.evaluate(now, id);
-                }
-            }
-            Timer::Measure => self.on_measurement_due(now, id),
-            Timer::WithheldRetry => self.retry_withheld(now, id),
-            Timer::Fallback => self.evaluate(now, id),
-            Timer::Window => self.poll_window(id),
-            Timer::Escalate => self.request_escalation(id),
-        }
+    /// Keeps decisions back during a run. Returns false if the incident is closed or undecided.
+    fn expect_run(&mut self, id: &IncidentId, until: Instant) -> bool {
+        let has_plan = self.is_open(id) && self.store.is_decided(id);
+        let state = self.state(id);
+        state.runs_until = state.runs_until.max(has_plan.then_some(until));
+        has_plan
     }
 
-    /// Starts an evaluation for each incident whose pending probes are due.
-    fn run_rechecks(&mut self, now: Instant) {
-        for id in self.tracked_ids() {
-            let is_answered = self.store.is_answered(&id);
-            let Some(incident) = self.open_incident(&id).filter(|_| !is_answered).cloned() else {
-                self.state(&id).recheck = None;
-                continue;
-            };
-            if self.is_about_to_resolve(now, &id) {
-                continue;
-            }
-            let state = self.state(&id);
-            let is_due = state.recheck.as_mut().is_some_and(|r| r.take_turn(now));
-            if is_due && state.evaluation.is_none() && self.has_index && !self.store.has_run(&id) {
-                let recheck = Evaluation {
-                    is_recheck: true,
-                    ..Evaluation::default()
-                };
-                self.start_evaluation(incident, recheck);
-            }
+    /// Changes and persists the record of an open incident.
+    fn update(&mut self, id: &IncidentId, change: impl FnOnce(&mut Record)) {
+        if let Some(incident) = self.open_incident(id).cloned() {
+            change(self.store.record(&incident));
+            let writes = self.store.put(&incident);
+            self.save(writes);
         }
     }
 

@@ -174,6 +174,8 @@ pub enum Message {
     Unneeded(ApprovalId),
     /// Internal: the downstream that made this request necessary is no longer at fault.
     ResumeSpared(ApprovalId, Box<Incident>),
+    /// Internal: a queued run may be able to start.
+    StartWaiting,
 }
 
 impl ractor::Message for Message {}
@@ -262,6 +264,7 @@ impl Actor for Executor {
             Message::IsPending(id, reply) => {
                 let _ = reply.send(state.pending_approvals.contains_key(&id));
             }
+            Message::StartWaiting => state.start_waiting(&myself),
             Message::Unneeded(id) => state.withdraw_unneeded(&id),
             Message::ResumeSpared(id, incident) => state.resume_spared(&myself, &id, incident),
             Message::ApprovalChanged(approval) => {
@@ -370,12 +373,16 @@ impl State {
         Ok(())
     }
 
+    fn active(&self) -> impl Iterator<Item = &Handle> {
+        self.running.values().filter(|run| !run.yields())
+    }
+
     fn start_waiting(&mut self, myself: &ActorRef<Message>) {
         let mut at = 0;
-        while self.running.len() < self.shared.config.max_runs && at < self.waiting.len() {
+        while self.active().count() < self.shared.config.max_runs && at < self.waiting.len() {
             let scope = &self.waiting[at].intent.plan.scope;
             let mut before = self.waiting.iter().take(at).map(|s| &s.intent.plan.scope);
-            let is_taken = self.running.values().any(|r| r.scope.conflicts(scope))
+            let is_taken = self.active().any(|r| r.scope.conflicts(scope))
                 || before.any(|s| s.conflicts(scope));
             if is_taken {
                 at += 1;

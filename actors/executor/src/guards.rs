@@ -226,7 +226,7 @@ impl<'a> Guards<'a> {
         Ok(())
     }
 
-    /// Waits for a start or a closed port before the checks run, so that they see the outcome.
+    /// Waits for a start, a package manager or a closed port, so that the checks see the outcome.
     async fn admission(&self) -> Result<(), Verdict> {
         self.maintenance(&[]).await?;
         let own = self.own();
@@ -250,6 +250,9 @@ impl<'a> Guards<'a> {
             .certain
             .retain(|s| s.effects(self.env).iter().all(is_by_name));
         let affected = self.affected(&steps.certain, &[]).await.unwrap_or_default();
+        if self.is_unattended() && !affected.is_empty() {
+            disruption::await_packages().await?;
+        }
         for subject in self.interrupted(&steps, &affected) {
             self.await_listener(&subject).await?;
         }
@@ -405,6 +408,7 @@ fn gate(name: &str, value: String, needed: &str, flip: &str) -> Gate {
     Gate {
         name: name.into(),
         passed: false,
+        objection: Some(hale_model::decision::Limit::Ask.into()),
         value: hale_model::redact::text(&value).into_owned(),
         needed: needed.into(),
         flip: flip.into(),

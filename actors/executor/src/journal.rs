@@ -171,6 +171,9 @@ pub struct Asked {
     /// Whether it replaces a request whose targets had changed by the time it was approved.
     #[serde(default)]
     pub is_renewal: bool,
+    /// The hazards of a start that it has named.
+    #[serde(default)]
+    pub hazards: Vec<hale_model::Gate>,
 }
 
 /// Returns the key of a run's record.
@@ -423,6 +426,7 @@ pub fn orphan(lease: &Lease, environment: &str, host: &HostName, at: Timestamp) 
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: lease.plan_digest,

@@ -65,6 +65,9 @@ struct Cursor {
     is_cleared: bool,
 }
 
+/// What a run does while the guards examine it.
+pub(crate) const AWAITS_GUARDS: &str = "waits for the guards";
+
 #[derive(Debug, Clone)]
 enum State {
     New,
@@ -153,6 +156,8 @@ pub struct Run {
     awaits_turn: bool,
     /// Whether the ledger has responded to a request for the lease.
     has_response: bool,
+    /// The guards' verdict from before the lease was requested, with its time.
+    admission: Option<(Duration, Verdict)>,
     predecessor: Option<Predecessor>,
     recovered: Option<Box<Progressed>>,
 }
@@ -183,6 +188,7 @@ impl Run {
             has_reported_stall: false,
             awaits_turn: false,
             has_response: false,
+            admission: None,
             predecessor: None,
             recovered: None,
         }
@@ -328,7 +334,7 @@ impl Run {
                 ..
             } => ("runs", Some(cursor)),
             State::Acting { cursor, .. } => ("is being stopped", Some(cursor)),
-            State::Guarding { cursor, .. } => ("waits for the guards", Some(cursor)),
+            State::Guarding { cursor, .. } => (AWAITS_GUARDS, Some(cursor)),
             State::Pausing { cursor, .. } => ("waits for the next attempt", Some(cursor)),
             State::Reacquiring { cursor, .. } => ("is reacquiring its lease", Some(cursor)),
         };
@@ -387,7 +393,11 @@ impl Run {
             (Then::Lease, Ok(())) => {
                 self.state = State::Leasing { since: self.now };
                 let first = self.start_of(Phase::PreChecks, 0);
-                if !self.is_halted(first) {
+                if self.setup.intent.mode == hale_model::execution::Mode::Autonomous
+                    && !self.is_successor()
+                {
+                    self.guard(first, Point::Admission);
+                } else if !self.is_halted(first) {
                     self.lease.acquire(self.now);
                 }
             }

@@ -12,8 +12,6 @@ use std::cmp::Reverse;
 pub const OVERLOADED: &str = "is overloaded and still";
 /// The words of a cause that a longer measurement may show to be overload.
 pub const MAY_HANG: &str = "hangs or is very slow";
-/// The words of a cause that a guard may state more exactly.
-pub const STOPPED: &str = "the service was stopped or exited without an error";
 
 /// The maximum number of changes, of holders and of guards' reasons.
 const MAX_ITEMS: usize = 10;

@@ -94,6 +94,12 @@ impl Briefing {
             // The cause explains the harm that is over, and not the headline.
             analysis.cause = None;
         }
+        if activity.withdrawal().is_some()
+            && incident.cause_kind == Some(crate::cause::Kind::Stopped)
+        {
+            // The guard knows who stopped it and when.
+            analysis.cause = None;
+        }
         let mut briefing = Self::draft(fault::headline_of(incident), &analysis, activity);
         briefing.cause.extend(fault::clues(incident));
         let ended_at = fault::ended_at(incident, activity);
@@ -161,9 +167,9 @@ impl Briefing {
 
     /// Names the deliberate act that an earlier request found, in place of a vaguer cause.
     #[must_use]
-    pub fn with_withdrawal(mut self, act: Option<&str>) -> Self {
+    pub fn with_withdrawal(mut self, incident: &Incident, act: Option<&str>) -> Self {
         if let Some((cause, act)) = self.cause.first_mut().zip(act)
-            && cause.starts_with(crate::analysis::STOPPED)
+            && incident.cause_kind == Some(crate::cause::Kind::Stopped)
         {
             act.clone_into(cause);
         }

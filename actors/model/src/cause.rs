@@ -32,6 +32,13 @@ pub enum Origin {
     Limit,
 }
 
+/// Reads a kind, and ignores one that a later release has added.
+pub(crate) fn if_known<'de, D: serde::Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Kind>, D::Error> {
+    Ok(serde_json::from_value(serde_json::Value::deserialize(from)?).ok())
+}
+
 macro_rules! causes {
     ($($(#[$default:meta])? $kind:ident, $name:literal, $restart:ident, $origin:ident, $text:expr;)*) => {
         /// The kinds of cause.
@@ -69,7 +76,7 @@ causes! {
     Crashed, "crashed", Treats, Own, "the service crashed";
     Hung, "hung", Treats, Unknown, "the service does not respond";
     Erroring, "erroring", Treats, Unknown, "the service responds with errors and blames nothing else";
-    Stopped, "stopped", Harms, Own, crate::analysis::STOPPED;
+    Stopped, "stopped", Harms, Own, "the service was stopped or exited without an error";
     Finished, "finished", Harms, Own, "the job has finished";
     Starting, "starting", Harms, Unknown, "the service is starting or restarting";
     Busy, "busy", Harms, Unknown, "the service is too busy to respond";

@@ -178,6 +178,89 @@ pub struct Gate {
     pub needed: String,
     /// The change that would reverse this gate's result.
     pub flip: String,
+    /// What a failure of the gate means for the plan. Absent if it passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objection: Option<Box<Objection>>,
+}
+
+/// The most that Hale may do despite an objection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ObjectionLimit")]
+pub enum Limit {
+    /// Request approval.
+    Ask,
+    /// Decide again later.
+    Wait,
+    /// Leave this playbook to an operator.
+    Escalate,
+}
+
+impl Limit {
+    /// Returns the limit that leaves a route, or none for an unattended run.
+    pub fn to(route: Route) -> Option<Self> {
+        match route {
+            Route::Execute => None,
+            Route::Ask => Some(Self::Ask),
+            Route::Escalate => Some(Self::Escalate),
+        }
+    }
+
+    /// Returns the route that remains.
+    pub fn route(self) -> Route {
+        match self {
+            Self::Ask => Route::Ask,
+            Self::Wait | Self::Escalate => Route::Escalate,
+        }
+    }
+}
+
+/// The consequence of a failed gate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Objection {
+    /// What Hale may still do.
+    pub limit: Limit,
+    /// The reason in plain words, if the gate's name and value do not give it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl From<Limit> for Box<Objection> {
+    fn from(limit: Limit) -> Self {
+        Self::new(Objection {
+            limit,
+            reason: None,
+        })
+    }
+}
+
+/// The order of preference among candidates, as `docs/policy.md` numbers it from 1.
+pub const ORDER: [&str; 11] = [
+    "a repair of the logged error that may run unattended",
+    "the restore of a change that is tied to the fault",
+    "a playbook that treats the confirmed cause",
+    "the best match, as a confirmed repair that may run unattended",
+    "a playbook for the holder of an exhausted resource",
+    "the best match, as a confirmed restart that may run unattended",
+    "a playbook for the reported fault of a container or Kubernetes object",
+    "the best match, as a confirmed repair, a custom playbook, a restricted restart or advice",
+    "a restart after a crash, a hang or errors, or once a blocker is gone",
+    "any other best match",
+    "the restart of last resort",
+];
+
+/// What a choice rested on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Grounds {
+    /// The cause at the time of the decision.
+    pub cause: Option<String>,
+    /// Whether the host does not confirm that cause.
+    pub is_hint: bool,
+    /// The playbooks that were chosen earlier and did not resolve the incident.
+    pub tried: Vec<PlaybookName>,
+    /// The chosen playbook's place in the order of preference, from 1.
+    pub place: Option<u8>,
 }
 
 impl Gate {
@@ -269,6 +352,9 @@ pub struct Decision {
     /// be offered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
+    /// What the choice rested on. Absent in the decisions of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grounds: Option<Grounds>,
     /// The time from the incident to this decision, in microseconds.
     pub took_us: u64,
 }

@@ -134,6 +134,7 @@ impl Diagnosis {
         incident.dependency_recovered_at = self.dependency_recovered_at;
         if is_failing || incident.cause.is_none() {
             incident.cause.clone_from(&self.cause);
+            incident.cause_kind = self.kind.filter(|_| self.cause.is_some());
         }
         if let Some(changes) = &self.changes
             && (is_failing || !changes.is_empty())

@@ -86,6 +86,14 @@ pub struct Incident {
     /// Why the service fails, with the error that shows it. Absent if Hale found no cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// The kind of that cause, such as `crashed`.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::cause::if_known"
+    )]
+    #[schemars(with = "Option<String>")]
+    pub cause_kind: Option<crate::cause::Kind>,
     /// The failure of a dependency that explains this one. Absent if there is none or it is uncertain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root: Option<Root>,

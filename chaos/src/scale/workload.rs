@@ -187,6 +187,7 @@ fn incident(host: &HostName, at: Timestamp, number: u32) -> Incident {
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::ZERO,

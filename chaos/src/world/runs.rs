@@ -67,6 +67,7 @@ impl World {
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,
+            cause_kind: None,
             urgency: hale_model::Urgency::None,
             top_consumers: vec![],
             signature: Digest::ZERO,

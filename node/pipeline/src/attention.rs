@@ -1,9 +1,9 @@
 //! Informs the paging policy of what Hale does, and the decision actor of what is left to a person.
 
 use super::{Context, timeline};
-use hale_decision::actor::{Changes, Message};
 use hale_decision::incident::Doubt;
 use hale_decision::paging::{Event, Report};
+use hale_decision::schedule::{Changes, Event as Scheduled};
 use hale_executor::actor as executor;
 use hale_executor::journal::Finished;
 use hale_model::briefing::Activity;
@@ -21,21 +21,18 @@ impl Context {
         let is_waiting = |a: &Approval| a.incident == id && a.state == ApprovalState::Waiting;
         let consensus = &self.deps.consensus;
         let message = match report.outcome.status {
-            OutcomeStatus::Success if report.outcome.verification_passed => Message::Verified(id),
-            OutcomeStatus::Success => return,
-            OutcomeStatus::SelfResolved => Message::Skipped(id),
+            OutcomeStatus::Success if report.outcome.verification_passed => Scheduled::Verified(id),
+            OutcomeStatus::Success | OutcomeStatus::SelfResolved => return,
             // A request keeps its incident open until it ends.
             _ if report.continues_as_approval() => return,
             _ if consensus.read_stale(|l| l.approvals().any(is_waiting)) => return,
-            _ => Message::Notified(id),
+            _ => Scheduled::Notified(id),
         };
-        self.slots.decision.send(message);
+        self.schedule(message);
     }
 
     pub(super) async fn on_changing(self: Arc<Self>, id: IncidentId) {
-        self.slots
-            .decision
-            .send(Message::Changes(id, Changes::Pending));
+        self.schedule(Scheduled::Changes(id, Changes::Pending));
     }
 
     /// Reports what became of the changes of a run that did not succeed.
@@ -48,9 +45,7 @@ impl Context {
             _ if report.execution_log.is_empty() => return,
             _ => Changes::Settled,
         };
-        self.slots
-            .decision
-            .send(Message::Changes(report.incident.id.clone(), changes));
+        self.schedule(Scheduled::Changes(report.incident.id.clone(), changes));
     }
 
     pub(super) async fn on_unattended(self: Arc<Self>, (incident, why): (Incident, String)) {

@@ -245,7 +245,7 @@ impl VirtualNode<'_> {
             }
             Effect::QueryWindow(_, query) => self.events.push_front(Event::Window(query, None)),
             // Measuring again could find no other cause.
-            Effect::StartTimer(_, Timer::Measure, _) | Effect::Measure(_) => {}
+            Effect::Measure(_) => {}
             Effect::StartTimer(id, timer, delay) => {
                 self.timers.insert((self.now.plus(delay), id, timer));
             }

@@ -124,8 +124,9 @@ impl Context {
                 let found = self.read_stale(|l| l.approval(&id).cloned());
                 if let Some(approval) = found {
                     if approval.answered_by.is_some() {
-                        let answered =
-                            hale_decision::actor::Message::Answered(approval.incident.clone());
+                        let answered = hale_decision::actor::Message::Event(
+                            hale_decision::schedule::Event::Answered(approval.incident.clone()),
+                        );
                         self.slots.decision.send(answered);
                     }
                     self.page_approval(&approval);

@@ -6,6 +6,7 @@ use hale_audit::actor::Recorded;
 use hale_baseline::SeriesFilter;
 use hale_decision::actor::{Decided, Message};
 use hale_decision::incident::Change;
+use hale_decision::schedule::{Event as Scheduled, Outcome};
 use hale_executor::actor as executor;
 use hale_executor::journal::Finished;
 use hale_executor::run::Progress;
@@ -178,12 +179,16 @@ impl Context {
         }
     }
 
+    pub(super) fn schedule(&self, event: Scheduled) {
+        self.slots.decision.send(Message::Event(event));
+    }
+
     pub(super) async fn on_withheld(self: Arc<Self>, (id, plan): (IncidentId, Withheld)) {
-        self.slots.decision.send(Message::Withheld(id, plan));
+        self.schedule(Scheduled::Ended(id, Outcome::Withheld(plan)));
     }
 
     pub(super) async fn on_started(self: Arc<Self>, id: IncidentId) {
-        self.slots.decision.send(Message::RunStarted(id));
+        self.schedule(Scheduled::RunStarted(id));
     }
 
     pub(super) async fn on_progress(self: Arc<Self>, progress: Progress) {
@@ -212,36 +217,9 @@ impl Context {
         self.page_outcome(&finished.report).await;
         let evidence = self.evidence_from(&finished.report).await;
         let id = finished.report.incident.id.clone();
-        if finished.report.plan.is_some() {
-            self.slots.decision.send(Message::RunEnded(id.clone()));
-        }
         self.report_changes(&finished);
         self.report_attention(&finished.report);
-        match finished.report.outcome.status {
-            _ if finished.report.continues_as_approval() => {
-                self.slots.decision.send(Message::NeedsApproval(id))
-            }
-            // The end of a proposal that never ran says nothing about Hale's own plan.
-            _ if is_unused_proposal(&finished) => {}
-            OutcomeStatus::Denied => self.slots.decision.send(Message::Denied(id)),
-            OutcomeStatus::Success => self.slots.decision.send(Message::Succeeded(id)),
-            OutcomeStatus::Aborted => self.slots.decision.send(Message::Declined(id)),
-            OutcomeStatus::Failed | OutcomeStatus::RolledBack => {
-                self.slots.decision.send(Message::Ineffective(id))
-            }
-            OutcomeStatus::Escalated if ran_without_effect(&finished) => {
-                self.slots.decision.send(Message::Ineffective(id))
-            }
-            OutcomeStatus::Escalated if finished.report.execution_log.is_empty() => {
-                if let Some(plan) = &finished.report.plan {
-                    self.slots
-                        .decision
-                        .send(Message::Refused(id.clone(), plan.playbook.clone()));
-                }
-                self.slots.decision.send(Message::GaveUp(id))
-            }
-            _ => {}
-        }
+        self.schedule(Scheduled::Ended(id, outcome(&finished)));
         // The executor forgets the report once this returns.
         self.paging.save().await;
         let report = self.downgrade_for_old_nodes(finished.report);
@@ -286,6 +264,25 @@ pub(super) fn excluded_series(incident: &Incident) -> impl Iterator<Item = Serie
         series: Some(a.reading.series.metric.clone()),
         service: a.reading.service.as_ref().map(ToString::to_string),
     })
+}
+
+/// Returns what a report means for the next decision.
+fn outcome(finished: &Finished) -> Outcome {
+    let report = &finished.report;
+    match report.outcome.status {
+        _ if report.continues_as_approval() => Outcome::NeedsApproval,
+        OutcomeStatus::SelfResolved => Outcome::Skipped,
+        _ if is_unused_proposal(finished) => Outcome::Unrelated,
+        OutcomeStatus::Denied => Outcome::Denied,
+        OutcomeStatus::Success => Outcome::Succeeded,
+        OutcomeStatus::Aborted => Outcome::Declined,
+        OutcomeStatus::Failed | OutcomeStatus::RolledBack => Outcome::Ineffective,
+        OutcomeStatus::Escalated if ran_without_effect(finished) => Outcome::Ineffective,
+        OutcomeStatus::Escalated if report.execution_log.is_empty() => {
+            Outcome::GaveUp(report.plan.as_ref().map(|plan| plan.playbook.clone()))
+        }
+        _ => Outcome::Abandoned,
+    }
 }
 
 /// Returns whether the service did not start or the verification failed, with nothing to roll back.

@@ -316,6 +316,7 @@ fn expand(
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: match severity {
             Severity::Critical => hale_model::Urgency::Page,
             _ => hale_model::Urgency::Notice,

@@ -94,6 +94,7 @@ fn incident() -> Incident {
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(b"signature"),
@@ -128,6 +129,7 @@ pub(crate) fn report() -> ExecutionReport {
         gates: vec![],
         read_by: "a glance at its words".into(),
         guard_gates: vec![],
+        grounds: None,
         remarks: vec![],
         took_us: 800,
     };

@@ -1,4 +1,4 @@
-//! The order of preference among an incident's candidates. `docs/decisions.md` has it as a table.
+//! The order of preference among an incident's candidates. `docs/policy.md` has it as a table.
 
 use crate::catalogue::Entry;
 use crate::ranking::nomination::{Basis, applies, is_specific_repair};
@@ -49,6 +49,15 @@ pub(super) enum Tier {
 }
 
 impl Tier {
+    /// Returns its place in [`hale_model::decision::ORDER`], from 1.
+    pub(super) fn place(self) -> Option<u8> {
+        match self {
+            Self::RequestedRestart => Self::Restart.place(),
+            Self::Barred | Self::NoMatch | Self::Refuted => None,
+            tier => Some(tier as u8 + 1),
+        }
+    }
+
     /// Returns the best tier that a nominee can have.
     pub(super) fn of(basis: Basis) -> Self {
         match basis {

@@ -4,8 +4,7 @@
 use super::measurement::measurement;
 use super::{GateInput, ProbeStatus};
 use crate::ranking::{Candidate, KINDS_NEEDED};
-use hale_model::briefing::reasons::LEVEL_BY_PLAYBOOK;
-use hale_model::decision::{NOMINATED_GATE, SUPPORT_GATE};
+use hale_model::decision::{Limit, NOMINATED_GATE, Objection, SUPPORT_GATE};
 use hale_model::{Confidence, Event, EventKind, EventSource, Finding, Gate, IncidentState, Route};
 
 pub(super) const EVIDENCE: &str = "evidence";
@@ -47,7 +46,7 @@ pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>
     ];
     checks.extend(burst(input));
     if let Some(reason) = &input.ranking.nomination {
-        checks.retain(|(_, gate)| !OF_THE_MATCH.contains(&gate.name.as_str()));
+        checks.retain(|gate| !OF_THE_MATCH.contains(&gate.name.as_str()));
         let needed = "a measurement that calls for the playbook";
         checks.push(gate(
             Route::Escalate,
@@ -58,18 +57,14 @@ pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>
             "another measurement",
         ));
     } else if confidence.total >= input.policy.ask {
-        checks.extend(lack_of_support(input).map(|why| (Route::Escalate, unsupported(why))));
+        checks.extend(lack_of_support(input).map(unsupported));
     }
-    let lowest = checks
-        .iter()
-        .filter(|(_, g)| !g.passed)
-        .map(|(route, _)| *route)
-        .min();
-    let gates = checks.into_iter().map(|(_, gate)| gate).collect();
-    (gates, lowest.unwrap_or(Route::Execute))
+    let objections = checks.iter().filter_map(|gate| gate.objection.as_ref());
+    let lowest = objections.map(|objection| objection.limit.route()).min();
+    (checks, lowest.unwrap_or(Route::Execute))
 }
 
-/// Builds a gate, paired with the highest route that remains if it fails.
+/// Builds a gate. `on_failure` is the highest route that remains if it fails.
 fn gate(
     on_failure: Route,
     name: &str,
@@ -77,15 +72,15 @@ fn gate(
     value: impl Into<String>,
     needed: impl Into<String>,
     flip: impl Into<String>,
-) -> (Route, Gate) {
-    let gate = Gate {
+) -> Gate {
+    Gate {
+        objection: Limit::to(on_failure).filter(|_| !passed).map(Into::into),
         name: name.into(),
         passed,
         value: value.into(),
         needed: needed.into(),
         flip: flip.into(),
-    };
-    (on_failure, gate)
+    }
 }
 
 impl GateInput<'_> {
@@ -94,7 +89,7 @@ impl GateInput<'_> {
     }
 }
 
-fn open(g: &GateInput<'_>) -> (Route, Gate) {
+fn open(g: &GateInput<'_>) -> Gate {
     let passed = g.incident.state == IncidentState::Open;
     let value = if passed {
         "the incident is open"
@@ -105,7 +100,7 @@ fn open(g: &GateInput<'_>) -> (Route, Gate) {
     gate(Route::Escalate, "open", passed, value, "open", flip)
 }
 
-fn library(g: &GateInput<'_>) -> (Route, Gate) {
+fn library(g: &GateInput<'_>) -> Gate {
     let n = g.ranking.playbooks.len();
     let flip = "add playbooks; `hale playbook ls` lists the loaded ones";
     gate(
@@ -118,7 +113,7 @@ fn library(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn threshold(name: &str, on_failure: Route, total: f64, needed: f64) -> (Route, Gate) {
+fn threshold(name: &str, on_failure: Route, total: f64, needed: f64) -> Gate {
     let passed = total >= needed;
     let shown = hale_model::decision::round_confidence(total);
     let flip = if passed {
@@ -139,11 +134,11 @@ fn threshold(name: &str, on_failure: Route, total: f64, needed: f64) -> (Route, 
     )
 }
 
-fn confidence_to_ask(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
+fn confidence_to_ask(g: &GateInput<'_>, c: &Confidence) -> Gate {
     threshold("confidence_to_ask", Route::Escalate, c.total, g.policy.ask)
 }
 
-fn confidence_to_execute(g: &GateInput<'_>, c: &Confidence) -> (Route, Gate) {
+fn confidence_to_execute(g: &GateInput<'_>, c: &Confidence) -> Gate {
     threshold(
         "confidence_to_execute",
         Route::Ask,
@@ -185,10 +180,10 @@ fn lack_of_support(g: &GateInput<'_>) -> Option<&'static str> {
 pub(super) fn unsupported(why: &str) -> Gate {
     let needed = "evidence for the playbook, and no probe or check against it";
     let flip = "the host state that the playbook's probes and checks expect";
-    gate(Route::Escalate, SUPPORT_GATE, false, why, needed, flip).1
+    gate(Route::Escalate, SUPPORT_GATE, false, why, needed, flip)
 }
 
-fn person(g: &GateInput<'_>) -> (Route, Gate) {
+fn person(g: &GateInput<'_>) -> Gate {
     let first = g.first().map_or(0.0, |c| c.probability);
     let person = g.ranking.escalations.first();
     let passed = person.is_none_or(|p| p.probability < first);
@@ -212,7 +207,7 @@ fn person(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn evidence(g: &GateInput<'_>) -> (Route, Gate) {
+fn evidence(g: &GateInput<'_>) -> Gate {
     let e = g.first().map(|c| c.evidence).unwrap_or_default();
     let value = format!(
         "{} of 5 kinds of evidence (series: {}, events and log lines: {}, service: {}, top consumer: {}, probes: {})",
@@ -235,7 +230,7 @@ fn evidence(g: &GateInput<'_>) -> (Route, Gate) {
 }
 
 /// Anyone who can send a request can write to a log, so log text alone starts no built-in playbook.
-fn measured(g: &GateInput<'_>) -> (Route, Gate) {
+fn measured(g: &GateInput<'_>) -> Gate {
     let how = measurement(g);
     let passed = how.is_some() || !g.policy.needs_measurement;
     let is_alert = |e: &Event| e.source == EventSource::Alert;
@@ -281,7 +276,7 @@ fn measured(g: &GateInput<'_>) -> (Route, Gate) {
 }
 
 /// A burst is often over when it is reported, so it justifies neither a run nor a request for one.
-fn burst(g: &GateInput<'_>) -> Option<(Route, Gate)> {
+fn burst(g: &GateInput<'_>) -> Option<Gate> {
     g.incident.is_only_bursts().then(|| {
         gate(
             Route::Escalate,
@@ -295,7 +290,7 @@ fn burst(g: &GateInput<'_>) -> Option<(Route, Gate)> {
 }
 
 /// A strong probe outweighs any text similarity.
-fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
+fn diagnosis(g: &GateInput<'_>) -> Gate {
     let first = g.first();
     let findings = first.map_or(&[][..], |c| c.findings.as_slice());
     let against = findings
@@ -347,7 +342,7 @@ fn diagnosis(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn product(g: &GateInput<'_>) -> (Route, Gate) {
+fn product(g: &GateInput<'_>) -> Gate {
     let value = if g.ranking.is_other_product {
         "the playbook is for another product"
     } else {
@@ -364,7 +359,7 @@ fn product(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn danger(g: &GateInput<'_>) -> (Route, Gate) {
+fn danger(g: &GateInput<'_>) -> Gate {
     let danger = g.ranking.danger;
     gate(
         Route::Ask,
@@ -379,7 +374,7 @@ fn danger(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn nearest(g: &GateInput<'_>) -> (Route, Gate) {
+fn nearest(g: &GateInput<'_>) -> Gate {
     let is_distinguished = g.ranking.is_distinguished();
     let value = match (g.ranking.is_nearest_by_sentence, is_distinguished) {
         (true, _) => "the playbook's description is the closest match",
@@ -404,7 +399,7 @@ fn is_set(g: &GateInput<'_>, feature: &str) -> bool {
     first.is_some_and(|first| first.features[crate::ranking::features::index_of(feature)] > 0.0)
 }
 
-fn not_when(g: &GateInput<'_>) -> (Route, Gate) {
+fn not_when(g: &GateInput<'_>) -> Gate {
     let hit = is_set(g, "not_when");
     let value = if hit {
         "the incident matches a `not_when` phrase of the playbook"
@@ -422,7 +417,7 @@ fn not_when(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn direction(g: &GateInput<'_>) -> (Route, Gate) {
+fn direction(g: &GateInput<'_>) -> Gate {
     let against = is_set(g, "direction_conflict");
     let value = if against {
         "the series moved opposite to the playbook's signature"
@@ -440,7 +435,7 @@ fn direction(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn runner_up(g: &GateInput<'_>) -> (Route, Gate) {
+fn runner_up(g: &GateInput<'_>) -> Gate {
     let share = |at: usize| g.ranking.playbooks.get(at).map_or(0.0, |c| c.probability);
     let lead = share(0) - share(1);
     let second = g
@@ -465,7 +460,7 @@ fn runner_up(g: &GateInput<'_>) -> (Route, Gate) {
 
 /// A deviation from a baseline that is only minutes old does not justify an unattended run. An
 /// event, or a value at the harmful end of its range, needs no history.
-fn known_long_enough(g: &GateInput<'_>) -> (Route, Gate) {
+fn known_long_enough(g: &GateInput<'_>) -> Gate {
     let incident = g.incident;
     let age = incident
         .anomalies
@@ -489,7 +484,7 @@ fn known_long_enough(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn idempotent(g: &GateInput<'_>) -> (Route, Gate) {
+fn idempotent(g: &GateInput<'_>) -> Gate {
     let yes = g.first().is_none_or(|c| g.entries[c.entry].idempotent);
     let value = if yes {
         "the playbook is idempotent"
@@ -502,7 +497,7 @@ fn idempotent(g: &GateInput<'_>) -> (Route, Gate) {
 
 /// A fault that keeps recurring has a cause that no playbook fixes. The operator is asked to find
 /// it, and approves each run until then.
-fn root_cause(g: &GateInput<'_>) -> (Route, Gate) {
+fn root_cause(g: &GateInput<'_>) -> Gate {
     let (times, limit) = (g.incident.recurrence_30d, g.policy.root_cause_after);
     gate(
         Route::Ask,
@@ -514,30 +509,47 @@ fn root_cause(g: &GateInput<'_>) -> (Route, Gate) {
     )
 }
 
-fn level(g: &GateInput<'_>) -> (Route, Gate) {
-    let of_playbook = g
-        .first()
-        .map_or(Route::Execute, |c| g.entries[c.entry].max_route);
-    let allowed = of_playbook.min(g.policy.max_route);
-    let flip =
-        "verified successes, a `level` in `[[decision.rules]]`, or the playbook's `max_route`";
-    let why = if of_playbook < g.policy.max_route {
-        LEVEL_BY_PLAYBOOK
-    } else {
-        g.policy.level.as_str()
+fn level(g: &GateInput<'_>) -> Gate {
+    let entry = g.first().map(|c| &g.entries[c.entry]);
+    let Some(entry) = entry.filter(|entry| entry.max_route < g.policy.max_route) else {
+        return level_gate(
+            g.policy.max_route,
+            &g.policy.level,
+            g.policy.restriction.clone(),
+        );
     };
-    gate(
-        allowed.min(Route::Ask),
-        LEVEL,
-        allowed == Route::Execute,
-        describe_level(allowed, why),
-        "execute",
-        flip,
+    let reason = match entry.max_route {
+        Route::Escalate => format!(
+            "this kind of fault needs a person (see `hale playbook show {}`)",
+            entry.name
+        ),
+        _ => "this fix never runs unattended".into(),
+    };
+    level_gate(
+        entry.max_route,
+        "set by the playbook's `max_route`",
+        Some(reason),
     )
 }
 
-/// Formats the value of the `level` gate.
-pub(super) fn describe_level(allowed: Route, reason: &str) -> String {
+/// Builds the gate `level`. `source` says what has set the level, and `reason` says so in plain words.
+pub(super) fn level_gate(allowed: Route, source: &str, reason: Option<String>) -> Gate {
+    let flip =
+        "verified successes, a `level` in `[[decision.rules]]`, or the playbook's `max_route`";
+    Gate {
+        objection: Limit::to(allowed).map(|limit| Box::new(Objection { limit, reason })),
+        ..gate(
+            allowed,
+            LEVEL,
+            allowed == Route::Execute,
+            describe_level(allowed, source),
+            "execute",
+            flip,
+        )
+    }
+}
+
+fn describe_level(allowed: Route, reason: &str) -> String {
     let limit = match allowed {
         Route::Execute => "the playbook may run unattended",
         Route::Ask => "the playbook needs approval",
@@ -549,7 +561,7 @@ pub(super) fn describe_level(allowed: Route, reason: &str) -> String {
     }
 }
 
-fn frozen(g: &GateInput<'_>) -> (Route, Gate) {
+fn frozen(g: &GateInput<'_>) -> Gate {
     let value = g.policy.frozen.as_ref().map_or_else(
         || "remediation is not frozen".to_owned(),
         |why| format!("remediation is frozen: {why}"),

@@ -1,7 +1,7 @@
 //! The restart that is offered when a service fails and no playbook applies.
 
 use crate::catalogue::Entry;
-use hale_model::decision::LAST_RESORT_GATE;
+use hale_model::decision::{LAST_RESORT_GATE, Limit};
 use hale_model::{Confidence, Decision, Finding, Gate, Match, Route};
 use std::collections::BTreeMap;
 
@@ -22,6 +22,7 @@ pub(crate) fn offer(
     let mut gates = vec![Gate {
         name: LAST_RESORT_GATE.into(),
         passed: false,
+        objection: Some(Limit::Ask.into()),
         value: "nothing shows that a restart treats the cause".into(),
         needed: "a playbook that probes confirm".into(),
         flip: "a playbook for this fault".into(),

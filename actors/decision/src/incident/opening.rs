@@ -186,6 +186,7 @@ impl Correlator {
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,
+            cause_kind: None,
             urgency: Urgency::None,
             top_consumers: vec![],
             recurrence_30d: self.memory.count_before(&signature, None, now),

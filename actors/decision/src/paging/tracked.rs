@@ -169,6 +169,7 @@ impl<M: Clone> Tracked<M> {
         let is_known = before.id == incident.id && before.updated_at != incident.updated_at;
         if is_known && incident.cause.is_none() {
             self.incident.cause = before.cause;
+            self.incident.cause_kind = before.cause_kind;
         }
         self.copy_root();
         // A new incident is measured by its evaluation. Later harm may get none.

@@ -66,7 +66,7 @@ impl Attempts {
             .collect()
     }
 
-    fn all(&self) -> impl Iterator<Item = &PlaybookName> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &PlaybookName> {
         let started = self
             .declined
             .iter()
@@ -165,7 +165,6 @@ impl Attempts {
         self.declined.clear();
         self.gave_up.clear();
         self.withheld.clear();
-        self.is_requested = false;
     }
 
     /// Returns the incident as probes see it. Some playbooks apply only after a milder one failed.

@@ -3,9 +3,7 @@
 //! The rules do not depend on why no notification was sent. They therefore also cover a failed
 //! evaluation, an incident that is out of decisions, a run that gets no lease and a lost message.
 
-use super::delays::{
-    ESCALATION_RETRY_DELAY, POST_SILENCE_DELAY, RELAPSE_TIMEOUT, UNATTENDED_TIMEOUT,
-};
+use super::delays::{ESCALATION_RETRY_DELAY, POST_SILENCE_DELAY, UNATTENDED_TIMEOUT};
 use super::evaluation::MAX_FAILURES;
 use super::post_check::{Finding, PostCheck};
 use super::{Effect, IncidentState, Scheduler, Timer};
@@ -100,11 +98,7 @@ impl Scheduler {
 
     /// Persists the attention of an open incident.
     pub(super) fn set_attention(&mut self, id: &IncidentId, attention: Attention) {
-        if let Some(incident) = self.open_incident(id).cloned() {
-            self.store.set_attention(id, attention);
-            let writes = self.store.put(&incident);
-            self.save(writes);
-        }
+        self.update(id, |record| record.attention = Some(attention));
     }
 
     /// Evaluates the incidents whose fault persists or has returned after a run, once per run.
@@ -138,13 +132,12 @@ impl Scheduler {
         if std::mem::take(&mut unsettled.is_left) {
             // The fault is no longer hidden, so its recovery can be measured.
             self.set_unsettled(id, unsettled);
-        } else if was_skipped {
-            self.store.mark_needed_after_all(id);
-        } else {
-            self.effects.push(Effect::ReportStillFailing(id.clone()));
-            self.store.mark_still_failing(id);
+        } else if let Some(record) = self.store.get_mut(id) {
+            record.relapse(was_skipped);
+            self.effects
+                .extend((!was_skipped).then(|| Effect::ReportStillFailing(id.clone())));
         }
-        self.set_attention(id, Attention::Due(at.plus(RELAPSE_TIMEOUT)));
+        self.set_attention(id, Attention::Due(at.plus(ESCALATION_RETRY_DELAY)));
         self.evaluate(now, id);
     }
 

@@ -54,11 +54,8 @@ impl Scheduler {
     }
 
     pub(super) fn set_unsettled(&mut self, id: &IncidentId, unsettled: Unsettled) {
-        let is_new = self.store.unsettled(id) != unsettled;
-        if let Some(incident) = self.open_incident(id).filter(|_| is_new).cloned() {
-            self.store.set_unsettled(id, unsettled);
-            let writes = self.store.put(&incident);
-            self.save(writes);
+        if self.store.unsettled(id) != unsettled {
+            self.update(id, |record| record.unsettled = unsettled);
         }
     }
 }

@@ -1,20 +1,18 @@
 //! Starts evaluations, and discards, defers or publishes their results.
 
 use super::delays::{
-    EVIDENCE_DELAY, FALLBACK_DELAY, MAX_EVIDENCE_DELAY, MAX_RECOVERY_WAIT, OBSERVATION_PERIOD,
-    RECHECK_SCHEDULE, RECOVERY_POLL_INTERVAL, WITHHELD_RETRY_SCHEDULE,
+    EVIDENCE_DELAY, MAX_EVIDENCE_DELAY, MAX_RECOVERY_WAIT, MIN_LOOK_INTERVAL, OBSERVATION_PERIOD,
 };
 use super::transient::{is_filling, is_only_logged, is_transient};
 use super::{Decided, Deferred, Effect, Evaluation, Recheck, RecheckState, Scheduler, Timer};
 use crate::confidence;
 use crate::incident::is_about_limit;
-use hale_model::decision::Withheld;
 use hale_model::{Incident, IncidentId, Route, Urgency};
 use std::time::{Duration, Instant};
 
 /// Limit on consecutive results that are discarded because the incident changed. An incident that
 /// changes constantly still gets a decision.
-const MAX_DISCARDED: u32 = 2;
+pub(super) const MAX_DISCARDED: u32 = 2;
 /// An incident is escalated after this many consecutive evaluations have failed.
 pub(super) const MAX_FAILURES: u32 = 3;
 
@@ -58,7 +56,10 @@ impl Scheduler {
         if let Some(deferred) = state.deferred.take() {
             state.superseded = Some(deferred.decided);
         }
-        state.started_at.get_or_insert(now);
+        if state.started_at.is_none() {
+            state.started_at = Some(now);
+            self.look_soon(now, id);
+        }
         self.start_evaluation(incident, Evaluation::default());
     }
 
@@ -80,12 +81,13 @@ impl Scheduler {
         probes: &RecheckState,
     ) {
         let id = decided.incident.id.clone();
+        let is_open = self.is_open(&id);
         let state = self.state(&id);
         let evaluation = state.evaluation.take().unwrap_or_default();
         state.failures = 0;
         let mut recheck = state.recheck.take().unwrap_or_else(|| Recheck::new(now));
         let is_condition_met = recheck.record(now, probes);
-        state.recheck = recheck.is_pending().then_some(recheck);
+        state.recheck = (is_open && recheck.is_pending()).then_some(recheck);
         if evaluation.is_recheck {
             if evaluation.is_stale {
                 return self.evaluate(now, &id);
@@ -122,56 +124,7 @@ impl Scheduler {
         }
     }
 
-    /// Ends a run. An evaluation that overlapped it saw the host in between.
-    pub(super) fn on_outcome(&mut self, id: &IncidentId) {
-        let state = self.state(id);
-        if state
-            .answered_at
-            .take()
-            .or(state.run_started_at.take())
-            .is_some()
-            && let Some(evaluation) = &mut state.evaluation
-        {
-            evaluation.is_stale = true;
-            state.discarded = 0;
-        }
-    }
-
-    pub(super) fn on_withheld(&mut self, now: Instant, id: &IncidentId, plan: Withheld) {
-        if !self.is_open(id) {
-            return;
-        }
-        let state = self.state(id);
-        // Only an evaluation that still has the plan may be discarded, because a message is overdue.
-        state.discarded = MAX_DISCARDED - u32::from(state.evaluation.is_some());
-        if let Some(recheck) = &mut state.recheck {
-            recheck.forget(&plan.playbook);
-        }
-        if let Some(delay) = WITHHELD_RETRY_SCHEDULE.get(state.withheld_retries)
-            && !std::mem::replace(&mut state.awaits_withheld_retry, true)
-        {
-            state.withheld_retries += 1;
-            self.start_timer(id, Timer::WithheldRetry, *delay);
-        }
-        self.store.mark_withheld(id, plan);
-        self.evaluate(now, id);
-    }
-
-    pub(super) fn retry_withheld(&mut self, now: Instant, id: &IncidentId) {
-        if !self.is_open(id) {
-            return;
-        }
-        // On a slow host, a retry would discard the decision that replaces the plan.
-        if self.state(id).evaluation.is_some() && self.store.awaits_replacement(id) {
-            self.start_timer(id, Timer::WithheldRetry, WITHHELD_RETRY_SCHEDULE[0]);
-        } else if std::mem::take(&mut self.state(id).awaits_withheld_retry)
-            && self.store.forget_withheld(id)
-        {
-            self.reevaluate(now, id);
-        }
-    }
-
-    pub(super) fn on_evaluation_failed(&mut self, id: &IncidentId) {
+    pub(super) fn on_evaluation_failed(&mut self, now: Instant, id: &IncidentId) {
         let state = self.state(id);
         let evaluation = state.evaluation.take().unwrap_or_default();
         state.discarded = 0;
@@ -185,7 +138,7 @@ impl Scheduler {
         let state = self.state(id);
         state.failures = state.failures.saturating_add(1);
         if state.failures < MAX_FAILURES {
-            self.start_timer(id, Timer::Fallback, FALLBACK_DELAY);
+            self.decide_later(now, id);
         } else {
             self.request_escalation(id);
         }
@@ -198,7 +151,7 @@ impl Scheduler {
             return;
         };
         if self.awaits_recovery(now, id, deadline) {
-            self.start_timer(id, Timer::Publish, RECOVERY_POLL_INTERVAL);
+            self.start_timer(id, Timer::Publish, MIN_LOOK_INTERVAL);
         } else if let Some(deferred) = self.state(id).deferred.take() {
             self.publish(deferred.decided, false);
         }
@@ -216,7 +169,7 @@ impl Scheduler {
         let deadline = started_at + self.deferral(&decided, probes);
         let mut remaining = deadline.saturating_duration_since(now);
         if remaining.is_zero() && self.awaits_recovery(now, &id, deadline) {
-            remaining = RECOVERY_POLL_INTERVAL;
+            remaining = MIN_LOOK_INTERVAL;
         }
         let may_defer =
             self.is_open(&id) && (self.store.is_declined(&id) || !self.store.is_decided(&id));
@@ -230,10 +183,6 @@ impl Scheduler {
             decided,
         });
         self.start_timer(&id, Timer::Publish, remaining);
-        let elapsed = now.saturating_duration_since(started_at);
-        if let Some(next) = RECHECK_SCHEDULE.into_iter().find(|at| *at > elapsed) {
-            self.start_timer(&id, Timer::Reevaluate, next - elapsed);
-        }
         if is_stale {
             self.evaluate(now, &id);
         }
@@ -300,11 +249,10 @@ impl Scheduler {
         }
         let route = decided.decision.route;
         let measurement = std::mem::take(&mut self.state(&id).measurement);
-        let is_new = self.store.record_decision(&decided);
+        let is_new = self.store.record(&decided.incident).push(&decided);
         if is_new && let Some(considered) = self.store.considered(&id) {
             let has_plan = route > Route::Escalate && !decided.decision.is_last_resort();
             considered.record_decision(&measurement, has_plan);
-            self.state(&id).needs_approval = false;
         }
         self.save_record(&decided);
         // An incident that resolved during its evaluation must not start a run.

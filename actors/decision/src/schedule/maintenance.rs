@@ -3,9 +3,8 @@
 //! A held decision is stored apart from the incident's other decisions. It does not count as an
 //! attempt, so the incident is decided from scratch when the window is over.
 
-use super::delays::WINDOW_POLL_INTERVAL;
-use super::{Decided, Effect, Scheduler, Timer};
-use hale_model::decision::MAINTENANCE_GATE;
+use super::{Decided, Effect, Scheduler};
+use hale_model::decision::{Limit, MAINTENANCE_GATE};
 use hale_model::ledger::Window;
 use hale_model::{Decision, Gate, IncidentId, Route};
 use std::time::Instant;
@@ -39,11 +38,7 @@ impl Scheduler {
     }
 
     pub(super) fn poll_window(&mut self, id: &IncidentId) {
-        let Some(service) = self.open_incident(id).map(|i| i.service.clone()) else {
-            self.state(id).is_held = false;
-            return;
-        };
-        if self.state(id).is_held {
+        if let Some(service) = self.open_incident(id).map(|i| i.service.clone()) {
             let query = WindowQuery(Purpose::Poll(id.clone()));
             self.effects.push(Effect::QueryWindow(service, query));
         }
@@ -65,7 +60,7 @@ impl Scheduler {
             } => {
                 let id = decided.incident.id.clone();
                 match window {
-                    Some(window) => self.hold(decided, window),
+                    Some(window) => self.hold(now, decided, window),
                     None => self.commit(now, decided),
                 }
                 if then_evaluate {
@@ -75,10 +70,12 @@ impl Scheduler {
             Purpose::Escalate(id) if window.is_none() => self.escalate(&id),
             Purpose::Escalate(_) => {}
             Purpose::Poll(id) => {
-                let held_by = self.store.held(&id).and_then(|held| held.gates.last());
-                if window.is_some_and(|window| held_by == Some(&gate(window))) {
-                    self.start_timer(&id, Timer::Window, WINDOW_POLL_INTERVAL);
-                } else {
+                if !self
+                    .store
+                    .held(&id)
+                    .zip(window)
+                    .is_some_and(|(held, window)| is_held_by(held, window))
+                {
                     self.state(&id).is_held = false;
                     self.evaluate(now, &id);
                 }
@@ -87,18 +84,17 @@ impl Scheduler {
     }
 
     /// Stores a decision as held, and reports it once per window.
-    fn hold(&mut self, mut decided: Box<Decided>, window: &Window) {
+    fn hold(&mut self, now: Instant, mut decided: Box<Decided>, window: &Window) {
         let id = decided.incident.id.clone();
         fail_gate(&mut decided.decision, window);
-        let previous = self.store.hold(&decided);
-        let is_new = previous.is_none_or(|p| p.gates.last() != decided.decision.gates.last());
+        let previous = self.store.record(&decided.incident).hold(&decided.decision);
+        let is_new = previous.is_none_or(|p| !is_held_by(&p, window));
         self.save_record(&decided);
         if !self.is_open(&id) {
             return;
         }
-        if !std::mem::replace(&mut self.state(&id).is_held, true) {
-            self.start_timer(&id, Timer::Window, WINDOW_POLL_INTERVAL);
-        }
+        self.state(&id).is_held = true;
+        self.look_soon(now, &id);
         if is_new {
             self.effects.push(Effect::ReportDecision(decided));
         }
@@ -111,10 +107,17 @@ fn gate(window: &Window) -> Gate {
     Gate {
         name: MAINTENANCE_GATE.into(),
         passed: false,
+        objection: Some(Limit::Wait.into()),
         value: format!("window {}", window.id),
         needed: "no window".into(),
         flip: format!("`hale maintenance end {}`", window.id),
     }
+}
+
+fn is_held_by(decision: &Decision, window: &Window) -> bool {
+    decision
+        .gate(MAINTENANCE_GATE)
+        .is_some_and(|held| held.value == gate(window).value)
 }
 
 fn fail_gate(decision: &mut Decision, window: &Window) {

@@ -2,7 +2,7 @@
 
 use super::remeasure::Difference;
 use super::{RecheckState, Scheduler};
-use hale_model::decision::{DEPENDENCY_GATE, SUPPORT_GATE};
+use hale_model::decision::{DEPENDENCY_GATE, Limit, SUPPORT_GATE};
 use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::map::RootKind;
 use hale_model::{Decision, Gate, IncidentId, Route};
@@ -48,7 +48,7 @@ impl Scheduler {
         let considered = self.store.considered(id);
         let has_changed =
             considered.is_some_and(|c| std::mem::replace(&mut c.awaits_dependency, waits) != waits);
-        has_changed && self.store.reconsider(id, Difference::Other)
+        has_changed && self.reconsider(id, Difference::Other)
     }
 
     /// Returns whether a measurement starts or ends an incident's wait.
@@ -95,6 +95,7 @@ fn wait(decision: &mut Decision, reason: String) {
     decision.gates = Vec::from([DEPENDENCY_GATE, SUPPORT_GATE].map(|name| Gate {
         name: name.into(),
         passed: false,
+        objection: Some(Limit::Wait.into()),
         value: reason.clone(),
         needed: "a fault of the service itself".into(),
         flip: "repair the dependency".into(),

@@ -8,10 +8,13 @@
 //!
 //! Every save rewrites `correlator`, so the thousands of ended incidents are kept out of it.
 
+use super::phase::Phase;
+use super::record::{Record, playbook};
 use super::{Effect, Kept, Scheduler};
 use crate::incident::{Correlator, Remembered, Saved, Settings};
-use serde::Serialize;
+use hale_model::Route;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
@@ -33,7 +36,10 @@ impl Scheduler {
             } else if key.starts_with(ENDED_PREFIX) {
                 ended.extend(decode::<Remembered>(&key, &bytes));
             } else {
-                records.extend(decode(&key, &bytes));
+                records.extend(
+                    decode(&key, &bytes)
+                        .and_then(|record| Some(decode::<Flags>(&key, &bytes)?.upgrade(record))),
+                );
             }
         }
         saved.past.extend(&ended);
@@ -61,6 +67,49 @@ impl Scheduler {
         writes.extend(encode(CORRELATOR_KEY.to_owned(), &saved));
         self.stored_endings = ended;
         self.effects.push(Effect::Save(writes));
+    }
+}
+
+/// What the records of release 0.11 and earlier have in place of a phase.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Flags {
+    phase: Option<Phase>,
+    is_declined: bool,
+    gravity_then: usize,
+    was_given_up: bool,
+}
+
+impl Flags {
+    fn upgrade(self, mut record: Record) -> Record {
+        let Some(last) = record.decisions.last().filter(|_| self.phase.is_none()) else {
+            return record;
+        };
+        record.phase = match Phase::of(last) {
+            _ if record.attempts.is_unreported => Phase::Relapsed,
+            _ if record.attempts.is_requested => Phase::Asked,
+            Phase::Waiting => Phase::Waiting,
+            _ if self.is_declined => Phase::Watching,
+            _ if self.was_given_up => Phase::Escalated,
+            phase => phase,
+        };
+        record.ran_at = (record.phase == Phase::Running).then_some(last.at);
+        record.declined_extent = self.is_declined.then_some(self.gravity_then);
+        if record.plan.is_none() && last.route > Route::Escalate {
+            record.plan = playbook(last).cloned();
+        }
+        for (name, route) in record
+            .decisions
+            .iter()
+            .filter_map(|d| Some((playbook(d)?, d.route)))
+        {
+            let known = record.reported.entry(name.clone()).or_insert(route);
+            *known = route.max(*known);
+        }
+        if record.is_answered {
+            record.answer();
+        }
+        record
     }
 }
 

@@ -7,7 +7,7 @@
 //! The result counts only if such a probe now matches. Contrary evidence that merely expired, such
 //! as a journal entry that ruled out a restart, starts nothing.
 
-use super::delays::{MAX_RECHECK_INTERVAL, MIN_RECHECK_INTERVAL};
+use super::delays::{MIN_LOOK_INTERVAL, OBSERVATION_PERIOD};
 use crate::catalogue::Entry;
 use crate::ranking::Ranking;
 use hale_model::diagnosis::Diagnosis;
@@ -143,7 +143,7 @@ impl Recheck {
     /// Returns whether the probes are due, and starts the next interval if so.
     pub(super) fn take_turn(&mut self, now: Instant) -> bool {
         let interval = (self.last_probe - self.first_probe) / BACKOFF_DIVISOR;
-        let interval = interval.clamp(MIN_RECHECK_INTERVAL, MAX_RECHECK_INTERVAL);
+        let interval = interval.clamp(MIN_LOOK_INTERVAL, OBSERVATION_PERIOD);
         let is_due = now - self.last_probe >= interval;
         if is_due {
             self.last_probe = now;

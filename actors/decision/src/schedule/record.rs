@@ -2,10 +2,12 @@
 
 use super::attention::Attention;
 use super::changes::Unsettled;
-use super::remeasure::Considered;
+use super::phase::Phase;
+use super::remeasure::{Considered, Difference};
 use super::{Attempts, Decided};
-use hale_model::{Decision, Incident, PlaybookName, Route, Urgency};
+use hale_model::{Decision, Incident, PlaybookName, Route, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Limit on decisions made and stored per incident. More evaluations do not improve the diagnosis
 /// of an incident that keeps changing.
@@ -15,6 +17,8 @@ pub(super) const MAX_DECISIONS: usize = 8;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(super) incident: Incident,
+    #[serde(default)]
+    pub(super) phase: Phase,
     /// Absent in the records of earlier versions.
     #[serde(default)]
     pub(super) attention: Option<Attention>,
@@ -35,18 +39,15 @@ pub(crate) struct Record {
     #[serde(default)]
     pub(super) occasion: Option<Occasion>,
     pub(super) decisions: Vec<Decision>,
-    /// The last chosen playbook failed its pre-checks and changed nothing.
+    /// The highest route with which each playbook was reported. It is not reported with that again.
     #[serde(default)]
-    pub(super) is_declined: bool,
-    /// The incident's [`extent`] at that time.
-    #[serde(default, rename = "gravity_then")]
-    pub(super) extent_at_decline: usize,
-    /// The last chosen playbook escalated or was ineffective, so the operator has been notified.
-    #[serde(default, rename = "was_given_up")]
-    pub(super) is_escalated: bool,
-    /// The next decision may repeat a playbook, because conditions on the host may have changed.
-    #[serde(default, rename = "is_eased")]
-    pub(super) may_retry: bool,
+    pub(super) reported: BTreeMap<PlaybookName, Route>,
+    /// When the plan started unattended, unless it is known to have failed.
+    #[serde(default)]
+    pub(super) ran_at: Option<Timestamp>,
+    /// The incident's [`extent`] when a run's checks declined, until a run or an escalation follows.
+    #[serde(default)]
+    pub(super) declined_extent: Option<usize>,
     #[serde(default, rename = "spent")]
     pub(super) attempts: Attempts,
     /// The single retry after a decline has been used.
@@ -66,10 +67,9 @@ pub(crate) struct Record {
 pub(super) enum Occasion {
     /// The last decision's plan was withheld, so the next decision takes its place.
     Withheld,
-    /// Plans that were withheld are tried again.
+    /// Objections have expired, or the measured cause differs.
+    #[serde(alias = "difference")]
     Retry,
-    /// The measured cause differs.
-    Difference,
 }
 
 impl Record {
@@ -84,10 +84,10 @@ impl Record {
             was_harmless: false,
             occasion: None,
             decisions: vec![],
-            is_declined: false,
-            extent_at_decline: 0,
-            is_escalated: false,
-            may_retry: false,
+            phase: Phase::Watching,
+            reported: BTreeMap::new(),
+            ran_at: None,
+            declined_extent: None,
             attempts: Attempts::default(),
             has_retried_decline: false,
             is_answered: false,
@@ -95,94 +95,147 @@ impl Record {
         }
     }
 
-    /// Returns the playbook that a run's outcome is about. Earlier versions did not record `plan`.
-    pub(super) fn last_chosen(&self) -> Option<PlaybookName> {
-        let last = self.decisions.last()?;
-        let chosen = playbook(last).filter(|_| last.route != Route::Escalate);
-        self.plan.as_ref().or(chosen).cloned()
+    /// Returns the attempts as an evaluation needs them.
+    pub(super) fn attempts(&self) -> Attempts {
+        Attempts {
+            is_requested: self.phase == Phase::Asked,
+            is_unreported: self.phase == Phase::Relapsed,
+            ..self.attempts.clone()
+        }
     }
 
-    /// Returns whether an earlier decision chose the same playbook with at least the same route.
-    /// Ranking first in an escalation does not count as an attempt to run it.
+    /// Returns whether the same playbook was reported with at least the same route.
     pub(super) fn has_reached(&self, decision: &Decision) -> bool {
-        // An approved playbook has run, and a denied one must not.
-        let route = match self.is_answered {
-            true => decision.route.min(Route::Ask),
-            false => decision.route,
-        };
-        let mut earlier = self.decisions.iter();
-        earlier.any(|d| playbook(d) == playbook(decision) && d.route >= route)
+        playbook(decision).is_none_or(|name| self.reported.get(name) >= Some(&decision.route))
     }
 
-    /// Returns the last decision if it started a run that is not known to have failed.
-    pub(super) fn run(&self) -> Option<&Decision> {
-        let last = self.decisions.last().filter(|d| d.route == Route::Execute);
-        let has_failed = self.is_declined || self.is_escalated || self.attempts.is_unreported;
-        last.filter(|_| !has_failed && self.occasion.is_none())
+    /// Records an operator's response. An approved playbook has run, and a denied one must not.
+    pub(super) fn answer(&mut self) {
+        self.is_answered = true;
+        self.reported
+            .extend(self.plan.clone().map(|plan| (plan, Route::Execute)));
     }
 
-    fn is_repeat(&self, decision: &Decision) -> bool {
-        let last = self.decisions.last();
-        last.is_some_and(|d| playbook(d) == playbook(decision) && d.route == decision.route)
+    /// Records that the fault shows after a run. If that was skipped, its playbook may run now.
+    pub(super) fn relapse(&mut self, was_skipped: bool) {
+        self.ran_at = None;
+        if was_skipped {
+            self.reported
+                .retain(|name, _| Some(name) != self.plan.as_ref());
+            self.declined_extent = Some(0);
+            self.enter(Phase::Watching);
+        } else {
+            self.attempts.ineffective.extend(self.plan.clone());
+            self.phase = Phase::Relapsed;
+        }
+    }
+
+    pub(super) fn end_request(&mut self) {
+        if self.phase == Phase::Asked {
+            self.phase = Phase::Watching;
+        }
+    }
+
+    /// Forgets the objections of checks, and returns whether there were any. Each declined run leaves
+    /// an audit record, so it is repeated only once.
+    pub(super) fn retry(&mut self) -> bool {
+        if self.ran_at.is_some() {
+            return false;
+        }
+        let mut has_expired = !std::mem::take(&mut self.attempts.withheld).is_empty();
+        if self.declined_extent.is_some() && !std::mem::replace(&mut self.has_retried_decline, true)
+        {
+            for name in std::mem::take(&mut self.attempts.declined) {
+                self.reported.insert(name, Route::Ask);
+            }
+            has_expired = true;
+        }
+        if has_expired {
+            self.occasion.get_or_insert(Occasion::Retry);
+        }
+        has_expired
+    }
+
+    /// Lets every playbook run again, because another incident's fault may have blocked it. Returns
+    /// false if the incident is undecided, has a run or is an operator's.
+    pub(super) fn forget_attempts(&mut self) -> bool {
+        if self.ran_at.is_some() || self.decisions.is_empty() || self.attempts.is_denied {
+            return false;
+        }
+        self.reported
+            .values_mut()
+            .for_each(|route| *route = Route::Ask.min(*route));
+        self.attempts = Attempts::default();
+        self.occasion.get_or_insert(Occasion::Retry);
+        true
+    }
+
+    /// Prepares a decision on a cause that differs. Returns false if an operator denied a plan.
+    pub(super) fn reconsider(&mut self, difference: Difference) -> bool {
+        if self.attempts.is_denied {
+            return false;
+        }
+        self.attempts.forget_objections();
+        if difference == Difference::Unblocked {
+            self.attempts.ineffective.clear();
+        }
+        self.reported.clear();
+        self.end_request();
+        (self.occasion, self.ran_at) = (Some(Occasion::Retry), None);
+        true
+    }
+
+    /// Stores a decision that a maintenance window holds, and returns the one it replaces.
+    pub(super) fn hold(&mut self, decision: &Decision) -> Option<Decision> {
+        // A playbook may have declined only because the window had started.
+        for name in std::mem::take(&mut self.attempts.declined) {
+            self.reported.remove(&name);
+        }
+        self.attempts.withheld.clear();
+        self.held.replace(decision.clone())
     }
 
     /// Returns whether a decision must be reported.
-    fn is_new(&self, decided: &Decided) -> bool {
-        let (decision, attempts) = (&decided.decision, &self.attempts);
-        // A wait is reported once, and withdraws a request. Its end is reported also without a plan.
-        let was_waiting = self
-            .decisions
-            .last()
-            .is_some_and(Decision::awaits_dependency);
-        if decision.awaits_dependency() || was_waiting && decision.route == Route::Escalate {
-            return was_waiting != decision.awaits_dependency();
-        }
-        let was_ineffective = playbook(decision).is_some_and(|p| attempts.ineffective.contains(p));
-        let (route, is_untried) = (
-            decision.route,
-            !self.has_reached(decision) && !was_ineffective,
-        );
-        let mut is_new = !self.is_repeat(decision);
-        // The operator has been notified. Two playbooks that both escalate must not alternate.
-        if self.is_escalated {
-            is_new &= route != Route::Escalate && is_untried;
-        }
-        // After a decline, report only another playbook or an incident that has grown. In the
-        // second case the same playbook may apply after all.
-        if self.is_declined {
-            let has_grown = extent(&decided.incident) > self.extent_at_decline;
-            is_new = playbook(decision).is_some() && (is_new && is_untried || has_grown);
-        }
-        is_new |= match (self.occasion, route) {
-            (Some(Occasion::Withheld), Route::Escalate) => {
-                self.attention != Some(Attention::Notified)
-            }
-            (Some(Occasion::Difference), Route::Ask | Route::Execute) => !was_ineffective,
-            _ => false,
-        };
+    fn is_new(&self, Decided { incident, decision }: &Decided) -> bool {
+        let was_ineffective =
+            playbook(decision).is_some_and(|p| self.attempts.ineffective.contains(p));
+        // A playbook that declined may apply to an incident that has grown.
+        let has_grown = self
+            .declined_extent
+            .is_some_and(|then| extent(incident) > then);
+        let is_untried = !self.has_reached(decision) || has_grown;
         // The escalation of a warning does not cover an outage.
-        is_new |= route == Route::Escalate
-            && self.was_harmless
-            && decided.incident.urgency == Urgency::Page;
-        // Only a plan for the cause replaces a request.
-        if attempts.is_requested && (route == Route::Escalate || decision.is_last_resort()) {
-            is_new = false;
+        let is_worse = self.was_harmless && incident.urgency == Urgency::Page;
+        match (self.phase, Phase::of(decision)) {
+            (Phase::Relapsed, _) => true,
+            (phase, Phase::Waiting) => phase != Phase::Waiting,
+            // Only a plan for the cause replaces a request.
+            (Phase::Asked, next) if next == Phase::Escalated || decision.is_last_resort() => false,
+            (Phase::Escalated, Phase::Escalated) => is_worse,
+            // The report of a declined run has notified the operator.
+            (Phase::Watching, Phase::Escalated) if self.declined_extent.is_some() => {
+                is_untried || is_worse || self.occasion == Some(Occasion::Withheld)
+            }
+            (_, Phase::Escalated) => true,
+            _ => is_untried && !was_ineffective,
         }
-        is_new
-            || attempts.is_unreported
-            // A playbook that was blocked by a full disk or a stopped database may work now.
-            || self.may_retry && route == Route::Execute
-            // The playbook may have declined only because the window had started.
-            || self.held.is_some() && self.is_declined && route != Route::Escalate
     }
 
-    fn mark_reported(&mut self, decided: &Decided) {
-        let (decision, route) = (&decided.decision, decided.decision.route);
+    fn mark_reported(&mut self, Decided { incident, decision }: &Decided) {
+        let route = decision.route;
+        // A request that another one replaces may be made again.
+        if self.phase == Phase::Asked && route == Route::Ask {
+            self.reported
+                .retain(|name, known| Some(name) != self.plan.as_ref() || *known != Route::Ask);
+        }
+        self.phase = Phase::of(decision);
         self.plan = playbook(decision)
             .filter(|_| route != Route::Escalate)
             .cloned();
-        self.was_harmless = decided.incident.urgency < Urgency::Page;
-        self.attempts.is_requested = route == Route::Ask;
+        self.reported
+            .extend(self.plan.clone().map(|plan| (plan, route)));
+        self.ran_at = (route == Route::Execute).then_some(decision.at);
+        self.was_harmless = incident.urgency < Urgency::Page;
         self.was_notified = self.attention == Some(Attention::Notified);
         // A new plan needs an outcome of its own.
         if self.was_notified && route != Route::Escalate
@@ -190,14 +243,11 @@ impl Record {
         {
             self.attention = Some(Attention::starting(decision.at));
         }
-        // A request neither takes the retry from a declined playbook nor gives one to a failed one.
-        self.is_declined &= route == Route::Ask;
-        self.is_escalated &= route != Route::Execute;
-        if self.is_declined {
-            self.extent_at_decline = extent(&decided.incident);
-        }
-        // Once an ineffective run has been reported, the same playbook is not tried again.
-        self.is_escalated |= self.attempts.is_unreported && route != Route::Execute;
+        // A request does not take the retry from a declined playbook.
+        self.declined_extent = self
+            .declined_extent
+            .filter(|_| route == Route::Ask)
+            .map(|_| extent(incident));
     }
 
     /// Appends a decision, and returns whether it must be reported.
@@ -209,14 +259,12 @@ impl Record {
         let is_new = self.is_new(decided);
         if is_new {
             self.mark_reported(decided);
-        }
-        let is_retry = self.may_retry || self.occasion.is_some();
-        (self.may_retry, self.attempts.is_unreported) = (false, false);
-        (self.occasion, self.held) = (None, None);
-        if is_retry && !is_new && self.is_repeat(decision) {
+        } else if self.occasion.is_some() {
             // A retry that changes nothing does not count against `MAX_DECISIONS`.
-            self.decisions.pop();
+            self.decisions
+                .pop_if(|d| playbook(d) == playbook(decision) && d.route == decision.route);
         }
+        (self.occasion, self.held) = (None, None);
         if self.decisions.len() == MAX_DECISIONS {
             self.decisions.remove(1);
         }

@@ -39,11 +39,7 @@ impl Scheduler {
             }
             // What remains after a run may be a second fault.
             state.is_postponed |= state.post_check.is_some();
-            if let Some(incident) = self.incident(&id) {
-                self.store.record(&incident).attempts.is_requested = false;
-                let writes = self.store.put(&incident);
-                self.save(writes);
-            }
+            self.update(&id, super::Record::end_request);
             self.effects.push(Effect::ReportRecovery(id, at));
         }
     }

@@ -1,17 +1,16 @@
 //! Measures the cause of a failing service for as long as its incident is open, and decides again
 //! when it differs. A blocker can go away without any new signal of the service that it stopped.
 
-use super::delays::{MAX_MEASURE_INTERVAL, MIN_MEASURE_INTERVAL};
+use super::delays::MIN_LOOK_INTERVAL;
+use super::phase::Phase;
 use super::transient::shows_failure;
-use super::{Effect, Scheduler, Timer};
+use super::{Effect, Scheduler};
 use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::{Digest, IncidentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// The interval is the time since the first measurement divided by this.
-const BACKOFF_DIVISOR: u32 = 60;
 /// Limit on an incident's starts after a blocker went away. More would hide a flapping dependency.
 const MAX_STARTS: u32 = 3;
 /// Limit on an incident's evaluations for other differences.
@@ -89,38 +88,11 @@ fn fingerprint(measurement: &Diagnosis) -> Option<Digest> {
         .then(|| Digest::of(text.as_bytes()))
 }
 
-/// The measurements of one incident. Either its timer or a measurement is outstanding.
-#[derive(Debug, PartialEq)]
-pub(super) struct Watch {
-    since: Instant,
-    previous: Option<Digest>,
-}
-
 impl Scheduler {
-    /// Starts measuring the incidents that show a failing service, or whose turn may change.
-    pub(super) fn start_watches(&mut self, now: Instant) {
-        let failing = self
-            .correlator
-            .open()
-            .filter(|i| shows_failure(i) || i.service.is_some() && self.store.is_waiting(&i.id));
-        let failing: Vec<IncidentId> = failing.map(|i| i.id.clone()).collect();
-        for id in failing {
-            if self.state(&id).watch.is_none() {
-                self.state(&id).watch = Some(Watch {
-                    since: now,
-                    previous: None,
-                });
-                self.schedule_measurement(now, &id);
-            }
-        }
-    }
-
-    fn schedule_measurement(&mut self, now: Instant, id: &IncidentId) {
-        if let Some(watch) = &self.state(id).watch {
-            let interval = now.saturating_duration_since(watch.since) / BACKOFF_DIVISOR;
-            let interval = interval.clamp(MIN_MEASURE_INTERVAL, MAX_MEASURE_INTERVAL);
-            self.start_timer(id, Timer::Measure, interval);
-        }
+    pub(super) fn reconsider(&mut self, id: &IncidentId, difference: Difference) -> bool {
+        self.store
+            .get_mut(id)
+            .is_some_and(|record| record.reconsider(difference))
     }
 
     /// Returns whether an incident has a decision, and neither a run nor a recovery is under way.
@@ -129,7 +101,7 @@ impl Scheduler {
             return false;
         };
         let is_running = self.store.running(id, incident.updated_at).is_some()
-            && !state.needs_approval
+            && self.store.phase(id) != Phase::Asked
             || state.is_running(now);
         let is_busy = is_running
             || state.post_check.is_some()
@@ -138,36 +110,41 @@ impl Scheduler {
         (self.store.is_decided(id) || state.deferred.is_some()) && !is_busy
     }
 
-    pub(super) fn on_measurement_due(&mut self, now: Instant, id: &IncidentId) {
+    /// Measures an incident that shows a failing service, or whose turn may change.
+    pub(super) fn measure(&mut self, now: Instant, id: &IncidentId) {
         // An evaluation makes its own measurement, but that of a recheck may be discarded.
-        let evaluation = self.states.get(id).and_then(|state| state.evaluation);
-        let is_due = self.is_waiting(now, id) && evaluation.is_none_or(|e| e.is_recheck);
+        let is_due =
+            self.is_waiting(now, id) && self.state(id).evaluation.is_none_or(|e| e.is_recheck);
         // A failed restart can tie a change to the fault, so both must see the same attempts.
         let incident = self
             .open_incident(id)
-            .filter(|_| is_due)
+            .filter(|i| {
+                is_due && (shows_failure(i) || i.service.is_some() && self.store.is_waiting(id))
+            })
             .map(|incident| self.store.attempts(id).annotate(incident));
-        match incident {
-            Some(incident) => self.effects.push(Effect::Measure(Box::new(incident))),
-            None => self.schedule_measurement(now, id),
+        if let Some((incident, look)) = incident.zip(self.state(id).look.as_mut())
+            && look.measure_at.take_if(|at| *at < now).is_some()
+        {
+            self.effects.push(Effect::Measure(Box::new(incident)));
         }
     }
 
     pub(super) fn on_measured(&mut self, now: Instant, id: &IncidentId, measurement: &Diagnosis) {
-        self.schedule_measurement(now, id);
+        if let Some(look) = &mut self.state(id).look {
+            look.measure_at = Some(now + MIN_LOOK_INTERVAL);
+        }
         if !self.is_waiting(now, id) {
             return;
         }
         self.correlator.explain(id, measurement);
         let has_turned = self.has_turn_changed(now, id, measurement);
         let current = fingerprint(measurement);
-        let watch = self.state(id).watch.as_mut();
+        let look = self.state(id).look.as_mut();
         let is_repeated =
-            watch.is_some_and(|w| std::mem::replace(&mut w.previous, current) == current);
+            look.is_some_and(|look| std::mem::replace(&mut look.measured, current) == current);
         let considered = self.store.considered(id);
         let difference = considered.and_then(|c| c.compare(measurement, is_repeated));
-        if difference.is_some_and(|difference| self.store.reconsider(id, difference)) || has_turned
-        {
+        if difference.is_some_and(|difference| self.reconsider(id, difference)) || has_turned {
             // An evaluation in progress still has the earlier attempts, and must be discarded.
             self.state(id).discarded = 0;
             self.evaluate(now, id);

@@ -10,7 +10,7 @@ mod simulation;
 use super::incident_store::MAX_INCIDENTS;
 use super::persistence::CORRELATOR_KEY;
 use super::record::MAX_DECISIONS;
-use super::{Event, RecheckState};
+use super::{Event, Outcome, RecheckState};
 use hale_model::Route::{Ask, Escalate, Execute};
 use hale_model::{IncidentId, PlaybookName};
 use proptest::prelude::*;
@@ -62,14 +62,14 @@ fn a_run_starts_at_once_and_any_other_first_decision_is_deferred() {
     let none = || probes(|_, _| {});
     let top_pending = probes(|p, _| p.is_top_candidate_pending = true);
     let contradicted = || probes(|p, _| p.is_contradicted = true);
-    let all = "2 5 15 45 120 290";
+    let all = "2 4 8 16 32 64 128";
     for (fault, route, probes, reevaluated_at, published_at) in [
         (Down, Execute, none(), "", 0),
-        (Down, Ask, none(), "2 5", 6),
-        (Down, Escalate, contradicted(), "2 5", 6),
-        (Filling, Escalate, none(), "2 5 15", 20),
-        (Deviation, Ask, none(), "2 5 15", 20),
-        (Down, Ask, top_pending, "2 5 15", 20),
+        (Down, Ask, none(), "2 4", 6),
+        (Down, Escalate, contradicted(), "2 4", 6),
+        (Filling, Escalate, none(), "2 4 8 16", 20),
+        (Deviation, Ask, none(), "2 4 8 16", 20),
+        (Down, Ask, top_pending, "2 4 8 16", 20),
         (Deviation, Escalate, none(), all, 300),
         (Logged, Ask, contradicted(), all, 300),
     ] {
@@ -105,7 +105,7 @@ fn a_recovering_incident_is_given_60_more_seconds() {
         ]
     };
     check(&after(Stop("db")), "eval@0");
-    check(&after(Until(1)), "eval@0 eval@61 ask:a@66");
+    check(&after(Until(1)), "eval@0 eval@61 eval@64 ask:a@66");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_postponed_evaluation_starts_as_soon_as_the_fault_shows_again() {
 fn a_request_waits_for_a_run_on_another_incident() {
     check_after_run(
         &[Verdict(Ask, "b"), Start("web", Down)],
-        "eval@2 eval@4 eval@7 eval@17 ask:b@22",
+        "eval@2 eval@4 eval@6 eval@10 eval@18 ask:b@22",
     );
 }
 
@@ -156,7 +156,7 @@ fn an_outage_gets_the_playbook_that_failed_for_a_lesser_fault_unless_it_has_just
         let lesser = [
             Start("db", Logged),
             Until(1),
-            Send("db", Event::Ineffective),
+            Send("db", |id| Event::Ended(id, Outcome::Ineffective)),
         ];
         let outage = [Until(second), Start("db", Check), Wait(10)];
         let log = run(&[lesser, outage].concat()).log;
@@ -179,10 +179,10 @@ fn changes_are_ignored_for_60_seconds_after_a_run_starts() {
 
 #[test]
 fn a_declined_playbook_is_retried_once_after_20_seconds() {
-    let declined = || Send("db", Event::Declined);
+    let declined = || Send("db", |id| Event::Ended(id, Outcome::Declined));
     check_after_run(
         &[declined(), Until(22), declined()],
-        "eval@1 eval@21 execute:a@21 eval@22",
+        "eval@1 eval@22 execute:a@22 eval@22",
     );
     check_after_run(&[Verdict(Execute, "b"), declined()], "eval@1 execute:b@1");
     check_after_run(
@@ -193,10 +193,13 @@ fn a_declined_playbook_is_retried_once_after_20_seconds() {
 
 #[test]
 fn after_a_failed_playbook_only_another_one_is_reported() {
-    let (gave_up, ineffective) = (Send("db", Event::GaveUp), Send("db", Event::Ineffective));
+    let (gave_up, ineffective) = (
+        Send("db", |id| Event::Ended(id, Outcome::GaveUp(None))),
+        Send("db", |id| Event::Ended(id, Outcome::Ineffective)),
+    );
     for (route, playbook, outcome, expected) in [
-        (Execute, "b", &gave_up, "eval@7 execute:b@7"),
-        (Execute, "a", &gave_up, "eval@7"),
+        (Execute, "b", &gave_up, "eval@8 execute:b@8"),
+        (Execute, "a", &gave_up, "eval@8"),
         (Execute, "b", &ineffective, "eval@1 execute:b@1"),
         (Execute, "a", &ineffective, "eval@1"),
         (Escalate, "b", &ineffective, "eval@1"),
@@ -207,7 +210,13 @@ fn after_a_failed_playbook_only_another_one_is_reported() {
 
 #[test]
 fn a_check_that_still_fails_15_seconds_after_a_success_is_reported() {
-    let after = |step| [Verdict(Escalate, "a"), Send("db", Event::Succeeded), step];
+    let after = |step| {
+        [
+            Verdict(Escalate, "a"),
+            Send("db", |id| Event::Ended(id, Outcome::Succeeded)),
+            step,
+        ]
+    };
     check_after_run(&after(Until(1)), "still-failing@16 eval@16 escalate:a@16");
     check_after_run(&after(CheckPasses(true)), "");
 }
@@ -216,7 +225,7 @@ fn a_check_that_still_fails_15_seconds_after_a_success_is_reported() {
 fn a_remediated_incident_lets_the_others_retry() {
     check_after_run(
         &[
-            Send("db", Event::Ineffective),
+            Send("db", |id| Event::Ended(id, Outcome::Ineffective)),
             Start("web", Down),
             Until(2),
             Stop("web"),
@@ -292,14 +301,14 @@ fn a_pending_probe_is_run_until_it_matches_or_an_operator_responds() {
     ];
     let refuted = probes(|p, a| p.refuted = [a].into());
     for (steps, expected) in [
-        (vec![met()], " eval@9 execute:a@9"),
-        (vec![Until(9), met()], " eval@9 eval@11 execute:a@11"),
-        (vec![refuted], " eval@9"),
+        (vec![met()], " eval@8 execute:a@8"),
+        (vec![Until(9), met()], " eval@8 eval@10 execute:a@10"),
+        (vec![refuted], " eval@8"),
         (vec![met(), Send("db", Event::Answered)], ""),
     ] {
         check(
             &[&start[..], &steps].concat(),
-            &format!("eval@0 eval@2 eval@4 eval@5 ask:a@6 eval@7{expected}"),
+            &format!("eval@0 eval@2 eval@4 ask:a@6 eval@6{expected}"),
         );
     }
 }
@@ -317,17 +326,33 @@ fn a_restart_evaluates_only_undecided_incidents_again() {
     };
     check(&restart_after(1), "eval@0 eval@2 execute:a@2");
     // The single probe run after a restart finds nothing that was pending.
-    check(&restart_after(6), "eval@0 eval@2 eval@5 ask:a@6 eval@8");
+    check(&restart_after(6), "eval@0 eval@2 eval@4 ask:a@6 eval@9");
 }
 
 #[test]
-fn records_keep_the_field_names_of_version_0_5() {
-    let simulation = run(&[Start("db", Down), Until(0)]);
-    let mut records = simulation.disk.iter();
-    let (_, bytes) = records.find(|(key, _)| *key != CORRELATOR_KEY).unwrap();
-    let text = String::from_utf8_lossy(bytes);
-    let flags = r#"],"is_declined":false,"gravity_then":0,"was_given_up":false,"is_eased":false,"spent":{"declined":[],"in_vain":[],"is_untold":false},"has_settled":false,"is_answered":false}"#;
-    assert!(text.ends_with(flags), "{text}");
+fn the_flags_of_earlier_releases_become_a_phase() {
+    use super::phase::Phase;
+    use serde_json::{Value, json};
+    for (route, flag, phase) in [
+        (Execute, "is_eased", Phase::Running),
+        (Execute, "is_declined", Phase::Watching),
+        (Execute, "was_given_up", Phase::Escalated),
+        (Ask, "has_settled", Phase::Asked),
+    ] {
+        let mut simulation = run(&[Verdict(route, "a"), Start("db", Down), Until(10)]);
+        let id = simulation.scheduler.incidents().remove(0).id;
+        let bytes = simulation.disk.get_mut(id.as_str()).unwrap();
+        let new: Value = serde_json::from_slice(bytes).unwrap();
+        let old = json!({
+            "incident": new["incident"], "decisions": new["decisions"], flag: true,
+            "spent": {"declined": [], "in_vain": [], "is_untold": false},
+        });
+        *bytes = old.to_string().into_bytes();
+        simulation.step(Restart);
+        let record = simulation.scheduler.store.get(&id).unwrap();
+        assert_eq!(record.phase, phase);
+        assert!(record.plan.is_some() && record.has_reached(&record.decisions[0]));
+    }
 }
 
 #[test]
@@ -350,13 +375,13 @@ const SERVICES: [&str; 3] = ["db", "web", "cache"];
 fn any_step() -> impl Strategy<Value = Step> {
     let service = || select(SERVICES.to_vec());
     let outcomes: Vec<fn(IncidentId) -> Event> = vec![
-        Event::Declined,
-        Event::GaveUp,
-        Event::Ineffective,
-        Event::Succeeded,
+        |id| Event::Ended(id, Outcome::Declined),
+        |id| Event::Ended(id, Outcome::GaveUp(None)),
+        |id| Event::Ended(id, Outcome::Ineffective),
+        |id| Event::Ended(id, Outcome::Succeeded),
         Event::Answered,
-        Event::Denied,
-        Event::NeedsApproval,
+        |id| Event::Ended(id, Outcome::Denied),
+        |id| Event::Ended(id, Outcome::NeedsApproval),
         remeasure::withheld,
     ];
     let faults = select(vec![Down, Deviation, Filling, Logged, Check]);

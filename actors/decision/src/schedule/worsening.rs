@@ -29,7 +29,7 @@ impl Record {
 
     /// Allows one more decision if all are used, and returns whether they were.
     fn extend(&mut self) -> bool {
-        let is_spent = self.decisions.len() >= MAX_DECISIONS && self.run().is_none();
+        let is_spent = self.decisions.len() >= MAX_DECISIONS && self.ran_at.is_none();
         if is_spent {
             self.occasion.get_or_insert(Occasion::Retry);
         }
@@ -67,7 +67,8 @@ impl Scheduler {
         }
         let state = self.state(id);
         (state.post_check, state.started_at) = (None, None);
-        (state.failures, state.withheld_retries) = (0, 0);
+        state.failures = 0;
+        self.look_soon(now, id).retries = 0;
         let writes = self.store.put(&incident);
         self.save(writes);
         true

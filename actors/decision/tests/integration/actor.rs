@@ -13,6 +13,7 @@ use hale_decision::catalogue::Entry;
 use hale_decision::confidence::Policy;
 use hale_decision::incident::{Change, Settings};
 use hale_decision::schedule::Why;
+use hale_decision::schedule::{self, Outcome};
 use hale_model::diagnosis::Diagnosis;
 use hale_model::ledger::History;
 use hale_model::port::port;
@@ -224,6 +225,10 @@ fn add_series(anomalies: &mut Vec<Anomaly>, metric: &str) {
     anomalies.push(another);
 }
 
+fn ended(id: IncidentId, outcome: Outcome) -> Message {
+    Message::Event(schedule::Event::Ended(id, outcome))
+}
+
 #[tokio::test(start_paused = true)]
 async fn signals_become_one_decision_that_can_be_queried() {
     let mut node = start(Setup::default()).await;
@@ -241,7 +246,8 @@ async fn signals_become_one_decision_that_can_be_queried() {
     assert!(why.narrative.contains("too many clients already"));
     assert!(why.decisions.last().unwrap().gates.iter().all(|g| g.passed));
 
-    node.send(Message::Verified(id.clone())).await;
+    node.send(Message::Event(schedule::Event::Verified(id.clone())))
+        .await;
     node.cycles(4..10, &[], &[]).await;
     let ended = loop {
         if let Change::Resolved(incident) = node.changed.try_recv().unwrap() {
@@ -256,7 +262,7 @@ async fn signals_become_one_decision_that_can_be_queried() {
 async fn a_declined_playbook_is_chosen_again_when_the_incident_grows() {
     let mut node = start(Setup::default()).await;
     let id = node.exhaust_pool().await;
-    node.send(Message::Declined(id.clone())).await;
+    node.send(ended(id.clone(), Outcome::Declined)).await;
     let decisions = node.why(&id).await.decisions;
     assert_eq!(decisions[1].chosen().unwrap().playbook.as_str(), POOL_RESET);
     node.expect_nothing();
@@ -271,10 +277,10 @@ async fn a_declined_playbook_is_chosen_again_when_the_incident_grows() {
 async fn a_declined_playbook_is_retried_after_20_seconds() {
     let mut node = start(Setup::default()).await;
     let id = node.exhaust_pool().await;
-    node.send(Message::Declined(id)).await;
+    node.send(ended(id, Outcome::Declined)).await;
     advance(19).await;
     node.expect_nothing();
-    advance(2).await;
+    advance(4).await;
     node.expect_run(POOL_RESET);
 }
 
@@ -288,8 +294,9 @@ async fn a_declined_playbook_is_chosen_again_after_another_incident_is_fixed() {
     all_events.extend(events.clone());
     node.cycles(2..4, &all_anomalies, &all_events).await;
     let other = node.expect_run("service_restart");
-    node.send(Message::Declined(id.clone())).await;
-    node.send(Message::Verified(other)).await;
+    node.send(ended(id.clone(), Outcome::Declined)).await;
+    node.send(Message::Event(schedule::Event::Verified(other)))
+        .await;
     node.expect_nothing();
 
     // By now the other service's events have left the correlation window.
@@ -301,8 +308,8 @@ async fn a_declined_playbook_is_chosen_again_after_another_incident_is_fixed() {
 async fn a_playbook_that_gave_up_causes_an_evaluation_but_no_second_run() {
     let mut node = start(Setup::default()).await;
     let id = node.exhaust_pool().await;
-    node.send(Message::GaveUp(id.clone())).await;
-    advance(7).await;
+    node.send(ended(id.clone(), Outcome::GaveUp(None))).await;
+    advance(9).await;
     assert_eq!(node.why(&id).await.decisions.len(), 2);
     node.expect_nothing();
 }
@@ -326,7 +333,7 @@ async fn a_fallback_runs_only_if_a_probe_supports_it_and_nothing_runs_twice() {
         node.cycles(0..2, &anomalies, &events).await;
         for (earlier_runs, playbook) in matching.iter().enumerate() {
             let id = node.expect_run(playbook);
-            node.send(Message::Ineffective(id.clone())).await;
+            node.send(ended(id.clone(), Outcome::Ineffective)).await;
             assert_eq!(node.why(&id).await.decisions.len(), earlier_runs + 2);
         }
         node.expect_nothing();
@@ -345,7 +352,7 @@ async fn a_check_that_still_fails_after_a_success_is_reported_once() {
     node.observe(cycle(0, anomalies.clone(), events)).await;
     node.observe(failing(1)).await;
     let id = node.expect_run("service_restart");
-    node.send(Message::Succeeded(id.clone())).await;
+    node.send(ended(id.clone(), Outcome::Succeeded)).await;
     for second in 2..8 {
         node.observe(failing(second)).await;
     }
@@ -387,7 +394,7 @@ async fn a_playbook_waits_for_its_run_on_another_incident_of_the_host() {
     node.expect_nothing();
     assert_eq!(call!(node.actor, Message::ListIncidents).unwrap().len(), 2);
 
-    node.send(Message::Ineffective(first.clone())).await;
+    node.send(ended(first.clone(), Outcome::Ineffective)).await;
     advance(10).await;
     assert_ne!(node.expect_run("disk_log_cleanup"), first);
 }

@@ -179,17 +179,8 @@ fn verdict(json: &str, ranker: &Arc<Ranker>) -> Verdict {
 }
 
 #[test]
-fn a_restart_or_restore_depends_on_neither_the_name_nor_an_unrelated_line() {
+fn a_decision_depends_on_neither_the_name_nor_an_unrelated_line() {
     let (ranker, mut differing, mut count) = (ranker(&[]), vec![], 0);
-    let is_general = |name: &str| {
-        [
-            "service_restart",
-            "config_restore",
-            "definition_restore",
-            "release_restore",
-        ]
-        .contains(&name)
-    };
     // The general restarts have the same effect.
     let effect = |verdict: Verdict| {
         let is_general_restart = |e: &Entry| {
@@ -202,28 +193,27 @@ fn a_restart_or_restore_depends_on_neither_the_name_nor_an_unrelated_line() {
         }
     };
     for (case, json) in recordings() {
-        let is_measured = !["", "None", "Starting", "Stopped"]
-            .contains(&json["verdict"]["cause"].as_str().unwrap());
-        if json["incident"]["service"] != "shop"
-            || !is_measured
-            || !json["verdict"]["playbook"].as_str().is_some_and(is_general)
-        {
+        let Some(service) = json["incident"]["service"].as_str() else {
             continue;
-        }
+        };
+        // A product's name selects its playbooks, and these words are part of the recordings' format.
+        let is_renamable = hale_model::products::of_service(service).is_none()
+            && !["ledger", "report", "service"].contains(&service);
+        let own = regex::Regex::new(&format!(r"\b{}\b", regex::escape(service))).unwrap();
         let text = json.to_string();
         let renamed = ["quotations", "maintenance-portal", "redis-dashboard"]
-            .map(|name| (name, text.replace("shop", name)));
+            .map(|name| (name, own.replace_all(&text, name).into_owned()));
         let noisy = ["order 17 has an incomplete address", "client 12 rejected: 401 Unauthorized"].map(|line| {
             let mut json = json.clone();
             let event = serde_json::json!({
-                "at": json["incident"]["opened_at"], "source": "log", "service": "shop", "level": "error",
+                "at": json["incident"]["opened_at"], "source": "log", "service": service, "level": "error",
                 "template": line, "message": line, "count": 1, "origin": "shop.log",
             });
             json["incident"]["events"].as_array_mut().unwrap().push(event);
             (line, json.to_string())
         });
         let expected = effect(verdict(&text, &ranker));
-        for (variant, text) in renamed.into_iter().chain(noisy) {
+        for (variant, text) in renamed.into_iter().filter(|_| is_renamable).chain(noisy) {
             let found = effect(verdict(&text, &ranker));
             differing.extend(
                 (found != expected)

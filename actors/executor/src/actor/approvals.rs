@@ -284,6 +284,7 @@ pub(super) fn build_request(
         plan,
         given,
         is_renewal: renewal.is_some(),
+        hazards,
     }))
 }
 

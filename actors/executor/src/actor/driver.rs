@@ -28,6 +28,9 @@ const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// release the reserved space and reopen the store.
 const MAX_JOURNAL_ATTEMPTS: u32 = 40;
 
+/// After this long with the guards and without a lease, a run lets others go first.
+const YIELD_DELAY: Duration = Duration::from_secs(1);
+
 /// A new run, or one that was recovered from the journal.
 pub(super) enum Start {
     Fresh(Box<Setup>),
@@ -53,6 +56,14 @@ impl Handle {
     pub(super) async fn notify(&self, event: Event) {
         // The channel is closed once the run has ended.
         let _ = self.events.send(event).await;
+    }
+
+    /// Returns whether the run waits for the host, and so needs neither its scope nor a slot.
+    pub(super) fn yields(&self) -> bool {
+        let status = lock(&self.status);
+        status.fence.is_none()
+            && status.doing == crate::run::AWAITS_GUARDS
+            && wall().since(status.started_at) >= YIELD_DELAY
     }
 
     pub(super) fn status(&self) -> Running {
@@ -245,7 +256,14 @@ impl Driver {
                     }
                 });
             }
-            Effect::Guard(guard) => self.guard(*guard),
+            Effect::Guard(guard) => {
+                if self.run.running().fence.is_none() {
+                    (self.shared.ports.started)(self.run.intent().plan.incident.clone()).await;
+                    self.executor
+                        .send_after(YIELD_DELAY * 2, || Message::StartWaiting);
+                }
+                self.guard(*guard);
+            }
             Effect::Perform(perform) => {
                 self.announce(&perform).await;
                 self.perform(*perform);

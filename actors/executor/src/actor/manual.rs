@@ -301,6 +301,7 @@ async fn synthetic_incident(shared: &Shared, manual: &Manual, playbook: &Playboo
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(playbook.name.as_str().as_bytes()),

@@ -5,9 +5,10 @@ use super::shared::Shared;
 use crate::actions::Stop;
 use crate::actions::targets::{ANY_MATCH, NewMatches, Resolved, Rules, item_count, selects};
 use crate::guards::is_start_hazard;
+use crate::journal::Asked;
 use crate::review;
 use crate::run::Setup;
-use hale_model::ledger::{Approval, Scope};
+use hale_model::ledger::Scope;
 use hale_model::review::Review;
 use hale_model::targets::{RuleKind, TargetRule, Targets};
 use hale_model::{Gate, Plan};
@@ -56,8 +57,10 @@ pub(super) struct Proposal {
     /// Its plan has the targets. Its environment has no results, so it is ready to run.
     pub(super) setup: Setup,
     pub(super) review: Review,
-    /// How the review's failing check would end a run, if it certainly would.
+    /// How the review's failing check would end a run, unless its result is in doubt.
     pub(super) refusal: Option<FailAction>,
+    /// It has changes, and each is skipped or selects no file or process.
+    pub(super) is_empty: bool,
     /// The environment with the results of the checks.
     pub(super) env: Env,
     /// Why a start that the plan contains may cost data.
@@ -88,6 +91,7 @@ impl Proposal {
         } = rehearsal;
         let earlier = earlier.filter(|plan| plan.playbook_digest == playbook.digest);
         let (mut targets, mut due) = (Targets::new(), vec![]);
+        let mut idle = 0;
         let (_running, stop) = Stop::channel();
         for step in flow::changes(playbook) {
             let known = earlier.and_then(|plan| plan.targets.as_ref()?.get(&step.name));
@@ -105,6 +109,12 @@ impl Proposal {
                     .or_insert(TargetRule { kind, limit });
             }
             bound.rules = rules;
+            let selects_nothing = selects(step)
+                && bound.paths.is_empty()
+                && bound.file_set.is_none()
+                && bound.processes.is_empty()
+                && bound.rules.is_empty();
+            idle += usize::from(selects_nothing || review::is_skipped(playbook, step, &env));
             targets.insert(step.name.clone(), bound);
             if !review::is_skipped(playbook, step, &env) {
                 due.push((step.name.clone(), resolved));
@@ -116,6 +126,7 @@ impl Proposal {
         let guards = shared.guards(&setup.intent, playbook, &env, stop);
         let hazards = guards.foreseen_start_hazards().await;
         Self {
+            is_empty: idle > 0 && idle == flow::changes(playbook).count(),
             hazards,
             setup,
             review,
@@ -141,9 +152,8 @@ impl Proposal {
     }
 
     /// Returns whether a start has a hazard that a request did not name.
-    pub(super) fn has_hazard_beyond(&self, request: &Approval) -> bool {
-        let is_new =
-            |gate: &Gate| is_start_hazard(gate) && !request.rationale.contains(&gate.value);
+    pub(super) fn has_hazard_beyond(&self, request: &Asked) -> bool {
+        let is_new = |gate: &Gate| is_start_hazard(gate) && !request.hazards.contains(gate);
         self.hazards.iter().any(is_new)
     }
 

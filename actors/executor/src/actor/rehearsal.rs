@@ -23,7 +23,7 @@ pub(super) struct Rehearsal<'a> {
     pub(super) env: Env,
     /// The first check that would end a run, with its reason.
     pub(super) failure: Option<String>,
-    /// How that check would end it, unless it only timed out or a run would wait for it.
+    /// How that check would end it, unless it only timed out or may lack an earlier result.
     pub(super) refusal: Option<FailAction>,
     /// The read-only steps that fail until an earlier step has made its change.
     pub(super) premature: Vec<&'a Step>,
@@ -145,7 +145,7 @@ impl<'a> Rehearsal<'a> {
                     line if !has_passed(&line) && check.retries > 0 => {
                         self.perform_with_retries(check, deadline).await;
                     }
-                    line => self.record_failure(check, &line, true),
+                    line => self.record_failure(check, &line),
                 }
             }
         }
@@ -163,14 +163,14 @@ impl<'a> Rehearsal<'a> {
             };
             let has_time = Instant::now() + delay < deadline;
             if has_passed(&line) || !may_retry || !has_time || self.failure.is_some() {
-                return self.record_failure(check, &line, !may_retry);
+                return self.record_failure(check, &line);
             }
             sleep(delay).await;
         }
     }
 
     /// Keeps the first failure, since those after it usually follow from it.
-    fn record_failure(&mut self, check: &Step, line: &LogLine, is_last_attempt: bool) {
+    fn record_failure(&mut self, check: &Step, line: &LogLine) {
         if !has_passed(line) && check.fail_action != FailAction::Warn && self.failure.is_none() {
             let is_expression =
                 check.expect.is_some() || matches!(check.action, Action::Condition(_));
@@ -180,9 +180,7 @@ impl<'a> Rehearsal<'a> {
                 _ => &line.message,
             };
             self.failure = Some(format!("{}: {why}", check.name));
-            let is_final = is_last_attempt
-                && line.status == StepStatus::Failed
-                && check.fail_action != FailAction::Wait;
+            let is_final = line.status == StepStatus::Failed;
             self.refusal = (is_final && !self.has_skipped).then_some(check.fail_action);
         }
     }

@@ -131,7 +131,7 @@ async fn examine(
 
 /// Describes what an approved request does not cover.
 fn change_since(request: &Asked, now: &Proposal) -> Option<String> {
-    if now.has_hazard_beyond(&request.approval) {
+    if now.has_hazard_beyond(request) {
         return Some("a start now has a risk that the request did not name".into());
     }
     let (approved, plan) = (&request.plan, &now.setup.intent.plan);

@@ -192,7 +192,7 @@ impl State {
                     && Review::of(&request.approval).failing_check.is_none()
             }
         };
-        let is_covered = is_covered && !proposal.has_hazard_beyond(&request.approval);
+        let is_covered = is_covered && !proposal.has_hazard_beyond(request);
         is_current && is_covered || request.approval.state == ApprovalState::Approved
     }
 
@@ -214,7 +214,9 @@ impl State {
         let mut runs = self.running.values().filter(|r| r.incident == incident.id);
         if self.deferred.is_some()
             || runs.any(|run| {
-                run.status().fence.is_some() || run.status().doing == crate::run::AWAITS_TURN
+                run.status().fence.is_some()
+                    || run.yields()
+                    || run.status().doing == crate::run::AWAITS_TURN
             })
             || self.request_of(&incident.id).is_some()
         {
@@ -356,6 +358,9 @@ async fn objection_to(
         if let Some(why) = guards.foreseen_overload().await {
             return Some((why, true));
         }
+    }
+    if proposal.review.failing_check.is_none() && proposal.is_empty {
+        return Some(("it has nothing to act on".into(), false));
     }
     let (action, check) = proposal
         .refusal

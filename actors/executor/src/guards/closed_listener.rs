@@ -12,10 +12,10 @@ use tokio::time::{Instant, sleep};
 
 /// The setting for the time after which a service with a closed port counts as hung.
 pub const REOPEN_TIMEOUT: &str = "reopen_timeout";
-/// The limit of that setting. The run holds its lease while it waits.
+/// The limit of that setting.
 pub const MAX_REOPEN_TIMEOUT: Duration = Duration::from_secs(300);
 /// Without the setting, approval is requested after this delay, so that a reload notifies no
-/// operator. It is half of the time that the host's other runs wait for this one.
+/// operator.
 const REQUEST_DELAY: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -73,10 +73,7 @@ impl Guards<'_> {
         let unit = subject.unit.as_deref().unwrap_or_default();
         loop {
             let (why, is_final) = match work::scan("the host's processes", installation).await? {
-                Some(line) => {
-                    let line = crate::plan::cut(&line, 200);
-                    (format!("a package manager is running: {line}"), false)
-                }
+                Some(line) => (installing(&line), false),
                 None => match operator_activity::on_unit(unit, &self.stop).await? {
                     Some(found) => (found.message, found.must_escalate),
                     None => return Ok(None),
@@ -105,6 +102,25 @@ impl Guards<'_> {
             None => Answer::Clear,
         }
     }
+}
+
+/// Waits for a package manager. The examination before the first change reports a failed read.
+pub(super) async fn await_packages() -> Result<(), Verdict> {
+    let deadline = Instant::now() + MAX_WAIT;
+    while let Ok(Some(line)) = work::scan("the host's processes", packages::installer).await {
+        if Instant::now() >= deadline {
+            return Err(Verdict::Refused(installing(&line)));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+fn installing(command: &str) -> String {
+    format!(
+        "a package manager is running: {}",
+        crate::plan::cut(command, 200)
+    )
 }
 
 /// A container gets a new network at each start, and those that share it stay in the old one.

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 /// How long the guards may take. Their own limits are shorter.
 pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(600);
+/// After a longer wait for the lease, another run may have changed what the guards saw.
+const MAX_ADMISSION_AGE: Duration = Duration::from_secs(1);
 
 impl Run {
     /// Returns the point at which the guards must be asked before this step, if any. A rollback is
@@ -48,7 +50,7 @@ impl Run {
     pub(super) fn guarded(&mut self, answered: u64, verdict: Verdict) {
         let State::Guarding {
             ticket,
-            mut cursor,
+            cursor,
             point,
             since,
         } = self.state
@@ -60,6 +62,29 @@ impl Run {
         }
         // Waiting for a guard does not count towards the playbook's `max_duration`.
         self.began += self.now.saturating_sub(since);
+        if self.lease.fence().is_none() && verdict != Verdict::Recovered {
+            // Also an objection is recorded under a lease, so that it has a signed intent.
+            self.admission = Some((self.now, verdict));
+            self.state = State::Leasing { since: self.now };
+            return self.lease.acquire(self.now);
+        }
+        self.follow(cursor, point, verdict);
+    }
+
+    /// Continues after the first grant. The guards are asked unless they have just answered.
+    pub(super) fn admit(&mut self) {
+        let first = self.start_of(Phase::PreChecks, 0);
+        match self.admission.take() {
+            Some((at, verdict)) if self.now < at + MAX_ADMISSION_AGE => {
+                if !self.is_halted(first) {
+                    self.follow(first, Point::Admission, verdict);
+                }
+            }
+            _ => self.guard(first, Point::Admission),
+        }
+    }
+
+    fn follow(&mut self, mut cursor: Cursor, point: Point, verdict: Verdict) {
         if point == Point::Admission && self.predecessor.is_some() {
             // A rollback needs no approval. The interrupted change may be what closed a port.
             return self.take_over(match verdict {

@@ -49,7 +49,7 @@ impl Run {
             State::Leasing { .. } => {
                 self.publish(Stage::Leased, text, detail);
                 self.began = self.now;
-                self.guard(self.start_of(Phase::PreChecks, 0), Point::Admission);
+                self.admit();
             }
             State::Reacquiring {
                 cursor, in_flight, ..

@@ -147,7 +147,7 @@ pub struct Guard {
 /// A position at which a run evaluates the guards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
-    /// Before the first check.
+    /// Before the first check. An unattended run waits here without a lease.
     Admission,
     /// Before this step, the first that may change the host. All later steps are examined as well.
     FirstChange(usize),

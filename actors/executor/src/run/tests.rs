@@ -489,6 +489,14 @@ fn temporary_refusals_are_retried() {
         run.on(t, samples::OPENED, Event::Begin);
         let result = Ok(());
         run.on(t, samples::OPENED, Event::Journaled { seq: 0, result });
+        run.on(
+            t,
+            samples::OPENED,
+            Event::Guarded {
+                ticket: 1,
+                verdict: super::Verdict::Clear,
+            },
+        );
         let answer = Ok(Answer::Refused(refusal));
         run.on(t, samples::OPENED, Event::Leased { ask: 1, answer });
         assert!(!run.is_over());
@@ -509,7 +517,11 @@ fn a_permanent_refusal_escalates_with_the_ledgers_reason() {
         result: Ok(()),
     };
     send(Event::Begin);
-    let effects = send(journaled(0));
+    send(journaled(0));
+    let effects = send(Event::Guarded {
+        ticket: 1,
+        verdict: super::Verdict::Clear,
+    });
     assert!(matches!(effects[..], [Effect::Acquire { ask: 1 }]));
     let answer = Ok(Answer::Refused(Refusal::BadSignature));
     let effects = send(Event::Leased { ask: 1, answer });

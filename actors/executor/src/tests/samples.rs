@@ -54,6 +54,7 @@ pub(crate) fn incident() -> Incident {
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(b"disk"),

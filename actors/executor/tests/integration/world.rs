@@ -402,6 +402,7 @@ pub(crate) fn incident(n: u32) -> Incident {
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![],
         signature: Digest::of(b"shop"),
@@ -432,6 +433,7 @@ pub(crate) fn decision(incident: &Incident, route: Route, playbook: &str) -> Dec
         gates: vec![],
         read_by: "a glance at its words".into(),
         guard_gates: vec![],
+        grounds: None,
         remarks: vec![],
         took_us: 5,
     }

@@ -1,7 +1,7 @@
 //! The parts of a briefing that describe the fault: its headline, symptoms, cause and changes.
 
 use super::{Activity, Briefing, NextStep, quotes, repeats};
-use crate::analysis::{MAY_HANG, OVERLOADED, STOPPED};
+use crate::analysis::{MAY_HANG, OVERLOADED};
 use crate::human::clock;
 use crate::{Analysis, HostName, Incident, ServiceName, Symptom, SymptomKind, Timestamp, Urgency};
 use std::cmp::Reverse;
@@ -50,7 +50,7 @@ fn statement(incident: &Incident) -> &str {
 /// comes later, or never if the unit is not enabled.
 fn stopped(incident: &Incident) -> Option<&ServiceName> {
     let is_check = |s: &Symptom| s.kind == SymptomKind::Check && s.text == statement(incident);
-    let is_stopped = incident.cause.as_ref()?.starts_with(STOPPED);
+    let is_stopped = incident.cause_kind == Some(crate::cause::Kind::Stopped);
     (incident.service.as_ref()).filter(|_| is_stopped && incident.symptoms.iter().any(is_check))
 }
 
@@ -132,11 +132,8 @@ pub(super) fn affects(incident: &Incident, rest: &Briefing, is_current: bool) ->
 }
 
 pub(super) fn cause(analysis: &Analysis, withdrawal: Option<&str>, action: &str) -> Vec<String> {
-    // A guard observes the service for longer, and knows who stopped it and when.
-    let is_superseded = |cause: &str| {
-        action.contains(OVERLOADED) && cause.contains(MAY_HANG)
-            || withdrawal.is_some() && cause.starts_with(STOPPED)
-    };
+    // A guard observes the service for longer.
+    let is_superseded = |cause: &str| action.contains(OVERLOADED) && cause.contains(MAY_HANG);
     let cause = analysis.cause.as_deref().filter(|c| !is_superseded(c));
     let error = analysis
         .changes

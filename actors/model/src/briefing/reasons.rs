@@ -5,17 +5,7 @@ use crate::{Decision, Gate, Route};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// In the value of the gate `level`: the playbook limits itself.
-pub const LEVEL_BY_PLAYBOOK: &str = "set by the playbook's `max_route`";
-/// In the value of the gate `level`: a rule limits the playbook.
-pub const LEVEL_BY_RULE: &str = "set in `[[decision.rules]]`";
-/// In the value of the gate `level`: the node asks for every run.
-pub const LEVEL_BY_ASK_MODE: &str = "the node is in `ask` mode";
-/// In the value of the gate `level`: the node asks for changes.
-pub const LEVEL_BY_SAFE_MODE: &str = "a change in `safe` mode";
-/// In the value of the gate `level`: a general restart stands in for a product's experimental one.
-pub const LEVEL_BY_PRODUCT: &str = "a general restart lacks this product's own safety checks";
-/// The warning about an experimental playbook. It is also in the value of the gate `level`.
+/// The warning about an experimental playbook.
 pub const NEVER_TESTED: &str = "the playbook is experimental and was never tested";
 
 pub(super) const NO_FIX: &str = "it knows no fix that applies";
@@ -90,6 +80,9 @@ pub fn relapse(playbook: &str) -> String {
 }
 
 fn clause(gate: &Gate, decision: &Decision) -> String {
+    if let Some(reason) = gate.objection.as_ref().and_then(|o| o.reason.clone()) {
+        return reason;
+    }
     let text = match gate.name.as_str() {
         "confidence_to_execute" | "evidence" | "nearest" | "runner_up" | "person" => UNSURE,
         "library" | "not_when" | "direction" => NO_FIX,
@@ -99,7 +92,6 @@ fn clause(gate: &Gate, decision: &Decision) -> String {
         "known_long_enough" => "it is still learning what is normal on this host",
         "idempotent" => "the fix is not safe to run twice",
         "root_cause" => return format!("the fault keeps returning ({})", gate.value),
-        "level" => return level(gate, decision),
         LAST_RESORT_GATE => "it knows no fix for the cause, and offers a restart as a last resort",
         MAINTENANCE_GATE => return format!("maintenance {} is active", gate.value),
         // The values of the guards and of the remaining gates are sentences.
@@ -113,22 +105,5 @@ fn diagnosis(decision: &Decision) -> String {
     match findings.find(|finding| finding.is_unmet_requirement()) {
         Some(unmet) => format!("the fix cannot run on this host: {}", unmet.saw),
         None => "its checks of the host did not confirm the cause".into(),
-    }
-}
-
-fn level(gate: &Gate, decision: &Decision) -> String {
-    let name = decision.chosen().map_or("the fix", |m| m.playbook.as_str());
-    let is = |cause| gate.value.contains(cause);
-    match decision.route {
-        Route::Escalate if is(LEVEL_BY_PLAYBOOK) => {
-            format!("this kind of fault needs a person (see `hale playbook show {name}`)")
-        }
-        _ if is(NEVER_TESTED) => NEVER_TESTED.into(),
-        _ if is(LEVEL_BY_PRODUCT) => LEVEL_BY_PRODUCT.into(),
-        _ if is(LEVEL_BY_PLAYBOOK) => "this fix never runs unattended".into(),
-        _ if is(LEVEL_BY_RULE) => format!("a rule in the configuration restricts {name}"),
-        _ if is(LEVEL_BY_ASK_MODE) => LEVEL_BY_ASK_MODE.into(),
-        _ if is(LEVEL_BY_SAFE_MODE) => "this is not a routine fix".into(),
-        _ => format!("{name} is not trusted to run unattended here"),
     }
 }

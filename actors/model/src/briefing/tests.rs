@@ -1,7 +1,7 @@
 //! What a person reads about typical and extreme incidents.
 
 use super::*;
-use crate::analysis::STOPPED;
+use crate::cause::Kind;
 use crate::review::ReviewStep;
 use crate::{
     Confidence, Decision, Digest, OutcomeStatus, Symptom, SymptomKind, Timestamp, Urgency,
@@ -72,7 +72,8 @@ fn a_deliberate_stop_gives_the_fault_the_cause_the_reason_and_the_command() {
         (SymptomKind::Down, "shop is stopped"),
         (SymptomKind::Check, "port 81 refuses"),
     ]);
-    incident.cause = Some(STOPPED.into());
+    incident.cause = Some(Kind::Stopped.description().into());
+    incident.cause_kind = Some(Kind::Stopped);
     let start = json!({"type": "systemd_unit", "operation": "start", "unit": "shop.service"});
     let review = Review {
         steps: vec![ReviewStep::new("start", &start, None)],
@@ -112,7 +113,8 @@ fn an_outage_is_not_dated_from_the_warning_that_it_joined() {
 #[test]
 fn a_stop_is_the_headline_of_the_check_that_it_fails() {
     let mut incident = incident(&[(SymptomKind::Check, "port 81 refuses")]);
-    incident.cause = Some(STOPPED.into());
+    incident.cause = Some(Kind::Stopped.description().into());
+    incident.cause_kind = Some(Kind::Stopped);
     let briefing = Briefing::of(&incident, &Activity::Diagnosing);
     assert_eq!(briefing.headline, "shop on web-1 is stopped");
     assert_eq!(briefing.affects, ["port 81 refuses (since 00:01:00 UTC)"]);
@@ -138,7 +140,7 @@ fn reasons_have_no_scores_and_never_name_a_poor_match() {
         text("ask", &doubts),
         "it is not sure that this is the right fix"
     );
-    let rule = ("level", reasons::LEVEL_BY_RULE);
+    let rule = ("level", "a rule in the configuration restricts restart");
     assert_eq!(
         text("escalate", &[doubts[0], rule]),
         "a rule in the configuration restricts restart"

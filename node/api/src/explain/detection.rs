@@ -61,6 +61,7 @@ pub fn seen_at(view: &SeriesView, at: Timestamp) -> Option<Seen> {
     let late_s = away(point.at) / 1000;
     let step_s = view.step_seconds.max(1.0);
     let gate = |name: &str, passed, value: String, needed: String, flip: String| Gate {
+        objection: None,
         name: name.into(),
         passed,
         value,

@@ -107,6 +107,7 @@ pub(crate) fn incident() -> Incident {
         symptoms: vec![],
         root: None,
         dependency_recovered_at: None,
+        cause_kind: None,
         urgency: hale_model::Urgency::None,
         top_consumers: vec![Consumer {
             resource: "disk".into(),
@@ -150,6 +151,7 @@ pub(crate) fn decision() -> Decision {
         route: Route::Execute,
         rationale: "it fits".into(),
         gates: vec![Gate {
+            objection: None,
             name: "confidence".into(),
             passed: true,
             value: "0.96".into(),
@@ -158,6 +160,7 @@ pub(crate) fn decision() -> Decision {
         }],
         read_by: "first-stage ranker".into(),
         guard_gates: vec![],
+        grounds: None,
         remarks: vec![],
         took_us: 900,
     }

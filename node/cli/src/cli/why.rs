@@ -3,6 +3,7 @@
 
 mod alert;
 mod briefing;
+mod policy;
 mod sections;
 #[cfg(test)]
 mod tests;
@@ -29,8 +30,9 @@ Examples:
 The first lines say what is broken, why, what changed, what Hale did and what to do. The diffs,
 further evidence and the timeline follow.
 
---verbose adds the series, the facts that probes read, the candidate playbooks with their scores,
-the gates and all steps. A gate is a condition for running a playbook without approval.")]
+--verbose goes through the 7 steps of the decision policy. It also adds the series, the facts that
+probes read, the candidate playbooks with their scores, the gates and all steps of a run. A gate is
+a condition for running a playbook without approval.")]
 pub(crate) struct WhyArgs {
     /// Incident ID from `hale incidents`, or alert ID from `hale alerts`
     #[arg(value_name = "ID")]

@@ -168,8 +168,9 @@ impl NodeState {
             .approval
             .as_ref()
             .and_then(|a| a.review.reasons.withdrawal.as_deref());
-        view.briefing
-            .get_or_insert_with(|| Briefing::of(&view.incident, &activity).with_withdrawal(act));
+        view.briefing.get_or_insert_with(|| {
+            Briefing::of(&view.incident, &activity).with_withdrawal(&view.incident, act)
+        });
         Ok(view)
     }
 

@@ -9,9 +9,7 @@ use hale_consensus::ledger::RULES_WITH_LEVELS;
 use hale_decision::autonomy::{self, Autonomy, Level, Origin, Place, Rule};
 use hale_decision::confidence::Policy;
 use hale_executor::guards::Permit;
-use hale_model::briefing::reasons::{
-    LEVEL_BY_ASK_MODE, LEVEL_BY_PRODUCT, LEVEL_BY_RULE, LEVEL_BY_SAFE_MODE,
-};
+use hale_model::briefing::reasons::NEVER_TESTED;
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
@@ -52,18 +50,23 @@ impl Levels<'_> {
     pub fn of(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> (Level, Policy) {
         let decision = &self.config.decision;
         let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
-        let (level, why) = match ruled.level {
-            Some(level) => (level, LEVEL_BY_RULE.to_owned()),
+        let asks = |why: &str| (Level::Ask, why.to_owned(), why.to_owned());
+        let configured = match ruled.level {
+            Some(level) => (
+                level,
+                "set in `[[decision.rules]]`".into(),
+                format!("a rule in the configuration restricts {playbook}"),
+            ),
             None => match self.within_safe_mode(playbook, service) {
-                (Level::Auto, _) if self.stands_in(playbook, service) => {
-                    (Level::Ask, LEVEL_BY_PRODUCT.into())
+                (Level::Auto, ..) if self.stands_in(playbook, service) => {
+                    asks("a general restart lacks this product's own safety checks")
                 }
                 earned => earned,
             },
         };
-        let (level, why) = match decision.mode() {
-            NodeMode::Ask if level > Level::Ask => (Level::Ask, LEVEL_BY_ASK_MODE.into()),
-            _ => (level, why),
+        let (level, why, restriction) = match decision.mode() {
+            NodeMode::Ask if configured.0 > Level::Ask => asks("the node is in `ask` mode"),
+            _ => configured,
         };
         let execute = ruled.execute_at.unwrap_or(decision.execute_at);
         let frozen = self.ledger.frozen();
@@ -72,6 +75,7 @@ impl Levels<'_> {
             ask: ruled.ask_at.unwrap_or(decision.ask_at).min(execute),
             max_route: level.max_route(),
             level: format!("{}, {why}", level.as_str()),
+            restriction: Some(restriction),
             root_cause_after: decision.autonomy.root_cause_after,
             learn_first_seconds: decision.learn_first.0.as_secs(),
             frozen: frozen.map(|f| format!("{}, by {}", f.reason, f.by)),
@@ -134,26 +138,34 @@ impl Levels<'_> {
     }
 
     /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the
-    /// service.
+    /// service. Returns the level, its source, and that source in plain words.
     fn within_safe_mode(
         &self,
         playbook: &PlaybookName,
         service: Option<&ServiceName>,
-    ) -> (Level, String) {
+    ) -> (Level, String, String) {
         let (level, why) = self.effective(playbook, service);
         if level < Level::Auto
             || self.config.decision.mode() == NodeMode::Auto
             || !self.is_change(playbook)
             || self.is_allowed_revert(playbook, service)
         {
-            return (level, why);
+            let plain = match self.library.get(playbook).map(|k| k.origin()) {
+                Some(Origin::Experimental) => NEVER_TESTED.into(),
+                _ => format!("{playbook} is not trusted to run unattended here"),
+            };
+            return (level, why, plain);
         }
         let from_ask = Autonomy {
             new: Level::Ask,
             ..self.config.decision.autonomy
         };
         let (level, why) = autonomy::level(&from_ask, Origin::Own, self.history(playbook, service));
-        (level, format!("{LEVEL_BY_SAFE_MODE}, {why}"))
+        (
+            level,
+            format!("a change in `safe` mode, {why}"),
+            "this is not a routine fix".into(),
+        )
     }
 
     /// Returns the promotions and demotions that a playbook's history justifies but that are not

@@ -173,6 +173,7 @@ mod tests {
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,
+            cause_kind: None,
             urgency: hale_model::Urgency::None,
             top_consumers: vec![],
             signature: Digest::ZERO,

@@ -125,7 +125,10 @@ impl VirtualNode<'_> {
             handled.is_escalated = true;
         }
         self.leave_to_person(id, OutcomeStatus::Escalated, None, why);
-        self.events.push_back(Event::GaveUp(id.clone()));
+        self.events.push_back(Event::Ended(
+            id.clone(),
+            hale_decision::schedule::Outcome::GaveUp(None),
+        ));
     }
 
     fn end_plan(
@@ -135,7 +138,10 @@ impl VirtualNode<'_> {
         playbook: &PlaybookName,
         why: String,
     ) {
-        self.events.push_back(Event::RunEnded(id.clone()));
+        self.events.push_back(Event::Ended(
+            id.clone(),
+            hale_decision::schedule::Outcome::Abandoned,
+        ));
         self.leave_to_person(id, status, Some(playbook), why);
     }
 

@@ -4,7 +4,7 @@ use super::simulation::Mask::{Learned, Silent};
 use super::simulation::Step::{Failing, Fixed, Hide, Lossy, Notify};
 use super::*;
 use crate::incident::Saved;
-use crate::schedule::{Changes, Timer};
+use crate::schedule::Changes;
 
 /// Runs the steps until second 800, and compares the log without its evaluations.
 #[track_caller]
@@ -88,7 +88,11 @@ fn a_success_that_improves_nothing_is_escalated_after_5_minutes() {
 
 #[test]
 fn a_skipped_playbook_runs_if_the_fault_shows_again() {
-    let steps = [Start("db", Check), Until(5), Send("db", Event::Skipped)];
+    let steps = [
+        Start("db", Check),
+        Until(5),
+        Send("db", |id| Event::Ended(id, Outcome::Skipped)),
+    ];
     check(&steps, "execute:a@0 execute:a@20 overdue@81");
 }
 
@@ -133,13 +137,13 @@ fn an_incident_that_the_correlator_lost_is_closed() {
 fn any_step() -> impl Strategy<Value = Step> {
     let service = || select(vec!["db", "web"]);
     let outcomes: Vec<fn(IncidentId) -> Event> = vec![
-        Event::Declined,
-        Event::GaveUp,
-        Event::Ineffective,
-        Event::Succeeded,
-        Event::Skipped,
+        |id| Event::Ended(id, Outcome::Declined),
+        |id| Event::Ended(id, Outcome::GaveUp(None)),
+        |id| Event::Ended(id, Outcome::Ineffective),
+        |id| Event::Ended(id, Outcome::Succeeded),
+        |id| Event::Ended(id, Outcome::Skipped),
         Event::RunStarted,
-        Event::RunEnded,
+        |id| Event::Ended(id, Outcome::Abandoned),
         Event::Answered,
     ];
     let faults = select(vec![Down, Deviation, Filling, Logged, Check]);
@@ -222,7 +226,7 @@ fn an_incomplete_rollback_keeps_the_incident_of_a_healthy_service_open() {
 
 #[test]
 fn an_evaluation_after_an_approved_fix_escalates_only_a_fault_that_persists() {
-    let late = Send("db", |id| Event::Timer(id, Timer::Fallback));
+    let late = Start("db", Deviation);
     let steps = [
         Verdict(Ask, "a"),
         Start("db", Down),

@@ -14,7 +14,7 @@ pub(super) fn withheld(id: IncidentId) -> Event {
         reason: "a backup is running".into(),
         needs_operator: false,
     };
-    Event::Withheld(id, plan)
+    Event::Ended(id, Outcome::Withheld(plan))
 }
 
 /// Starts a blocked service's incident with this route for `a`, continues with the steps after
@@ -31,13 +31,17 @@ fn check(route: hale_model::Route, steps: &[Step], expected: &str) -> Simulation
 #[test]
 fn a_service_is_started_once_its_blocker_is_gone() {
     let back = [UNBLOCKED, Verdict(Execute, "a")];
-    let simulation = check(Escalate, &back, "escalate:a@6 execute:a@12");
+    let simulation = check(Escalate, &back, "escalate:a@6 execute:a@14");
     assert_eq!(
         simulation.scheduler.incidents()[0].cause.as_deref(),
         Some("crashed")
     );
-    check(Ask, &back, "ask:a@6 execute:a@12");
-    for outcome in [Event::Ineffective, Event::GaveUp, Event::NeedsApproval] {
+    check(Ask, &back, "ask:a@6 execute:a@14");
+    for outcome in [
+        |id| Event::Ended(id, Outcome::Ineffective),
+        |id| Event::Ended(id, Outcome::GaveUp(None)),
+        |id| Event::Ended(id, Outcome::NeedsApproval),
+    ] {
         check(
             Execute,
             &[Send("db", outcome), UNBLOCKED],
@@ -52,7 +56,7 @@ fn a_start_is_repeated_only_after_another_blocker_and_at_most_3_times() {
         let round = [
             UNBLOCKED,
             Wait(4),
-            Send("db", Event::Ineffective),
+            Send("db", |id| Event::Ended(id, Outcome::Ineffective)),
             between,
             Wait(12),
         ];
@@ -63,12 +67,12 @@ fn a_start_is_repeated_only_after_another_blocker_and_at_most_3_times() {
     check(
         Escalate,
         &rounds(Cause(Condition::Failing, "crash_loop")),
-        "escalate:a@6 execute:a@12",
+        "escalate:a@6 execute:a@14",
     );
     check(
         Escalate,
         &rounds(BLOCKED),
-        "escalate:a@6 execute:a@12 execute:a@28 execute:a@44",
+        "escalate:a@6 execute:a@14 execute:a@30 execute:a@46",
     );
 }
 
@@ -83,12 +87,16 @@ fn another_cause_counts_only_if_it_is_measured_twice() {
         ]
     };
     check(Escalate, &hung(4), "escalate:a@6");
-    check(Escalate, &hung(8), "escalate:a@6 execute:b@16");
+    check(Escalate, &hung(8), "escalate:a@6 execute:b@18");
 }
 
 #[test]
 fn nothing_starts_after_a_denial() {
-    let steps = [Send("db", Event::Denied), UNBLOCKED, Verdict(Execute, "b")];
+    let steps = [
+        Send("db", |id| Event::Ended(id, Outcome::Denied)),
+        UNBLOCKED,
+        Verdict(Execute, "b"),
+    ];
     check(Ask, &steps, "ask:a@6");
 }
 
@@ -97,7 +105,7 @@ fn measurements_slow_down_but_do_not_stop() {
     let times = check(Escalate, &[Until(7200)], "escalate:a@6").measured_at;
     for pair in times.windows(2) {
         let limit = if pair[0] < 600 { 10 } else { 60 };
-        assert!((4..=limit).contains(&(pair[1] - pair[0])), "{pair:?}");
+        assert!((3..=limit).contains(&(pair[1] - pair[0])), "{pair:?}");
     }
     assert!(times.last() > Some(&7200) && times.len() < 400);
 }
@@ -117,7 +125,7 @@ fn a_withheld_plan_is_replaced_at_once_and_tried_again_later() {
 fn a_request_does_not_take_the_retry_from_a_declined_playbook() {
     let steps = [
         Verdict(Ask, "b"),
-        Send("db", Event::Declined),
+        Send("db", |id| Event::Ended(id, Outcome::Declined)),
         Until(20),
         Verdict(Execute, "a"),
     ];

@@ -194,7 +194,7 @@ impl Simulation {
                 if let Some(id) = self.latest(service) {
                     self.notified.remove(&id);
                     self.verified.insert(id.clone());
-                    self.send(Event::Succeeded(id.clone()));
+                    self.send(Event::Ended(id.clone(), super::Outcome::Succeeded));
                     self.send(Event::Verified(id));
                 }
             }
@@ -413,6 +413,7 @@ impl Simulation {
             rationale: String::new(),
             gates: vec![],
             guard_gates: vec![],
+            grounds: None,
             remarks: vec![],
             took_us: 0,
         };

@@ -57,13 +57,13 @@ async fn failing(setup: Setup, lines: &[&str]) -> Node {
 }
 
 fn withheld(id: IncidentId, playbook: &str, reason: &str) -> Message {
-    Message::Withheld(
+    ended(
         id,
-        Withheld {
+        Outcome::Withheld(Withheld {
             playbook: playbook.parse().unwrap(),
             reason: reason.into(),
             needs_operator: true,
-        },
+        }),
     )
 }
 
@@ -211,7 +211,7 @@ async fn no_restart_is_offered_against_probes_or_rules_or_after_one_was_tried() 
     }
     let mut node = failing(setup(&[RESTART, LAST_RESORT], &[]), &[]).await;
     let id = node.expect_run(RESTART);
-    node.send(Message::Ineffective(id)).await;
+    node.send(ended(id, Outcome::Ineffective)).await;
     advance(60).await;
     node.expect_nothing();
 }

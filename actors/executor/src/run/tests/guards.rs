@@ -95,3 +95,19 @@ fn a_freeze_ends_a_run_that_waits_for_the_guards() {
     assert_eq!(outcome(&world).0, OutcomeStatus::Escalated);
     assert_eq!(performed_names(&world), ["ready"]);
 }
+
+#[test]
+fn an_unattended_run_waits_for_the_host_without_a_lease() {
+    let mut world = run(samples::playbook());
+    let ticket = until_guard(&mut world, Point::Admission);
+    world.advance(Duration::from_secs(100));
+    assert_eq!((world.run.running().fence, world.pending.len()), (None, 1));
+    world.send(Event::Guarded {
+        ticket,
+        verdict: Verdict::Clear,
+    });
+    world.settle();
+    assert_eq!(outcome(&world).0, OutcomeStatus::Success);
+    let recovered = ended_by(Point::Admission, Verdict::Recovered);
+    assert_eq!(outcome(&recovered), (OutcomeStatus::SelfResolved, None));
+}

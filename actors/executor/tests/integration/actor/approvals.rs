@@ -125,7 +125,11 @@ async fn a_value_from_a_check_is_shown_and_stays_bound_across_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_approval_is_requested_for_a_plan_whose_check_declines() {
-    for (action, needs_operator) in [("abort", false), ("escalate", true)] {
+    for (action, needs_operator) in [
+        ("abort", false),
+        ("escalate", true),
+        ("wait, max_wait: 1s", false),
+    ] {
         let dir = Scratch::with(&["a.log"]);
         let ready = format!(
             "{{name: ready, type: inspect, source: files, path: DIR/*.ready, expect: result.count > 0, \
@@ -145,17 +149,17 @@ async fn no_approval_is_requested_for_a_plan_whose_check_declines() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_step_whose_check_still_waits_is_requested_again_with_its_targets() {
+async fn no_approval_is_requested_for_a_plan_without_a_target() {
     let dir = Scratch::with(&["name"]);
-    let ready = "{name: ready, type: command, argv: [test, -e, DIR/ready], reason: It is not ready., \
-         fail_action: wait, max_wait: 1s}";
-    let (world, request) = dir.ask(&format!("{ready}, {READ_NAME}"), TOUCH_NAME).await;
-    assert_eq!(
-        Review::of(&request).failing_check.unwrap(),
-        "ready: It is not ready."
-    );
-    dir.write("ready", "");
-    renew(&world, &request, "did not show").await;
+    let world = World::start(vec![dir.playbook("fix", READ_NAME, DELETE_LOGS)]).await;
+    world.decide(&incident(1), Route::Ask, "fix").await;
+    until("the plan is withheld", || {
+        !world.backend.lock().unwrap().withheld.is_empty()
+    })
+    .await;
+    let backend = world.backend.lock().unwrap();
+    assert_eq!(backend.withheld[0].reason, "it has nothing to act on");
+    assert!(backend.approvals.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

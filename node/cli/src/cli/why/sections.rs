@@ -108,6 +108,7 @@ pub(super) fn render<'a>(why: &Why, view: &IncidentView, out: &'a Out) -> Page<'
     evidence(&mut page, &view.incident, &briefing);
     match &why.decision {
         Some(decision) if out.verbose => {
+            page.policy(decision, why.outcome.as_ref());
             facts(&mut page, decision);
             candidates(&mut page, decision);
             gate_list(&mut page, decision);

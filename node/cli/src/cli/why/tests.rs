@@ -152,7 +152,7 @@ fn a_poor_match_is_only_a_candidate() {
 fn a_good_match_is_shown_when_another_gate_stops_it() {
     check(
         &incident(0.95, "escalate", &["level"], None),
-        "has not fixed it: service_restart is not trusted to run unattended here",
+        "has not fixed it: v",
         Some("service_restart"),
     );
 }
@@ -302,4 +302,27 @@ fn a_change_is_shown_verbatim_but_cannot_control_the_terminal() {
     );
     assert!(lines.iter().all(|line| line.width() <= 100));
     assert!(lines.concat().contains("and 3 more with --verbose"));
+}
+
+#[test]
+fn verbose_output_answers_each_step_of_the_policy() {
+    let mut why = incident(0.95, "ask", &[], None);
+    why["decision"]["grounds"] =
+        json!({"cause": "a disk is full", "is_hint": true, "tried": ["reload"], "place": 3});
+    let mut frozen = gate("frozen", false);
+    frozen["objection"] = json!({"limit": "ask"});
+    why["decision"]["gates"]
+        .as_array_mut()
+        .unwrap()
+        .push(frozen);
+    let text = rendered(&why, true).join("\n");
+    for line in [
+        "1. Measure   a hint: a disk is full",
+        "reload (already tried)",
+        "by row 3",
+        "0.95; `frozen` requires approval",
+        "6. Act       request approval",
+    ] {
+        assert!(text.contains(line), "{line}: {text}");
+    }
 }

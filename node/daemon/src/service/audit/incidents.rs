@@ -247,6 +247,7 @@ fn bare(
             symptoms: vec![],
             root: None,
             dependency_recovered_at: None,
+            cause_kind: None,
             urgency: hale_model::Urgency::None,
             top_consumers: Vec::new(),
             signature: Digest::ZERO,

@@ -240,7 +240,10 @@ impl Node {
             }
             Response::FailedRun if self.has_quorum => (
                 NoticeKind::Unresolved(OutcomeStatus::RolledBack),
-                vec![Event::Notified(id()), Event::Ineffective(id())],
+                vec![
+                    Event::Notified(id()),
+                    Event::Ended(id(), hale_decision::schedule::Outcome::Ineffective),
+                ],
             ),
             Response::Fix
                 if self.has_quorum && self.story(incident).during.start == self.second =>
@@ -250,7 +253,10 @@ impl Node {
                     NoticeKind::Fixed {
                         is_unattended: true,
                     },
-                    vec![Event::Succeeded(id()), Event::Verified(id())],
+                    vec![
+                        Event::Ended(id(), hale_decision::schedule::Outcome::Succeeded),
+                        Event::Verified(id()),
+                    ],
                 )
             }
             _ => return vec![],

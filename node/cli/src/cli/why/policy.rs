@@ -1,0 +1,112 @@
+//! Explains a decision in the steps of `docs/policy.md`.
+
+use super::Page;
+use crate::cli::out::Style;
+use hale_model::decision::{Grounds, Limit, ORDER, format_confidence};
+use hale_model::{Decision, Gate, Outcome, Route};
+
+const STEPS: [&str; 7] = [
+    "Measure", "Wait", "Rule out", "Choose", "Weigh", "Act", "Verify",
+];
+
+impl Page<'_> {
+    pub(super) fn policy(&mut self, decision: &Decision, outcome: Option<&Outcome>) {
+        let Some(grounds) = &decision.grounds else {
+            return;
+        };
+        self.heading("Policy");
+        for (n, (step, answer)) in STEPS
+            .iter()
+            .zip(answers(decision, grounds, outcome))
+            .enumerate()
+        {
+            self.item(&format!("  {}. {step:<9} ", n + 1), Style::Plain, &answer);
+        }
+    }
+}
+
+fn answers(decision: &Decision, grounds: &Grounds, outcome: Option<&Outcome>) -> [String; 7] {
+    let limit = |gate: &Gate| gate.objection.as_ref().map(|objection| objection.limit);
+    let wait = decision
+        .gates
+        .iter()
+        .find(|gate| limit(gate) == Some(Limit::Wait));
+    let objections = decision
+        .blocking_gates()
+        .filter_map(|gate| match limit(gate)? {
+            Limit::Wait => None,
+            Limit::Ask => Some(format!("`{}` requires approval", gate.name)),
+            Limit::Escalate => Some(format!("`{}` forbids a run", gate.name)),
+        });
+    let refuted = decision.matches.iter().filter_map(|candidate| {
+        let finding = candidate
+            .findings
+            .iter()
+            .find(|f| f.is_strong && f.found == Some(false))?;
+        (!grounds.tried.contains(&candidate.playbook))
+            .then(|| format!("{} (probe {})", candidate.playbook, finding.probe))
+    });
+    let tried = grounds
+        .tried
+        .iter()
+        .map(|name| format!("{name} (already tried)"));
+    let place = grounds
+        .place
+        .and_then(|n| Some((n, ORDER.get(usize::from(n).checked_sub(1)?)?)));
+    [
+        match (&grounds.cause, grounds.is_hint) {
+            (None, _) => "no cause was found".into(),
+            (Some(cause), true) => format!("a hint: {cause}"),
+            (Some(cause), false) => format!("confirmed: {cause}"),
+        },
+        wait.map_or(
+            "no dependency or maintenance window holds it".into(),
+            |gate| format!("{}: {}", gate.name, gate.value),
+        ),
+        list(tried.chain(refuted), "none of the best candidates"),
+        match (decision.proposed(), place) {
+            (Some(name), Some((n, row))) => format!("{name}, by row {n}: {row}"),
+            (Some(name), None) => format!("{name}, which may not run"),
+            (None, _) => "no playbook".into(),
+        },
+        format!(
+            "confidence {}; {}",
+            format_confidence(decision.confidence.total),
+            list(objections, "no gate objects")
+        ),
+        match decision.route {
+            _ if wait.is_some() => "wait",
+            Route::Execute => "run unattended, if the checks and guards pass",
+            Route::Ask => "request approval",
+            Route::Escalate => "leave it to an operator",
+        }
+        .into(),
+        outcome.map_or("no outcome yet".into(), |o| {
+            format!("{}: {}", o.status.as_str(), o.reason)
+        }),
+    ]
+}
+
+fn list(items: impl Iterator<Item = String>, otherwise: &str) -> String {
+    items
+        .reduce(|all, next| format!("{all}, {next}"))
+        .unwrap_or_else(|| otherwise.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_has_the_same_steps_and_order() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/policy.md");
+        let page = std::fs::read_to_string(path).unwrap();
+        let steps = (1..)
+            .zip(STEPS)
+            .map(|(n, step)| format!("## {n}. {step}\n"));
+        let rows = (1..).zip(ORDER).map(|(n, row)| format!("| {n} | {row} |"));
+        for text in steps.chain(rows) {
+            assert!(page.contains(&text), "{text}");
+        }
+    }
+}
