@@ -4,9 +4,14 @@ use std::net::Ipv6Addr;
 
 /// Returns whether a text is a host name or an IP address. IPv6 may have brackets and a zone.
 pub fn is_host(host: &str) -> bool {
-    let bare = host.trim_matches(['[', ']']);
+    let bare = bare(host);
     let address = bare.split('%').next().unwrap_or(bare);
     address.parse::<Ipv6Addr>().is_ok() || url::Host::parse(host).is_ok()
+}
+
+/// Returns a host without the brackets of an IPv6 address.
+pub fn bare(host: &str) -> &str {
+    host.trim_matches(['[', ']'])
 }
 
 /// Splits `host:port`. An IPv6 address keeps its brackets.

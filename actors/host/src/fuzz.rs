@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime};
 pub const PARSERS: &[Parser] = &[
     container::fuzz::PARSER,
     proc::fuzz::PARSER,
+    crate::served::fuzz::PARSER,
     known_good::fuzz::PROFILES,
     Parser {
         name: "service_files",
@@ -73,6 +74,10 @@ fn outputs() -> Vec<Vec<u8>> {
 
 /// Reads bytes as an HTTP or DNS response, a certificate, a database's report of its role, and a log.
 fn server_output(bytes: &[u8]) {
+    let _ = (
+        crate::manager::parse_pm2(bytes),
+        crate::manager::parse_supervisor(bytes),
+    );
     health::fuzz::feed(bytes);
     facts::dns::fuzzed(bytes);
     let _ = X509::parse(bytes);

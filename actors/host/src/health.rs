@@ -5,15 +5,20 @@ mod fitness;
 pub(crate) mod fuzz;
 mod handshake;
 mod http;
+pub(crate) mod learned;
 mod mismatch;
+mod ownership;
 mod passive;
 mod port;
+pub(crate) mod program;
 mod request;
 mod response;
 
 pub(crate) use fitness::is_unfit;
 pub use fitness::{Unfit, cannot_work, restore_passed};
 pub use http::MAX_SEARCHED_BYTES;
+pub use ownership::take_move;
+pub use passive::Server;
 pub use request::{Access, Options, Request};
 pub use response::status;
 
@@ -23,7 +28,7 @@ use hale_model::ConfigDuration;
 use hale_model::products::Protocol;
 use serde::Serialize;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -36,7 +41,9 @@ pub enum Probe {
     /// A TCP connection to `host:port`, and the handshake to perform on it.
     Tcp(String, Option<Protocol>),
     /// A local TCP server, which is observed without connecting.
-    Passive(SocketAddr),
+    Passive(Server),
+    /// A program under Supervisor or pm2.
+    Program(crate::manager::Managed),
     /// A connection to a Unix socket.
     Unix(PathBuf),
     /// The process that a PID file names, and the service's unit if it has one.
@@ -64,6 +71,13 @@ pub enum FailureKind {
     ProcessGone,
     ProcessZombie,
     ProcessStopped,
+    PortTaken,
+    Moved,
+    RequestsFail,
+    SomeRequestsFail,
+    RequestsSlow,
+    Deadlock,
+    NewErrors,
     Other,
 }
 
@@ -86,6 +100,13 @@ impl FailureKind {
             Self::ProcessGone => "process_gone",
             Self::ProcessZombie => "process_zombie",
             Self::ProcessStopped => "process_stopped",
+            Self::Moved => "moved",
+            Self::PortTaken => "port_taken",
+            Self::RequestsFail => "requests_fail",
+            Self::SomeRequestsFail => "some_requests_fail",
+            Self::RequestsSlow => "requests_slow",
+            Self::Deadlock => "deadlock",
+            Self::NewErrors => "new_errors",
             Self::Other => "other",
         }
     }
@@ -105,7 +126,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    fn new(kind: FailureKind, message: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         Self {
             kind,
             message: message.into(),
@@ -156,7 +177,8 @@ impl Probe {
         match self {
             Self::Http(request) => request.target(),
             Self::Tcp(address, _) => address.clone(),
-            Self::Passive(address) => address.to_string(),
+            Self::Passive(server) => server.address.to_string(),
+            Self::Program(program) => format!("program {}", program.name()),
             Self::Unix(path) | Self::PidFile(path, _) => path.display().to_string(),
         }
     }
@@ -168,7 +190,7 @@ impl Probe {
             Self::Http(_) => "http",
             Self::Tcp(..) | Self::Passive(_) => "tcp",
             Self::Unix(_) => "unix",
-            Self::PidFile(..) => "pid",
+            Self::PidFile(..) | Self::Program(_) => "pid",
         }
     }
 
@@ -179,8 +201,8 @@ impl Probe {
             Self::Tcp(address, _) => {
                 crate::address::split(address).map(|(host, port)| (host.to_owned(), port))?
             }
-            Self::Passive(address) => (address.ip().to_string(), address.port()),
-            Self::Unix(_) | Self::PidFile(..) => return None,
+            Self::Passive(Server { address, .. }) => (address.ip().to_string(), address.port()),
+            Self::Unix(_) | Self::PidFile(..) | Self::Program(_) => return None,
         };
         Some((host.trim_matches(['[', ']']).to_owned(), port))
     }
@@ -200,7 +222,8 @@ impl Probe {
                 }
                 Self::Tcp(address, None) => port::check(address).await,
                 Self::Tcp(address, Some(protocol)) => handshake::check(address, *protocol).await,
-                Self::Passive(address) => passive::check(*address).await,
+                Self::Passive(server) => passive::check(server, attempt).await,
+                Self::Program(program) => Box::pin(program::check(program)).await,
                 Self::Unix(path) => Ok(crate::path::connect(path).await.map(drop)?),
                 Self::PidFile(path, unit) => {
                     let (path, unit) = (path.clone(), unit.clone());

@@ -92,6 +92,7 @@ causes! {
     OutOfMemory, "out_of_memory", Open, Memory, "the service ran out of memory";
     ResourceLimit, "resource_limit", Open, Limit, "a limit on connections, files or processes was reached";
     PortInUse, "port_in_use", Blocked, Own, "the service's address is in use";
+    Moved, "moved", Blocked, Own, "the service has moved to another address";
     MissingFile, "missing_file", Blocked, Own, "a file is missing";
     PermissionDenied, "permission_denied", Blocked, Own, "permission was denied";
     StaleLock, "stale_lock", Blocked, Own, "a stale lock or PID file blocks the start";

@@ -15,6 +15,7 @@ pub mod cause;
 pub mod chain;
 pub mod change;
 pub mod config_test;
+pub mod crashes;
 pub mod crypto;
 pub mod decision;
 pub mod diagnosis;

@@ -3,6 +3,7 @@
 mod check;
 
 pub use crate::sources::checks::CheckConfig;
+pub use crate::sources::clients::ClientsConfig;
 pub use crate::sources::containers::ContainerConfig;
 pub use crate::sources::directories::DirectoryConfig;
 pub use crate::sources::health::HealthConfig;
@@ -56,6 +57,15 @@ pub struct TelemetryConfig {
     /// The containers of services, from `[services.NAME] container`.
     #[serde(skip)]
     pub containers: Vec<ContainerConfig>,
+    /// The services whose clients are observed. The node derives this.
+    #[serde(skip)]
+    pub clients: Vec<ClientsConfig>,
+    /// What discovery has skipped, and why.
+    #[serde(skip)]
+    pub skipped: Vec<String>,
+    /// The services with `may_exit = true`.
+    #[serde(skip)]
+    pub may_exit: std::collections::BTreeSet<ServiceName>,
     /// PostgreSQL servers.
     pub postgres: Vec<PostgresConfig>,
     /// MariaDB and MySQL servers.
@@ -110,6 +120,9 @@ impl Default for TelemetryConfig {
             tags: BTreeMap::new(),
             services: Vec::new(),
             containers: Vec::new(),
+            clients: Vec::new(),
+            skipped: Vec::new(),
+            may_exit: Default::default(),
             postgres: Vec::new(),
             mysql: Vec::new(),
             redis: Vec::new(),

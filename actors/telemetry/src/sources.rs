@@ -5,6 +5,7 @@
 
 pub mod aws;
 pub(crate) mod checks;
+pub(crate) mod clients;
 pub(crate) mod containers;
 pub(crate) mod directories;
 pub mod health;
@@ -47,6 +48,7 @@ pub static ALL: &[&dyn Source] = &[
     &journal::Definition,
     &health::Definition,
     &checks::Definition,
+    &clients::Definition,
     &systemd::Definition,
     &containers::Definition,
     &kernel::Definition,

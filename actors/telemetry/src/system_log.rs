@@ -1,5 +1,6 @@
 //! Folds a log that many programs share, such as syslog or the journal, into series and events.
 
+mod cron;
 mod duplicates;
 mod noise;
 mod services;
@@ -41,6 +42,7 @@ pub struct SystemLog {
     /// Separate, so that other programs cannot use up the limits of the services.
     others: Folder,
     noise: Option<Noise>,
+    cron: cron::Jobs,
 }
 
 impl SystemLog {
@@ -54,6 +56,7 @@ impl SystemLog {
             services: folder(),
             others: folder().with_max_origins(MAX_PROGRAMS),
             noise: None,
+            cron: cron::Jobs::default(),
         }
     }
 
@@ -93,7 +96,11 @@ impl SystemLog {
         };
         if let Writer::Service(service) = writer {
             origin.service = Some(service.clone());
+            hale_host::served::take_line(service.as_str(), &text);
             return self.services.take_record(&origin, record, at);
+        }
+        if let Writer::Program(program) = writer {
+            self.cron.take(program, &text, at);
         }
         if self.noise.is_some() {
             origin.min_level = origin.min_level.max(Level::Error);
@@ -126,6 +133,7 @@ impl SystemLog {
         found.samples.extend(samples);
         found.events.extend(events);
         found.drops.merge(&drops);
+        found.events.append(&mut self.cron.failures);
         found.jobs.extend(self.services.take_jobs());
         found.jobs.extend(self.others.take_jobs());
     }

@@ -4,6 +4,7 @@ use super::Facts;
 use super::error::{ConfigError, invalid};
 use hale_executor::guards::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 use hale_host::container::{Engine, Reference};
+use hale_host::manager::{Managed, Supervisor};
 use hale_model::ServiceName;
 use hale_model::duration;
 use hale_telemetry::config::{
@@ -23,6 +24,8 @@ pub(super) struct DeclaredSensors {
     log_dir: Option<PathBuf>,
     unit: Option<String>,
     container: Option<ContainerConfig>,
+    program: Option<Managed>,
+    may_exit: bool,
 }
 
 fn are_dependencies(list: &Value) -> bool {
@@ -51,6 +54,8 @@ impl DeclaredSensors {
         text("software")?;
         for switch in [
             "keep_running",
+            "may_exit",
+            "watch_clients",
             "compare_with_peers",
             hale_executor::guards::AUTO_REVERT,
         ] {
@@ -103,9 +108,22 @@ impl DeclaredSensors {
             container: Reference { engine, name },
             keep_running: facts.get("keep_running") == Some(&Value::Bool(true)),
         });
+        let manager = facts
+            .get("manager")
+            .and_then(Value::as_str)
+            .and_then(Supervisor::parse);
+        let program = match manager {
+            Some(manager) => Some(Managed::Program(
+                manager,
+                text("program")?.ok_or_else(|| error("program", "is required with `manager`"))?,
+            )),
+            None => None,
+        };
         Ok(Self {
             service,
             container,
+            program,
+            may_exit: facts.get("may_exit") == Some(&Value::Bool(true)),
             health_url: text("health_url")?,
             pid_file: text("pid_file")?.map(PathBuf::from),
             log_path: text("log_path")?,
@@ -119,6 +137,20 @@ impl DeclaredSensors {
             let check = self.health_check(telemetry);
             telemetry.health.extend(check);
         }
+        let is_asked = telemetry
+            .health
+            .iter()
+            .any(|h| h.service == self.service && h.program().is_some());
+        if self.program.is_some() && !is_asked {
+            telemetry.health.push(HealthConfig {
+                name: Some(format!("{}-program", self.service)),
+                owner: self.program,
+                ..HealthConfig::new(self.service.clone())
+            });
+        }
+        telemetry
+            .may_exit
+            .extend(self.may_exit.then(|| self.service.clone()));
         // A unit that runs a container shows its state, and is what restarts it.
         telemetry.containers.retain(|c| c.service != self.service);
         let container = self.container.filter(|_| self.unit.is_none());

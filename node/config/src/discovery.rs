@@ -2,9 +2,13 @@
 //! missing fact or sensor; it does not override what the operator configured.
 
 use super::{Config, Facts};
+use hale_host::facts::Target;
+use hale_host::manager::Managed;
 use hale_model::ServiceName;
 use hale_model::products::{self, MYSQL_PORT, Product};
-use hale_telemetry::config::{ContainerConfig, HealthConfig, MysqlConfig, ServiceConfig};
+use hale_telemetry::config::{
+    ClientsConfig, ContainerConfig, HealthConfig, MysqlConfig, ServiceConfig,
+};
 use hale_telemetry::discovery::addresses::{self, LOCALHOST};
 use hale_telemetry::discovery::instances::{self, DeclaredService};
 use hale_telemetry::discovery::running::RunningUnit;
@@ -165,6 +169,7 @@ impl Config {
                 self.use_specific_address(&service, unit);
                 self.add_software_facts(&service, unit);
             } else if node_is_unit
+                && !facts.contains_key("manager")
                 && let Some(Value::Array(command)) = facts.get_mut("restart_command")
             {
                 // Without a scope of its own, the restarted service would join the node's unit,
@@ -199,6 +204,49 @@ impl Config {
             {
                 set_default(backend, "front_url", url.clone());
             }
+        }
+    }
+
+    /// Observes the clients of each service, and ties its passive checks to its processes.
+    pub fn watch_clients(&mut self) {
+        let (services, telemetry) = (&self.executor.services, &mut self.telemetry);
+        telemetry.clients.clear();
+        for (service, facts) in services {
+            let mut target = Target::default();
+            target.settings.extend(facts.clone());
+            target
+                .settings
+                .insert("name".into(), service.as_str().into());
+            for check in telemetry
+                .health
+                .iter_mut()
+                .filter(|c| c.passive && c.service == *service)
+            {
+                check.owner = Managed::of(&target);
+            }
+            if facts.get("watch_clients") == Some(&Value::Bool(false)) {
+                continue;
+            }
+            let upstream = text(facts, "upstream_unit").and_then(|unit| {
+                services
+                    .iter()
+                    .find(|(_, other)| text(other, "unit") == Some(unit))
+            });
+            let has_command = telemetry
+                .checks
+                .iter()
+                .any(|check| check.service.as_ref() == Some(service));
+            let sensors = [
+                monitored::has_database_sensor(telemetry, service)
+                    .then_some("its responses to queries"),
+                has_command.then_some("a check program"),
+            ];
+            telemetry.clients.push(ClientsConfig {
+                service: service.clone(),
+                settings: target.settings,
+                upstream: upstream.map(|(name, _)| name.clone()),
+                sensors: sensors.into_iter().flatten().collect(),
+            });
         }
     }
 
@@ -326,6 +374,8 @@ fn describe_check(check: &HealthConfig) -> Value {
         "tcp": check.tcp,
         "speaks": check.speaks.map(|protocol| format!("{protocol:?}").to_lowercase()),
         "passive": check.passive.then_some(true),
+        "learn": check.learn.then_some(true),
+        "program": check.program().map(|_| true),
         "unix": check.unix.as_ref().map(|path| path.to_string_lossy()),
         "pid_file": check.pid_file.as_ref().map(|path| path.to_string_lossy()),
         "expect_status": check.expect_status,

@@ -127,7 +127,14 @@ impl Config {
         let is_described = monitored.is_some_and(|s| s.has_process(&found.process))
             || logs.any(|log| found.logs.contains(&log.path))
             || checks.any(|c| c.unix.as_ref().is_some_and(|s| found.sockets.contains(s)));
-        service.as_str() == found.name()
+        let command = facts.get("restart_command").and_then(Value::as_array);
+        let restarts_it = found
+            .program
+            .as_ref()
+            .zip(command)
+            .is_some_and(|(own, words)| words.iter().any(|word| *word == own.program));
+        restarts_it
+            || service.as_str() == found.name()
             || stem == Some(found.name())
             || is_reached
             || unit.is_none() && is_described

@@ -118,6 +118,12 @@ pub struct DecisionConfig {
     /// The baseline warm-up period of a series, before which an anomaly alone cannot start an
     /// unattended run.
     pub learn_first: ConfigDuration,
+    /// Whether discovered workers and supervised programs are repaired unattended. The default is true
+    /// unless an earlier release created the cluster.
+    pub repair_workers: Option<bool>,
+    /// The names of those services.
+    #[serde(skip)]
+    pub workers: Vec<String>,
     /// The criteria for promoting playbooks to unattended runs and for demoting them.
     pub autonomy: Autonomy,
     /// Overrides for specific playbooks, services or environments.
@@ -134,6 +140,8 @@ impl Default for DecisionConfig {
             execute_at: 0.90,
             ask_at: 0.70,
             learn_first: ConfigDuration::secs(600),
+            repair_workers: None,
+            workers: Vec::new(),
             autonomy: Autonomy::default(),
             rules: Vec::new(),
             embeddings: None,
@@ -142,6 +150,12 @@ impl Default for DecisionConfig {
 }
 
 impl DecisionConfig {
+    /// Returns whether runs on a service need approval because of `repair_workers`.
+    pub fn holds_worker(&self, service: &str, is_upgraded: bool) -> bool {
+        !self.repair_workers.unwrap_or(!is_upgraded)
+            && self.workers.iter().any(|name| name == service)
+    }
+
     /// Returns the mode in effect.
     pub fn mode(&self) -> NodeMode {
         let default = if self.predates_modes {

@@ -2,6 +2,7 @@
 
 use hale_executor::guards::Checks;
 use hale_host::known_good::Verdict;
+use hale_host::served;
 use hale_model::sync::lock;
 use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
 use std::collections::BTreeMap;
@@ -59,7 +60,18 @@ impl CheckResults {
             passed_at: checks.passed.values().max().copied(),
             recovered_at: checks.recovered_at,
         };
-        lock(&self.0).get(service).map(verdict).unwrap_or_default()
+        let mut verdict = lock(&self.0).get(service).map(verdict).unwrap_or_default();
+        verdict.is_failing |= served::is_in_doubt(service.as_str());
+        verdict
+    }
+
+    /// Returns the services whose checks fail.
+    pub(super) fn failing(&self) -> Vec<ServiceName> {
+        lock(&self.0)
+            .iter()
+            .filter(|(_, checks)| !checks.failing.is_empty())
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Discards the results of the selected services.
@@ -73,7 +85,12 @@ impl CheckResults {
             // The service's earlier health says nothing about a check that was added since.
             let is_unproven = passes.clone().max() == Some(None);
             Checks {
-                failing_at: checks.failing.values().max().copied(),
+                failing_at: checks
+                    .failing
+                    .values()
+                    .max()
+                    .copied()
+                    .or_else(|| served::failure(service.as_str()).map(|_| hale_support::now())),
                 passed_at: checks
                     .healthy_at
                     .max(passes.min().flatten().copied())
@@ -86,6 +103,15 @@ impl CheckResults {
 /// Returns the service, the check and whether it passed, for each sample that is a check's result.
 fn results(samples: &[Sample]) -> impl Iterator<Item = (&ServiceName, &SeriesKey, bool)> {
     samples.iter().filter_map(|sample| {
+        // The absence of such a finding does not show that a service works.
+        if sample
+            .series
+            .labels
+            .get("check")
+            .is_some_and(|name| name.ends_with(served::CHECK_SUFFIX))
+        {
+            return None;
+        }
         let has_passed = match sample.series.metric.as_str() {
             "health.up" | "database.up" | "redis.up" => sample.value > 0.0,
             "check.state" => sample.value == 0.0,

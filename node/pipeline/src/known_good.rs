@@ -175,6 +175,21 @@ impl Context {
         }
     }
 
+    /// Returns whether a local service that depends on this one fails, which a change here may have caused.
+    fn has_failing_client(&self, service: &ServiceName) -> bool {
+        let mut used = self
+            .checks
+            .failing()
+            .into_iter()
+            .flat_map(|client| self.map.dependencies(&client));
+        used.any(|dependency| {
+            dependency
+                .target
+                .service()
+                .is_some_and(|own| own.service == *service && own.host == self.deps.host)
+        })
+    }
+
     async fn record_service(self: Arc<Self>, service: ServiceName) {
         let (known_good, name) = (self.known_good.clone(), service.clone());
         let facts = move || known_good.facts(&name);
@@ -182,7 +197,9 @@ impl Context {
         let mut recorder = Recorder::new(service.clone(), interval, facts);
         next_tick(BUSY_INTERVAL).await;
         loop {
-            let is_busy = recorder.step(self.checks.verdict(&service)).await;
+            let mut verdict = self.checks.verdict(&service);
+            verdict.is_failing |= self.has_failing_client(&service);
+            let is_busy = recorder.step(verdict).await;
             next_tick(if is_busy {
                 BUSY_INTERVAL
             } else {

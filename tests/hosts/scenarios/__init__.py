@@ -1,5 +1,11 @@
 """A scenario is a function that takes a `Lab`. Its docstring appears in `--help`."""
 
+from .clients import (
+    all_requests_fail_but_not_the_check,
+    every_order_fails,
+    jobs_and_workers_fail,
+    slow_database,
+)
 from .database import database_disk_full, database_host_dies, database_stopped
 from .day import ordinary_day
 from .fleet import (
@@ -25,4 +31,8 @@ ALL = [
     one_approval,
     bad_release_on_one_host,
     own_script,
+    all_requests_fail_but_not_the_check,
+    every_order_fails,
+    slow_database,
+    jobs_and_workers_fail,
 ]

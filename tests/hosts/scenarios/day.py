@@ -13,6 +13,7 @@ PAUSE = 10
 def ordinary_day(lab):
     """Deploys, restarts, backups and bursts send no page. A bad release between them sends one."""
     lab.start()
+    lab.web[1].run("/case/add-noise")
     morning(lab)
     page = outage(lab)
     afternoon(lab)

@@ -45,6 +45,7 @@ pub(super) fn pass(input: &GateInput<'_>, confidence: &Confidence) -> (Vec<Gate>
         frozen(input),
     ];
     checks.extend(burst(input));
+    checks.extend(provoked(input));
     if let Some(reason) = &input.ranking.nomination {
         checks.retain(|gate| !OF_THE_MATCH.contains(&gate.name.as_str()));
         let needed = "a measurement that calls for the playbook";
@@ -574,4 +575,24 @@ fn frozen(g: &GateInput<'_>) -> Gate {
         "not frozen",
         "`hale thaw`",
     )
+}
+
+/// A client can cause errors and slow requests, and must not be able to cause a run with them.
+fn provoked(g: &GateInput<'_>) -> Option<Gate> {
+    let is_provokable = |e: &Event| {
+        let cause = e.fields.get("cause").and_then(|cause| cause.as_str());
+        matches!(
+            cause,
+            Some("some_requests_fail" | "requests_slow" | "new_errors")
+        )
+    };
+    let mut measured = g
+        .incident
+        .events
+        .iter()
+        .filter(|e| e.source != EventSource::Log && e.level >= hale_model::Level::Error)
+        .peekable();
+    (measured.peek().is_some() && measured.all(is_provokable)).then(|| {
+        gate(Route::Ask, "provoked", false, "a client could have caused these failures", "a failing check, or failures of most requests, on several paths and for several clients", "a check that shows the fault")
+    })
 }

@@ -137,13 +137,15 @@ impl Record {
     }
 
     /// Forgets the objections of checks, and returns whether there were any. Each declined run leaves
-    /// an audit record, so it is repeated only once.
+    /// an audit record, so it is repeated only once, and not after another run has failed.
     pub(super) fn retry(&mut self) -> bool {
         if self.ran_at.is_some() {
             return false;
         }
         let mut has_expired = !std::mem::take(&mut self.attempts.withheld).is_empty();
-        if self.declined_extent.is_some() && !std::mem::replace(&mut self.has_retried_decline, true)
+        if self.declined_extent.is_some()
+            && self.attempts.ineffective.is_empty()
+            && !std::mem::replace(&mut self.has_retried_decline, true)
         {
             for name in std::mem::take(&mut self.attempts.declined) {
                 self.reported.insert(name, Route::Ask);

@@ -4,6 +4,7 @@ use super::{Guards, runner};
 use crate::actions::process;
 use hale_host::belonging::{self, PidFile};
 use hale_host::container::{Container, Engine, Reference};
+use hale_host::manager::Managed;
 use hale_host::proc::{self, Process, net};
 use hale_host::unit::state;
 use hale_host::{Optional, Properties, ReadError, facts, systemd, work};
@@ -61,6 +62,13 @@ impl Subject {
 
     /// Returns the processes of its unit or service.
     pub(super) async fn pids(&self) -> Result<Vec<i32>, ReadError> {
+        if let Some(program) = Managed::program(&self.config) {
+            return Ok(Box::pin(program.status())
+                .await
+                .optional()?
+                .unwrap_or_default()
+                .pids);
+        }
         // Without access to the engine, its port still shows whether the service runs.
         if let Some(reference) = Reference::of(&self.config).filter(|_| self.unit.is_none())
             && let Ok(container) = reference.inspect().await

@@ -3,6 +3,7 @@
 use super::subject::Subject;
 use super::{Guards, Reading, Steps, runner, stem, target_of};
 use hale_host::container::{Engine, Reference};
+use hale_host::manager::{self, Managed};
 use hale_host::proc::{self, mounts, net};
 use hale_host::unit::state::{self, Job};
 use hale_host::unit::{attribution, managers, upgrade};
@@ -162,6 +163,23 @@ impl Guards<'_> {
             is_touched: !is_first,
             stops_since: (!stopped.is_empty()).then_some(self.intent.started_at),
         };
+        // A discovered client belongs to the manager's account, so root must not run it.
+        if let Some(program) = Managed::program(&subject.config)
+            .filter(|_| matches!(effect, Effect::Start(_) | Effect::Restart(_)))
+            && (*target == Target::Service
+                || matches!(target, Target::Supervised(_, name) if name == program.name()))
+        {
+            let is_stopped =
+                is_first && Box::pin(program.status()).await?.state == manager::State::Stopped;
+            let name = program.name();
+            return Ok(match is_stopped {
+                true => Some(format!(
+                    "the program {name} was stopped on request{}",
+                    self.requested_by(&["stop"], name, None).await
+                )),
+                false => None,
+            });
+        }
         match (effect, target) {
             (Effect::Resume(_), Target::Unknown) => Ok(Some("a process is paused".into())),
             (Effect::Resume(_), Target::Container(_, name)) => {

@@ -1,7 +1,7 @@
 //! MySQL and MariaDB, through the server's own client program. It knows every login method of its
 //! server, the option files and their TLS settings.
 
-mod xml;
+pub(crate) mod xml;
 
 use super::{Clients, Error, Located, Refusal, shortened};
 use crate::command::{self, Output, Runner};

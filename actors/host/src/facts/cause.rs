@@ -14,10 +14,12 @@ mod findings;
 mod load;
 mod lock;
 pub(super) mod patterns;
+mod programs;
 mod prospect;
 mod servers;
 mod slow;
 
+pub(crate) use evidence::UNCAUGHT;
 pub use hale_model::cause::Kind;
 pub use load::overload;
 
@@ -174,13 +176,14 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
     // The guards report a snapshot that cannot be read.
     let snapshot = facts.known_good().ok().flatten();
     Ok(Evidence {
-        is_check_unproven: health
-            .as_ref()
-            .is_some_and(|health| is_unproven(facts, &health.address)),
+        is_check_unproven: health.as_ref().is_some_and(|health| {
+            health.check != super::health::CLIENTS && is_unproven(facts, &health.address)
+        }),
         snapshot,
         opened_at: log::opened_at(target),
         unit,
         container: super::container::in_place_of_unit(facts).await.cloned(),
+        program: program(target).await,
         reports_restart_loop: reports(target, "container_failed", Some("restart_loop")),
         service: service?.cloned().unwrap_or_default(),
         health,
@@ -199,6 +202,15 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         sensor_failed: reports(target, "health_check_failed", None),
         ..Evidence::default()
     })
+}
+
+async fn program(target: &Target) -> Option<Result<crate::manager::State, ReadError>> {
+    Some(
+        Box::pin(crate::health::program::state(
+            &crate::manager::Managed::program(target)?,
+        ))
+        .await,
+    )
 }
 
 /// Returns whether the target is one of the node's services, and no snapshot shows that a check passed.
@@ -241,7 +253,11 @@ async fn examine_process(facts: &Facts, evidence: &mut Evidence) {
         if let Some(port) = evidence.port.as_mut().filter(|_| evidence.service.is_proxy) {
             port.confirm_backlog().await;
         }
-    } else if failure == Some(FailureKind::HttpStatus) && !evidence.service.is_proxy {
+    } else if matches!(
+        failure,
+        Some(FailureKind::HttpStatus | FailureKind::RequestsFail)
+    ) && !evidence.service.is_proxy
+    {
         evidence.blocked_by = databases::fault(facts, false).await;
     }
 }

@@ -3,8 +3,9 @@
 use super::log::timestamp;
 use super::text::excerpt;
 use super::{Facts, Read, Target};
-use crate::ReadError;
-use crate::health::{Attempt, Failure, FailureKind, Probe, Request, is_unfit};
+use crate::health::{Attempt, Failure, FailureKind, Probe, Request, Server, is_unfit};
+use crate::manager::Managed;
+use crate::{ReadError, served};
 use futures_util::future::join_all;
 use hale_model::Timestamp;
 use hale_model::products::Protocol;
@@ -12,6 +13,8 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
+/// The kind of check that stands for a finding of [`crate::served`].
+pub(super) const CLIENTS: &str = "clients";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Leaves time for the facts that build on this one.
 const MAX_TIMEOUT: Duration = Duration::from_secs(4);
@@ -22,7 +25,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Health {
-    /// The kind of check: `http`, `https`, `tcp`, `unix` or `pid`.
+    /// The kind of check: `http`, `https`, `tcp`, `unix` or `pid`, or `clients` if it [fails its clients](sources/clients.md).
     pub check: &'static str,
     /// The URL, address or path that was checked.
     pub address: String,
@@ -63,6 +66,10 @@ pub(super) struct Check {
     tcp: Option<String>,
     speaks: Option<Protocol>,
     passive: bool,
+    learn: bool,
+    program: bool,
+    #[serde(skip)]
+    owner: Option<Managed>,
     unix: Option<PathBuf>,
     pid_file: Option<PathBuf>,
     #[serde(skip)]
@@ -94,6 +101,7 @@ impl Check {
         for check in &mut checks {
             check.position = urls.iter().filter(|url| **url == check.http).count();
             urls.push(check.http.clone());
+            check.owner = Managed::of(target);
             check.unit = target.text("unit").map(str::to_owned);
         }
         checks
@@ -101,7 +109,14 @@ impl Check {
 
     pub(super) fn probe(&self) -> Option<Probe> {
         if self.passive {
-            return self.tcp.as_ref()?.parse().ok().map(Probe::Passive);
+            return Some(Probe::Passive(Server {
+                address: self.tcp.as_ref()?.parse().ok()?,
+                owner: self.owner.clone(),
+                learns: self.learn,
+            }));
+        }
+        if self.program {
+            return self.owner.clone().map(Probe::Program);
         }
         let http = self
             .http
@@ -120,7 +135,11 @@ impl Check {
         let path = self.unix.as_ref().or(self.pid_file.as_ref());
         let path = path.and_then(|path| path.to_str());
         let address = self.http.as_deref().or(self.tcp.as_deref()).or(path);
-        excerpt(address.unwrap_or_default())
+        excerpt(
+            address
+                .or(self.owner.as_ref().map(Managed::name))
+                .unwrap_or_default(),
+        )
     }
 
     /// Returns the request that a sensor sends for this check.
@@ -190,6 +209,31 @@ pub fn addresses(target: &Target) -> std::collections::BTreeSet<String> {
     Check::all(target).iter().map(Check::address).collect()
 }
 
+/// Returns the probes of the target's checks.
+pub(crate) fn probes(target: &Target) -> Vec<Probe> {
+    Check::all(target).iter().filter_map(Check::probe).collect()
+}
+
+/// Returns the failure that the service's clients see, or its end.
+fn of_clients(target: &Target) -> Option<Health> {
+    let name = target.text("name")?;
+    let error = served::failure(name);
+    (error.is_some() || served::has_recovered(name)).then(|| Health {
+        check: CLIENTS,
+        address: String::new(),
+        is_up: error.is_none(),
+        problem: None,
+        failure: error.as_ref().map(|e| e.kind),
+        is_reachable: true,
+        status: error.as_ref().and_then(|e| e.status),
+        body: None,
+        latency_ms: 0,
+        began_at: timestamp(SystemTime::now()),
+        error,
+        was_cut_short: false,
+    })
+}
+
 /// Returns the names under which a snapshot records that the target's checks have passed.
 pub(crate) fn ids(facts: &Facts) -> std::collections::BTreeSet<String> {
     let (checks, mut ids) = (Check::all(facts.target()), addresses(facts.target()));
@@ -224,6 +268,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Health> {
     let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
     Ok(results
         .into_iter()
+        .chain(of_clients(facts.target()))
         .min_by_key(|health| (health.is_up, health.problem.is_none())))
 }
 

@@ -111,7 +111,8 @@ async fn since_fault(facts: &Facts) -> Result<Log, ReadError> {
         Some(_) => vec![],
         None => service.names.clone(),
     };
-    let sources = files::Sources::of(target, &names);
+    let mut sources = files::Sources::of(target, &names);
+    sources.files.extend(service.logs.clone());
     let (in_files, in_journal, in_container) = tokio::join!(
         blocking(move || sources.read(since)),
         journal_lines(unit, since),

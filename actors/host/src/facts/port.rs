@@ -53,6 +53,7 @@ pub(super) fn oldest_holder(sockets: &[net::TcpSocket]) -> Read<proc::Process> {
 
 /// Returns whether a host name or address refers to this host.
 pub(crate) async fn is_this_host(host: &str) -> bool {
+    let host = crate::address::bare(host);
     if host == "localhost" {
         return true;
     }
@@ -117,7 +118,7 @@ impl Port {
 
     /// Returns whether the listener receives the connections to a host, which defaults to loopback.
     pub(super) fn covers(&self, host: Option<&str>) -> bool {
-        let wanted = host.and_then(|host| host.parse().ok());
+        let wanted = host.and_then(|host| crate::address::bare(host).parse().ok());
         let wanted = wanted.unwrap_or(IpAddr::from([127, 0, 0, 1]));
         let covers = |ip: &IpAddr| *ip == wanted || ip.is_unspecified() || wanted.is_unspecified();
         self.addresses.iter().any(covers)

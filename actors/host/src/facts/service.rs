@@ -1,9 +1,10 @@
 //! `facts.service`: which software the service is, and whether it runs.
 
 use super::{Facts, Read, Target, blocking, port};
-use crate::ReadError;
 use crate::belonging::{self, PidFile};
+use crate::manager::Managed;
 use crate::proc::{self, net};
+use crate::{Optional, ReadError};
 use hale_model::products::roles::WEB_PROXIES;
 use hale_model::products::{self, PROXY_PROGRAMS, Product};
 use serde::Serialize;
@@ -38,13 +39,25 @@ pub struct Service {
     /// The age of its oldest process.
     #[serde(skip)]
     pub(super) age: Option<Duration>,
+    /// The files to which its manager writes its output.
+    #[serde(skip)]
+    pub(super) logs: Vec<std::path::PathBuf>,
 }
 
 pub(super) async fn read(facts: &Facts) -> Read<Service> {
     let (target, unit) = (facts.target(), facts.unit().await?);
     let container = super::container::in_place_of_unit(facts).await;
+    let program = match Managed::program(target) {
+        Some(program) => Some(
+            Box::pin(program.status())
+                .await
+                .optional()?
+                .unwrap_or_default(),
+        ),
+        None => None,
+    };
     let port = match (unit, container) {
-        (None, None) => port::number(target).await,
+        (None, None) if program.is_none() => port::number(target).await,
         _ => None,
     };
     let contained = container.cloned();
@@ -57,7 +70,10 @@ pub(super) async fn read(facts: &Facts) -> Read<Service> {
             Some(unit) => proc::in_unit(&unit)?,
             None => match contained {
                 Some(container) => container.pids()?,
-                None => pids_without_unit(pid_file, &listeners)?,
+                None => match &program {
+                    Some(program) => program.pids.clone(),
+                    None => pids_without_unit(pid_file, &listeners)?,
+                },
             },
         })?;
         all.retain(proc::Process::is_running);
@@ -74,6 +90,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Service> {
                 && !frozen.contains(&false),
             age: all.iter().map(proc::Process::elapsed).max(),
             pids: all.iter().map(|p| p.pid).take(MAX_PIDS).collect(),
+            logs: program.unwrap_or_default().logs,
             ..identity
         })
     })

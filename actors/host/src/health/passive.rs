@@ -1,8 +1,9 @@
 //! Checks a local TCP server from the kernel's tables, without connecting. An unknown server may
 //! log an error for a client that sends nothing, or start work for it.
 
-use super::{Failure, FailureKind};
+use super::{Attempt, Failure, FailureKind, learned, ownership};
 use crate::ReadError;
+use crate::manager::Managed;
 use crate::proc::net::{self, TcpState};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -13,12 +14,38 @@ use std::time::Duration;
 const FIRST_DELAY: Duration = Duration::from_millis(2);
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
+/// A local TCP server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Server {
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// The service that must hold the socket.
+    pub owner: Option<Managed>,
+    /// Whether it speaks HTTP, so that a request may be learned.
+    pub learns: bool,
+}
+
+pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failure> {
+    let address = match &server.owner {
+        Some(owner) => Box::pin(ownership::verify(server.address, owner)).await?,
+        None => server.address,
+    };
+    drained(address).await?;
+    if server.learns && address == server.address {
+        learned::request(address, attempt).await?;
+    }
+    Ok(())
+}
+
 /// Returns once the server has accepted the clients that are waiting now. The caller sets the timeout.
-pub(super) async fn check(address: SocketAddr) -> Result<(), Failure> {
+async fn drained(address: SocketAddr) -> Result<(), Failure> {
     let mut waiting: Option<BTreeSet<SocketAddr>> = None;
     let mut delay = FIRST_DELAY;
     loop {
-        match read(move || net::backlog(address)).await? {
+        match read(move || net::listener(address))
+            .await?
+            .map(|found| found.backlog)
+        {
             None => return Err(io::Error::from(ErrorKind::ConnectionRefused).into()),
             Some(0) => return Ok(()),
             // Listing the connections is expensive, and most queues are empty again in a moment.
@@ -57,7 +84,7 @@ fn unaccepted(address: SocketAddr) -> Result<BTreeSet<SocketAddr>, ReadError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::{Attempt, Probe};
+    use crate::health::Probe;
 
     #[tokio::test]
     async fn a_closed_port_or_a_waiting_client_fails_and_the_server_sees_no_connection() {
@@ -69,7 +96,13 @@ mod tests {
                 timeout: Duration::from_secs(seconds),
                 reads_body: false,
             };
-            let result = Probe::Passive(address).run(attempt).await;
+            let result = Probe::Passive(Server {
+                address,
+                owner: None,
+                learns: false,
+            })
+            .run(attempt)
+            .await;
             result.err().map(|failure| failure.kind)
         };
         assert_eq!(failure(60).await, Some(FailureKind::Refused));

@@ -329,7 +329,7 @@ impl Suspect {
                 Cause::DependencyDown => is_setting && self.edit.iter().any(explains),
                 Cause::Unreachable => self.edit.iter().any(|edit| edit.changes_an_address),
                 Cause::AuthFailed => is_setting,
-                Cause::BadConfig | Cause::QueryRejected | Cause::MissingFile => true,
+                Cause::BadConfig | Cause::Moved | Cause::QueryRejected | Cause::MissingFile => true,
                 Cause::PermissionDenied | Cause::OutOfMemory | Cause::ResourceLimit => true,
                 Cause::Crashed
                 | Cause::CrashLoop

@@ -110,7 +110,10 @@ impl Mask {
     }
 
     pub(super) fn learn(&mut self, path: &Path, part: Part, text: &str) {
-        if layout::is_below(path, "/usr/bin /usr/sbin /usr/share") {
+        // No service parses documentation, whose words occur in ordinary messages.
+        let is_manual =
+            layout::name(path).starts_with("README") || layout::has_extension(path, "example");
+        if is_manual || layout::is_below(path, "/usr/bin /usr/sbin /usr/share") {
             return;
         }
         let is_key_file = is_key_file(path);

@@ -98,7 +98,10 @@ pub(super) fn find(target: &Target, running: &Running) -> Found {
     let account = running.main().and_then(|main| author(main.pid));
     found.add_settings(target, &account.clone().unwrap_or_default());
     for process in running.main().into_iter().chain(&running.server) {
-        found.add_process(process.pid, running.unit.is_some());
+        found.add_process(
+            process.pid,
+            running.unit.is_some() || crate::manager::Managed::program(target).is_some(),
+        );
     }
     if let Some(account) = account {
         found.add_conventions(target, running, account);

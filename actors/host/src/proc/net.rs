@@ -59,9 +59,32 @@ pub fn listeners_on(port: u16) -> Result<Vec<TcpSocket>, ReadError> {
     Ok(all)
 }
 
-/// Returns how many clients wait to be accepted at an address, or `None` if nothing listens there.
+/// Returns whether a listener has clients, or had one that the kernel still remembers.
+pub fn has_clients(listener: SocketAddr) -> Result<bool, ReadError> {
+    let is_it = |end: SocketAddr| {
+        end.port() == listener.port()
+            && (listener.ip().is_unspecified()
+                || end.ip().to_canonical() == listener.ip().to_canonical())
+    };
+    Ok(tcp()?.iter().any(|socket| {
+        let (local, remote) = (socket.local_address, socket.remote_address);
+        socket.state != TcpState::Listen
+            && (is_it(local) || local.ip() == remote.ip() && is_it(remote))
+    }))
+}
+
+/// A socket that listens.
+#[derive(Debug, Clone, Copy)]
+pub struct Listener {
+    /// How many clients wait to be accepted.
+    pub backlog: u32,
+    /// The socket's identity.
+    pub inode: u64,
+}
+
+/// Returns the socket that receives the connections to an address.
 /// This reads only the listeners, with which each table begins.
-pub fn backlog(address: SocketAddr) -> Result<Option<u32>, ReadError> {
+pub fn listener(address: SocketAddr) -> Result<Option<Listener>, ReadError> {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter();
     for path in tables.skip(address.is_ipv6().into()) {
         let failed = |e| ReadError::io(path, &e);
@@ -72,12 +95,12 @@ pub fn backlog(address: SocketAddr) -> Result<Option<u32>, ReadError> {
             .lines()
             .skip(1)
         {
-            let Some((ip, port, waiting)) = parse_listener(&row.map_err(failed)?) else {
+            let Some((ip, port, found)) = parse_listener(&row.map_err(failed)?) else {
                 break;
             };
             if port == address.port() && (ip.is_unspecified() || ip == address.ip().to_canonical())
             {
-                return Ok(Some(waiting));
+                return Ok(Some(found));
             }
         }
     }
@@ -85,12 +108,13 @@ pub fn backlog(address: SocketAddr) -> Result<Option<u32>, ReadError> {
 }
 
 /// Parses the address, port and backlog in `0: 0100007F:1F90 00000000:0000 0A 00000000:00000002 …`.
-pub(super) fn parse_listener(row: &str) -> Option<(IpAddr, u16, u32)> {
+pub(super) fn parse_listener(row: &str) -> Option<(IpAddr, u16, Listener)> {
     let hex = |digits: &str| u32::from_str_radix(digits, 16).ok();
     let mut fields = row.split_ascii_whitespace();
     let (ip, port) = fields.nth(1)?.split_once(':')?;
     fields.nth(1).filter(|state| *state == "0A")?;
-    let waiting = hex(fields.next()?.split_once(':')?.1)?;
+    let backlog = hex(fields.next()?.split_once(':')?.1)?;
+    let inode = fields.nth(4)?.parse().ok()?;
     let mut bytes: Vec<u8> = vec![];
     for at in (0..ip.len()).step_by(8) {
         bytes.extend(hex(ip.get(at..at + 8)?)?.to_ne_bytes());
@@ -99,7 +123,11 @@ pub(super) fn parse_listener(row: &str) -> Option<(IpAddr, u16, u32)> {
         Ok(v4) => IpAddr::from(v4),
         Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
     };
-    Some((ip.to_canonical(), hex(port)?.try_into().ok()?, waiting))
+    Some((
+        ip.to_canonical(),
+        hex(port)?.try_into().ok()?,
+        Listener { backlog, inode },
+    ))
 }
 
 /// Returns the number of datagrams that the kernel has discarded for the socket that is bound to

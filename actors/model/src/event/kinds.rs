@@ -71,6 +71,13 @@ const HEALTH_CAUSES: FieldType = OneOf(&[
     "process_gone",
     "process_zombie",
     "process_stopped",
+    "port_taken",
+    "moved",
+    "requests_fail",
+    "some_requests_fail",
+    "requests_slow",
+    "deadlock",
+    "new_errors",
     "other",
 ]);
 const CHECK_CAUSES: FieldType = OneOf(&[
@@ -93,6 +100,7 @@ kinds! {
             optional("exit_status", Integer),
             field("restart_loop", Boolean),
             optional("job", Boolean),
+            optional("output", Text),
         ],
         samples: [
             "systemd unit shop.service failed: result exit-code, exit status 203",
@@ -161,6 +169,7 @@ kinds! {
             optional("status", Integer),
             optional("response", Text),
             optional("target", Text),
+            optional("clients", Text),
         ],
         samples: [
             "health check shop-http of shop fails: it answers with HTTP status 503",

@@ -1,4 +1,4 @@
-//! Any other system unit that listens, and the configuration that watches it.
+//! Any other system unit or supervised program that keeps running, and the configuration that watches it.
 
 use super::servers::client_address;
 use hale_model::{Timestamp, products};
@@ -15,12 +15,20 @@ pub(super) const FIRST_EPHEMERAL_PORT: u16 = 32768;
 /// How long a client may wait to be accepted. The application's usual response time is unknown.
 const CHECK_TIMEOUT: &str = "4s";
 
-/// A system unit that listens.
+/// A system unit, or a program under Supervisor or pm2.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Application {
-    /// Its unit.
+    /// Its unit, or for a program the name of its service.
     pub unit: String,
+    /// Its manager, if it is a program.
+    pub program: Option<Program>,
+    /// Whether it was never seen to listen.
+    pub is_worker: bool,
+    /// Whether nothing restarts it, so that it may be meant to end.
+    pub may_exit: bool,
+    /// Whether its lowest port speaks plain HTTP.
+    pub is_http: bool,
     /// The unit's file.
     pub unit_file: PathBuf,
     /// Whether the unit was seen to be enabled.
@@ -43,6 +51,17 @@ pub struct Application {
     pub missing_since: Option<Timestamp>,
 }
 
+/// How a program is reached and restarted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Program {
+    /// The setting `manager`.
+    pub manager: String,
+    /// Its name there.
+    pub program: String,
+    /// The command that restarts it as the manager's account.
+    pub restart_command: Vec<String>,
+}
+
 impl Application {
     /// Returns the name of its service, which is also that of its failed unit's incidents.
     pub fn name(&self) -> &str {
@@ -60,6 +79,9 @@ impl Application {
             if protocol.is_none() {
                 check["passive"] = true.into();
                 check["timeout"] = CHECK_TIMEOUT.into();
+                if self.is_http {
+                    check["learn"] = true.into();
+                }
             }
             telemetry["health"] = json!([check]);
         }
@@ -67,21 +89,31 @@ impl Application {
             let log = |path: &String| json!({ "path": path, "service": name });
             telemetry["logs"] = self.logs.iter().map(log).collect();
         }
-        json!({ "services": { name: { "unit": self.unit } }, "telemetry": telemetry })
+        let mut settings = self
+            .program
+            .as_ref()
+            .map_or_else(|| json!({ "unit": self.unit }), |program| json!(program));
+        if self.is_worker && self.may_exit {
+            settings["may_exit"] = true.into();
+        }
+        json!({ "services": { name: settings }, "telemetry": telemetry })
     }
 
-    /// Takes over what a scan has seen.
-    pub(super) fn refresh(&mut self, mut seen: Self) {
-        // A port that a running process has closed is a fault. A new process may have moved.
-        let is_current = |address: &SocketAddr| {
-            let mut bound = seen.listens.iter();
-            seen.pid == self.pid || bound.any(|own| client_address([own]) == Some(*address))
+    /// Takes over what a scan has seen. The checked address moves only together with its clients.
+    pub(super) fn refresh(&mut self, mut seen: Self, has_clients: impl Fn(SocketAddr) -> bool) {
+        let mut fixed = seen.listens.clone();
+        fixed.retain(|address| address.port() < FIRST_EPHEMERAL_PORT);
+        let address = match self.address {
+            Some(known) if fixed.iter().any(|own| client_address([own]) == Some(known)) => {
+                Some(known)
+            }
+            Some(known) => followed(known, &self.listens, &fixed, has_clients).or_else(|| {
+                (seen.listens, seen.is_http) = (std::mem::take(&mut self.listens), self.is_http);
+                Some(known)
+            }),
+            None => client_address(&fixed),
         };
-        let fixed = seen
-            .listens
-            .iter()
-            .filter(|a| a.port() < FIRST_EPHEMERAL_PORT);
-        let address = self.address.filter(is_current).or(client_address(fixed));
+        seen.is_worker &= self.is_worker || self.unit.is_empty();
         // A socket that systemd holds stays open whatever happens to the service.
         seen.address = address.filter(|_| !seen.is_socket_activated);
         // A log is closed while it is rotated, and while the service waits for its activation.
@@ -93,27 +125,53 @@ impl Application {
     }
 }
 
+/// Returns the address that has taken the place of one that a service no longer listens on: a new one
+/// or, if there is none, one on another port. It must have clients.
+pub(super) fn followed(
+    lost: SocketAddr,
+    before: &BTreeSet<SocketAddr>,
+    now: &BTreeSet<SocketAddr>,
+    has_clients: impl Fn(SocketAddr) -> bool,
+) -> Option<SocketAddr> {
+    let mut candidates = now - before;
+    if candidates.is_empty() && now.iter().all(|address| address.port() != lost.port()) {
+        candidates.clone_from(now);
+    }
+    client_address(candidates.iter().filter(|address| has_clients(**address)))
+}
+
+/// Returns whether a listener has clients now.
+pub(super) fn has_clients(listener: SocketAddr) -> bool {
+    hale_host::proc::net::has_clients(listener) == Ok(true)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_checked_port_changes_only_with_a_new_process_that_lacks_it() {
+    fn the_checked_port_moves_only_with_its_clients() {
         let mut known = Application::default();
-        for (pid, ports, checked) in [
-            (1, &[41234][..], None),
-            (1, &[8000, 9000], Some(8000)),
-            (1, &[9000], Some(8000)),
-            (2, &[5005, 8000], Some(8000)),
-            (3, &[8100], Some(8100)),
-            (4, &[], None),
+        for (ports, used, checked) in [
+            (&[41234][..], 0, None),
+            (&[8000, 9000], 0, Some(8000)),
+            (&[9000], 0, Some(8000)),
+            (&[8100, 9000], 9000, Some(8000)),
+            (&[8100, 9000], 8100, Some(8100)),
+            (&[5005, 8100], 5005, Some(8100)),
+            (&[], 0, Some(8100)),
         ] {
-            let listens = ports.iter().map(|p| SocketAddr::from(([0, 0, 0, 0], *p)));
-            known.refresh(Application {
-                pid,
-                listens: listens.collect(),
-                ..Application::default()
-            });
+            let listens = ports
+                .iter()
+                .map(|p| SocketAddr::from(([0, 0, 0, 0], *p)))
+                .collect();
+            known.refresh(
+                Application {
+                    listens,
+                    ..Application::default()
+                },
+                |address| address.port() == used,
+            );
             assert_eq!(known.address.map(|a| a.port()), checked, "{ports:?}");
         }
     }

@@ -6,9 +6,11 @@
 mod endpoints;
 mod listeners;
 mod logs;
+mod programs;
 mod unit;
 
 pub use listeners::Listeners;
+pub use programs::Programs;
 pub use unit::{is_enabled, is_masked};
 
 use super::running;

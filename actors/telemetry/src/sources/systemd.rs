@@ -24,9 +24,21 @@ impl Source for Definition {
     fn specs(&self, config: &TelemetryConfig, _hosts: &[HostName]) -> Vec<Spec> {
         let is_enabled = config.systemd.unwrap_or_else(hale_host::systemd::is_booted);
         let checked: BTreeSet<_> = config.health.iter().map(|h| h.service.clone()).collect();
-        let settings = is_enabled.then(|| (config.services.clone(), checked, config.interval.0));
-        Spec::each(settings, |(services, checked, interval), _| async move {
-            Ok(sensor::Units::new(services, checked, interval))
-        })
+        let settings = is_enabled.then(|| {
+            (
+                config.services.clone(),
+                checked,
+                config.may_exit.clone(),
+                config.interval.0,
+            )
+        });
+        Spec::each(
+            settings,
+            |(services, checked, may_exit, interval), _| async move {
+                let mut sensor = sensor::Units::new(services, checked, interval);
+                sensor.may_exit = may_exit;
+                Ok(sensor)
+            },
+        )
     }
 }

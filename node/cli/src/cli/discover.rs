@@ -18,10 +18,11 @@ Examples:
   sudo hale discover > found.toml        start a configuration from them
   hale discover --json | jq .notes
 
-Finds PostgreSQL, MySQL, MariaDB, Redis, nginx, other system units that listen, and Docker and
-Podman containers, with their logs, and the journal or the syslog file. It needs no node and ignores
-the node's configuration. It reads each database once, without a password. Comments at the top name
-what it skipped, could not see or could not read.")]
+Finds PostgreSQL, MySQL, MariaDB, Redis, nginx, other system units, the programs of Supervisor and
+pm2, and Docker and Podman containers, with their logs, and the journal or the syslog file. It needs
+no node and ignores the node's configuration. It reads each database once, without a password, and
+sends `GET /` to web servers. Comments at the top name what it skipped or could not read, and for
+each service what Hale sees and what it would miss.")]
 pub(crate) struct DiscoverArgs {}
 
 pub(super) async fn run(out: &Out) -> Exit {
@@ -32,9 +33,11 @@ pub(super) async fn run(out: &Out) -> Exit {
     let mut discovery = Discovery::default();
     discovery.scan(&empty);
     let sections = discovery.sections();
-    let config = empty.with_found(&sections).map_err(offline)?;
+    let mut config = empty.with_found(&sections).map_err(offline)?;
+    config.discover_upstreams(&hale_telemetry::discovery::running::running_units());
+    config.watch_clients();
     let sources = Box::pin(hale_telemetry::sources::read_once(&config.telemetry)).await;
-    let mut notes = discovery.notes;
+    let mut notes = discovery.skipped(&config);
     let failing = sources.iter().filter(|s| s.state == SourceState::Failing);
     notes.extend(failing.map(|s| {
         let source = format!("{} {}", s.name, s.target);
@@ -46,6 +49,8 @@ pub(super) async fn run(out: &Out) -> Exit {
     let mut merged = json!({});
     sections.iter().for_each(|part| merge(&mut merged, part));
     out.value(&json!({ "config": merged, "sources": sources, "notes": notes }))?;
+    let clients = sources.iter().filter(|source| source.name == "clients");
+    notes.extend(clients.map(|source| format!("{}: Hale {}", source.target, source.detail)));
     for note in &notes {
         out.line(format!("# {}", text::one_line(note)))?;
     }

@@ -151,8 +151,17 @@ impl Ledger {
         self.outbox.is_upgraded || (1..RULES_WITH_URGENCY).contains(&self.rules)
     }
 
-    /// Keeps the result of [`Self::predates_urgency`] when the rules are about to change.
+    /// Returns whether a release that did not discover workers created the cluster.
+    pub fn predates_workers(&self) -> bool {
+        self.outbox.predates_workers || (1..super::RULES_WITH_WORKERS).contains(&self.rules)
+    }
+
+    /// Keeps the results of the two functions above when the rules are about to change.
     pub(super) fn note_upgrade(&mut self, version: u32) {
+        if version >= super::RULES_WITH_WORKERS && self.predates_workers() {
+            self.outbox.predates_workers = true;
+            self.touched.insert(Row::Outbox(OutboxRow::PredatesWorkers));
+        }
         if version >= RULES_WITH_URGENCY && self.predates_urgency() {
             self.outbox.is_upgraded = true;
             self.touched.insert(Row::Outbox(OutboxRow::Upgraded));

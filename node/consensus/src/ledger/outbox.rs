@@ -64,6 +64,8 @@ pub enum OutboxRow {
     Withheld(String),
     /// Exists if the cluster had ledger rules without urgency.
     Upgraded,
+    /// Exists if release 0.11 or an earlier one created the cluster.
+    PredatesWorkers,
 }
 
 /// The content of an [`OutboxRow`]. Append-only.
@@ -77,6 +79,7 @@ pub(super) enum OutboxContent {
     DetailedAlert(#[serde(with = "hale_model::wire::as_json")] Box<Alert>),
     DetailedMessage(#[serde(with = "hale_model::wire::as_json")] Box<Message>),
     DetailedWithheld(#[serde(with = "hale_model::wire::as_json")] Box<Notice>),
+    PredatesWorkers,
 }
 
 /// Alerts and their undelivered messages.
@@ -89,6 +92,8 @@ pub struct Outbox {
     /// Whether the cluster had ledger rules without urgency.
     #[serde(skip)]
     pub(super) is_upgraded: bool,
+    #[serde(skip)]
+    pub(super) predates_workers: bool,
     #[serde(skip)]
     touched: BTreeSet<OutboxRow>,
 }
@@ -274,7 +279,7 @@ impl Outbox {
             .chain(self.alerts.keys().cloned().map(OutboxRow::Alert))
             .chain(self.messages.keys().copied().map(OutboxRow::Message))
             .chain(self.withheld.keys().cloned().map(OutboxRow::Withheld))
-            .chain([OutboxRow::Upgraded])
+            .chain([OutboxRow::Upgraded, OutboxRow::PredatesWorkers])
     }
 
     pub(super) fn content(&self, row: &OutboxRow) -> Option<OutboxContent> {
@@ -294,6 +299,9 @@ impl Outbox {
                 notice if notice.has_detail() => OutboxContent::DetailedWithheld(notice),
                 notice => OutboxContent::Withheld(notice),
             },
+            OutboxRow::PredatesWorkers => self
+                .predates_workers
+                .then_some(OutboxContent::PredatesWorkers)?,
             OutboxRow::Upgraded => self.is_upgraded.then_some(OutboxContent::Upgraded)?,
         })
     }
@@ -301,6 +309,7 @@ impl Outbox {
     pub(super) fn load(&mut self, content: OutboxContent) {
         match content {
             OutboxContent::Counters(counters) => self.counters = counters,
+            OutboxContent::PredatesWorkers => self.predates_workers = true,
             OutboxContent::Upgraded => self.is_upgraded = true,
             OutboxContent::Alert(alert) | OutboxContent::DetailedAlert(alert) => {
                 self.alerts.insert(alert.id.clone(), *alert);

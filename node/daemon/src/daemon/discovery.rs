@@ -7,7 +7,7 @@ use hale_storage::data_dir::{self, DataDir};
 use hale_support::now;
 use hale_telemetry::discovery::applications::{Application, MAX_APPLICATIONS};
 use hale_telemetry::discovery::containers::{self, MAX_CONTAINERS};
-use hale_telemetry::discovery::scan::{self, Candidate, Listeners};
+use hale_telemetry::discovery::scan::{self, Candidate, Listeners, Programs};
 use hale_telemetry::discovery::servers::Inventory;
 use hale_telemetry::sources::journal;
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ pub struct Discovery {
     /// The sections that follow the journal or a syslog file.
     pub(crate) system_log: Option<Value>,
     /// What was skipped or could not be seen.
-    pub notes: Vec<String>,
+    notes: Vec<String>,
     /// The result of the last inspection, while it need not be repeated.
     inspected: Option<(Instant, Vec<Candidate>)>,
     listeners: Listeners,
@@ -90,13 +90,28 @@ impl Discovery {
     }
 
     fn scan_applications(&mut self, configured: &Config) {
+        let mut programs = Programs::scan();
+        self.inventory
+            .applications
+            .retain(|known| !programs.is_removed(known));
+        std::mem::take(&mut programs.notes)
+            .into_iter()
+            .for_each(|note| self.note(note));
         match self.listeners.scan() {
-            Ok(seen) => {
-                let is_present = |unit: &str| self.listeners.is_present(unit);
+            Ok(mut seen) => {
+                seen.extend(programs.running.iter().cloned());
+                let is_present = |unit: &str| {
+                    self.listeners.is_present(unit)
+                        || programs.running.iter().any(|p| p.unit == unit)
+                };
                 self.inventory.update_applications(seen, is_present, now());
             }
-            Err(error) => self.note(format!("cannot list the units that listen: {error}")),
+            Err(error) => self.note(format!("cannot list the running units: {error}")),
         }
+        // A worker must not displace a server at the limit.
+        self.inventory
+            .applications
+            .sort_by_key(|application| application.is_worker);
         let others = configured.local_services().len() + self.inventory.servers.len();
         let limit = MAX_APPLICATIONS.min(MAX_SERVICES.saturating_sub(others));
         let known = &mut self.inventory.applications;
@@ -126,6 +141,30 @@ impl Discovery {
         for note in notes {
             self.note(note);
         }
+    }
+
+    /// Returns what was skipped or could not be seen, given the complete configuration.
+    pub fn skipped(&self, config: &Config) -> Vec<String> {
+        let is_watched = |unit: &str| {
+            config
+                .telemetry
+                .services
+                .iter()
+                .any(|s| s.unit.as_deref() == Some(unit))
+        };
+        let units = self
+            .listeners
+            .skipped(is_watched)
+            .into_iter()
+            .map(|(why, units)| format!("skipped {}: {why}", units.join(", ")));
+        self.notes.iter().cloned().chain(units).collect()
+    }
+
+    /// Returns the services of the kinds that release 0.11 did not discover.
+    pub(super) fn workers(&self) -> impl Iterator<Item = String> {
+        let all = self.inventory.applications.iter();
+        all.filter(|a| a.is_worker || a.program.is_some())
+            .map(|a| a.name().to_owned())
     }
 
     fn note(&mut self, note: String) {

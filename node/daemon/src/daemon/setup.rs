@@ -112,7 +112,10 @@ impl ConfigSource {
         let config = file.clone().with_found(&sections).inspect_err(|error| {
             tracing::warn!("cannot watch the discovered servers: {}", error.summary());
         });
-        Some(self.complete(config.ok()?))
+        let mut config = self.complete(config.ok()?);
+        config.decision.workers = self.discovery.workers().collect();
+        config.telemetry.skipped = self.discovery.skipped(&config);
+        Some(config)
     }
 
     fn complete(&mut self, mut config: Config) -> Config {
@@ -121,6 +124,7 @@ impl ConfigSource {
             self.remember(running::running_units());
             config.complete(&self.units, running::is_a_unit());
             config.discover_upstreams(&self.units);
+            config.watch_clients();
         }
         config
     }

@@ -20,6 +20,28 @@ impl NodeState {
             .await;
         let (mut all, losses) = stats.map(|s| (s.sources, s.losses)).unwrap_or_default();
         all.extend(self.shared_sources());
+        let config = self.config.current();
+        let mut notes = config.telemetry.skipped.clone();
+        let is_upgraded = self.consensus.read_stale(Ledger::predates_workers);
+        let held = Vec::from_iter(
+            config
+                .decision
+                .workers
+                .iter()
+                .map(String::as_str)
+                .filter(|name| config.decision.holds_worker(name, is_upgraded)),
+        );
+        notes.extend((!held.is_empty()).then(|| {
+            format!(
+                "until `repair_workers = true` is set in `[decision]`, runs need approval for {}",
+                held.join(", ")
+            )
+        }));
+        all.extend(
+            notes
+                .iter()
+                .map(|note| SourceStatus::working("discovery", "").with_detail(note)),
+        );
         (all, losses.into_sorted().into_iter().map(dropped).collect())
     }
 

@@ -61,6 +61,13 @@ impl Levels<'_> {
                 (Level::Auto, ..) if self.stands_in(playbook, service) => {
                     asks("a general restart lacks this product's own safety checks")
                 }
+                (Level::Auto, ..)
+                    if service.is_some_and(|s| {
+                        decision.holds_worker(s.as_str(), self.ledger.predates_workers())
+                    }) =>
+                {
+                    asks("`repair_workers` is off for this kind of service")
+                }
                 earned => earned,
             },
         };

@@ -82,6 +82,9 @@ fn unseen_labels(event: &Event) -> Vec<String> {
 }
 
 fn health(event: &Event) -> String {
+    if let Some(finding) = field(event, "clients") {
+        return format!("{} fails its clients: {finding}", owner(event));
+    }
     let target = field(event, "target").unwrap_or(&event.origin);
     let result = match event.fields.get("status") {
         Some(status) => format!("HTTP {status} from {target}"),
@@ -90,7 +93,7 @@ fn health(event: &Event) -> String {
     // A default name only repeats the service and the protocol.
     let suffix = event.origin.strip_prefix(owner(event));
     let name = match suffix {
-        Some("" | "-http" | "-https" | "-tcp" | "-unix" | "-pid") => String::new(),
+        Some("" | "-http" | "-https" | "-tcp" | "-unix" | "-pid" | "-program") => String::new(),
         _ => format!(" {}", event.origin),
     };
     format!("{} fails its health check{name}: {result}", owner(event))
@@ -110,6 +113,7 @@ fn unit(event: &Event) -> String {
         (Some("start-limit-hit"), _) => "it was started too often".to_owned(),
         (result, _) => format!("systemd reports {}", result.unwrap_or("a failure")),
     };
+    let how = field(event, "output").map_or(how.clone(), |line| format!("{how} ({line})"));
     let is_looping = event.fields.get("restart_loop").and_then(|v| v.as_bool()) == Some(true);
     match (event.kind, field(event, "cause")) {
         (EventKind::UnitSuspended, _) => format!("{name} is suspended by a signal"),

@@ -21,7 +21,7 @@ fn row(text: &str) -> Value {
     Value::Object(fields.collect::<Map<_, _>>())
 }
 
-fn unescape(text: &str) -> String {
+pub(crate) fn unescape(text: &str) -> String {
     let text = text.replace("&lt;", "<").replace("&gt;", ">");
     text.replace("&quot;", "\"").replace("&amp;", "&")
 }

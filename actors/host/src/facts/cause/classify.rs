@@ -28,7 +28,10 @@ pub(super) fn classify(evidence: &Evidence) -> Cause {
     let is_observable = evidence.health.is_some() || has_port;
     let container = evidence.container.as_ref();
     let of_container = container.and_then(|c| super::containers::classify(c, evidence));
-    let mut cause = match (&evidence.unit, of_container) {
+    let mut cause = match (
+        &evidence.unit,
+        of_container.or_else(|| super::programs::classify(evidence)),
+    ) {
         (_, Some(cause)) => cause,
         (Some(unit), _) if unit.is_down() => of_stopped_unit(unit, evidence),
         (None, _) if !evidence.service.is_running && is_observable && is_gone(evidence) => {
@@ -103,7 +106,10 @@ fn of_stopped_unit(unit: &Unit, evidence: &Evidence) -> Cause {
         return cause;
     }
     match has_failed {
-        true if unit.is_job => Cause::suspected(Kind::Unknown).because("the job failed"),
+        true if unit.is_job => Cause {
+            evidence: evidence.error_line(),
+            ..Cause::suspected(Kind::Unknown).because("the job failed")
+        },
         true => Cause {
             evidence: evidence.error_line().filter(|_| unit.exit_status != 0),
             ..Cause::measured(Kind::Crashed).because(ending(unit))
@@ -278,7 +284,10 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
     let message = health.error.as_ref().map(|error| error.message.as_str());
     let measured = |kind| Cause::measured(kind).because(message.unwrap_or_default());
     let is_starting = Startup::of_age(evidence.service.age).is_starting();
-    let is_closed = matches!(health.failure, Some(Failure::Refused | Failure::NoSocket));
+    let is_closed = matches!(
+        health.failure,
+        Some(Failure::Refused | Failure::Moved | Failure::NoSocket)
+    );
     let is_unready = is_closed || health.status == Some(503) || health.check == "pid";
     let port = evidence.port.as_ref();
     // The kernel accepts connections for a listener until its backlog is full.
@@ -298,7 +307,21 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
             measured(Kind::Unknown)
         }
         Some(Failure::Timeout) => of_silence(evidence),
-        Some(Failure::HttpStatus) => of_status(health.status.unwrap_or_default(), evidence),
+        Some(Failure::Moved) => Cause::measured(Kind::Moved),
+        Some(Failure::Deadlock) => measured(Kind::Hung),
+        Some(Failure::RequestsSlow) => Cause::suspected(Kind::Unknown),
+        Some(Failure::SomeRequestsFail)
+            if evidence.service.is_proxy && health.status > Some(501) =>
+        {
+            Cause::suspected(Kind::DependencyDown)
+        }
+        Some(Failure::SomeRequestsFail | Failure::NewErrors) => Cause {
+            evidence: evidence.last_line(|text| UNCAUGHT.matches(text)),
+            ..Cause::suspected(Kind::Unknown)
+        },
+        Some(Failure::HttpStatus | Failure::RequestsFail) => {
+            of_status(health.status.unwrap_or_default(), evidence)
+        }
         Some(Failure::WrongBody) if !evidence.service.is_proxy => measured(Kind::Erroring),
         Some(Failure::Rejected) => measured(Kind::Busy),
         Some(Failure::Refused | Failure::NoSocket) => {
@@ -370,7 +393,21 @@ pub(super) fn dependency_down(name: &str) -> Cause {
     }
 }
 
-fn taken_port(evidence: &Evidence) -> Option<Cause> {
+pub(super) fn taken_port(evidence: &Evidence) -> Option<Cause> {
+    let error = evidence
+        .health
+        .as_ref()
+        .and_then(|health| health.error.as_ref());
+    if let Some(error) = error.filter(|error| error.kind == FailureKind::PortTaken) {
+        let port = evidence.port.as_ref().map(|port| port.number);
+        return Some(
+            Cause {
+                port,
+                ..Cause::measured(Kind::PortInUse)
+            }
+            .because(&error.message),
+        );
+    }
     let is_foreign = |port: &&Port| evidence.owns_port && evidence.unit.is_some() && !port.is_own;
     let port = evidence.port.as_ref().filter(is_foreign)?;
     let holder = port.holder.as_ref()?;

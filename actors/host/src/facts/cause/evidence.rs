@@ -30,7 +30,7 @@ const NOT_WORK: [Meaning; 3] = [
 ];
 
 /// How runtimes report an uncaught error. A server's lines about its exit follow it.
-pub(super) static UNCAUGHT: Pattern = Pattern::new(
+pub(crate) static UNCAUGHT: Pattern = Pattern::new(
     r"\B(?-i:Error|Exception)( \[\w+\])?: |^(?-i:Error)\b|\(\w+(?-i:Error)\)$|^panic: ",
 );
 
@@ -41,6 +41,8 @@ pub(super) struct Evidence {
     pub(super) unit: Option<Unit>,
     /// Its container, if it has no unit.
     pub(super) container: Option<crate::container::Container>,
+    /// Its state under Supervisor or pm2.
+    pub(super) program: Option<Result<crate::manager::State, crate::ReadError>>,
     /// Whether the incident reports that the container keeps crashing.
     pub(super) reports_restart_loop: bool,
     pub(super) health: Option<Health>,
@@ -102,13 +104,14 @@ impl Evidence {
 
     /// Returns whether the service's last start has failed.
     pub(super) fn fails_to_start(&self) -> bool {
-        self.unit.as_ref().is_some_and(|unit| {
-            let lacks_resources = unit.result == "resources";
-            unit.crashed_on_start
-                || unit.is_crash_looping
-                || unit.hit_start_limit
-                || lacks_resources
-        })
+        self.program == Some(Ok(crate::manager::State::Looping))
+            || self.unit.as_ref().is_some_and(|unit| {
+                let lacks_resources = unit.result == "resources";
+                unit.crashed_on_start
+                    || unit.is_crash_looping
+                    || unit.hit_start_limit
+                    || lacks_resources
+            })
     }
 
     /// Returns the newest logged cause that still applies.

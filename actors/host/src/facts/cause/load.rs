@@ -25,7 +25,12 @@ fn is_slow(health: &Health) -> bool {
 fn checked_port(target: &Target) -> Option<u16> {
     let checks = Check::all(target);
     let probes = checks.iter().filter_map(Check::probe);
-    let mut requests = probes.filter(|p| matches!(p, Probe::Http(_)));
+    let mut requests = probes.filter(|p| {
+        matches!(
+            p,
+            Probe::Http(_) | Probe::Passive(crate::health::Server { learns: true, .. })
+        )
+    });
     let (_, port) = requests.next()?.endpoint()?;
     requests.next().is_none().then_some(port)
 }

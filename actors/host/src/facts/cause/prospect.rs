@@ -2,12 +2,21 @@
 
 use super::evidence::Evidence;
 use super::{Cause, Kind};
-use hale_model::cause::Restart;
+use crate::health::FailureKind;
+use hale_model::cause::{Origin, Restart};
 use hale_model::diagnosis::Prospect;
 
 pub(super) fn of(cause: &Cause, evidence: &Evidence) -> Prospect {
     let (kind, service, unit) = (cause.kind, &evidence.service, evidence.unit.as_ref());
     let is_down = unit.map_or(!service.is_running, |unit| unit.is_down());
+    let failure = evidence.health.as_ref().and_then(|health| health.failure);
+    // The errors began with a fresh start, or other requests are still served.
+    if matches!(
+        failure,
+        Some(FailureKind::NewErrors | FailureKind::RequestsSlow)
+    ) {
+        return Prospect::Useless;
+    }
     let serves_nothing = match kind.restart() {
         // The general restart has declined for a reason of its own.
         Restart::Treats => false,
@@ -17,6 +26,12 @@ pub(super) fn of(cause: &Cause, evidence: &Evidence) -> Prospect {
             true => true,
             false => return Prospect::Useless,
         },
+        _ if failure == Some(FailureKind::SomeRequestsFail)
+            && kind.origin() == Origin::Dependency =>
+        {
+            return Prospect::Useless;
+        }
+        _ if has_failed_since_start(evidence) => return Prospect::Useless,
         _ if matches!(kind, Kind::Unknown | Kind::Unreachable) => false,
         // Otherwise systemd is about to start it.
         _ if is_down => unit.is_none_or(|unit| unit.is_failed),
@@ -24,7 +39,11 @@ pub(super) fn of(cause: &Cause, evidence: &Evidence) -> Prospect {
         // The clients that have used up a limit are still being served.
         _ if kind == Kind::ResourceLimit => false,
         _ => match &evidence.health {
-            Some(health) if !health.is_up => health.status.is_none() && !service.is_proxy,
+            Some(health) if !health.is_up => {
+                health.status.is_none()
+                    && !service.is_proxy
+                    && failure != Some(FailureKind::SomeRequestsFail)
+            }
             _ => evidence.is_idle,
         },
     };
@@ -33,6 +52,18 @@ pub(super) fn of(cause: &Cause, evidence: &Evidence) -> Prospect {
         true => Prospect::Due,
         false => Prospect::Doubtful,
     }
+}
+
+/// Returns whether the running process responds with errors, and has never been recorded as working.
+fn has_failed_since_start(evidence: &Evidence) -> bool {
+    let responds = evidence
+        .health
+        .as_ref()
+        .is_some_and(|h| h.status.is_some() || h.failure == Some(FailureKind::SomeRequestsFail));
+    let worked = evidence.snapshot.as_ref().and_then(|known| known.process);
+    responds
+        && evidence.cleared().is_none()
+        && worked.is_some_and(|(pid, _)| !evidence.service.pids.contains(&pid))
 }
 
 /// Returns whether systemd has given up on a unit whose log and files do not explain its failures.

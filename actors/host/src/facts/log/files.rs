@@ -24,7 +24,7 @@ static TIME_OF_DAY: Pattern = Pattern::new(r"^.{0,80}?(\d\d):(\d\d):(\d\d)(?:[^:
 
 /// Where a service's logs may be.
 pub(super) struct Sources {
-    files: Vec<PathBuf>,
+    pub(super) files: Vec<PathBuf>,
     directories: Vec<PathBuf>,
     /// The instance of a template unit. Instances share a directory and name their files.
     instance: Option<String>,

@@ -37,7 +37,8 @@ pub(super) async fn observe(
     let (unit, health) = (facts.unit().await?, facts.health().await?);
     let service = facts.service().await?.cloned().unwrap_or_default();
     let incident = &facts.target().incident;
-    let is_looping = unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
+    let is_looping = cause.kind == Kind::CrashLoop && unit.is_none()
+        || unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
     let events = incident["events"].as_array().map_or(&[][..], Vec::as_slice);
     let has_failed_check = events.iter().any(|event| event["kind"] == "check_failed");
     let is_unhealthy = has_failed_check || health.is_some_and(|health| !health.is_up);
@@ -155,7 +156,7 @@ fn crash_after(unit: &Unit, since: Timestamp) -> Option<Timestamp> {
 
 /// Returns whether a peer on this host is not known to listen.
 fn is_closed(peer: &str) -> bool {
-    let local =
-        address::split(peer).filter(|(host, _)| host.parse().is_ok_and(port::is_own_address));
+    let local = address::split(peer)
+        .filter(|(host, _)| address::bare(host).parse().is_ok_and(port::is_own_address));
     local.is_some_and(|(_, port)| !net::listeners_on(port).is_ok_and(|all| !all.is_empty()))
 }

@@ -1,4 +1,4 @@
-//! Finds the system units that listen. A scan usually reads one directory: systemd is queried when
+//! Finds the units that keep running. A scan usually reads one directory: systemd is queried when
 //! a unit has started, and a unit is inspected less often the longer it runs.
 
 use super::{is_elsewhere, is_enabled, logs};
@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const PROPERTIES: &str = "Id,Type,Transient,FragmentPath,DefaultDependencies,ControlGroup,\
-    TriggeredBy,Triggers,Listen,Accept,ActiveState";
+    TriggeredBy,Triggers,Listen,Accept,ActiveState,User,Restart";
 /// The longest time between 2 inspections of a unit, and between 2 listings of the socket units.
 const MAX_INSPECTION_INTERVAL: Duration = Duration::from_secs(300);
 /// The limit for the units of one query. Later scans query the others.
@@ -23,6 +23,11 @@ const MAX_QUERIED_UNITS: usize = 256;
 /// Limits for the inspection of one unit. A server opens its listeners and logs early.
 const MAX_PROCESSES: usize = 16;
 const MAX_DESCRIPTORS: usize = 1024;
+const MIN_WORKER_AGE: Duration = Duration::from_secs(10);
+/// Programs that serve nothing but HTTP.
+const HTTP_SERVERS: [&str; 9] = [
+    "apache2", "caddy", "daphne", "gunicorn", "httpd", "lighttpd", "puma", "uvicorn", "waitress",
+];
 
 /// The state of the search for units that listen.
 #[derive(Debug, Clone, Default)]
@@ -33,18 +38,20 @@ pub struct Listeners {
     queried_at: Option<Instant>,
 }
 
-/// A unit that is an application if it listens.
+/// A unit that may be an application.
 #[derive(Debug, Clone)]
 struct Candidate {
     /// What systemd reports of it.
     declared: Application,
     group: String,
+    /// Whether it belongs to the team even without a socket: it is not packaged, or has an account.
+    may_be_worker: bool,
     found_at: Instant,
     due_at: Instant,
 }
 
 impl Listeners {
-    /// Inspects the units that are due, and returns those of them that listen.
+    /// Inspects the units that are due, and returns the applications among them.
     pub fn scan(&mut self) -> Result<Vec<Application>, ReadError> {
         if !systemd::is_booted() {
             return Ok(vec![]);
@@ -64,6 +71,28 @@ impl Listeners {
             }
         }
         Ok(found)
+    }
+
+    /// Returns the running units that are not among the `watched` ones, by the reason.
+    pub fn skipped(
+        &self,
+        is_watched: impl Fn(&str) -> bool,
+    ) -> BTreeMap<&'static str, Vec<String>> {
+        let mut all = BTreeMap::<_, Vec<_>>::new();
+        for unit in self.invocations.keys().filter(|unit| !is_watched(unit)) {
+            if let Some(candidate) = self
+                .candidates
+                .get(unit)
+                .filter(|c| !c.processes().is_empty())
+            {
+                let why = match candidate.may_be_worker {
+                    true => "it has no port, and is not enabled or has only just started",
+                    false => "it is packaged, runs as root and has no port",
+                };
+                all.entry(why).or_default().push(unit.clone());
+            }
+        }
+        all
     }
 
     /// Returns whether a unit ran at the last scan, or systemd listened for it.
@@ -118,11 +147,16 @@ fn may_be_watched(unit: &str) -> bool {
 /// Returns whether a unit is meant to keep running, and is not part of the operating system.
 fn is_application(unit: &Properties) -> bool {
     let file = unit.get("FragmentPath");
-    let is_packaged = file.starts_with("/lib/") || file.starts_with("/usr/lib/");
     let serves_system = unit.get("DefaultDependencies") == "no" || unit.get("Type") == "dbus";
     let is_scheduled = unit.list("TriggeredBy").any(|t| t.ends_with(".timer"));
     let is_temporary = unit.is_job() || is_scheduled || unit.get("Transient") == "yes";
-    !(file.is_empty() || is_temporary || is_packaged && serves_system)
+    !(file.is_empty() || is_temporary || is_packaged(unit) && serves_system)
+}
+
+fn is_packaged(unit: &Properties) -> bool {
+    ["/lib/", "/usr/lib/"]
+        .iter()
+        .any(|place| unit.get("FragmentPath").starts_with(place))
 }
 
 impl Candidate {
@@ -130,6 +164,7 @@ impl Candidate {
         let mut declared = Application {
             unit: unit.id().to_owned(),
             unit_file: unit.get("FragmentPath").into(),
+            may_exit: unit.get("Restart") == "no",
             ..Application::default()
         };
         let own = sockets
@@ -145,47 +180,23 @@ impl Candidate {
         }
         Self {
             declared,
+            may_be_worker: !is_packaged(unit) || !matches!(unit.get("User"), "" | "root"),
             group: unit.get("ControlGroup").to_owned(),
             found_at: Instant::now(),
             due_at: Instant::now(),
         }
     }
 
-    /// Returns the application, if the unit listens.
+    /// Returns the application, if the unit listens or is a worker.
     fn inspect(&self, tables: &Tables) -> Option<Application> {
-        let mut found = self.declared.clone();
         let processes = self.processes();
-        if let Some(main) = processes.first() {
-            (found.pid, found.process) = (main.pid, main.name.clone());
-        }
-        // Databases and nginx have their own discovery, which needs them to run.
-        let has_own_discovery = |name: &str| name == "hale" || Kind::of_process(name).is_some();
-        let is_database = products::of_service(&found.unit).is_some_and(|p| p.is_backend());
-        if has_own_discovery(&found.process) || processes.is_empty() && is_database {
-            return None;
-        }
-        let mut open = vec![];
-        for process in processes.iter().take(MAX_PROCESSES) {
-            if !has_own_discovery(&process.name) && !is_elsewhere(process.pid) {
-                let descriptors = proc::of(process.pid).first_descriptors(MAX_DESCRIPTORS);
-                open.extend(descriptors.unwrap_or_default());
-            }
-        }
-        let mut listens = found.is_socket_activated;
-        for inode in open.iter().filter_map(Descriptor::socket_inode) {
-            found.listens.extend(tables.tcp.get(&inode));
-            found.sockets.extend(tables.unix.get(&inode).cloned());
-            listens |= tables
-                .udp
-                .get(&inode)
-                .is_some_and(|port| *port < FIRST_EPHEMERAL_PORT);
-        }
-        listens |= !found.listens.is_empty() || !found.sockets.is_empty();
-        listens.then(|| Application {
-            is_enabled: is_enabled(&found.unit),
-            logs: logs::of_application(&open),
-            ..found
-        })
+        let mut found = tables.describe(self.declared.clone(), &processes)?;
+        found.is_enabled = is_enabled(&found.unit);
+        // systemd generates the units of init scripts.
+        let starts_at_boot =
+            found.is_enabled || found.unit_file.starts_with("/run/systemd/generator.late");
+        (!found.is_worker || self.may_be_worker && starts_at_boot && has_lasted(&processes))
+            .then_some(found)
     }
 
     /// Returns the unit's processes, oldest first.
@@ -201,14 +212,80 @@ impl Candidate {
 }
 
 /// The host's listening sockets by inode.
-struct Tables {
+pub(super) struct Tables {
     tcp: HashMap<u64, SocketAddr>,
     udp: HashMap<u64, u16>,
     unix: HashMap<u64, PathBuf>,
 }
 
+/// Returns whether the oldest process has run for so long that it is unlikely to open a port yet.
+pub(super) fn has_lasted(processes: &[proc::Process]) -> bool {
+    processes
+        .first()
+        .is_some_and(|main| main.elapsed() >= MIN_WORKER_AGE)
+}
+
+/// Returns whether a server's lowest port speaks plain HTTP.
+fn is_http(server: &Application) -> bool {
+    let command = proc::of(server.pid).cmdline().unwrap_or_default();
+    let port = server.listens.iter().map(SocketAddr::port).min();
+    let has_tls = command.contains("cert")
+        || command.contains("ssl")
+        || port.is_some_and(|port| port % 1000 == 443);
+    !has_tls
+        && (port == Some(80)
+            || port.is_some()
+                && HTTP_SERVERS
+                    .iter()
+                    .any(|name| server.process.starts_with(name)))
+}
+
 impl Tables {
-    fn read() -> Result<Self, ReadError> {
+    /// Adds the sockets and logs of an application's processes, which are sorted by age.
+    pub(super) fn describe(
+        &self,
+        mut found: Application,
+        processes: &[proc::Process],
+    ) -> Option<Application> {
+        if let Some(main) = processes.first() {
+            (found.pid, found.process) = (main.pid, main.name.clone());
+        }
+        // Databases and nginx have their own discovery, which needs them to run.
+        let has_own_discovery = |name: &str| {
+            ["hale", "supervisord"].contains(&name)
+                || name.starts_with("PM2 v")
+                || Kind::of_process(name).is_some()
+        };
+        let is_database = products::of_service(&found.unit).is_some_and(|p| p.is_backend());
+        if has_own_discovery(&found.process) || processes.is_empty() && is_database {
+            return None;
+        }
+        let mut open = vec![];
+        for process in processes.iter().take(MAX_PROCESSES) {
+            if !has_own_discovery(&process.name) && !is_elsewhere(process.pid) {
+                let descriptors = proc::of(process.pid).first_descriptors(MAX_DESCRIPTORS);
+                open.extend(descriptors.unwrap_or_default());
+            }
+        }
+        let mut listens = found.is_socket_activated;
+        for inode in open.iter().filter_map(Descriptor::socket_inode) {
+            found.listens.extend(self.tcp.get(&inode));
+            found.sockets.extend(self.unix.get(&inode).cloned());
+            listens |= self
+                .udp
+                .get(&inode)
+                .is_some_and(|port| *port < FIRST_EPHEMERAL_PORT);
+        }
+        listens |= !found.listens.is_empty() || !found.sockets.is_empty();
+        found.logs.extend(logs::of_application(&open));
+        Some(Application {
+            is_worker: !listens,
+            is_http: is_http(&found),
+            ..found
+        })
+    }
+
+    pub(super) fn read() -> Result<Self, ReadError> {
         let tcp = net::listeners()?.into_iter();
         Ok(Self {
             tcp: tcp.map(|s| (s.inode, s.local_address)).collect(),

@@ -99,7 +99,7 @@ fn written_logs(kind: Kind, open: &OpenFiles) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Returns whether a path is absolute and, as a pattern, matches only itself.
-fn is_plain(path: &Path) -> bool {
+pub(super) fn is_plain(path: &Path) -> bool {
     let text = path.to_string_lossy();
     path.is_absolute() && !text.contains(['*', '?', '[', '{']) && !text.contains(char::is_control)
 }

@@ -2,10 +2,11 @@
 //! that were removed.
 
 use super::Server;
-use crate::discovery::applications::Application;
+use crate::discovery::applications::{Application, followed, has_clients};
 use crate::discovery::scan::{is_enabled, is_masked};
 use hale_model::{Timestamp, products};
 use serde::{Deserialize, Serialize};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The maximum number of discovered servers.
@@ -27,7 +28,7 @@ pub struct Known {
 pub struct Inventory {
     /// In the order of their discovery.
     pub servers: Vec<Known>,
-    /// The other units that listen, in the same order.
+    /// The other units and the supervised programs, in the same order.
     #[serde(default)]
     pub applications: Vec<Application>,
     /// The containers, in the same order.
@@ -67,7 +68,7 @@ impl Inventory {
         }
     }
 
-    /// Updates and adds the applications that were `seen` to listen, and notes those that are down.
+    /// Updates and adds the applications that were `seen`, and notes those that are down.
     pub fn update_applications(
         &mut self,
         seen: Vec<Application>,
@@ -76,10 +77,14 @@ impl Inventory {
     ) {
         for seen in seen {
             if let Some(known) = self.applications.iter_mut().find(|a| a.unit == seen.unit) {
-                known.refresh(seen);
-            } else {
+                known.refresh(seen, has_clients);
+            } else if self
+                .applications
+                .iter()
+                .all(|known| known.name() != seen.name())
+            {
                 let mut new = Application::default();
-                new.refresh(seen);
+                new.refresh(seen, has_clients);
                 self.applications.push(new);
             }
         }
@@ -110,8 +115,9 @@ impl Inventory {
         // An application's missing program is a bad release, not a removal.
         self.applications.retain(|known| {
             let is_removed = || {
-                hale_host::path::is_absent(&known.unit_file)
-                    || is_off(&known.unit, known.is_enabled)
+                known.program.is_none()
+                    && (hale_host::path::is_absent(&known.unit_file)
+                        || is_off(&known.unit, known.is_enabled))
             };
             let is_over = |since| now.since(since) >= delay || is_removed();
             !known.missing_since.is_some_and(is_over)
@@ -135,6 +141,15 @@ impl Known {
         // A server that hangs, or whose log is being rotated, does not show its log.
         if server.logs.is_empty() && server.pid == self.server.pid {
             server.logs = std::mem::take(&mut self.server.logs);
+        }
+        // The clients of a database may all use its Unix socket, and leave no trace on a port.
+        let is_lost = |known: &SocketAddr| {
+            server.sockets.is_empty() && server.listens.iter().all(|own| own.port() != known.port())
+        };
+        if let Some(lost) = self.server.address().filter(is_lost)
+            && followed(lost, &self.server.listens, &server.listens, has_clients).is_none()
+        {
+            server.listens = std::mem::take(&mut self.server.listens);
         }
         server.program = server.program.or(self.server.program.take());
         server.is_enabled |= self.server.is_enabled && server.unit == self.server.unit;

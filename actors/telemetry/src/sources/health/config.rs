@@ -3,7 +3,8 @@
 use crate::config::{Probe, Secret, TelemetryConfig};
 use crate::error::Error;
 use hale_host::credentials::Credentials;
-use hale_host::health::{Options, Request};
+use hale_host::health::{Options, Request, Server};
+use hale_host::manager::Managed;
 use hale_model::products::Protocol;
 use hale_model::{ConfigDuration, ServiceName};
 use serde::Deserialize;
@@ -31,6 +32,12 @@ pub struct HealthConfig {
     /// Whether `tcp` is observed in the kernel's tables instead of connected to.
     #[serde(default)]
     pub passive: bool,
+    /// Whether a passive check also sends `GET /`, if that works at first.
+    #[serde(default)]
+    pub learn: bool,
+    /// What runs the service. A check without a target asks it. It is not a configuration key.
+    #[serde(skip)]
+    pub owner: Option<Managed>,
     /// The path of a socket: it must accept a connection.
     #[serde(default)]
     pub unix: Option<PathBuf>,
@@ -103,6 +110,8 @@ impl HealthConfig {
             tcp: None,
             speaks: None,
             passive: false,
+            learn: false,
+            owner: None,
             unix: None,
             pid_file: None,
             unit: None,
@@ -130,6 +139,11 @@ impl HealthConfig {
         let mut request = Request::new(self.http.as_deref()?)?;
         request.options = self.options();
         Some(request)
+    }
+
+    /// Returns the program, if this check asks its manager.
+    pub fn program(&self) -> Option<&Managed> {
+        self.owner.as_ref().filter(|_| !self.passive)
     }
 
     fn options(&self) -> Options {
@@ -197,6 +211,9 @@ impl HealthConfig {
                 "http as the target",
             ));
         }
+        if let Some(program) = self.program() {
+            return Ok(Probe::Program(program.clone()));
+        }
         match (&self.http, &self.tcp, &self.unix, &self.pid_file) {
             (None, Some(address), None, None) if self.passive => {
                 let invalid = |_| {
@@ -206,8 +223,17 @@ impl HealthConfig {
                         "\"127.0.0.1:8080\"",
                     )
                 };
-                address.parse().map(Probe::Passive).map_err(invalid)
+                Ok(Probe::Passive(Server {
+                    address: address.parse().map_err(invalid)?,
+                    owner: self.owner.clone(),
+                    learns: self.learn,
+                }))
             }
+            _ if self.learn => Err(Error::config(
+                at("learn"),
+                "only a passive check learns a request",
+                "passive = true",
+            )),
             _ if self.passive => Err(Error::config(
                 at("passive"),
                 "only a TCP check can be passive",

@@ -124,6 +124,13 @@ impl Health {
         if found.status.is_empty() {
             found.status.push(SourceStatus::working(NAME, ""));
         }
+        for Check { service, .. } in &self.checks {
+            let is_down = self
+                .checks
+                .iter()
+                .any(|c| c.service == *service && c.failures > 0);
+            hale_host::served::set_down(service.as_str(), is_down);
+        }
         found.is_unconfirmed = self.checks.iter().any(Check::is_unconfirmed);
         found.samples.sort_by(|a, b| a.series.cmp(&b.series));
         found
@@ -191,6 +198,20 @@ impl Check {
         found: &mut Found,
     ) {
         let series = |name: &str| SeriesKey::new(name).with("check", self.label.as_str());
+        if let Probe::Passive(server) = &self.probe
+            && let Some(new) = hale_host::health::take_move(server.address)
+        {
+            let (service, old) = (&self.service, server.address);
+            let message = format!("{service} has moved from {old} to {new}, where it has clients");
+            found.events.push(event(
+                at,
+                EventKind::Unknown,
+                Some(service),
+                Level::Error,
+                &message,
+                "discovery",
+            ));
+        }
         let up = f64::from(u8::from(result.is_ok()));
         let up = Sample::gauge(series("health.up"), up)
             .up_to(1.0)

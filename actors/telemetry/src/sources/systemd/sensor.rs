@@ -1,5 +1,6 @@
 //! Monitors systemd: reports failed units and whether the units of the host's services are running.
 
+mod endings;
 mod history;
 mod open_files;
 mod state;
@@ -39,6 +40,10 @@ const MAX_FAILED: usize = 50;
 pub(crate) struct Units {
     services: Vec<ServiceConfig>,
     checked: BTreeSet<ServiceName>,
+    /// The services whose clean exit is no fault.
+    pub(super) may_exit: BTreeSet<ServiceName>,
+    /// The last error of each failed job.
+    outputs: BTreeMap<String, Option<String>>,
     poll_interval: Duration,
     due: Instant,
     is_unreachable: bool,
@@ -65,6 +70,8 @@ impl Units {
         Self {
             services,
             checked,
+            may_exit: BTreeSet::new(),
+            outputs: BTreeMap::new(),
             poll_interval: interval
                 .clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
                 .mul_f64(0.9),
@@ -231,12 +238,23 @@ impl Units {
             if service.is_none_or(|s| self.checked.contains(s) && !starts_a_job(&unit.id)) {
                 unit.down = None;
             }
+            if service.is_some_and(|s| self.may_exit.contains(s)) {
+                unit.down.take_if(|down| *down == Down::Exited);
+            }
+            // A check misses the short outages of a slow loop.
+            if let Some(history) = self.histories.get(&unit.id) {
+                history.add_loop(&mut unit, at);
+            }
             if let Some(service) = service {
                 found.samples.extend(unit.samples(service));
             }
             let is_failed = failed.contains(&unit.id) || unit.down.is_some();
             if is_failed && !found.events.iter().any(|e| e.origin == unit.id) {
-                found.events.push(unit.event(at, service.or(own.as_ref())));
+                let output = self.outputs.get(&unit.id).cloned().flatten();
+                found.events.push(
+                    unit.event(at, service.or(own.as_ref()))
+                        .with("output", output),
+                );
             }
         }
         found
@@ -257,6 +275,7 @@ impl Sensor for Units {
             Ok((failed, mut units)) => {
                 self.is_unreachable = false;
                 self.detect_disabled_exits(&mut units).await;
+                self.read_endings(&units, at).await;
                 let mut found = self.report(at, &failed, &units, is_due);
                 if self.polls == 0 {
                     self.warn_about_missing(&units);

@@ -76,6 +76,7 @@ fn answers(decision: &Decision, grounds: &Grounds, outcome: Option<&Outcome>) ->
         ),
         match decision.route {
             _ if wait.is_some() => "wait",
+            _ if place.is_none() => "leave it to an operator",
             Route::Execute => "run unattended, if the checks and guards pass",
             Route::Ask => "request approval",
             Route::Escalate => "leave it to an operator",

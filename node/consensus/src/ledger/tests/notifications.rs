@@ -113,3 +113,15 @@ fn details_need_their_rules_and_an_upgrade_is_remembered() {
     );
     assert!(!with_rules(RULES).predates_urgency());
 }
+
+#[test]
+fn a_cluster_remembers_that_it_is_older_than_the_discovery_of_workers() {
+    let mut ledger = with_rules(14);
+    assert!(ledger.predates_workers() && !with_rules(RULES).predates_workers());
+    ledger.apply(50, Command::Rules { version: RULES });
+    assert!(
+        Ledger::decode(&ledger.encode().unwrap())
+            .unwrap()
+            .predates_workers()
+    );
+}

@@ -1,6 +1,8 @@
 //! Tracks a unit across polls to detect restart loops, lasting stops and stuck shutdowns.
 
 use super::{Down, MAX_INACTIVE_POLLS, STABLE_POLLS, Unit};
+use hale_model::Timestamp;
+use hale_model::crashes::Crashes;
 use std::time::{Duration, Instant};
 
 /// Restarts since the last stable period at which a unit counts as being in a restart loop.
@@ -28,6 +30,9 @@ pub(super) struct History {
     /// The result of the last failure. systemd resets it at each start.
     result: String,
     status: String,
+    crashes: Crashes,
+    /// The time of the last recorded crash, or of the last start on request.
+    counted_until: Timestamp,
 }
 
 impl History {
@@ -80,6 +85,29 @@ impl History {
         }
         let recent_restarts = unit.restarts - self.restarts_when_stable.unwrap_or_default();
         if recent_restarts >= MAX_RESTARTS && !self.result.is_empty() && unit.active != "failed" {
+            (unit.result, unit.status) = (self.result.clone(), self.status.clone());
+            unit.down = Some(Down::RestartLoop);
+        }
+    }
+
+    /// Returns from when crashes are unrecorded, if systemd has restarted the unit since the last poll.
+    pub(super) fn restarted_since(&mut self, unit: &Unit, at: Timestamp) -> Option<Timestamp> {
+        // A start on request resets the count.
+        if unit.restarts < self.restarts || unit.restarts == 0.0 && unit.active == "active" {
+            (self.crashes, self.counted_until) = (Crashes::default(), at);
+        }
+        (unit.restarts > self.restarts).then_some(self.counted_until)
+    }
+
+    pub(super) fn record_crash(&mut self, at: Timestamp, result: &str) {
+        self.crashes.record(at);
+        self.counted_until = at;
+        result.clone_into(&mut self.result);
+    }
+
+    /// Marks a unit that keeps crashing, however long it runs in between.
+    pub(super) fn add_loop(&self, unit: &mut Unit, at: Timestamp) {
+        if self.crashes.is_loop(at) && matches!(unit.active.as_str(), "active" | "activating") {
             (unit.result, unit.status) = (self.result.clone(), self.status.clone());
             unit.down = Some(Down::RestartLoop);
         }

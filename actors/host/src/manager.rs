@@ -1,0 +1,275 @@
+//! The programs that run services: systemd, the container engines, Supervisor and pm2.
+
+mod find;
+mod pm2;
+mod supervisor;
+
+pub use find::{Daemon, daemons};
+#[cfg(any(test, fuzzing))]
+pub(crate) use {pm2::parse as parse_pm2, supervisor::parse as parse_supervisor};
+
+use crate::container::{self, Reference};
+use crate::facts::Target;
+use crate::{ReadError, belonging, path, proc, work};
+use hale_model::Timestamp;
+use std::io::{Error, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_RESPONSE_BYTES: u64 = 8 << 20;
+
+/// The state of a managed service, the best first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    /// It has a process.
+    Running,
+    /// Its manager is starting it.
+    Starting,
+    /// It exited without an error.
+    Finished,
+    /// It was stopped on request.
+    Stopped,
+    /// It has no process.
+    #[default]
+    Down,
+    /// It fails after each start.
+    Looping,
+}
+
+/// What a manager reports of a service.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Status {
+    /// The name by which the manager knows it.
+    pub name: String,
+    /// Its state.
+    pub state: State,
+    /// Its processes.
+    pub pids: Vec<i32>,
+    /// The files that receive its output.
+    pub logs: Vec<PathBuf>,
+    /// When its last run ended with an error, if the manager keeps that.
+    pub crashed_at: Option<Timestamp>,
+}
+
+/// A program that starts and stops services.
+trait Manager {
+    /// Reads the state of a service.
+    async fn status(&self, name: &str) -> Result<Status, ReadError>;
+}
+
+/// A service with its manager.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Managed {
+    /// A systemd unit.
+    Unit(String),
+    /// A Docker or Podman container.
+    Container(Reference),
+    /// A program by its name.
+    Program(Supervisor, String),
+}
+
+/// A manager of programs, as the setting `manager` names it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Supervisor {
+    /// `supervisor:SOCKET`
+    Supervisord(PathBuf),
+    /// `pm2:PM2_HOME`
+    Pm2(PathBuf),
+}
+
+impl Managed {
+    /// Returns what runs a service with these settings.
+    pub fn of(target: &Target) -> Option<Self> {
+        let unit = target.text("unit").filter(|_| crate::systemd::is_booted());
+        Self::program(target)
+            .or_else(|| unit.map(|unit| Self::Unit(unit.into())))
+            .or_else(|| Reference::of(target).map(Self::Container))
+    }
+
+    /// Returns the same only for a program under Supervisor or pm2.
+    pub fn program(target: &Target) -> Option<Self> {
+        let manager = Supervisor::parse(target.text("manager")?)?;
+        Some(Self::Program(manager, target.text("program")?.into()))
+    }
+
+    /// Returns the name by which its manager knows it.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Unit(name) | Self::Program(_, name) | Self::Container(Reference { name, .. }) => {
+                name
+            }
+        }
+    }
+
+    /// Reads its state.
+    pub async fn status(&self) -> Result<Status, ReadError> {
+        match self {
+            Self::Unit(name) => ControlGroups.status(name).await,
+            Self::Container(found) => Box::pin(found.engine.status(&found.name)).await,
+            Self::Program(manager, name) => manager.status(name).await,
+        }
+    }
+}
+
+/// systemd, as far as its control groups show. That starts no program.
+struct ControlGroups;
+
+impl Manager for ControlGroups {
+    async fn status(&self, name: &str) -> Result<Status, ReadError> {
+        let unit = name.to_owned();
+        Ok(Status::of(
+            name,
+            work::scan("its processes", move || proc::in_unit(&unit)).await?,
+        ))
+    }
+}
+
+impl Manager for Option<container::Engine> {
+    async fn status(&self, name: &str) -> Result<Status, ReadError> {
+        let container = Reference {
+            engine: *self,
+            name: name.into(),
+        }
+        .inspect()
+        .await?;
+        Ok(Status::of(
+            name,
+            work::scan("its processes", move || container.pids()).await?,
+        ))
+    }
+}
+
+impl Manager for Supervisor {
+    async fn status(&self, name: &str) -> Result<Status, ReadError> {
+        let found = self
+            .programs()
+            .await?
+            .into_iter()
+            .find(|program| program.name == name);
+        // An operator has removed it.
+        let mut status = found.unwrap_or(Status {
+            state: State::Stopped,
+            ..Status::of(name, vec![])
+        });
+        if let Self::Supervisord(socket) = self
+            && status.crashed_at.is_some()
+            && !supervisor::has_crashed(socket, name).await
+        {
+            status.crashed_at = None;
+        }
+        let leaders = status.pids;
+        status.pids = work::scan("its processes", move || {
+            belonging::without_unit(None, leaders)
+        })
+        .await?;
+        Ok(status)
+    }
+}
+
+impl Status {
+    fn of(name: &str, pids: Vec<i32>) -> Self {
+        let state = if pids.is_empty() {
+            State::Down
+        } else {
+            State::Running
+        };
+        Self {
+            name: name.into(),
+            state,
+            pids,
+            ..Self::default()
+        }
+    }
+}
+
+impl Supervisor {
+    /// Parses the setting `manager`.
+    pub fn parse(setting: &str) -> Option<Self> {
+        match setting
+            .split_once(':')
+            .filter(|(_, path)| path.starts_with('/'))?
+        {
+            ("supervisor", socket) => Some(Self::Supervisord(socket.into())),
+            ("pm2", home) => Some(Self::Pm2(home.into())),
+            _ => None,
+        }
+    }
+
+    /// Lists its programs with their main processes. It is [`ReadError::Absent`] if it does not run.
+    pub async fn programs(&self) -> Result<Vec<Status>, ReadError> {
+        match self {
+            Self::Supervisord(socket) => {
+                query(socket, &supervisor::request(), supervisor::parse).await
+            }
+            Self::Pm2(home) => query(&home.join("rpc.sock"), &pm2::request(), pm2::parse).await,
+        }
+    }
+
+    /// Like [`Self::programs`], outside a runtime.
+    pub fn programs_blocking(&self) -> Result<Vec<Status>, ReadError> {
+        crate::command::block_on(Box::pin(self.programs()))?
+    }
+}
+
+impl std::fmt::Display for Supervisor {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Supervisord(socket) => write!(f, "supervisor:{}", socket.display()),
+            Self::Pm2(home) => write!(f, "pm2:{}", home.display()),
+        }
+    }
+}
+
+/// Sends a request, and reads until `parse` accepts the response. Also returns the manager's account.
+async fn exchange<T>(
+    socket: &Path,
+    request: &[u8],
+    parse: fn(&[u8]) -> Option<T>,
+) -> Result<(T, u32), ReadError> {
+    let exchange = async {
+        let mut stream = path::connect(socket).await?;
+        let peer = stream.peer_cred()?;
+        stream.write_all(request).await?;
+        let (mut stream, mut response) = (stream.take(MAX_RESPONSE_BYTES), vec![]);
+        while stream.read_buf(&mut response).await? > 0 {
+            if let Some(parsed) = parse(&response) {
+                return Ok((parsed, peer.uid()));
+            }
+        }
+        Err(Error::other(
+            "it did not list its programs; it may require a password",
+        ))
+    };
+    let result = tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await;
+    result
+        .unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
+        .map_err(|error| match error.kind() {
+            ErrorKind::ConnectionRefused | ErrorKind::NotFound => ReadError::Absent(format!(
+                "its manager does not listen on {}",
+                socket.display()
+            )),
+            _ => ReadError::io(socket.display(), &error),
+        })
+}
+
+/// Lists the programs. A manager can claim anything, so only its account's processes and files are kept.
+async fn query(
+    socket: &Path,
+    request: &[u8],
+    parse: fn(&[u8]) -> Option<Vec<Status>>,
+) -> Result<Vec<Status>, ReadError> {
+    let (mut programs, uid) = exchange(socket, request, parse).await?;
+    for program in &mut programs {
+        program
+            .pids
+            .retain(|pid| *pid > 1 && (uid == 0 || belonging::account_of(*pid) == Some(uid)));
+        program.logs.retain(|log| {
+            !log.starts_with("/dev")
+                && path::metadata(log).is_ok_and(|m| m.is_file() && (uid == 0 || m.uid() == uid))
+        });
+    }
+    Ok(programs)
+}

@@ -1,0 +1,68 @@
+//! The one call of pm2's daemon that Hale makes. `pm2 jlist` would start Node.js, and a daemon if
+//! none runs.
+//!
+//! A message is a byte with the version and the number of parts, and then each part with its length
+//! (<https://github.com/tj/node-amp>).
+
+use super::{State, Status};
+use hale_model::Timestamp;
+use serde_json::Value;
+
+pub(super) fn request() -> Vec<u8> {
+    let mut message = vec![0x12];
+    for part in [
+        r#"j:{"type":"call","method":"getMonitorData","args":[{}]}"#,
+        "s:hale:0",
+    ] {
+        message.extend((part.len() as u32).to_be_bytes());
+        message.extend(part.bytes());
+    }
+    message
+}
+
+/// Parses a complete response. The instances of a cluster are one program, in the best of their states.
+pub(crate) fn parse(response: &[u8]) -> Option<Vec<Status>> {
+    let (length, rest) = response.get(1..)?.split_first_chunk()?;
+    let json = rest
+        .get(..u32::from_be_bytes(*length) as usize)?
+        .strip_prefix(b"j:")?;
+    let reply: Value = serde_json::from_slice(json).ok()?;
+    let mut all: Vec<Status> = vec![];
+    for one in reply["args"][0].as_array()?.iter().filter_map(instance) {
+        match all.iter_mut().find(|known| known.name == one.name) {
+            Some(known) => {
+                known.state = known.state.min(one.state);
+                known.pids.extend(one.pids);
+            }
+            None => all.push(one),
+        }
+    }
+    Some(all)
+}
+
+fn instance(process: &Value) -> Option<Status> {
+    let env = &process["pm2_env"];
+    let has_crashed = env["exit_code"].as_i64().is_some_and(|code| code != 0);
+    let runs_once = env["autorestart"] == false;
+    Some(Status {
+        name: process["name"].as_str()?.into(),
+        state: match env["status"].as_str()? {
+            "online" => State::Running,
+            "launching" | "waiting restart" => State::Starting,
+            "errored" => State::Looping,
+            _ if runs_once && !has_crashed => State::Finished,
+            // pm2 does not record whether a stop was requested.
+            _ => State::Stopped,
+        },
+        pids: Vec::from_iter(process["pid"].as_i64().and_then(|pid| pid.try_into().ok())),
+        logs: ["pm_err_log_path", "pm_out_log_path"]
+            .iter()
+            .filter_map(|key| env[key].as_str())
+            .map(Into::into)
+            .collect(),
+        crashed_at: env["pm_uptime"]
+            .as_i64()
+            .filter(|_| has_crashed)
+            .map(Timestamp::from_millis),
+    })
+}

@@ -1,0 +1,362 @@
+//! Judges the requests of one service. No I/O; `docs/sources/clients.md` has the rules.
+
+use super::line::Request;
+use crate::health::{Failure, FailureKind};
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+/// A fault lasts if it shows in this many consecutive slices.
+const SLICES: usize = 4;
+/// A slice has at least this length and this many requests.
+const SLICE_TIME: Duration = Duration::from_secs(10);
+const SLICE_REQUESTS: u32 = 2;
+/// Older requests only count towards the usual share of failures.
+const HORIZON: Duration = Duration::from_secs(900);
+/// A fault that begins this soon after a start is taken to come from it.
+pub(super) const START_PERIOD: Duration = Duration::from_secs(60);
+const MAX_ROUTES: usize = 4096;
+const MIN_FAILURES: u32 = 6;
+
+/// The ways in which a request goes wrong, as indexes of [`Counts::bad`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Harm {
+    Failed,
+    Slow,
+    /// It is denied, not found or nearly empty.
+    Altered,
+}
+
+/// How a route behaves while it works.
+#[derive(Debug)]
+struct Route {
+    seconds: Option<f32>,
+    min_bytes: u32,
+    /// Its last success.
+    served: (u64, Instant),
+}
+
+#[derive(Debug, Clone, Default)]
+struct Counts {
+    total: u32,
+    bad: [u32; 3],
+    /// The failures on a route that had just served another client.
+    singled_out: u32,
+    /// The failures with status 502.
+    unreached: u32,
+    status: u16,
+    /// Up to 2 of the clients and routes that had failures.
+    clients: BTreeSet<u64>,
+    routes: BTreeSet<u64>,
+}
+
+impl Counts {
+    fn add(&mut self, other: &Self) {
+        self.total += other.total;
+        self.bad = [0, 1, 2].map(|n| self.bad[n] + other.bad[n]);
+        self.singled_out += other.singled_out;
+        self.unreached += other.unreached;
+        self.status = self.status.max(other.status);
+        self.clients = self
+            .clients
+            .union(&other.clients)
+            .copied()
+            .take(2)
+            .collect();
+        self.routes = self.routes.union(&other.routes).copied().take(2).collect();
+    }
+
+    fn share(&self, harm: Harm) -> f64 {
+        f64::from(self.bad[harm as usize]) / f64::from(self.total.max(1))
+    }
+}
+
+/// The totals of a service's access logs, from which rates follow.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Rates {
+    /// The requests.
+    pub requests: f64,
+    /// Those with a status from 500.
+    pub failures: f64,
+    /// The sum of the durations that are logged.
+    pub seconds: f64,
+}
+
+#[derive(Debug)]
+struct Fault {
+    harm: Harm,
+    since: Instant,
+    counts: Counts,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    routes: HashMap<u64, Route>,
+    current: Counts,
+    /// The polls that had requests, newest first.
+    polls: VecDeque<(Instant, Counts)>,
+    /// The failures and the requests outside faults.
+    usual: (f64, f64),
+    fault: Option<Fault>,
+    pub(super) rates: Rates,
+    pub(super) has_durations: bool,
+}
+
+impl Requests {
+    /// Counts a request that stands for `weight` of them.
+    pub(super) fn record(&mut self, request: Request, weight: f64, now: Instant) {
+        let Request {
+            status,
+            client,
+            bytes,
+            seconds,
+            ..
+        } = request;
+        self.rates.requests += weight;
+        self.rates.failures += if status >= 500 { weight } else { 0.0 };
+        self.rates.seconds += weight * f64::from(seconds.unwrap_or_default());
+        self.has_durations |= seconds.is_some();
+        if status < 400 && !self.routes.contains_key(&request.route) {
+            if self.routes.len() == MAX_ROUTES {
+                self.forget_idle_routes();
+            }
+            self.routes.insert(
+                request.route,
+                Route {
+                    seconds,
+                    min_bytes: u32::MAX,
+                    served: (client, now),
+                },
+            );
+        }
+        // What has never worked is a scanner's guess, and no regression.
+        let Some(route) = self.routes.get_mut(&request.route) else {
+            return;
+        };
+        let is_stub = status == 200
+            && route.min_bytes != u32::MAX
+            && bytes.is_some_and(|n| n < 2048 && n < route.min_bytes / 4);
+        let counts = &mut self.current;
+        counts.total += 1;
+        if status >= 500 {
+            counts.add(&Counts {
+                bad: [1, 0, 0],
+                singled_out: (route.served.0 != client && now - route.served.1 < SLICE_TIME).into(),
+                unreached: (status == 502).into(),
+                status,
+                clients: [client].into(),
+                routes: [request.route].into(),
+                total: 0,
+            });
+        } else if seconds
+            .zip(route.seconds)
+            .is_some_and(|(now, usual)| is_slow(now, usual))
+        {
+            counts.bad[Harm::Slow as usize] += 1;
+        } else if is_stub || matches!(status, 403 | 404) {
+            counts.bad[Harm::Altered as usize] += 1;
+        } else if status < 400 {
+            route.served = (client, now);
+            route.seconds = seconds.map(|now| {
+                route
+                    .seconds
+                    .map_or(now, |usual| usual + (now - usual) / 50.0)
+            });
+            route.min_bytes = route
+                .min_bytes
+                .min(bytes.filter(|_| status == 200).unwrap_or(u32::MAX));
+        }
+        // What the log held before the watch began is usual by definition.
+        if weight == 0.0 && status < 400 {
+            route.seconds = route
+                .seconds
+                .zip(seconds)
+                .map(|(usual, now)| usual + (now - usual) / 10.0);
+            route.min_bytes = route
+                .min_bytes
+                .min(bytes.filter(|_| status == 200).unwrap_or(u32::MAX));
+        }
+    }
+
+    fn forget_idle_routes(&mut self) {
+        let mut times = Vec::from_iter(self.routes.values().map(|route| route.served.1));
+        let median = *times.select_nth_unstable(MAX_ROUTES / 2).1;
+        self.routes.retain(|_, route| route.served.1 > median);
+    }
+
+    /// Takes the requests since the last poll as the past.
+    pub(super) fn learn(&mut self) {
+        let counts = std::mem::take(&mut self.current);
+        self.add_usual(&counts);
+    }
+
+    fn add_usual(&mut self, counts: &Counts) {
+        let kept = if self.usual.1 > 1e5 { 0.5 } else { 1.0 };
+        self.usual = (
+            self.usual.0 * kept + f64::from(counts.bad[0]),
+            self.usual.1 * kept + f64::from(counts.total),
+        );
+    }
+
+    /// Forgets the recent requests, because a failing check accounts for them.
+    pub(super) fn reset(&mut self) {
+        (self.current, self.fault) = Default::default();
+        self.polls.clear();
+    }
+
+    /// Returns whether a route has served a client recently.
+    pub(super) fn serves(&self, route: u64, now: Instant) -> bool {
+        self.routes
+            .get(&route)
+            .is_some_and(|route| now - route.served.1 < SLICE_TIME)
+    }
+
+    fn threshold(&self, harm: Harm) -> f64 {
+        match harm {
+            Harm::Failed => 0.05 + 2.0 * (self.usual.0 / self.usual.1.max(1.0)).min(0.2),
+            Harm::Slow => 0.5,
+            Harm::Altered => 0.9,
+        }
+    }
+
+    /// Divides the polls from the newest on, into parts of at least this length and size.
+    fn slices(
+        &self,
+        now: Instant,
+        time: Duration,
+        requests: u32,
+    ) -> impl Iterator<Item = (Instant, Counts)> {
+        let (mut polls, mut end) = (self.polls.iter().peekable(), now);
+        std::iter::from_fn(move || {
+            let (mut sum, until) = (Counts::default(), polls.peek()?.0);
+            while let Some((at, counts)) =
+                polls.next_if(|(at, _)| until - *at < time || sum.total < requests)
+            {
+                sum.add(counts);
+                end = *at;
+            }
+            (sum.total >= requests).then_some((end, sum))
+        })
+    }
+
+    /// Ends a poll. `started_at` is the time at which the service was last seen to start.
+    pub(super) fn judge(&mut self, now: Instant, started_at: Option<Instant>) {
+        if self.current.total > 0 {
+            self.polls
+                .push_front((now, std::mem::take(&mut self.current)));
+        }
+        while self.polls.back().is_some_and(|(at, _)| now - *at > HORIZON) {
+            if let Some((_, counts)) = self.polls.pop_back().filter(|_| self.fault.is_none()) {
+                self.add_usual(&counts);
+            }
+        }
+        match &self.fault {
+            None => self.fault = self.lasting(now, started_at),
+            // Other answers may be intended, so they become the norm.
+            Some(fault) if fault.harm == Harm::Altered && now - fault.since > 4 * HORIZON => {
+                self.routes.clear();
+                self.reset();
+            }
+            Some(fault) => {
+                // Enough requests that the fault would have shown in them.
+                let needed = (5.0 / fault.counts.share(fault.harm)) as u32 - 2;
+                let newest = self.slices(now, SLICE_TIME / 2, needed).next();
+                if self.polls.is_empty()
+                    || newest.is_some_and(|(_, c)| {
+                        c.share(fault.harm) < self.threshold(fault.harm) / 2.0
+                    })
+                {
+                    self.reset();
+                }
+            }
+        }
+    }
+
+    fn lasting(&self, now: Instant, started_at: Option<Instant>) -> Option<Fault> {
+        let slices = Vec::from_iter(self.slices(now, SLICE_TIME, SLICE_REQUESTS).take(SLICES));
+        let (since, mut counts) = (slices.get(SLICES - 1)?.0, Counts::default());
+        // The oldest slice may have begun before the fault.
+        slices[..SLICES - 1]
+            .iter()
+            .for_each(|(_, slice)| counts.add(slice));
+        let harm = [Harm::Failed, Harm::Slow, Harm::Altered]
+            .into_iter()
+            .find(|harm| {
+                counts.bad[*harm as usize] >= MIN_FAILURES
+                    && slices
+                        .iter()
+                        .all(|(_, slice)| slice.share(*harm) >= self.threshold(*harm))
+                    && is_of_service(*harm, &counts, since, started_at)
+            })?;
+        Some(Fault {
+            harm,
+            since,
+            counts,
+        })
+    }
+
+    /// Returns whether the newest requests look like the beginning of a fault.
+    pub(super) fn is_in_doubt(&self, now: Instant, started_at: Option<Instant>) -> bool {
+        let newest = self
+            .slices(now, SLICE_TIME / 2, 1)
+            .next()
+            .filter(|(at, _)| now - *at < 2 * SLICE_TIME);
+        newest.is_some_and(|(at, counts)| {
+            [Harm::Failed, Harm::Altered].into_iter().any(|harm| {
+                counts.share(harm) >= self.threshold(harm)
+                    && is_of_service(harm, &counts, at, started_at)
+            })
+        })
+    }
+
+    /// Returns the fault. Its status is 502 only if most failures have that.
+    pub(super) fn failure(&self) -> Option<Failure> {
+        let Fault { harm, counts, .. } = self.fault.as_ref()?;
+        let percent = (100.0 * counts.share(*harm)).round();
+        let is_broad = counts.clients.len() > 1 && counts.routes.len() > 1 && percent >= 50.0;
+        let status = match counts.status {
+            _ if 2 * counts.unreached > counts.bad[0] => 502,
+            502 => 500,
+            status => status,
+        };
+        let (kind, how) = match harm {
+            Harm::Failed if is_broad => (
+                FailureKind::RequestsFail,
+                format!("end with HTTP status {status}"),
+            ),
+            Harm::Failed => (
+                FailureKind::SomeRequestsFail,
+                format!("end with HTTP status {status}"),
+            ),
+            Harm::Slow => (
+                FailureKind::RequestsSlow,
+                "take over 10 times as long as usual".into(),
+            ),
+            Harm::Altered => (
+                FailureKind::SomeRequestsFail,
+                "have been denied, not found or nearly empty since it started".into(),
+            ),
+        };
+        Some(Failure {
+            status: (*harm == Harm::Failed).then_some(status),
+            ..Failure::new(kind, format!("{percent} % of its requests {how}"))
+        })
+    }
+}
+
+pub(super) fn is_slow(seconds: f32, usual: f32) -> bool {
+    seconds > (10.0 * usual).max(1.0)
+}
+
+/// Returns whether the service is to blame, and not a client.
+fn is_of_service(harm: Harm, counts: &Counts, since: Instant, started_at: Option<Instant>) -> bool {
+    match harm {
+        Harm::Failed => counts.clients.len() > 1 || 2 * counts.singled_out <= counts.bad[0],
+        Harm::Slow => true,
+        Harm::Altered => {
+            started_at.is_some_and(|at| since.saturating_duration_since(at) < START_PERIOD)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

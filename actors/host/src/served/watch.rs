@@ -1,0 +1,317 @@
+//! Reads what one service's clients receive, at each poll.
+
+use super::formats::Format;
+use super::logs::{self, Tail};
+use super::requests::{Requests, is_slow};
+use super::worker::{self, Worker};
+use super::{Finding, Rates, SERVICES, TTL, is_down, line};
+use crate::facts::{Target, port};
+use crate::health::{Attempt, Failure, FailureKind, learned};
+use crate::manager::{Managed, Status};
+use crate::proc::{self, Descriptor, Process, net, usage};
+use crate::{ReadError, belonging, work};
+use hale_model::sync::lock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
+
+const MAX_LOGS: usize = 16;
+const MAX_PROCESSES: usize = 16;
+const MAX_DESCRIPTORS: usize = 1024;
+/// A service is inspected less often the longer it has been as it is.
+const MAX_INSPECTION_INTERVAL: Duration = Duration::from_secs(300);
+/// This many of Hale's own requests in a row must be slow.
+const SLOW_REQUESTS: u32 = 4;
+
+/// The observer of one service's clients.
+#[derive(Debug, Default)]
+pub struct Watch {
+    /// The service's settings, with its `name`.
+    pub target: Target,
+    /// The local service to which it forwards all requests.
+    pub upstream: Option<String>,
+    /// Its processes at the last inspection, oldest first.
+    processes: Vec<Process>,
+    /// When its main process last changed, and when it is inspected again.
+    inspection: Option<(Instant, Instant)>,
+    /// When it was last seen to start.
+    started_at: Option<Instant>,
+    pub(super) is_worker: bool,
+    /// Its address for plain HTTP.
+    web: Option<SocketAddr>,
+    pub(super) logs: BTreeMap<PathBuf, Tail>,
+    formats: Vec<Format>,
+    pub(super) requests: Requests,
+    worker: Worker,
+    timing: Timing,
+}
+
+/// The durations of Hale's own requests, for a server that does not log any.
+#[derive(Debug, Default)]
+struct Timing {
+    pending: Option<JoinHandle<Result<Option<Duration>, Failure>>>,
+    usual: Option<f32>,
+    /// The number of slow requests in a row, and the duration of the last.
+    slow: (u32, f32),
+}
+
+impl Watch {
+    /// Returns the service's name.
+    pub fn name(&self) -> &str {
+        self.target.text("name").unwrap_or_default()
+    }
+
+    /// Returns the totals of its access logs, if it has any requests.
+    pub fn rates(&self) -> Option<Rates> {
+        Some(self.requests.rates).filter(|rates| rates.requests > 0.0)
+    }
+
+    /// Returns the service's state if its main process has ended, or an inspection is due.
+    pub async fn prepare(&mut self) -> Option<Status> {
+        self.time().await;
+        let has_ended = self.processes.first().is_some_and(|main| {
+            !proc::of(main.pid)
+                .stat()
+                .is_ok_and(|now| now.is_running() && now.started_ticks == main.started_ticks)
+        });
+        let is_due = has_ended || self.inspection.is_none_or(|(_, due)| Instant::now() >= due);
+        is_due.then_some(())?;
+        if let Some(managed) = Managed::of(&self.target) {
+            return Some(Box::pin(managed.status()).await.unwrap_or_default());
+        }
+        let port = port::number(&self.target).await;
+        let find = move || {
+            port.map_or(Ok(vec![]), |port| {
+                belonging::without_unit(None, net::holders(&net::listeners_on(port)?)?)
+            })
+        };
+        let pids = work::scan("its processes", find).await.unwrap_or_default();
+        Some(Status {
+            pids,
+            ..Status::default()
+        })
+    }
+
+    /// Reads the logs and publishes the finding. `status` is from [`Self::prepare`]. This blocks.
+    pub fn poll(&mut self, status: Option<Status>) {
+        let now = Instant::now();
+        if let Some(status) = status {
+            self.inspect(status, now);
+        }
+        let has_errors = self.read(now);
+        if is_down(self.name()) || self.upstream.as_deref().is_some_and(is_down) {
+            self.timing.slow.0 = 0;
+            self.requests.reset();
+        }
+        self.requests.judge(now, self.started_at);
+        let is_locked = self.is_worker && self.is_locked().unwrap_or(false);
+        self.worker
+            .record(now, self.started_at, has_errors, is_locked);
+        let (count, seconds) = self.timing.slow;
+        let slow = format!("a request takes {seconds:.1} s, over 10 times as long as usual");
+        let slow = (count >= SLOW_REQUESTS).then(|| Failure::new(FailureKind::RequestsSlow, slow));
+        // Its manager reports a worker that is down or keeps crashing.
+        let counts = self
+            .processes
+            .first()
+            .is_some_and(|main| main.elapsed() > TTL)
+            || super::failure(self.name()).is_some();
+        let failure = self
+            .requests
+            .failure()
+            .or(slow)
+            .or(self.worker.failure(now).filter(|_| counts));
+        self.publish(
+            now,
+            failure,
+            self.requests.is_in_doubt(now, self.started_at) || self.worker.is_in_doubt(),
+        );
+    }
+
+    fn publish(&self, at: Instant, failure: Option<Failure>, is_in_doubt: bool) {
+        // A proxy that cannot reach a working upstream is at fault itself.
+        let is_relayed = failure.as_ref().is_none_or(|f| {
+            f.status
+                .map_or(f.kind == FailureKind::RequestsSlow, |status| status != 502)
+        });
+        let service = self
+            .upstream
+            .as_deref()
+            .filter(|_| is_relayed)
+            .unwrap_or(self.name())
+            .to_owned();
+        let finding = (is_in_doubt || failure.is_some()).then_some(Finding {
+            at,
+            service,
+            failure,
+        });
+        lock(&SERVICES)
+            .entry(self.name().into())
+            .or_default()
+            .finding = finding;
+    }
+
+    fn inspect(&mut self, status: Status, now: Instant) {
+        let mut processes = proc::existing(&status.pids).unwrap_or_default();
+        processes.retain(Process::is_running);
+        processes.sort_by_key(|process| (process.started_ticks, process.pid));
+        let is_new = processes.first().map(|p| p.pid) != self.processes.first().map(|p| p.pid);
+        if is_new && self.inspection.is_some() {
+            self.started_at = Some(now);
+        }
+        let since = self
+            .inspection
+            .filter(|_| !is_new)
+            .map_or(now, |(since, _)| since);
+        self.inspection = Some((
+            since,
+            now + (now - since + TTL / 2).min(MAX_INSPECTION_INTERVAL),
+        ));
+        self.processes = processes;
+        let (mut paths, mut sockets) = (BTreeSet::from_iter(status.logs), BTreeSet::new());
+        for (pid, open) in self.open_files() {
+            paths.extend(logs::written(pid, &open));
+            sockets.extend(open.iter().filter_map(Descriptor::socket_inode));
+        }
+        if let Some(main) = self.processes.first() {
+            let mut listeners = net::listeners().unwrap_or_default();
+            listeners.retain(|socket| sockets.contains(&socket.inode));
+            let is_server = !listeners.is_empty()
+                || net::listening_unix_paths()
+                    .is_ok_and(|all| sockets.iter().any(|inode| all.contains_key(inode)));
+            self.is_worker = !is_server
+                && !self.target.settings.contains_key("health_url")
+                && self.target.text("container").is_none();
+            self.web = listeners
+                .iter()
+                .map(|socket| socket.local_address)
+                .find(|address| address.port() == 80);
+            self.formats = logs::formats(main);
+        }
+        // A log is closed while the service is down.
+        paths.extend(
+            self.logs
+                .iter()
+                .filter(|(log, tail)| tail.has_requests && crate::path::is_file(log))
+                .map(|(log, _)| log.clone()),
+        );
+        let mut paths = Vec::from_iter(paths);
+        paths.sort_by_key(|path| !logs::is_named(path));
+        let paths = self
+            .target
+            .text("access_log")
+            .map(PathBuf::from)
+            .into_iter()
+            .chain(paths);
+        let mut known = std::mem::take(&mut self.logs);
+        for path in paths.take(MAX_LOGS) {
+            self.logs
+                .entry(path)
+                .or_insert_with_key(|path| known.remove(path).unwrap_or_default());
+        }
+    }
+
+    fn open_files(&self) -> impl Iterator<Item = (i32, Vec<Descriptor>)> {
+        let open = |p: &Process| {
+            (
+                p.pid,
+                proc::of(p.pid)
+                    .first_descriptors(MAX_DESCRIPTORS)
+                    .unwrap_or_default(),
+            )
+        };
+        self.processes.iter().take(MAX_PROCESSES).map(open)
+    }
+
+    /// Counts the new requests, and returns whether a worker has logged an error.
+    fn read(&mut self, now: Instant) -> bool {
+        let journal =
+            std::mem::take(&mut lock(&SERVICES).entry(self.name().into()).or_default().lines);
+        let count = |requests: &mut Requests, text: &str, weight| {
+            let parsed = text
+                .lines()
+                .filter_map(|line| line::parse(line, &self.formats));
+            parsed
+                .map(|request| requests.record(request, weight, now))
+                .count()
+                > 0
+        };
+        for (path, tail) in self.logs.iter_mut().filter(|(_, tail)| tail.is_new()) {
+            tail.has_requests = count(
+                &mut self.requests,
+                &tail.read(path).unwrap_or_default().0,
+                0.0,
+            );
+            self.requests.learn();
+        }
+        let has_error = |text: &str| self.is_worker && text.lines().any(worker::is_error);
+        let mut has_errors = has_error(&journal);
+        count(&mut self.requests, &journal, 1.0);
+        for (path, tail) in &mut self.logs {
+            let (text, weight) = tail.read(path).unwrap_or_default();
+            tail.has_requests |= count(&mut self.requests, &text, weight);
+            has_errors |= has_error(&text);
+        }
+        has_errors
+    }
+
+    /// Returns whether it has unread input, and no thread that could ever read it.
+    fn is_locked(&self) -> Result<bool, ReadError> {
+        for process in &self.processes {
+            // A child may have ended since the inspection.
+            if proc::of(process.pid).stat().is_ok_and(|p| p.is_running())
+                && !usage::is_locked(process.pid)?
+            {
+                return Ok(false);
+            }
+        }
+        let sockets = BTreeSet::from_iter(
+            self.open_files()
+                .flat_map(|(_, open)| open)
+                .filter_map(|fd| fd.socket_inode()),
+        );
+        Ok(!sockets.is_empty()
+            && net::tcp()?
+                .iter()
+                .any(|socket| socket.rx_queue > 0 && sockets.contains(&socket.inode)))
+    }
+
+    /// Times `GET /` in the background, while clients request it too and the log has no durations.
+    async fn time(&mut self) {
+        let timing = &mut self.timing;
+        if let Some(done) = timing.pending.take_if(|pending| pending.is_finished())
+            && let Ok(result) = done.await
+            && let Some(took) = result.unwrap_or_else(|why| {
+                Some(if why.kind == FailureKind::Timeout {
+                    3 * TTL
+                } else {
+                    Duration::ZERO
+                })
+            })
+        {
+            let seconds = took.as_secs_f32();
+            let is_slow = is_slow(seconds, *timing.usual.get_or_insert(seconds));
+            timing.slow = (if is_slow { timing.slow.0 + 1 } else { 0 }, seconds);
+        }
+        let now = Instant::now();
+        if !self.web.is_some_and(learned::is_learned) {
+            timing.slow.0 = 0;
+        }
+        let is_wanted = !self.requests.has_durations
+            && self.requests.rates.requests > 0.0
+            && self.requests.serves(line::route("GET", "/"), now)
+            && !self.requests.is_in_doubt(now, None);
+        if let Some(address) = self
+            .web
+            .filter(|_| timing.pending.is_none() && (is_wanted || timing.slow.0 > 0))
+        {
+            let attempt = Attempt {
+                timeout: 3 * TTL,
+                reads_body: false,
+            };
+            timing.pending = Some(tokio::spawn(learned::request(address, attempt)));
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Polls the watches, and reports each finding as a failing check.
+
+use super::ClientsConfig;
+use crate::config::QUICK_INTERVAL;
+use crate::sensors::{Found, Hint, Sensor, event};
+use hale_host::served::{self, CHECK_SUFFIX, Watch};
+use hale_model::{EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp};
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+pub(super) const NAME: &str = "clients";
+
+#[derive(Debug)]
+pub(super) struct Clients {
+    services: Vec<ClientsConfig>,
+    watches: BTreeMap<ServiceName, Watch>,
+    /// The services that have had a finding. Only they need a series that shows its end.
+    reported: BTreeSet<ServiceName>,
+    due: Instant,
+}
+
+impl Clients {
+    pub(super) fn new(services: Vec<ClientsConfig>) -> Self {
+        Self {
+            services,
+            watches: BTreeMap::new(),
+            reported: BTreeSet::new(),
+            due: Instant::now(),
+        }
+    }
+
+    async fn poll(&mut self) {
+        self.due = Instant::now() + QUICK_INTERVAL.mul_f64(0.9);
+        let mut prepared = vec![];
+        for config in &self.services {
+            let mut watch = self.watches.remove(&config.service).unwrap_or_default();
+            if watch.target.settings != config.settings {
+                watch.target.settings.clone_from(&config.settings);
+            }
+            watch.upstream = config.upstream.as_ref().map(ToString::to_string);
+            let status = Box::pin(watch.prepare()).await;
+            prepared.push((config.service.clone(), watch, status));
+        }
+        let poll = |(service, mut watch, status): (_, Watch, _)| {
+            watch.poll(status);
+            (service, watch)
+        };
+        let polled = tokio::task::spawn_blocking(move || prepared.into_iter().map(poll).collect());
+        self.watches = polled.await.unwrap_or_default();
+    }
+
+    fn status(&self, config: &ClientsConfig, watch: &Watch) -> SourceStatus {
+        let name = config.service.as_str();
+        if let Some(log) = watch.target.text("access_log")
+            && let Err(error) = hale_host::path::open(log)
+        {
+            return SourceStatus::failing(NAME, name, &format!("cannot read {log}: {error}"));
+        }
+        let is_proxied = self
+            .watches
+            .values()
+            .any(|proxy| proxy.upstream.as_deref() == Some(name) && proxy.has_access_log());
+        SourceStatus::working(NAME, name).with_detail(&watch.coverage(&config.sensors, is_proxied))
+    }
+}
+
+#[async_trait::async_trait]
+impl Sensor for Clients {
+    async fn read(&mut self, at: Timestamp) -> Found {
+        let mut found = self.read_quick(at, Hint::Unknown).await;
+        for (service, rates) in self
+            .watches
+            .iter()
+            .filter_map(|(service, watch)| Some((service, watch.rates()?)))
+        {
+            for (metric, total) in [
+                ("requests.total", rates.requests),
+                ("requests.failed", rates.failures),
+                ("requests.seconds", rates.seconds),
+            ] {
+                let series = SeriesKey::new(metric).with("service", service.as_str());
+                found.samples.push(
+                    Sample::counter(series, total)
+                        .harm(Harm::Neither)
+                        .of(service),
+                );
+            }
+        }
+        found
+    }
+
+    async fn read_quick(&mut self, at: Timestamp, _hint: Hint) -> Found {
+        if Instant::now() >= self.due {
+            self.poll().await;
+        }
+        let mut found = Found::default();
+        for config in &self.services {
+            let service = &config.service;
+            found.status.extend(
+                self.watches
+                    .get(service)
+                    .map(|watch| self.status(config, watch)),
+            );
+            let (label, failure) = (
+                format!("{service}{CHECK_SUFFIX}"),
+                served::failure(service.as_str()),
+            );
+            self.reported
+                .extend(failure.as_ref().map(|_| service.clone()));
+            if self.reported.contains(service) {
+                let up = Sample::gauge(
+                    SeriesKey::new("health.up").with("check", &label),
+                    f64::from(u8::from(failure.is_none())),
+                );
+                found
+                    .samples
+                    .push(up.up_to(1.0).harm(Harm::Neither).of(service));
+            }
+            if let Some(why) = failure {
+                let message = format!("health check {label} of {service} fails: {}", why.message);
+                let event = event(
+                    at,
+                    EventKind::HealthCheckFailed,
+                    Some(service),
+                    Level::Error,
+                    &message,
+                    &label,
+                );
+                let event = event
+                    .with("check", label.as_str())
+                    .with("service", service.as_str());
+                found.events.push(
+                    event
+                        .with("cause", why.kind.name())
+                        .with("status", why.status)
+                        .with("clients", why.message.as_str()),
+                );
+            }
+        }
+        found
+    }
+
+    fn inherit(&mut self, previous: &mut dyn Any) {
+        if let Some(previous) = previous.downcast_mut::<Self>() {
+            self.watches = std::mem::take(&mut previous.watches);
+            self.reported = std::mem::take(&mut previous.reported);
+        }
+    }
+}
