@@ -1,6 +1,6 @@
 metadata:
   name: pgbouncer_pool_reset
-  version: "2.0.0"
+  version: "2.0.1"
   summary: Resume PgBouncer's pools and replace its server connections.
   description: >
     PgBouncer holds broken or stale server connections, or its pool was paused and never resumed: clients wait in the
@@ -50,9 +50,11 @@ target:
   as_owner: >-
     ${params.console != [] ? [] :
     ['--reuid=', '--regid='].map(option, option + service.?user.orValue('postgres')) + ['--init-groups']}
+  # PostgreSQL would log an error for each attempt to open the console on its own port.
   console: >-
     ${params.console != [] ? params.console :
-    ['-p', string(service.?port.orValue(6432)), '-U', 'pgbouncer', '-d', 'pgbouncer']}
+    ['-p', string(service.?software.orValue('') == 'postgresql' ? 6432 : service.?port.orValue(6432)),
+    '-U', 'pgbouncer', '-d', 'pgbouncer']}
 
 # `sql_query` cannot reach the admin console, which has no transactions or prepared statements.
 diagnose:
