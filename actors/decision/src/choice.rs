@@ -7,10 +7,9 @@ mod decide;
 
 use crate::catalogue::Entry;
 use crate::confidence::{self, GateInput, Policy, ProbeStatus, last_resort};
-use crate::incident::describe;
 use crate::ranking::nomination::{self, Basis, Nominee};
 use crate::ranking::query::Query;
-use crate::ranking::{Ranker, Ranking, early_stop};
+use crate::ranking::{Ranker, Ranking, early_stop, focus};
 use crate::schedule::attempts::Findings;
 use crate::schedule::search::{Next, Search};
 use crate::schedule::transient::shows_failure;
@@ -94,10 +93,7 @@ impl<'a, O: Observer> Chooser<'a, O> {
         mut self,
         software: &BTreeMap<ServiceName, String>,
     ) -> Result<(Decided, RecheckState), O::Error> {
-        let query = {
-            let focused = describe::without_standing_warnings(&self.incident);
-            Query::from(&*describe::by_software(&focused, software))
-        };
+        let query = focus::query(&self.incident, software, self.ranker.entries());
         let (mut measurement, mut choice) = Box::pin(self.choose(&query)).await?;
         if choice.decision.route == Route::Ask
             && choice.is_foreign(&query)

@@ -25,6 +25,7 @@ mod equivalence;
 pub mod evidence;
 pub mod external;
 pub mod features;
+pub(crate) mod focus;
 pub mod index;
 pub mod lexical;
 pub(crate) mod nomination;

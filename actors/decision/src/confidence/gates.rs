@@ -471,15 +471,16 @@ fn known_long_enough(g: &GateInput<'_>) -> Gate {
         .unwrap_or(0);
     let needed = g.policy.learn_first_seconds;
     let is_at_limit = incident.anomalies.iter().any(|a| a.reading.is_at_limit());
-    let passed = age >= needed || is_at_limit || !incident.events.is_empty();
+    let is_evidence = |event: &&_| {
+        incident.anomalies.is_empty() || crate::ranking::focus::is_related(event, g.entries)
+    };
+    let events = incident.events.iter().filter(is_evidence).count();
+    let passed = age >= needed || is_at_limit || events > 0;
     gate(
         Route::Ask,
         "known_long_enough",
         passed,
-        format!(
-            "the baseline has {age} s of history (events in the incident: {})",
-            incident.events.len()
-        ),
+        format!("the baseline has {age} s of history (events in the incident: {events})"),
         format!("{needed} s of history, an event, or a value at its limit"),
         "wait, or lower `learn_first` under `[decision]`",
     )

@@ -123,10 +123,10 @@ impl From<&Incident> for Query {
 
 impl Query {
     /// Returns a phrase in `words` or the logs that reports damage which a run could make worse.
-    /// [`DOUBTS`] are ignored if a probe has confirmed the fault.
+    /// [`DOUBTS`] and [`EVERYDAY`] are ignored if a probe has confirmed the fault.
     pub(crate) fn danger(&self, words: &Words, has_strong_match: bool) -> Option<&'static str> {
         self.phrase(words, |phrase| {
-            !(has_strong_match && DOUBTS.contains(phrase))
+            !(has_strong_match && (DOUBTS.contains(phrase) || EVERYDAY.contains(phrase)))
         })
     }
 

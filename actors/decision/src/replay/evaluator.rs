@@ -4,7 +4,7 @@ use super::ReplayError;
 use crate::catalogue::Entry;
 use crate::confidence::{self, GateInput, Policy, ProbeStatus};
 use crate::embed::{Embedder, Embedding};
-use crate::incident::describe;
+use crate::ranking::focus;
 use crate::ranking::query::Query;
 use crate::ranking::{Ranker, Ranking};
 use crate::schedule::attempts::Findings;
@@ -46,8 +46,7 @@ impl Evaluator {
         incident: &Incident,
         policy: impl FnOnce(&PlaybookName) -> Policy,
     ) -> Decision {
-        let focused = describe::without_standing_warnings(incident);
-        let query = Query::from(&*describe::by_software(&focused, &self.software));
+        let query = focus::query(incident, &self.software, self.ranker.entries());
         let ranking = match self.latest.take() {
             Some((known, ranking)) if known == query => ranking,
             _ => self.search(&query),
