@@ -17,11 +17,13 @@ from .fleet import (
 )
 from .quorum import outage_without_quorum, scale_in
 from .runbook import own_script
+from .watchdog import node_hangs
 
 ALL = [
     ordinary_day,
     outage_without_quorum,
     scale_in,
+    node_hangs,
     database_stopped,
     database_host_dies,
     database_disk_full,
