@@ -11,6 +11,7 @@ use crate::ranking::nomination::{self, Basis, Nominee};
 use crate::ranking::query::Query;
 use crate::ranking::{Ranker, Ranking, early_stop, focus};
 use crate::schedule::attempts::Findings;
+use crate::schedule::delays::MAX_EVIDENCE_DELAY;
 use crate::schedule::search::{Next, Search};
 use crate::schedule::transient::shows_failure;
 use crate::schedule::{Attempts, Decided, RecheckState};
@@ -353,9 +354,11 @@ impl<'a, O: Observer> Chooser<'a, O> {
             findings.get(&offered)?.clone(),
         )?;
         let offer = Some(offer).filter(|_| !has_plan);
-        // Another playbook may yet apply.
-        let is_early =
-            choice.probes.is_top_candidate_pending || !choice.probes.timed_out.is_empty();
+        // Another playbook may yet apply. One that only a hint suggests yields before a person is asked.
+        let age = self.incident.updated_at.since(self.incident.opened_at);
+        let has_waited = diagnosis.is_hint && age >= MAX_EVIDENCE_DELAY / 2;
+        let is_early = choice.probes.is_top_candidate_pending && !has_waited
+            || !choice.probes.timed_out.is_empty();
         if !is_due || level < Route::Execute || attempts.needs_operator() || is_early {
             return offer;
         }

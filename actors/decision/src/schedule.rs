@@ -25,7 +25,7 @@
 pub(crate) mod attempts;
 mod attention;
 mod changes;
-mod delays;
+pub(crate) mod delays;
 mod evaluation;
 mod incident_store;
 mod look;

@@ -24,6 +24,13 @@ pub(crate) fn query(
         focused.events.retain(|event| is_related(event, entries));
     }
     let mut query = Query::from(&*describe::by_software(&focused, software));
+    // A signature may name the service or its product.
+    let by_product = Vec::from_iter(query.events.iter().filter_map(|event| {
+        let (name, product) = software.get_key_value(event.service.as_ref()?)?;
+        let is_needed = name.as_str() != product && event.fields.contains_key("service");
+        is_needed.then(|| event.clone().with("service", product.as_str()))
+    }));
+    query.events.extend(by_product);
     // Only its name says what a job is for.
     let is_job = incident
         .events

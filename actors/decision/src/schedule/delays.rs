@@ -27,7 +27,7 @@ const fn secs(seconds: u64) -> Duration {
 /// unit, or a recovery.
 pub(super) const EVIDENCE_DELAY: Duration = secs(6);
 /// The same if more evidence is expected.
-pub(super) const MAX_EVIDENCE_DELAY: Duration = secs(20);
+pub(crate) const MAX_EVIDENCE_DELAY: Duration = secs(20);
 /// How long an incident is only observed if nothing confirms a fault. A slow query is not one.
 pub(super) const OBSERVATION_PERIOD: Duration = secs(300);
 
