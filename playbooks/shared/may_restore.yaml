@@ -25,13 +25,17 @@ steps:
       is_up: facts.service.is_running && !(has(facts.unit) && facts.unit.is_crash_looping)
       is_serving: result.is_up && (!has(facts.health) || facts.health.is_up)
       has_reload: has(target.reload_command) || has(facts.unit) && facts.unit.can_reload
-      keeps_process: result.is_up && !facts.restore.parts.exists(part, part in ['release', 'definition'])
+      keeps_process: >-
+        result.is_up && !facts.restore.needs_restart &&
+        !facts.restore.parts.exists(part, part in ['release', 'definition'])
       # Only a proxy is known to apply all of its settings in a reload.
       by_reload: result.keeps_process && result.has_reload && (result.is_serving || facts.service.is_proxy)
       is_needless: >-
         result.keeps_process && result.is_serving &&
         (facts.restore.fails_test || !('configuration' in facts.restore.parts))
-      by_restart: "!result.by_reload && !result.is_needless"
+      by_restart: >-
+        !result.by_reload && !result.is_needless && !facts.restore.replaces_container &&
+        !has(facts.restore.manager_unit)
     expect: "!result.by_restart || facts.service.can_restart"
     fail_action: escalate
     reason: Configure the service's `unit` or `restart_command`.

@@ -43,7 +43,7 @@ class Lab(contextlib.ExitStack):
         super().__init__()
         self.parts, self.hosts, self.problems = parts, [], []
 
-    def start(self, web_hosts=2, config=""):
+    def start(self, web_hosts=2, config="", set_up="/case/set-up-web"):
         """Starts `db` and `web`, and warms up their nodes. Each node also gets `config`."""
         assert 1 <= web_hosts <= MAX_WEB_HOSTS
         self._create_network()
@@ -51,7 +51,7 @@ class Lab(contextlib.ExitStack):
         self.callback(self.receivers.close)
         self._boot(["db-1", *(f"web-{n + 1}" for n in range(web_hosts))])
         self.db, *self.web = self.hosts
-        each(self.hosts, lambda h: h.run("/case/set-up-db" if h is self.db else "/case/set-up-web"))
+        each(self.hosts, lambda h: h.run("/case/set-up-db" if h is self.db else set_up))
         each(self.web, self.wait_until_serving)
         self.traffic = Traffic(self.web)
         self.callback(self.traffic.close)
@@ -71,6 +71,7 @@ class Lab(contextlib.ExitStack):
     def _boot(self, names):
         scratch = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hale-hosts-")))
         shutil.copytree(Path(__file__).parent / "files", scratch / "case")
+        shutil.copy(ROOT / "tests/restores/fixtures/django/shop", scratch / "case")
         shutil.copytree(self.parts.driver, scratch / "case/lib")
         for n, name in enumerate(names):
             self.hosts.append(Host(name, f"{SUBNET}.{10 + n}", self.parts, scratch))

@@ -249,6 +249,7 @@ const OPENS_TRUSTED_PATHS: &[&str] = &[
     "host/src/unit/intentionally_stopped.rs",
     // The node's own files.
     "host/src/known_good/store/disk.rs",
+    "host/src/known_good/store/objects.rs",
     "executor/src/actions/kept.rs",
     "executor/src/actions/command/transient/channel.rs",
     "telemetry/src/receivers/access.rs",

@@ -33,6 +33,8 @@ pub struct ExecutorConfig {
     pub max_runs: usize,
     /// The maximum number of queued runs.
     pub max_waiting: usize,
+    /// The disk space for the code that snapshots hold.
+    pub snapshot_budget_mib: u64,
     /// The databases that `sql_query` may name.
     pub databases: BTreeMap<String, DatabaseConfig>,
     /// The name of the secret that holds each Redis service's password. `redis-cli` receives the
@@ -87,6 +89,7 @@ impl Default for ExecutorConfig {
             approval_ttl: Duration::from_secs(30 * 60),
             max_runs: 4,
             max_waiting: 32,
+            snapshot_budget_mib: hale_host::known_good::DEFAULT_BUDGET_MIB,
             databases: BTreeMap::new(),
             passwords: BTreeMap::new(),
             services: BTreeMap::new(),

@@ -20,7 +20,7 @@ pub use closed_listener::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 pub(crate) use disruption::UNREADABLE;
 pub(crate) use downstream::{DOWNSTREAM, EXPORT_TIMEOUT};
 pub(crate) use known_good::{is_start_hazard, replace_start_hazards, start_warnings};
-pub use restore::AUTO_REVERT;
+pub use restore::{AUTO_REVERT, AutoRevert};
 pub(crate) use startup::Stalled;
 pub(crate) use subject::stem;
 
@@ -65,6 +65,10 @@ pub struct Permit {
     pub may_change: bool,
     /// Whether it may reverse a withdrawal.
     pub may_reverse: bool,
+    /// The service's `auto_revert`. A cluster that an earlier release created has no default.
+    pub auto_revert: Option<AutoRevert>,
+    /// Whether the mode, a rule or its history would let it run without that setting.
+    pub is_trusted: bool,
 }
 
 /// The state of a service's health checks.
@@ -101,6 +105,8 @@ impl Ports {
             mode: NodeMode::Auto,
             may_change: true,
             may_reverse: false,
+            auto_revert: None,
+            is_trusted: true,
         };
         Self {
             permit: port(move |_| async move { permit }),
@@ -229,6 +235,7 @@ impl<'a> Guards<'a> {
     /// Waits for a start, a package manager or a closed port, so that the checks see the outcome.
     async fn admission(&self) -> Result<(), Verdict> {
         self.maintenance(&[]).await?;
+        Box::pin(self.await_rest()).await;
         let own = self.own();
         let is_own = |target: &Target| match target {
             Target::Unit(unit) => own.unit.as_ref() == Some(unit),
@@ -363,7 +370,7 @@ impl<'a> Guards<'a> {
             let reading = found.map(|why| why.map(withdrawal_gate).map(Verdict::NeedsApproval));
             self.apply("the target", WITHDRAWN, reading)?;
         }
-        if let Some(gate) = self.restore_gate(&steps.certain, permit.may_reverse) {
+        if let Some(gate) = self.restore_gate(&steps.certain, permit) {
             return Err(Verdict::NeedsApproval(gate));
         }
         let restores = |step: &&Step| matches!(step.action.subject(), StepSubject::Snapshot(_));

@@ -6,6 +6,7 @@ mod docker;
 pub(crate) mod fuzz;
 mod launcher;
 mod podman;
+mod replacement;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ pub use definition::Definition;
 pub(crate) use launcher::named_in;
 pub use launcher::{is_health_check_unit, launched_by_units};
 pub use podman::monitors as podman_monitors;
+pub use replacement::Replacement;
 pub use state::{Container, Health, State};
 
 use crate::facts::Target;

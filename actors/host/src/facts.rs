@@ -44,6 +44,7 @@ pub mod postgres;
 pub mod process;
 pub mod rabbitmq;
 pub mod redis;
+pub mod rejected;
 pub mod restore;
 pub mod rsyslog;
 pub mod service;
@@ -141,6 +142,7 @@ facts! {
     process: Process,
     rabbitmq: Rabbitmq,
     redis: Redis,
+    rejected: Rejected,
     restore: Restore,
     rsyslog: Rsyslog,
     service: Service,

@@ -5,6 +5,7 @@ mod adopt;
 pub mod blame;
 mod capture;
 mod compare;
+pub mod data;
 pub(crate) mod diff;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
@@ -13,6 +14,7 @@ mod mask;
 mod places;
 mod profile;
 mod recorder;
+mod relocation;
 mod reopening;
 mod revert;
 pub mod role;
@@ -23,9 +25,11 @@ mod sources;
 mod store;
 #[cfg(test)]
 mod tests;
+pub mod tree;
 mod versions;
 mod watch;
 
+pub(crate) use layout::{is_code, is_shared};
 pub use mask::Mask;
 pub use profile::{Peers, Profile, Profiler};
 pub use recorder::{Recorder, Verdict};
@@ -34,6 +38,7 @@ pub use snapshot::{
     Attributes, DataRole, File, Habits, Link, Mount, Origin, Place, Purpose, Snapshot,
 };
 pub use sources::Sources;
+pub use store::objects::{DEFAULT_BUDGET_MIB, Objects};
 pub use store::{Rejections, Store};
 
 use crate::ReadError;
@@ -73,7 +78,7 @@ fn own_snapshot(facts: &Facts) -> Result<Option<(ServiceName, Arc<Snapshot>)>, R
     Ok(latest.filter(fits).map(|snapshot| (service, snapshot)))
 }
 
-fn service_of(facts: &Facts) -> Option<ServiceName> {
+pub(crate) fn service_of(facts: &Facts) -> Option<ServiceName> {
     ServiceName::new(facts.target().text("name")?).ok()
 }
 
@@ -102,7 +107,11 @@ async fn read_differences(facts: &Facts) -> Result<Vec<Change>, ReadError> {
     Box::pin(running.set_states(&snapshot, &mut changes)).await;
     let mut changes = store.note(&service, &snapshot, changes);
     let recent = store.changes(&service, now().minus(RECENT_PERIOD)).changes;
-    changes.extend(recent.into_iter().filter(|c| c.state == State::Good));
+    changes.extend(
+        recent
+            .into_iter()
+            .filter(|c| c.state == State::Good && c.rejected_at.is_none()),
+    );
     Ok(changes)
 }
 

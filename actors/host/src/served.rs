@@ -43,6 +43,8 @@ struct Shared {
     finding: Option<Finding>,
     /// When a failure was last returned for it.
     failed_at: Option<Instant>,
+    /// The served and the other requests of the latest polls.
+    outcomes: Vec<(Instant, [f64; 2])>,
 }
 
 struct Finding {
@@ -67,6 +69,22 @@ pub fn set_down(service: &str, is_down: bool) {
     if let Some(shared) = lock(&SERVICES).get_mut(service) {
         shared.is_down = is_down;
     }
+}
+
+fn count(service: &str, at: Instant, outcomes: [f64; 2]) {
+    let mut services = lock(&SERVICES);
+    let all = &mut services.entry(service.into()).or_default().outcomes;
+    all.retain(|(earlier, _)| at - *earlier < TTL);
+    all.push((at, outcomes));
+}
+
+/// Returns the percentage of a service's latest requests that were served, if a log shows any.
+pub(crate) fn recent(service: &str) -> Option<u8> {
+    let services = lock(&SERVICES);
+    let polls = &services.get(service)?.outcomes;
+    let [served, others] =
+        [0, 1].map(|side| polls.iter().map(|(_, counts)| counts[side]).sum::<f64>());
+    (served + others > 0.0).then(|| (100.0 * served / (served + others)).ceil() as u8)
 }
 
 fn is_down(service: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Finds work in progress that a remediation could disrupt. The executor's guards decide what
 //! follows from it.
 
+pub(crate) mod authors;
 pub mod hazard;
 pub mod operator;
 pub mod packages;

@@ -182,6 +182,7 @@ mod tests {
             summary: "/etc/shop.conf changed".into(),
             diff: Some("+größe = 1000\n".repeat(400)),
             evidence: None,
+            rejected_at: None,
         }
     }
 

@@ -112,6 +112,26 @@ impl Briefing {
         }
         let is_current = ended_at.is_none() && !activity.is_success();
         briefing.affects = fault::affects(incident, &briefing, is_current);
+        if let Some(service) = incident
+            .service
+            .as_ref()
+            .filter(|_| activity.has_undone_a_change())
+        {
+            let tied = incident
+                .changes
+                .iter()
+                .find(|change| change.evidence.is_some());
+            let subject = tied.map_or("the last one", |change| &change.subject);
+            briefing.headline = format!(
+                "This change is not in force: {subject}. With it, {}",
+                briefing.headline
+            );
+            let command = crate::change::reapply_command(&incident.host, service);
+            briefing.next = vec![
+                NextStep::new(command, "brings the rejected version back"),
+                NextStep::why(&incident.id),
+            ];
+        }
         if briefing.next.is_empty() {
             briefing.next.push(NextStep::why(&incident.id));
             briefing

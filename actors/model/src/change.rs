@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "ChangePart")]
 pub enum Part {
-    /// A link on the way to the program or working directory, the program, or its package.
+    /// A link on the way to the program or working directory, the program, its code or its package.
     Release,
     /// The unit, a drop-in, an environment file or the container image.
     Definition,
@@ -81,6 +81,24 @@ pub struct Change {
     /// a suspect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<String>,
+    /// When a restore undid the change. It is present while the change is not in force, until its
+    /// path changes again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejected_at: Option<Timestamp>,
+}
+
+/// The built-in playbooks that undo a change. The first three restore content.
+pub const RESTORES: [&str; 5] = [
+    "config_restore",
+    "definition_restore",
+    "release_restore",
+    "permissions_restore",
+    "directory_restore",
+];
+
+/// Returns the command that brings back what a restore has undone.
+pub fn reapply_command(host: &crate::HostName, service: &ServiceName) -> String {
+    format!("hale playbook run change_reapply --host {host} --service {service} --wait")
 }
 
 /// A file whose content a snapshot does not hold.

@@ -157,6 +157,24 @@ impl Digest {
         Self(h.finalize().into())
     }
 
+    /// Copies a stream, and returns its SHA-256.
+    ///
+    /// # Errors
+    /// If reading or writing fails.
+    pub fn of_copy(from: impl std::io::Read, mut to: impl std::io::Write) -> std::io::Result<Self> {
+        use std::io::BufRead;
+        let (mut hash, mut from) = (
+            Sha256::new(),
+            std::io::BufReader::with_capacity(64 << 10, from),
+        );
+        while !from.fill_buf()?.is_empty() {
+            hash.update(from.buffer());
+            to.write_all(from.buffer())?;
+            from.consume(from.buffer().len());
+        }
+        Ok(Self(hash.finalize().into()))
+    }
+
     /// Returns the HMAC-SHA-256 (RFC 2104) of the concatenated parts.
     pub fn keyed(key: &[u8; 32], parts: &[&[u8]]) -> Self {
         let (mut inner, mut outer) = ([0x36; 64], [0x5c; 64]);

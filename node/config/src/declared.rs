@@ -2,7 +2,7 @@
 
 use super::Facts;
 use super::error::{ConfigError, invalid};
-use hale_executor::guards::{MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
+use hale_executor::guards::{AUTO_REVERT, AutoRevert, MAX_REOPEN_TIMEOUT, REOPEN_TIMEOUT};
 use hale_host::container::{Engine, Reference};
 use hale_host::manager::{Managed, Supervisor};
 use hale_model::ServiceName;
@@ -57,11 +57,13 @@ impl DeclaredSensors {
             "may_exit",
             "watch_clients",
             "compare_with_peers",
-            hale_executor::guards::AUTO_REVERT,
         ] {
             if facts.get(switch).is_some_and(|v| !v.is_boolean()) {
                 return Err(error(switch, "must be true or false, without quotes"));
             }
+        }
+        if let Some(Err(why)) = facts.get(AUTO_REVERT).cloned().map(AutoRevert::try_from) {
+            return Err(error(AUTO_REVERT, why));
         }
         let is_valid =
             |limit: &str| duration::parse(limit).is_some_and(|d| d <= MAX_REOPEN_TIMEOUT);

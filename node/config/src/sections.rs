@@ -118,6 +118,8 @@ pub struct DecisionConfig {
     /// The baseline warm-up period of a series, before which an anomaly alone cannot start an
     /// unattended run.
     pub learn_first: ConfigDuration,
+    /// When restores run unattended, for the services that do not set it.
+    pub auto_revert: Option<hale_executor::guards::AutoRevert>,
     /// Whether discovered workers and supervised programs are repaired unattended. The default is true
     /// unless an earlier release created the cluster.
     pub repair_workers: Option<bool>,
@@ -140,6 +142,7 @@ impl Default for DecisionConfig {
             execute_at: 0.90,
             ask_at: 0.70,
             learn_first: ConfigDuration::secs(600),
+            auto_revert: None,
             repair_workers: None,
             workers: Vec::new(),
             autonomy: Autonomy::default(),

@@ -31,6 +31,7 @@ pub struct KnownGood {
     pub(super) store: Store,
     /// The comparisons with healthy hosts.
     pub peers: Arc<Comparisons>,
+    pub(super) schemas: Arc<super::schemas::Readings>,
     config: SharedConfig,
 }
 
@@ -41,6 +42,7 @@ impl KnownGood {
         Self {
             store,
             peers: Arc::default(),
+            schemas: Arc::default(),
             config: deps.config.clone(),
         }
     }
@@ -153,6 +155,10 @@ impl Context {
             BTreeMap::new();
         loop {
             let config = self.deps.config.current();
+            self.known_good
+                .store
+                .objects()
+                .set_budget(config.executor.snapshot_budget_mib);
             let services = &config.executor.services;
             running.retain(|name, (settings, task)| {
                 let is_current = services.get(name) == Some(&*settings);
@@ -198,7 +204,11 @@ impl Context {
         next_tick(BUSY_INTERVAL).await;
         loop {
             let mut verdict = self.checks.verdict(&service);
-            verdict.is_failing |= self.has_failing_client(&service);
+            let has_failing_client = self.has_failing_client(&service);
+            self.known_good
+                .store
+                .set_failing_client(&service, has_failing_client);
+            verdict.is_failing |= has_failing_client;
             let is_busy = recorder.step(verdict).await;
             next_tick(if is_busy {
                 BUSY_INTERVAL

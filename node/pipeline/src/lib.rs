@@ -33,6 +33,7 @@ mod resolving;
 mod rollout;
 mod routing;
 mod safety;
+mod schemas;
 mod secrets;
 mod senders;
 pub mod step_helper;
@@ -217,6 +218,7 @@ impl Pipeline {
         context
             .pending
             .add_digests(context.deps.library.snapshot().digests());
+        context.connect_schemas();
         let mut background = JoinSet::new();
         background.spawn(Arc::clone(&context.deps.history).save_forever());
         background.spawn(Arc::clone(&context).watch_ledger());

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Limit on the hosts that one comparison asks.
 const MAX_PEERS: usize = 16;
 /// Limit on the comparisons in progress, and on the responses.
@@ -171,7 +172,10 @@ impl Context {
         for node in successors(&me, nodes) {
             let (cluster, bytes) = (Arc::clone(cluster), bytes.clone());
             requests.spawn(async move {
-                serde_json::from_slice::<Profile>(&cluster.ask_profile(node, &bytes).await?).ok()
+                serde_json::from_slice::<Profile>(
+                    &cluster.ask_profile(node, &bytes, TIMEOUT).await?,
+                )
+                .ok()
             });
         }
         let profiles = requests.join_all().await.into_iter().flatten().collect();
@@ -192,6 +196,9 @@ impl Context {
             .set(port(move |(from, bytes): (NodeId, Vec<u8>)| {
                 let (context, slots) = (context.clone(), Arc::clone(&slots));
                 async move {
+                    if let Ok(request) = serde_json::from_slice(&bytes) {
+                        return Box::pin(context.upgrade()?.schema_for(&from, request)).await;
+                    }
                     let slot = slots.acquire_owned().await.ok()?;
                     let responding = tokio::task::spawn_blocking(move || {
                         let _slot = slot;

@@ -3,9 +3,9 @@ metadata:
   version: "1.0.0"
   summary: Return a service to its last known good release, and restart it.
   description: >
-    A service crashes or answers with errors since a deploy switched its release link or replaced its program. The
-    previous release passed its checks and is still on the host. Points the link back, together with the settings that
-    the previous release needs, and restarts the service.
+    A service crashes or answers with errors since a deploy switched its release link, or replaced its code, program
+    or package. The previous release passed its checks. Puts it back, together with the settings that it needs, and
+    restarts the service. Uploads, databases, caches and logs stay as they are.
   tags: [restore, release, deploy]
   impact: change
   idempotent: true
@@ -35,7 +35,9 @@ diagnose:
     reason: Hale has undone this change before. Correct it at its source, such as configuration management.
   - name: has_no_rollback_command
     type: condition
-    when: has(service.rollback_command) && has(service.release_link) && !service.?auto_revert.orValue(false)
+    when: >-
+      has(service.rollback_command) && has(service.release_link) &&
+      string(service.?auto_revert.orValue(false)) != 'true'
     condition: "!has(facts.health) || facts.health.?status.orValue(0) < 500"
     reason: "`app_5xx_rollback_release` runs the service's own command."
 

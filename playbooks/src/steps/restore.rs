@@ -7,9 +7,9 @@ pub(super) const DEFINITION: Definition =
 
 fields! {
     /// Undoes changes to the target service from its snapshots, and rolls itself back. Result:
-    /// `{changed, count, rejected}`.
+    /// `{changed, count, rejected, safety}`.
     pub struct RestoreStep {
-        /// What to do: the value of `facts.restore.actions`.
+        /// What to do: the value of `facts.restore.actions`, or of `facts.rejected.actions`.
         actions: Template = must(Want::Template),
         /// The value of `facts.restore.version`. The step fails if a file has changed since.
         version: Template = must(Want::Template),

@@ -493,11 +493,7 @@ fn assert_demo_is_brief(faults: usize) {
     let result = run(&mut command, DEMO_TIMEOUT).succeeded();
     let output = result.stdout + &result.stderr;
     assert!(output.lines().count() <= 68, "{output}");
-    for text in [
-        "-timeout_ms = 2000",
-        "+timeout_ms = 5s",
-        "config_restore succeeded",
-    ] {
+    for text in ["-rate=19", "prices.sh", "release_restore succeeded"] {
         assert!(output.contains(text), "{text}:\n{output}");
     }
     assert_fits(&output);

@@ -8,6 +8,7 @@ from .clients import (
 )
 from .database import database_disk_full, database_host_dies, database_stopped
 from .day import ordinary_day
+from .deploys import django_import_error, django_migration
 from .fleet import (
     bad_release_on_one_host,
     fault_returns_after_each_restart,
@@ -32,6 +33,8 @@ ALL = [
     fault_returns_after_each_restart,
     one_approval,
     bad_release_on_one_host,
+    django_import_error,
+    django_migration,
     own_script,
     all_requests_fail_but_not_the_check,
     every_order_fails,

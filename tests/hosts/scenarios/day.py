@@ -49,8 +49,9 @@ def morning(lab):
 
 
 def outage(lab):
-    """Deploys a release that fails every request, and replaces it. Returns the page."""
+    """Migrates, deploys a release that fails every request, and replaces it. Returns the page."""
     host = lab.web[0]
+    lab.db.run("runuser -u postgres -- psql shop --command 'alter table orders add discount int'")
     broken_at = lab.step(f"OUTAGE: deploy a bad release on {host.name}")
     host.run("deploy 3 'apply_discount(path)'")
     page = lab.expect_page(broken_at, "shop", host.name)

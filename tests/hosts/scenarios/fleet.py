@@ -11,6 +11,7 @@ FAULT = "/var/tmp/shop-fault"
 STARTED_AT = "systemctl show --value --property ExecMainStartTimestampMonotonic shop"
 # The fault must stay away from the first host for this long.
 TRIAL = 10
+ALWAYS_ASK = "[decision]\nauto_revert = false\n"
 
 
 def useless_restart(lab):
@@ -67,7 +68,7 @@ def fault_returns_after_each_restart(lab):
 
 def one_approval(lab):
     """A bad release on 3 hosts is one page, and one approval reverts it everywhere."""
-    lab.start(web_hosts=3)
+    lab.start(web_hosts=3, config=ALWAYS_ASK)
     broken_at = lab.step("OUTAGE: deploy a bad release on all hosts")
     each(lab.web, lambda host: host.run("deploy 2 'import pricing_rules'"))
     page = lab.expect_page(broken_at, "shop")
@@ -80,7 +81,7 @@ def one_approval(lab):
 
 def bad_release_on_one_host(lab):
     """The page compares the failing host's release with that of its healthy peers."""
-    lab.start(web_hosts=3)
+    lab.start(web_hosts=3, config=ALWAYS_ASK)
     *healthy, host = lab.web
     broken_at = lab.step(f"OUTAGE: deploy a bad release on {host.name}")
     host.run("deploy 42 'import pricing_rules'")

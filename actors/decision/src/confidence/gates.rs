@@ -580,6 +580,12 @@ fn frozen(g: &GateInput<'_>) -> Gate {
 
 /// A client can cause errors and slow requests, and must not be able to cause a run with them.
 fn provoked(g: &GateInput<'_>) -> Option<Gate> {
+    // A restore measures this itself: no request makes a changed file fail to load.
+    if g.first().is_some_and(|first| {
+        hale_model::change::RESTORES.contains(&g.entries[first.entry].name.as_str())
+    }) {
+        return None;
+    }
     let is_provokable = |e: &Event| {
         let cause = e.fields.get("cause").and_then(|cause| cause.as_str());
         matches!(

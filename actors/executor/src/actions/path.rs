@@ -5,6 +5,7 @@ mod content;
 mod create;
 mod entry;
 pub(super) mod revert;
+pub(super) mod tree;
 
 use super::attempt::blocking;
 use super::file::Selection;
@@ -210,7 +211,7 @@ fn counted(count: usize, message: String) -> ActionResult {
 }
 
 /// Runs file system calls that need the list of protected directories.
-async fn with_protected<T: Send + 'static>(
+pub(super) async fn with_protected<T: Send + 'static>(
     attempt: &Attempt<'_>,
     work: impl FnOnce(&[PathBuf]) -> Result<T, ActionError> + Send + 'static,
 ) -> Result<T, ActionError> {

@@ -6,8 +6,9 @@ use super::service::config_test;
 use super::{Attempt, Context, Tools, Tried, now, path, text, undo};
 use crate::actions::ActionError::{self, Failed, Invalid, Refused};
 use crate::run::ActionResult;
+use hale_host::container::Replacement;
 use hale_host::facts::restore::reverts;
-use hale_host::known_good::Revert;
+use hale_host::known_good::{Goal, Revert};
 use hale_model::change::Part;
 use hale_model::{Digest, ServiceName, StepStatus, Timestamp};
 use hale_playbooks::Env;
@@ -25,51 +26,132 @@ pub(crate) struct State {
     rejected_at: Option<Timestamp>,
 }
 
+/// Installs packages without removing any, and keeps the configuration that is in place.
+const APT: &str = "env DEBIAN_FRONTEND=noninteractive apt-get install --yes --allow-downgrades --no-remove \
+    --option Dpkg::Options::=--force-confold --";
+
 pub(super) async fn run(attempt: &Attempt<'_>, step: &RestoreStep) -> Tried {
     let (name, env) = (&attempt.perform.step.name, attempt.env);
-    let (service, reverts) =
+    let (service, mut reverts) =
         Box::pin(select(attempt.tools, attempt.context, name, step, env)).await?;
+    let (store, owner) = (attempt.tools.clients.known_good.clone(), service.clone());
+    let keep = move || {
+        let kept = reverts
+            .iter_mut()
+            .try_for_each(|revert| revert.keep(&store, &owner));
+        kept.map(|()| reverts)
+            .map_err(|e| Failed(format!("failed to keep the rejected version: {e}")))
+    };
+    let reverts = blocking(keep).await?;
     attempt
         .remember(undo::State::Restoring(reverts.clone()))
         .await?;
-    let state = |fingerprint, rejected_at| State {
-        service: service.clone(),
-        fingerprint,
-        rejected_at,
-    };
     // Directories and permissions come first, because the files may need them.
     for revert in reverts.iter().rev() {
-        Box::pin(path::revert::apply(attempt, &service, revert)).await?;
-        // A rollback leaves this, so that the next plan goes further back.
-        set(attempt, state(revert.attempt(), Some(now()))).await?;
+        if let (Goal::Tree(_) | Goal::Packages(_) | Goal::Image(_), Some(back)) =
+            (&revert.goal, revert.reversal())
+        {
+            attempt
+                .remember(undo::State::Version(Box::new(back)))
+                .await?;
+            Box::pin(switch(attempt, revert.clone())).await?;
+        } else {
+            Box::pin(path::revert::apply(attempt, &service, revert)).await?;
+        }
     }
-    let known = attempt.tools.clients.known_good.rejections(&service);
-    let signatures = env
-        .get(FACTS)
-        .and_then(|all| Vec::<Digest>::deserialize(&all["restore"]["signatures"]).ok());
-    for key in reverts
-        .iter()
-        .map(|revert| revert.fingerprint)
-        .chain(signatures.unwrap_or_default())
-        .collect::<Vec<_>>()
-    {
-        let [previous, wanted] = [known.get(&key).copied(), Some(now())]
-            .map(|at| undo::State::Rejection(state(key, at)));
-        attempt.change(previous, wanted).await?;
-    }
-    let rejected = path::revert::copies(attempt);
-    // The test takes its options from the unit, which systemd has not read again yet.
-    let has = |part| reverts.iter().any(|revert| revert.part == part);
-    if has(Part::Configuration) && !has(Part::Definition) {
-        Box::pin(validate(attempt)).await?;
+    let mut rejected = vec![];
+    if reverts.iter().all(|revert| !revert.is_reversal) {
+        Box::pin(reject(attempt, &service, &reverts)).await?;
+        rejected = path::revert::copies(attempt);
     }
     let done = Vec::from_iter(reverts.iter().map(|revert| revert.description.as_str()));
     let mut message = format!("done: {}", done.join("; "));
     if !rejected.is_empty() {
         message += &format!("; the rejected version is kept as {}", rejected.join(", "));
     }
-    let result = json!({"changed": true, "count": reverts.len(), "rejected": rejected});
-    Ok(ActionResult::success(result, message))
+    let safety = env.get(FACTS).map(|all| &all["restore"]["safety"]);
+    let result =
+        json!({"changed": true, "count": reverts.len(), "rejected": rejected, "safety": safety});
+    let store = attempt.tools.clients.known_good.clone();
+    let note = move || {
+        reverts
+            .iter()
+            .for_each(|revert| store.set_undone(&service, revert));
+        Ok(ActionResult::success(result, message))
+    };
+    blocking(note).await
+}
+
+/// Remembers what has been undone, and tests the result.
+async fn reject(
+    attempt: &Attempt<'_>,
+    service: &ServiceName,
+    reverts: &[Revert],
+) -> Result<(), ActionError> {
+    let state = |fingerprint, rejected_at| State {
+        service: service.clone(),
+        fingerprint,
+        rejected_at,
+    };
+    let known = attempt.tools.clients.known_good.rejections(service);
+    let signatures = attempt
+        .env
+        .get(FACTS)
+        .and_then(|all| Vec::<Digest>::deserialize(&all["restore"]["signatures"]).ok());
+    let mut keys = signatures.unwrap_or_default();
+    for revert in reverts {
+        keys.push(revert.fingerprint);
+        // A rollback leaves this, so that the next plan goes further back.
+        set(attempt, state(revert.attempt(), Some(now()))).await?;
+    }
+    for key in keys {
+        let [previous, wanted] = [known.get(&key).copied(), Some(now())]
+            .map(|at| undo::State::Rejection(state(key, at)));
+        attempt.change(previous, wanted).await?;
+    }
+    // The test takes its options from the unit, which systemd has not read again yet.
+    let has = |part| reverts.iter().any(|revert| revert.part == part);
+    if has(Part::Configuration) && !has(Part::Definition) {
+        Box::pin(validate(attempt)).await?;
+    }
+    Ok(())
+}
+
+/// Moves a tree, a package or a container to the goal of a revert.
+pub(super) async fn switch(attempt: &Attempt<'_>, revert: Revert) -> Result<bool, ActionError> {
+    match &revert.goal {
+        Goal::Packages(all) => {
+            let argv = Vec::from_iter(
+                APT.split(' ')
+                    .chain(all.iter().map(|(_, source)| source.as_str())),
+            );
+            attempt.execute(&argv).await.map(|()| true)
+        }
+        Goal::Image(id) => {
+            let target = crate::facts::target(attempt.env);
+            Box::pin(Replacement::apply(
+                target.text("container").unwrap_or_default(),
+                id,
+            ))
+            .await?;
+            Ok(true)
+        }
+        _ => {
+            let store = attempt.tools.clients.known_good.clone();
+            path::with_protected(attempt, move |protected| {
+                let delta = revert
+                    .steps(&store)
+                    .map_err(|e| Failed(format!("failed to read the list of files: {e}")))?;
+                path::tree::Switch {
+                    root: &revert.path,
+                    objects: store.objects(),
+                    protected,
+                }
+                .apply(&delta)
+            })
+            .await
+        }
+    }
 }
 
 /// Returns the reverts that a step names, if their files are still as they were when it was planned.

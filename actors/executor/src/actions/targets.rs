@@ -254,7 +254,10 @@ impl Tools {
                     self, context, &step.name, restore, env,
                 ))
                 .await?;
-                let paths = reverts.into_iter().map(|revert| revert.path);
+                let paths = reverts
+                    .into_iter()
+                    .map(|revert| revert.path)
+                    .filter(|path| path.is_absolute());
                 resolved.files = paths.map(|path| (path, Timestamp::default())).collect();
             }
             Subject::Processes(matching) => pids = process::matching(matching, env).await,

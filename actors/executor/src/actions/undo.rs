@@ -28,6 +28,8 @@ pub(crate) enum State {
     Rejection(restore::State),
     /// The plan of a restore that has begun. After a crash, the files no longer show it.
     Restoring(Vec<hale_host::known_good::Revert>),
+    /// The revert that returns a tree, a package or an image to its version before a restore.
+    Version(Box<hale_host::known_good::Revert>),
 }
 
 /// The state before a step changed it.
@@ -128,6 +130,7 @@ impl Attempt<'_> {
             State::Mysql(state) => mysql_query::set(self, state).await,
             State::Running(state) => running_state::set(self, state).await,
             State::Rejection(state) => restore::set(self, state).await,
+            State::Version(revert) => Box::pin(restore::switch(self, *revert)).await,
             State::Restoring(_) => Ok(false),
             State::Redis(state) => redis_command::set(self, state).await,
         }

@@ -387,7 +387,7 @@ async fn foresee_gates(
     {
         decision.require_approval(gate);
     }
-    if let Some(gate) = guards.foreseen_restore(permit.may_reverse) {
+    if let Some(gate) = guards.foreseen_restore(permit) {
         decision.gates.retain(|known| known.name != gate.name);
         decision.require_approval(gate);
     }

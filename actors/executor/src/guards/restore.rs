@@ -1,21 +1,95 @@
 //! Which restores need approval, whichever playbook has the step. `docs/restores.md` has the table.
 
-use super::{Guards, Reading, Verdict, gate, withdrawal_gate};
+use super::{Guards, Permit, Reading, Verdict, gate, withdrawal_gate};
+use hale_host::facts::restore::{Answer, Question, Row};
 use hale_model::Gate;
 use hale_playbooks::facts::FACTS;
 use hale_playbooks::steps::Subject;
 use hale_playbooks::{Remedy, Step};
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Value, json};
 use std::path::Path;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// The setting with which a service allows unattended reverts.
 pub const AUTO_REVERT: &str = "auto_revert";
+/// The gate of files that have not rested yet.
+const REST: &str = "restore_rest";
+/// How long a restore waits for a deploy or an editor to finish. The page must not be late.
+const MAX_REST_WAIT: Duration = Duration::from_secs(35);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A value of [`AUTO_REVERT`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "Value")]
+pub enum AutoRevert {
+    /// `false`: every restore needs approval.
+    Never,
+    /// `"measured"`: a restore runs if every measurement is clear.
+    Measured,
+    /// `true`: the same, without those of loss and of data.
+    Always,
+}
+
+impl TryFrom<Value> for AutoRevert {
+    type Error = &'static str;
+
+    fn try_from(value: Value) -> Result<Self, Self::Error> {
+        match value {
+            Value::Bool(false) => Ok(Self::Never),
+            Value::Bool(true) => Ok(Self::Always),
+            _ if value == "measured" => Ok(Self::Measured),
+            _ => Err("must be true or false, without quotes, or \"measured\""),
+        }
+    }
+}
 
 impl Guards<'_> {
     /// Returns why the playbook's restore needs approval, given the results of its checks.
-    pub(crate) fn foreseen_restore(&self, may_reverse: bool) -> Option<Gate> {
+    pub(crate) fn foreseen_restore(&self, permit: Permit) -> Option<Gate> {
         self.env.get(FACTS)?.get("restore")?;
-        self.restore_gate(&self.steps_from(0).certain, may_reverse)
+        self.restore_gate(&self.steps_from(0).certain, permit)
+            .filter(|gate| gate.name != REST)
+    }
+
+    /// Gives the author of a change time to finish or correct it, unless approval is needed anyway.
+    pub(super) async fn await_rest(&self) {
+        let restores = |step: &Step| matches!(step.action.subject(), Subject::Snapshot(_));
+        if !self.is_unattended() || !self.playbook.steps.iter().any(restores) {
+            return;
+        }
+        let (plan, deadline) = (&self.intent.plan, Instant::now() + MAX_REST_WAIT);
+        let permit = (self.ports.permit)((plan.playbook.clone(), plan.service.clone())).await;
+        // Between two crashes, a service can look as if it were starting.
+        let mut chances = 3;
+        while chances > 0 && Instant::now() < deadline && !self.stop.is_requested() {
+            let facts = crate::facts::about(self.env, &self.tools.clients);
+            let mut restore = facts
+                .restore()
+                .await
+                .ok()
+                .flatten()
+                .cloned()
+                .unwrap_or_default();
+            let rest = Duration::from_millis(std::mem::take(&mut restore.rest_ms));
+            let is_busy = restore
+                .safety
+                .extract_if(.., |row| row.question == Question::Work)
+                .any(|row| row.answer != Answer::Clear);
+            let is_wanted = !restore.actions.is_empty()
+                && objection(&json!(restore), &restore.version, permit).is_none();
+            if !restore.actions.is_empty() && rest.is_zero() && !(is_wanted && is_busy) {
+                return;
+            }
+            chances -= i32::from(!is_wanted);
+            sleep(if is_wanted {
+                rest.max(POLL_INTERVAL)
+            } else {
+                POLL_INTERVAL
+            })
+            .await;
+        }
     }
 
     /// Returns whether the run restores a service that has finished starting. Its checks then choose
@@ -69,14 +143,17 @@ impl Guards<'_> {
         Ok(has_returned.then_some(Verdict::Refused(why)))
     }
 
-    pub(super) fn restore_gate(&self, steps: &[&Step], may_reverse: bool) -> Option<Gate> {
+    pub(super) fn restore_gate(&self, steps: &[&Step], mut permit: Permit) -> Option<Gate> {
         // The playbook's `target` may name another service, but cannot grant this.
         let target = crate::facts::target(self.env);
-        let mut services = self.services.iter();
-        let auto_revert = services.any(|(name, settings)| {
-            Some(name.as_str()) == target.text("name")
-                && settings.get(AUTO_REVERT) == Some(&Value::Bool(true))
-        });
+        if target.text("name") != self.intent.plan.service.as_ref().map(|name| name.as_str()) {
+            let named = self
+                .services
+                .iter()
+                .find(|(name, _)| Some(name.as_str()) == target.text("name"));
+            permit.auto_revert =
+                named.and_then(|(_, settings)| settings.get(AUTO_REVERT)?.clone().try_into().ok());
+        }
         let fact = self
             .env
             .get(FACTS)
@@ -84,7 +161,7 @@ impl Guards<'_> {
         steps.iter().find_map(|step| match step.action.subject() {
             Subject::Snapshot(restore) => {
                 let version = restore.version.render_text(self.env).unwrap_or_default();
-                objection(fact, &version, auto_revert, may_reverse)
+                objection(fact, &version, permit)
             }
             _ => None,
         })
@@ -92,85 +169,155 @@ impl Guards<'_> {
 }
 
 fn hazard_gate(hazard: &str) -> Gate {
-    let flip = "correct the file yourself, or read `hale changes` and approve the plan";
+    let flip = "correct the change yourself, or read `hale changes` and approve the plan";
     gate(
         "restore",
         hazard.into(),
-        "a restore that undoes only the fault",
+        "a restore that is measured safe",
         flip,
     )
 }
 
 /// Judges a restore of `version` by `facts.restore`.
-fn objection(fact: &Value, version: &str, auto_revert: bool, may_reverse: bool) -> Option<Gate> {
-    if let Some(hazard) = fact["hazard"].as_str() {
-        return Some(hazard_gate(hazard));
-    }
-    let doubt = match fact["doubt"].as_str() {
-        _ if fact["version"] != version => Some("nothing ties these changes to the fault"),
-        _ if fact["has_returned"] == true => Some("the change has returned after a restore"),
-        doubt => doubt,
+fn objection(fact: &Value, version: &str, permit: Permit) -> Option<Gate> {
+    let rows = Vec::<Row>::deserialize(&fact["safety"])
+        .ok()
+        .filter(|_| fact["version"] == version);
+    let Some(rows) = rows else {
+        return Some(hazard_gate("nothing ties these changes to the fault"));
     };
-    if let Some(doubt) = doubt {
-        let flip = "read `hale changes`, and approve the plan";
-        return Some(gate(
-            "restore",
-            doubt.into(),
-            "a change that is clearly the cause",
-            flip,
-        ));
-    }
-    if let Some(state) = fact["withdrawal"].as_str().filter(|_| !may_reverse) {
-        let flip = "a rule that names the playbook".into();
+    // An owner, a mode, a directory, or an edit that the product's own test rejects.
+    let is_allowed_change = permit.is_trusted && fact["needs_auto_revert"] == false;
+    let (is_forced, withdrawal) = (
+        permit.auto_revert == Some(AutoRevert::Always),
+        fact["withdrawal"].as_str(),
+    );
+    let counts = |row: &Row| match row.question {
+        Question::Loss => !is_forced && !is_allowed_change,
+        Question::Data | Question::OtherData => !is_forced,
+        Question::Access => {
+            fact["hazard"].is_string() || !is_allowed_change && withdrawal.is_none()
+        }
+        Question::Cause | Question::Work | Question::Undo => true,
+    };
+    let mut reasons = Vec::from_iter(rows.into_iter().filter(counts).flat_map(|row| row.reasons));
+    let withdrawal = withdrawal
+        .filter(|_| !permit.may_reverse)
+        .map(str::to_owned);
+    if !reasons.is_empty() {
+        reasons.extend(withdrawal.filter(|act| !reasons.contains(act)));
+        return Some(hazard_gate(&reasons.join("; ")));
+    } else if let Some(act) = withdrawal {
         return Some(Gate {
-            flip,
-            ..withdrawal_gate(state.into())
+            flip: "a rule that names the playbook".into(),
+            ..withdrawal_gate(act)
         });
     }
-    (fact["needs_auto_revert"] != false && !auto_revert).then(|| {
-        let why = "it reverts a deploy or an edit, and a migration may have run since";
-        let flip = "`auto_revert = true` for the service";
-        gate(
-            AUTO_REVERT,
-            why.into(),
-            "a service that is safe to revert",
-            flip,
-        )
-    })
+    let why = match permit.auto_revert {
+        Some(AutoRevert::Never) => "`auto_revert` is false",
+        None if !is_allowed_change => {
+            "`auto_revert` is not set, and an upgrade does not turn it on"
+        }
+        _ => {
+            return (fact["rest_ms"] != 0).then(|| {
+                gate(
+                    REST,
+                    "its files changed less than 15 s ago".into(),
+                    "files that have rested",
+                    "time",
+                )
+            });
+        }
+    };
+    Some(gate(
+        AUTO_REVERT,
+        why.into(),
+        "a setting that allows restores",
+        "`auto_revert = \"measured\"` for the service, or in `[decision]`",
+    ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use AutoRevert::{Always, Measured, Never};
+
+    fn gate_of(
+        changes: &Value,
+        auto_revert: Option<AutoRevert>,
+        is_trusted: bool,
+        may_reverse: bool,
+    ) -> String {
+        let mut fact =
+            json!({"version": "v", "needs_auto_revert": true, "rest_ms": 0, "safety": []});
+        fact.as_object_mut()
+            .unwrap()
+            .extend(changes.as_object().unwrap().clone());
+        let permit = Permit {
+            mode: hale_model::NodeMode::Safe,
+            may_change: true,
+            may_reverse,
+            auto_revert,
+            is_trusted,
+        };
+        objection(&fact, "v", permit)
+            .map(|gate| gate.name)
+            .unwrap_or_default()
+    }
 
     #[test]
-    fn auto_revert_and_a_rule_each_lift_only_their_own_gate() {
-        for (key, value, expected) in [
-            ("fails_test", json!(true), ["", "", ""]),
+    fn true_waives_only_the_rows_on_loss_and_data() {
+        for (at, question) in [
+            "loss",
+            "data",
+            "other_data",
+            "cause",
+            "access",
+            "work",
+            "undo",
+        ]
+        .iter()
+        .enumerate()
+        {
+            for answer in ["objects", "unknown"] {
+                let fact = json!({"safety": [{"question": question, "answer": answer, "reasons": ["why"]}]});
+                assert_eq!(gate_of(&fact, Some(Measured), true, true), "restore");
+                assert_eq!(
+                    gate_of(&fact, Some(Always), true, true).is_empty(),
+                    at < 3,
+                    "{question}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn each_permission_lifts_only_its_own_gate() {
+        let (tested, masked) = (
+            json!({"needs_auto_revert": false}),
+            json!({"withdrawal": "masked"}),
+        );
+        for (fact, setting, is_trusted, may_reverse, expected) in [
+            (&json!({}), Some(Measured), false, false, ""),
+            (&json!({}), None, true, true, AUTO_REVERT),
+            (&tested, None, true, false, ""),
+            (&tested, Some(Never), true, true, AUTO_REVERT),
+            (&masked, Some(Always), true, false, "withdrawal"),
+            (&masked, Some(Measured), true, true, ""),
+            (&json!({"rest_ms": 1}), Some(Always), true, true, REST),
             (
-                "needs_auto_revert",
-                json!(true),
-                ["auto_revert", "", "auto_revert"],
+                &json!({"version": "other"}),
+                Some(Always),
+                true,
+                true,
+                "restore",
             ),
-            (
-                "withdrawal",
-                json!("masked"),
-                ["withdrawal", "withdrawal", ""],
-            ),
-            ("doubt", json!("it passed"), ["restore"; 3]),
-            ("hazard", json!("a credential"), ["restore"; 3]),
-            ("has_returned", json!(true), ["restore"; 3]),
-            ("version", json!("other"), ["restore"; 3]),
         ] {
-            let mut fact = json!({"version": "v", "needs_auto_revert": false});
-            fact[key] = value;
-            let gates = [(false, false), (true, false), (false, true)].map(|(setting, rule)| {
-                objection(&fact, "v", setting, rule)
-                    .map(|gate| gate.name)
-                    .unwrap_or_default()
-            });
-            assert_eq!(gates, expected, "{key}");
+            assert_eq!(
+                gate_of(fact, setting, is_trusted, may_reverse),
+                expected,
+                "{fact}"
+            );
         }
     }
 }

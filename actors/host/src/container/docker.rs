@@ -15,6 +15,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const SOCKET: &str = "/run/docker.sock";
 const TIMEOUT: Duration = Duration::from_secs(6);
+/// A stop waits for the container.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The length of the header that precedes each part of a multiplexed log.
 const FRAME_HEADER_BYTES: usize = 8;
 
@@ -57,11 +59,23 @@ pub(super) fn is_serving() -> Result<bool, ReadError> {
 }
 
 async fn get(resource: &str) -> Result<Vec<u8>, ReadError> {
+    send("GET", resource, "").await
+}
+
+pub(super) async fn send(method: &str, resource: &str, json: &str) -> Result<Vec<u8>, ReadError> {
+    let limit = if method == "GET" {
+        TIMEOUT
+    } else {
+        CHANGE_TIMEOUT
+    };
     if !blocking(is_serving).await?? {
         return Err(ReadError::Absent("Docker is not running".into()));
     }
     // With HTTP/1.0, the body is not chunked and ends with the connection.
-    let request = format!("GET {resource} HTTP/1.0\r\nHost: docker\r\n\r\n");
+    let request = format!(
+        "{method} {resource} HTTP/1.0\r\nHost: docker\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{json}",
+        json.len()
+    );
     let exchange = async {
         let mut stream = path::connect(SOCKET).await?;
         stream.write_all(request.as_bytes()).await?;
@@ -70,8 +84,8 @@ async fn get(resource: &str) -> Result<Vec<u8>, ReadError> {
         bounded.read_to_end(&mut response).await?;
         Ok::<_, std::io::Error>(response)
     };
-    let late = || format!("Docker did not respond within {} s", TIMEOUT.as_secs());
-    let response = tokio::time::timeout(TIMEOUT, exchange).await;
+    let late = || format!("Docker did not respond within {} s", limit.as_secs());
+    let response = tokio::time::timeout(limit, exchange).await;
     let response = response.map_err(|_| ReadError::TimedOut(late()))?;
     body(&response.map_err(|e| ReadError::io(SOCKET, &e))?).map(<[u8]>::to_vec)
 }
@@ -83,7 +97,7 @@ pub(super) fn body(response: &[u8]) -> Result<&[u8], ReadError> {
     let (head, body) = response.split_at(end + 4);
     let head = String::from_utf8_lossy(head);
     let status = head.split(' ').nth(1).unwrap_or_default();
-    if status == "200" {
+    if ["200", "201", "204", "304"].contains(&status) {
         return Ok(body);
     }
     let error = json(body).unwrap_or_default();
@@ -96,7 +110,7 @@ pub(super) fn body(response: &[u8]) -> Result<&[u8], ReadError> {
     })
 }
 
-fn json(bytes: &[u8]) -> Result<Value, ReadError> {
+pub(super) fn json(bytes: &[u8]) -> Result<Value, ReadError> {
     serde_json::from_slice(bytes).map_err(|e| ReadError::malformed("Docker's response", e))
 }
 

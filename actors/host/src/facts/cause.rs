@@ -147,6 +147,31 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
         attempts::conclude(evidence.clone()),
         crate::known_good::mask(facts).await,
     );
+    let is_unchanged = evidence.changes.as_ref().is_some_and(Vec::is_empty);
+    if let Some(known) = evidence
+        .snapshot
+        .clone()
+        .filter(|_| is_unchanged && evidence.fails_to_start())
+        && matches!(
+            cause.kind,
+            Kind::BadConfig | Kind::CrashLoop | Kind::DataCorrupt
+        )
+        && cause.table.is_none()
+    {
+        let error = cause
+            .evidence
+            .clone()
+            .filter(|_| cause.kind == Kind::BadConfig)
+            .unwrap_or_default();
+        if let Some(file) = blocking(move || known.damaged_data(&error)).await? {
+            cause = Cause {
+                path: Some(file.display().to_string()),
+                evidence: cause.evidence,
+                ..Cause::measured(Kind::DataCorrupt)
+            }
+            .summarized();
+        }
+    }
     cause.prospect = prospect::of(&cause, &evidence);
     // A parser may take a part of a password for a host or for a relative path.
     let quoted = (cause.evidence.iter_mut())

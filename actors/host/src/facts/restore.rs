@@ -1,8 +1,13 @@
 //! `facts.restore`: the changes that are tied to the service's fault, and how to undo them.
 
 mod fault;
+mod measure;
 mod plan;
+mod safety;
 mod suspects;
+
+pub(crate) use safety::Safety;
+pub use safety::{Answer, Question, Row};
 
 use super::{Facts, Read, blocking};
 use crate::ReadError;
@@ -27,7 +32,18 @@ pub struct Restore {
     pub version: String,
     /// Whether the product's own test rejects the changed configuration.
     pub fails_test: bool,
-    /// Whether it needs approval in every mode unless the service has `auto_revert`.
+    /// The [measurements](restores.md#when-a-restore-runs-unattended) that decide whether it needs approval.
+    pub safety: Vec<Row>,
+    /// The time until the files have rested for 15 s.
+    pub rest_ms: u64,
+    /// Whether it creates and starts the service's container again.
+    pub replaces_container: bool,
+    /// Whether only a restart loads the result, because the running process started with the change.
+    pub needs_restart: bool,
+    /// The failed unit of the service's supervisor, which has to be started in its place.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manager_unit: Option<String>,
+    /// Whether it undoes a deploy, or an edit that no test rejects.
     pub needs_auto_revert: bool,
     /// Whether Hale has undone the same change in the last 7 days, or one of the same path that
     /// caused the same error.
@@ -68,10 +84,25 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
         .is_some_and(|unit| unit.needs_daemon_reload && unit.load_state == "loaded");
     changes
         .retain(|c| !(is_stale && c.part == Part::Definition && c.subject.contains("/systemd/")));
+    // A supervisor's unit matters only if that has failed, and then nothing else does.
+    if let Some(unit) = &latest.manager_unit {
+        changes.retain(|c| c.subject.contains(unit) == fault.manager_unit.is_some());
+    }
     let mask = known_good::mask(facts).await;
+    let reverts = Box::pin(ways(facts, &service, &changes)).await?;
+    let owned = (reverts.clone(), store.clone());
+    let suspects =
+        blocking(move || suspects::all(changes, &owned.0, &snapshots, &owned.1)).await??;
+    let ties = blame::ties(&suspects, &fault);
+    let is_release = reverts
+        .iter()
+        .zip(&ties)
+        .any(|(ways, tie)| tie.is_some() && ways.iter().any(Revert::is_release));
+    let schemas = match is_release && latest.role.is_none() {
+        true => Some(Box::pin(latest.read_schemas(&store, &service)).await?),
+        false => None,
+    };
     blocking(move || {
-        let (suspects, reverts) = suspects::all(changes, &snapshots, &store)?;
-        let ties = blame::ties(&suspects, &fault);
         let planner = Planner {
             rejections: store.rejections(&service),
             store: &store,
@@ -79,6 +110,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
             latest: &latest,
             fault: &fault,
             mask: &mask,
+            schemas,
         };
         let restore = planner.plan(&suspects, ties, &reverts);
         Ok(Some(restore).filter(|restore| !restore.tied.is_empty()))
@@ -92,8 +124,22 @@ pub(super) async fn read(facts: &Facts) -> Read<Restore> {
 /// If the snapshots or the service's files cannot be read.
 pub async fn reverts(facts: &Facts, service: &ServiceName) -> Result<Vec<Revert>, ReadError> {
     let changes = Box::pin(known_good::differences(facts)).await?;
-    let store = facts.clients.known_good.clone();
+    let all = Box::pin(ways(facts, service, &changes)).await?;
+    let (store, service) = (facts.clients.known_good.clone(), service.clone());
+    let reversals = blocking(move || store.reversals(&service)).await?;
+    Ok(all.into_iter().flatten().chain(reversals).collect())
+}
+
+/// Returns the ways to undo each change.
+async fn ways(
+    facts: &Facts,
+    service: &ServiceName,
+    changes: &[Change],
+) -> Result<Vec<Vec<Revert>>, ReadError> {
+    let (store, owned) = (facts.clients.known_good.clone(), changes.to_vec());
     let snapshots = store.all(service)?;
-    let all = blocking(move || Revert::all(&changes, &snapshots, &store)).await?;
-    Ok(all.into_iter().flatten().collect())
+    let latest = snapshots.first().cloned().unwrap_or_default();
+    let mut all = blocking(move || Revert::all(&owned, &snapshots, &store)).await?;
+    Box::pin(Revert::add_packaged(facts, changes, &latest, &mut all)).await;
+    Ok(all)
 }

@@ -21,6 +21,8 @@ pub enum Tool {
     DpkgSearch,
     /// `dpkg-query --show`
     DpkgShow,
+    /// `apt-cache show`
+    AptShow,
     /// `rpm --query --file`
     RpmOwner,
     /// `getent passwd`
@@ -40,6 +42,7 @@ impl Tool {
             Self::SystemctlShow => &["systemctl", "show"],
             Self::DpkgSearch => &["dpkg-query", "--search"],
             Self::DpkgShow => &["dpkg-query", "--show"],
+            Self::AptShow => &["apt-cache", "show"],
             Self::RpmOwner => &["rpm", "--query", "--file"],
             Self::GetentPasswd => &["getent", "passwd"],
             Self::ChronySources => &["chronyc", "-n", "-c", "sources", "-a"],

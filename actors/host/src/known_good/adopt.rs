@@ -16,6 +16,8 @@ pub(super) struct Loads {
     pub(super) start: Option<Timestamp>,
     /// When it reloaded successfully.
     pub(super) reload: Option<Timestamp>,
+    /// The time up to which it has worked with the code that each request reads again.
+    pub(super) served: Option<Timestamp>,
     /// The programs and working directories of its workers.
     pub(super) worker_paths: Vec<PathBuf>,
     /// Whether systemd has not read the unit's files since they changed.
@@ -29,6 +31,7 @@ impl Loads {
     pub(super) fn cover(&self, old: &Snapshot, (path, change): &Difference) -> bool {
         let is_environment = old.origins.get(path).is_some_and(|o| o.is_environment);
         let loaded_at = match change.part {
+            Part::Release | Part::Configuration if old.is_live(path) => self.served,
             Part::Definition if self.is_unit_stale && !is_environment => None,
             Part::Definition => self.start,
             Part::Release if !self.workers_load(old, path) => self.start,
@@ -44,7 +47,10 @@ impl Loads {
     fn workers_load(&self, old: &Snapshot, path: &Path) -> bool {
         let link = BTreeSet::from([path.to_owned()]);
         !self.worker_paths.is_empty()
-            && old.program.as_deref() != Some(path)
+            && !old
+                .program
+                .as_ref()
+                .is_some_and(|program| program.starts_with(path))
             && !self.worker_paths.iter().any(|p| is_behind(old, &link, p))
     }
 }
@@ -57,7 +63,9 @@ impl Affected<'_> {
         self.0.iter().any(|(subject, change)| {
             subject == path
                 || of.links_to(path).contains(subject)
-                || change.part == Part::Mount && path.starts_with(subject)
+                || path.starts_with(subject)
+                    && (change.part == Part::Mount
+                        || change.part == Part::Release && !of.places.contains_key(path))
         })
     }
 }
@@ -126,7 +134,11 @@ fn set_unloaded_aside(next: &mut Snapshot, old: &Snapshot, adopted: &Affected<'_
             .origins
             .get(path)
             .is_some_and(|o| o.changed_at > loaded_at);
-        let is_judged = old.origins.contains_key(path) || adopted.0.iter().any(|(p, _)| p == path);
+        let is_judged = old.origins.contains_key(path)
+            || adopted
+                .0
+                .iter()
+                .any(|(p, c)| p == path || c.part == Part::Release && path.starts_with(p));
         if is_newer && !is_judged && !is_generator_output(path) {
             next.unloaded.insert(path.clone());
         }

@@ -33,6 +33,8 @@ pub(crate) struct Suspect {
     pub(crate) aliases: Vec<String>,
     /// How its text changed, if both versions are known.
     pub(crate) edit: Option<Edit>,
+    /// Whether it has taken a right from the service's account.
+    pub(crate) locks_out: bool,
 }
 
 /// What is known about a service's failure.
@@ -42,6 +44,21 @@ pub(crate) struct Fault {
     pub(crate) summary: String,
     /// Whether a check or the unit is failing now.
     pub(crate) is_failing: bool,
+    /// Whether it has a process that is not about to fail.
+    pub(crate) is_running: bool,
+    pub(crate) pids: Vec<i32>,
+    /// Whether it responds in a way that a working service could, or passes another check.
+    pub(crate) may_serve: bool,
+    /// Whether only such failures were measured as a client can cause.
+    pub(crate) is_provokable: bool,
+    /// Whether it listens on other addresses than it did.
+    pub(crate) has_moved: bool,
+    /// Whether a service that depends on it is failing.
+    pub(crate) has_failing_client: bool,
+    /// When its last good process ended.
+    pub(crate) left_at: Option<Timestamp>,
+    /// The failed unit of its supervisor.
+    pub(crate) manager_unit: Option<String>,
     /// Whether it crashed or hung once, so that a restart is the first thing to try.
     pub(crate) is_isolated: bool,
     /// Whether it has failed again after a restart.
@@ -119,7 +136,16 @@ pub(crate) fn ties(suspects: &[Suspect], fault: &Fault) -> Vec<Option<Tie>> {
     if suspects.iter().any(is_unmounted) {
         return vec![None; suspects.len()];
     }
-    let rules = [named, implied, rejected, eliminated, failed_later, relapsed];
+    let rules = [
+        named,
+        implied,
+        rejected,
+        eliminated,
+        locked_out,
+        fails_clients,
+        failed_later,
+        relapsed,
+    ];
     let mut by_rule = rules.iter().map(|rule| {
         let ties = suspects.iter().map(|one| rule(one, suspects, fault));
         ties.collect::<Vec<_>>()
@@ -174,7 +200,7 @@ fn named(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
 }
 
 /// An error that names no path is of the kind that a changed place causes.
-fn implied(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
+fn implied(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> {
     let is_place = matches!(suspect.change.part, Part::Permissions | Part::Directory);
     if !is_place || suspect.change.state == State::Good || !fault.is_failing || fault.is_isolated {
         return None;
@@ -182,7 +208,10 @@ fn implied(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
     let line = suspect
         .errors(fault)
         .find(|line| mention::of_some_place(suspect, line))?;
-    Some(Tie::new(line).doubted_if(true, "the error does not name the path"))
+    Some(Tie::new(line).doubted_if(
+        !suspect.locks_out || all.iter().any(Suspect::is_loaded),
+        "the error does not name the path",
+    ))
 }
 
 /// The test rejects the configuration without naming a changed file.
@@ -236,6 +265,37 @@ fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> 
         )
         .doubted_if(is_indirect, "the error may have another cause"),
     )
+}
+
+/// The failing service has lost access to a place that it uses, and has logged nothing about that.
+fn locked_out(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
+    let is_unexplained = matches!(
+        fault.cause,
+        Cause::PermissionDenied
+            | Cause::Erroring
+            | Cause::Unknown
+            | Cause::CrashLoop
+            | Cause::Crashed
+    );
+    let is_own = fault.is_failing && is_unexplained && !fault.is_isolated && !fault.has_lost_peer;
+    (is_own && suspect.locks_out && suspect.change.state != State::Good).then(|| {
+        Tie::new("the service's account has lost access to it")
+            .doubted_if(true, "no error names the path")
+    })
+}
+
+/// The service runs, but its clients have failed ever since it loaded the change.
+fn fails_clients(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
+    (fault.has_failing_client
+        && fault.is_running
+        && !fault.is_isolated
+        && !fault.has_lost_peer
+        && !fault.is_explained_by_the_host()
+        && suspect.is_loaded())
+    .then(|| {
+        Tie::new("its clients have failed ever since it loaded this change")
+            .doubted_if(true, "no error names the change")
+    })
 }
 
 /// The change passed the checks, but a restart has not helped and the error points to it.
@@ -348,22 +408,27 @@ impl Suspect {
         let took_away = |test: fn(&Edit) -> bool| {
             own.state == other.state && !self.is_cosmetic() && self.edit.iter().any(test)
         };
-        is_close
-            && match (other.part, own.part) {
-                (Part::Release, Part::Release) => own.state == other.state,
-                (Part::Release, Part::Definition) => took_away(|edit| edit.removes_a_line),
-                (Part::Release, Part::Configuration) => took_away(|edit| edit.removes_a_name),
-                (Part::Configuration, Part::Configuration) => {
-                    (own.state == State::Good) == (other.state == State::Good)
-                        && is_key_pair(path, leading)
+        // One start loads the code and its dependencies, however long their installation took.
+        let is_one_release = [own, other]
+            .iter()
+            .all(|one| (one.part, one.state) == (Part::Release, State::Unverified));
+        is_one_release
+            || is_close
+                && match (other.part, own.part) {
+                    (Part::Release, Part::Release) => own.state == other.state,
+                    (Part::Release, Part::Definition) => took_away(|edit| edit.removes_a_line),
+                    (Part::Release, Part::Configuration) => took_away(|edit| edit.removes_a_name),
+                    (Part::Configuration, Part::Configuration) => {
+                        (own.state == State::Good) == (other.state == State::Good)
+                            && is_key_pair(path, leading)
+                    }
+                    // One `chown` often covers several files, and a start fails on the first.
+                    (Part::Permissions, Part::Permissions) => {
+                        path.starts_with(leading) || path.parent() == leading.parent()
+                    }
+                    (Part::Directory, Part::Directory) => path.starts_with(leading),
+                    _ => false,
                 }
-                // One `chown` often covers several files, and a start fails on the first.
-                (Part::Permissions, Part::Permissions) => {
-                    path.starts_with(leading) || path.parent() == leading.parent()
-                }
-                (Part::Directory, Part::Directory) => path.starts_with(leading),
-                _ => false,
-            }
     }
 }
 

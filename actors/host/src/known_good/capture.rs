@@ -2,10 +2,12 @@
 
 use super::adopt::{self, Loads};
 use super::compare::{self, Difference};
+use super::data::Databases;
 use super::running::{MAX_ADDRESSES, Running, identity};
 use super::scan::Scan;
 use super::store::edits;
-use super::{Snapshot, Store, now, places, sources, versions};
+use super::tree::{self, Tree};
+use super::{Snapshot, Store, layout, now, places, sources, versions};
 use crate::ReadError;
 use crate::belonging::account_of;
 use crate::facts::{Facts, Target};
@@ -13,6 +15,7 @@ use crate::proc::{self, mounts};
 use hale_model::change::{Change, Part};
 use hale_model::pattern::Pattern;
 use hale_model::{ServiceName, Timestamp};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -30,6 +33,9 @@ pub(super) struct Capture {
     pub(super) differences: Vec<Difference>,
     /// The edited files. After [`Self::settle`], only those that the service has not loaded.
     pub(super) edits: Vec<(PathBuf, edits::Version)>,
+    /// The code trees, whose files have not been read yet.
+    pub(super) trees: BTreeMap<PathBuf, Tree>,
+    pub(super) read_at: Timestamp,
 }
 
 impl Capture {
@@ -42,15 +48,18 @@ impl Capture {
         old: &Snapshot,
     ) -> Result<Self, ReadError> {
         let (mut found, table) = (sources::find(target, running), mounts::all()?);
-        let mut scan = Scan::of(&found.sources);
+        found.add_conffiles(old, running);
+        let worker = running
+            .processes
+            .iter()
+            .filter_map(|p| account_of(p.pid))
+            .max();
+        let (read_at, mut scan) = (now(), Scan::of(&found.sources));
+        let trees = find_trees(store, &mut found, &mut scan, worker.unwrap_or(0), &table);
+        scan.state.databases = Databases::find(&scan, &running.processes);
+        (scan.state.worker, scan.state.manager_unit) = (worker, found.manager_unit);
         found.places.append(&mut scan.mentioned);
-        let users = running.processes.iter().filter_map(|p| account_of(p.pid));
-        places::record(
-            &mut scan.state,
-            found.places,
-            users.max().unwrap_or(0),
-            &table,
-        );
+        places::record(&mut scan.state, found.places, worker.unwrap_or(0), &table);
         let (state, main) = (&mut scan.state, running.main());
         state.unit = target.text("unit").map(str::to_owned);
         state.program = found.program;
@@ -70,6 +79,8 @@ impl Capture {
             scan,
             differences,
             edits,
+            trees,
+            read_at,
         })
     }
 
@@ -102,6 +113,12 @@ impl Capture {
             .take(MAX_ADDRESSES)
             .cloned()
             .collect();
+        next.trees.clone_from(&old.trees);
+        if good.iter().all(|(_, change)| change.part != Part::Release)
+            && (!is_new || next.databases.named == old.databases.named)
+        {
+            next.databases.schemas.clone_from(&old.databases.schemas);
+        }
         next.role.clone_from(&old.role);
         next.package.clone_from(&old.package);
         next.image.clone_from(&old.image);
@@ -148,6 +165,60 @@ impl Capture {
             });
         }
     }
+}
+
+/// Finds the trees. The links to those that only the configuration names are added to the scan.
+fn find_trees(
+    store: &Store,
+    found: &mut sources::Found,
+    scan: &mut Scan,
+    user: u32,
+    table: &[mounts::Mount],
+) -> BTreeMap<PathBuf, Tree> {
+    // A FastCGI server gets the paths of its scripts from the web server.
+    if found
+        .program
+        .as_ref()
+        .is_some_and(|program| layout::name(program).starts_with("php-"))
+    {
+        scan.mentioned.extend(
+            store
+                .document_roots()
+                .into_iter()
+                .map(|(root, by)| places::Candidate::named(root, None, &by)),
+        );
+    }
+    let (mut trees, known) = (
+        tree::roots(&scan.state, &scan.mentioned, table),
+        found.sources.list.len(),
+    );
+    for (root, tree) in &mut trees {
+        let written = found
+            .places
+            .iter()
+            .filter(|place| place.purpose.is_some())
+            .filter_map(|place| place.path.strip_prefix(root).ok()?.to_str());
+        (tree.user, tree.data) = (
+            user,
+            written
+                .filter(|name| !name.is_empty() && !layout::is_generated(name.as_ref()))
+                .map(str::to_owned)
+                .collect(),
+        );
+        for link in tree
+            .links
+            .iter()
+            .filter(|link| !scan.state.links.contains_key(*link))
+        {
+            found
+                .sources
+                .add(link, sources::Role::Program, &tree.named_by);
+        }
+    }
+    if found.sources.list.len() > known {
+        *scan = Scan::of(&found.sources);
+    }
+    trees
 }
 
 /// Returns whether the service complained about the reload at this time.

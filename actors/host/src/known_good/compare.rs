@@ -4,7 +4,7 @@ use super::places::{is_writable, mount_under};
 use super::running::Running;
 use super::scan::Scan;
 use super::snapshot::changed_at;
-use super::{Attributes, Purpose, Snapshot, Store, diff, now};
+use super::{Attributes, Purpose, Snapshot, Store, diff, layout, now, tree};
 use crate::ReadError;
 use crate::account::Names;
 use crate::path::{self, Account, Last, Principal};
@@ -39,6 +39,7 @@ pub(super) fn change(service: &ServiceName, part: Part, subject: &str, predicate
         summary: printable.take(MAX_SUMMARY_CHARS).collect(),
         diff: None,
         evidence: None,
+        rejected_at: None,
     }
 }
 
@@ -92,6 +93,7 @@ pub(super) fn with_scan(
     comparison.mounts(table);
     let switched = comparison.links();
     comparison.files(&switched);
+    comparison.trees();
     comparison.places(&switched);
     comparison.found
 }
@@ -323,6 +325,71 @@ impl Comparison<'_> {
                     self.attributes(path, file.attributes, (&*is).into(), changed_at(&is));
                 }
                 _ => {}
+            }
+        }
+    }
+
+    /// Reports a deploy in place as one change. An edit of settings or of one script stays as it is.
+    fn trees(&mut self) {
+        for (root, tree) in &self.old.trees {
+            let Ok(delta) = tree.compare(self.store, root) else {
+                continue;
+            };
+            let is_listed = |step: &tree::Step| {
+                let path = tree::at(root, &step.name);
+                let is_script = delta.steps.len() == 1
+                    && path != *root
+                    && self
+                        .old
+                        .files
+                        .get(&path)
+                        .is_some_and(|file| file.content.is_some());
+                self.found.iter().any(|(own, change)| {
+                    *own == path
+                        && (is_script
+                            || matches!(change.part, Part::Definition | Part::Configuration))
+                })
+            };
+            if delta.steps.iter().all(is_listed) {
+                // A program that was put back has a new inode.
+                self.found.retain(|(path, change)| {
+                    let is_uncopied = self
+                        .old
+                        .files
+                        .get(path)
+                        .is_some_and(|file| file.content.is_none());
+                    !(change.part == Part::Release && is_uncopied && path.starts_with(root))
+                });
+                continue;
+            }
+            let is_step = |path: &Path| {
+                delta
+                    .steps
+                    .iter()
+                    .any(|step| tree::at(root, &step.name) == path)
+            };
+            self.found.retain(|(path, change)| {
+                !(path.starts_with(root) && (change.part == Part::Release || is_step(path)))
+            });
+            self.add(
+                root,
+                Part::Release,
+                Kind::Modified,
+                delta.last_at,
+                &delta.summary,
+            );
+            let mut edited = delta
+                .steps
+                .iter()
+                .filter(|step| layout::is_code(step.name.as_ref()));
+            if let (Some(only), None, Some((_, change))) = (
+                edited.next(),
+                edited.next(),
+                self.found.last_mut().filter(|(path, _)| path == root),
+            ) {
+                change.diff = only
+                    .texts(self.store, tree, root)
+                    .and_then(|(old, new)| diff::unified(only.name.as_ref(), &old, &new));
             }
         }
     }

@@ -39,7 +39,7 @@ pub(super) fn is_same_unit(a: &str, b: &str) -> bool {
     a.trim_end_matches(".service") == b.trim_end_matches(".service")
 }
 
-pub(super) fn is_shared(path: &Path) -> bool {
+pub(crate) fn is_shared(path: &Path) -> bool {
     SHARED
         .split_ascii_whitespace()
         .any(|d| path == Path::new(d))
@@ -84,7 +84,17 @@ pub(super) fn is_environment(path: &Path) -> bool {
         || is_below(path, "/etc/default /etc/sysconfig")
 }
 
-pub(super) fn is_code(path: &Path) -> bool {
+/// Returns whether only the package manager normally writes there.
+pub(super) fn is_packaged(path: &Path) -> bool {
+    is_below(path, "/usr /lib /lib64 /bin /sbin") && !is_below(path, "/usr/local /usr/src")
+}
+
+/// Returns whether a server reads such a file for each request.
+pub(super) fn is_read_per_request(path: &Path) -> bool {
+    has_extension(path, "php")
+}
+
+pub(crate) fn is_code(path: &Path) -> bool {
     has_extension(path, CODE)
 }
 

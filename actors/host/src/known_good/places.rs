@@ -3,6 +3,7 @@
 use super::{Attributes, Mount, Origin, Place, Purpose, Snapshot, layout};
 use crate::path::{self, Account, Control, Last, Principal, Resolved};
 use crate::proc::mounts;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 pub(super) const MAX_PLACES: usize = 512;
@@ -220,6 +221,7 @@ impl Places<'_> {
             };
             let origin = Origin {
                 named_by: found.named_by(),
+                version: (metadata.ino(), 0, 0, 0),
                 ..Origin::default()
             };
             snapshot.origins.insert(real.clone(), origin);

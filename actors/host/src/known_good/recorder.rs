@@ -1,6 +1,7 @@
 //! Decides when one service is read. While nothing happens, a step only tests that its processes
 //! exist, and now and then that its files are unchanged.
 
+mod application;
 mod examination;
 mod probation;
 mod replication;
@@ -48,7 +49,7 @@ enum Outcome {
     Idle,
     /// It has not been healthy for long enough.
     Unsettled,
-    /// It has configuration that systemd may reload without a trace in its processes.
+    /// It has a change that it may load without a trace in its processes.
     AwaitsReload,
 }
 
@@ -69,6 +70,7 @@ pub struct Recorder {
     files: Arc<Watch>,
     probation: Option<Probation>,
     replication: Replication,
+    schemas: Option<application::Attempt>,
     event_at: Instant,
     read_at: Instant,
     sweep_at: Instant,
@@ -97,6 +99,7 @@ impl Recorder {
             files: Arc::default(),
             probation: None,
             replication: Replication::default(),
+            schemas: None,
             event_at: start,
             read_at: start,
             sweep_at: start,
@@ -117,6 +120,9 @@ impl Recorder {
             }
             if Instant::now() >= self.read_at {
                 Box::pin(self.read()).await;
+            }
+            if !self.processes.is_empty() || verdict.passed_at.is_some() {
+                Box::pin(self.add_schemas()).await;
             }
         }
         self.write().await;

@@ -1,38 +1,27 @@
 //! What it takes to undo a change. This only reads; the executor's `restore` step acts.
 
+mod goal;
 mod hazard;
+mod packaged;
+mod whole;
+
+pub use goal::Goal;
 
 use super::scan::Scan;
+use super::tree::Delta;
 use super::{Attributes, Purpose, Snapshot, Store, layout};
-use crate::account::Names;
 use crate::path::{self, Access, Control, Last, Resolved};
 use crate::proc::mounts;
+use goal::describe;
+use hale_model::Digest;
 use hale_model::change::{Change, Kind, Part, State};
-use hale_model::{Digest, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Only the package manager may replace what is in these directories, except in `/usr/local`.
-const PACKAGED: [&str; 5] = ["/usr", "/lib", "/lib64", "/bin", "/sbin"];
 /// How many entries of a directory are examined for their owner and mode.
 const MAX_ENTRIES: usize = 1000;
-
-/// The state to which a path returns.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Goal {
-    /// A file with the stored content.
-    File(Digest, Attributes),
-    /// A symbolic link with this target.
-    Link(PathBuf, Attributes),
-    /// No file.
-    Absent,
-    /// The same file, with this owner and mode.
-    Attributes(Attributes),
-    /// A directory, which is the last of [`Revert::directories`].
-    Directory,
-}
 
 /// The undoing of one change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -55,6 +44,18 @@ pub struct Revert {
     pub(crate) withdrawal: Option<String>,
     /// Identifies both versions by their metadata, which reveals nothing of their content.
     version: String,
+    /// The state that it undoes.
+    #[serde(default)]
+    pub(crate) from: Option<Goal>,
+    /// The changes to a tree, until they are kept.
+    #[serde(skip)]
+    pub(crate) delta: Option<Arc<Delta>>,
+    /// The object that holds them from then on.
+    #[serde(default)]
+    pub(super) kept: Option<Digest>,
+    /// Whether it brings a rejected version back.
+    #[serde(default)]
+    pub is_reversal: bool,
 }
 
 impl Revert {
@@ -73,7 +74,14 @@ impl Revert {
         changes
             .iter()
             .map(|change| {
-                let whole = Self::of(change, snapshots, &present);
+                let is_tree = snapshots
+                    .iter()
+                    .take(1)
+                    .any(|latest| latest.trees.contains_key(Path::new(&change.subject)));
+                let whole = match change.part {
+                    Part::Release if is_tree => Self::of_tree(change, snapshots, store),
+                    _ => Self::of(change, snapshots, &present),
+                };
                 whole
                     .map(|whole| whole.in_steps(change, store))
                     .unwrap_or_default()
@@ -114,13 +122,12 @@ impl Revert {
 
     /// Returns whether the path's state is the one that this undoes.
     pub fn starts_from(&self, state: &Goal) -> bool {
-        fingerprint(&self.path, state) == self.fingerprint
+        state.fingerprint(&self.path) == self.fingerprint
     }
 
     fn of(change: &Change, snapshots: &[Arc<Snapshot>], present: &Snapshot) -> Option<Self> {
         let path = Path::new(&change.subject);
-        let is_packaged = PACKAGED.iter().any(|top| path.starts_with(top));
-        if !path.is_absolute() || is_packaged && !path.starts_with("/usr/local") {
+        if !path.is_absolute() || layout::is_packaged(path) {
             return None;
         }
         // A link that has appeared on the way must not redirect the restore.
@@ -153,7 +160,7 @@ impl Revert {
 
     /// Returns the fingerprint that the restored state would have if it were rejected.
     pub(crate) fn goal_fingerprint(&self) -> Digest {
-        fingerprint(&self.path, &self.goal)
+        self.goal.fingerprint(&self.path)
     }
 
     /// Returns whether the accounts that led Hale to the path could do the same, or owned it.
@@ -161,7 +168,7 @@ impl Revert {
         let owner = match &self.goal {
             Goal::Attributes(known) => Some(known.uid),
             Goal::Directory => self.directories.last().map(|(_, known)| known.uid),
-            Goal::File(..) | Goal::Link(..) | Goal::Absent => None,
+            _ => None,
         };
         let access = if matches!(self.goal, Goal::Attributes(_)) {
             Access::Own
@@ -203,27 +210,12 @@ impl Revert {
         let revert = Self {
             version: format!("{description}\0{identity}\0{directories:?}"),
             withdrawal: withdrawal(snapshot, found, &goal),
-            fingerprint: fingerprint(&path, &current),
             account: snapshot.account,
-            part,
-            path,
-            goal,
             directories,
-            description,
+            ..Self::between(part, &path, [goal, current], snapshot.taken_at)
         };
         (revert.fingerprint != revert.goal_fingerprint()).then_some(revert)
     }
-}
-
-fn fingerprint(path: &Path, state: &Goal) -> Digest {
-    let state = match state {
-        Goal::File(content, _) => format!("file {content}"),
-        Goal::Link(target, _) => format!("link {}", target.display()),
-        Goal::Attributes(Attributes { uid, gid, mode }) => format!("mode {uid} {gid} {mode}"),
-        Goal::Absent => "absent".into(),
-        Goal::Directory => "directory".into(),
-    };
-    Digest::of_parts(&[path.as_os_str().as_encoded_bytes(), state.as_bytes()])
 }
 
 /// Returns the file or link that is at a path now, unless it cannot be read.
@@ -349,20 +341,4 @@ fn withdrawal(snapshot: &Snapshot, found: &Resolved, goal: &Goal) -> Option<Stri
     let was_granted = now.is_file() && is_input && known.uid == 0;
     (was_granted && is_untouched && matches!(goal, Goal::Attributes(_)))
         .then(|| format!("the service's access to {name} was revoked"))
-}
-
-fn describe(path: &Path, goal: &Goal, taken_at: Timestamp) -> String {
-    let path = path.display();
-    let text = match goal {
-        Goal::File(..) => format!("restore {path} as of {taken_at}"),
-        Goal::Link(target, _) => format!("point {path} back to {}", target.display()),
-        Goal::Absent => format!("set {path} aside"),
-        Goal::Directory => format!("create {path} again, empty"),
-        Goal::Attributes(Attributes { uid, gid, mode }) => format!(
-            "return {path} to {}:{} and mode {mode:04o}",
-            Names::of_users().get(*uid),
-            Names::of_groups().get(*gid)
-        ),
-    };
-    hale_model::redact::text(&text).replace(char::is_control, "?")
 }

@@ -41,7 +41,7 @@ pub async fn read(facts: &Facts) -> Result<Option<DataRole>, ReadError> {
 }
 
 /// Returns the service's oldest process that has one of the names, and its children.
-async fn processes(
+pub(super) async fn processes(
     facts: &Facts,
     names: &'static [&'static str],
 ) -> Result<(Process, Vec<i32>), ReadError> {
@@ -74,7 +74,7 @@ async fn processes(
 }
 
 /// Runs a query, unless the server has rejected this login before. It logs each rejection.
-async fn unless_rejected<T>(
+pub(super) async fn unless_rejected<T>(
     login: impl Hash,
     query: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, ReadError> {
@@ -95,7 +95,7 @@ async fn unless_rejected<T>(
 }
 
 fn unknown(cause: impl std::fmt::Display) -> ReadError {
-    ReadError::Unreadable(format!("failed to read the database's role: {cause}"))
+    ReadError::Unreadable(format!("failed to query the database: {cause}"))
 }
 
 /// Reads a text as each database's report of its role, and checks that it invents no replicas.

@@ -195,7 +195,7 @@ impl Running {
         let reload = reload.filter(|at| at.since(snapshot.reloaded_at) > CLOCK_TOLERANCE);
         for change in changes {
             let reload = reload.filter(|_| change.part != Part::Definition);
-            if Some(change.at) <= start.max(reload) {
+            if Some(change.at) <= start.max(reload) || snapshot.is_live(change.subject.as_ref()) {
                 change.state = State::Unverified;
             }
         }

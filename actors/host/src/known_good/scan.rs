@@ -350,7 +350,11 @@ impl Scan {
         let paths = words.map(|word| Path::new(word.trim_start_matches("sqlite://")));
         let paths: BTreeSet<&Path> = paths.filter(|p| p.is_absolute()).take(MAX_FILES).collect();
         for path in paths {
-            if layout::is_settings(path) || layout::is_key(path) {
+            let is_text_in_etc = visit.source.role == Role::Configuration
+                && path.starts_with("/etc")
+                && path.iter().count() > 3
+                && path::is_file(path);
+            if layout::is_settings(path) || layout::is_key(path) || is_text_in_etc {
                 self.enqueue(visit.next(path.to_owned(), Role::Configuration));
             } else if self.mentioned.len() < MAX_FILES {
                 let by = &visit.source.named_by;

@@ -1,6 +1,9 @@
 //! The stored form of a snapshot. A new field needs a default, so that older snapshots still open.
 
+use super::data::Databases;
+use super::layout;
 use super::sources::Sources;
+use super::tree::Tree;
 use crate::path::{self, Control, Last, Resolved};
 use hale_model::change::{Part, Skipped};
 use hale_model::{Digest, Timestamp};
@@ -23,6 +26,14 @@ pub struct Snapshot {
     pub files: BTreeMap<PathBuf, File>,
     /// The symbolic links on the way to those files and to its working directory.
     pub links: BTreeMap<PathBuf, Link>,
+    /// Its code and dependencies, by their directories.
+    pub trees: BTreeMap<PathBuf, Tree>,
+    /// Its databases.
+    pub databases: Databases,
+    /// The unit of the supervisor that runs it.
+    pub manager_unit: Option<String>,
+    /// The user of the processes that do its work.
+    pub worker: Option<u32>,
     /// What it writes, and the directories on the way to what it reads.
     pub places: BTreeMap<PathBuf, Place>,
     /// The files whose content is not kept.
@@ -81,6 +92,27 @@ impl Snapshot {
         }
     }
 
+    /// Returns its packages, each with the program or tree that it has installed.
+    pub(super) fn packages(&self) -> impl Iterator<Item = (&PathBuf, &String)> {
+        let of_trees = self
+            .trees
+            .iter()
+            .filter_map(|(root, tree)| Some((root, tree.package.as_ref()?)));
+        let mut all = BTreeMap::from_iter(of_trees);
+        all.extend(self.program.as_ref().zip(self.package.as_ref()));
+        all.into_iter()
+    }
+
+    /// Returns whether a change of this path is in force at once, without a start or a reload.
+    pub(crate) fn is_live(&self, path: &Path) -> bool {
+        let mut live = self.trees.iter().filter(|(_, tree)| tree.is_live);
+        live.any(|(root, tree)| {
+            root == path
+                || layout::is_read_per_request(path)
+                || tree.links.iter().any(|link| link == path)
+        })
+    }
+
     /// Returns the links on the way to a recorded path.
     pub fn links_to(&self, recorded: &Path) -> &[PathBuf] {
         self.origins.get(recorded).map_or(&[], |o| &o.links)
@@ -106,6 +138,11 @@ impl Snapshot {
         let size = |of: &Self| of.files.len() + of.links.len();
         earlier.files.keys().all(|p| self.has_same_file(earlier, p))
             && earlier.links.iter().all(has_link)
+            && earlier.trees.iter().all(|(root, old)| {
+                self.trees
+                    .get(root)
+                    .is_some_and(|new| new.deployed_at == old.deployed_at)
+            })
             && self.image == earlier.image
             && (self.container == earlier.container || earlier.container.is_none())
             && (size(self) == size(earlier) || self.taken_at == earlier.taken_at)
@@ -132,6 +169,13 @@ pub struct Origin {
 pub(super) fn changed_at(metadata: &Metadata) -> Timestamp {
     let millis = metadata.ctime().saturating_mul(1000);
     Timestamp::from_millis(millis.saturating_add(metadata.ctime_nsec() / 1_000_000))
+}
+
+pub(super) fn modified_at(metadata: &Metadata) -> Timestamp {
+    metadata
+        .modified()
+        .map(crate::facts::log::timestamp)
+        .unwrap_or_default()
 }
 
 impl From<&Metadata> for Attributes {

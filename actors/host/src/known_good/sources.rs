@@ -4,6 +4,8 @@
 //! A process can forge its command line, environment and name, so what they lead to is read with
 //! the rights of its account.
 
+mod owners;
+
 use super::layout::{self, is_in};
 use super::places::Candidate;
 use super::running::Running;
@@ -86,6 +88,7 @@ pub(super) struct Found {
     pub(super) sources: Sources,
     pub(super) places: Vec<Candidate>,
     pub(super) program: Option<PathBuf>,
+    pub(super) manager_unit: Option<String>,
     /// Whether a command line names a configuration file, which replaces a product's default.
     names_configuration: bool,
 }
@@ -95,6 +98,7 @@ pub(super) fn find(target: &Target, running: &Running) -> Found {
     if let Some(unit) = &running.unit {
         found.add_unit(unit);
     }
+    found.add_supervisor(target, running);
     let account = running.main().and_then(|main| author(main.pid));
     found.add_settings(target, &account.clone().unwrap_or_default());
     for process in running.main().into_iter().chain(&running.server) {
@@ -159,10 +163,7 @@ impl Found {
         let template = unit.id().split_once('@');
         let template = template.map(|(stem, _)| format!("{stem}@.service"));
         for name in template.as_deref().into_iter().chain([unit.id()]) {
-            let drop_ins = UNIT_DIRS.split(' ').map(|d| format!("{d}/{name}.d/*.conf"));
-            for path in drop_ins.chain([format!("/etc/systemd/system/{name}")]) {
-                self.sources.add(path, Role::Unit, &root);
-            }
+            self.add_drop_ins(name);
         }
         for file in unit.all("EnvironmentFiles") {
             let file = file.split(" (ignore_errors").next().unwrap_or_default();
@@ -178,6 +179,13 @@ impl Found {
             self.add_variable(variable.trim_matches('"'), &directory, &by);
         }
         self.add_unit_directories(unit, &by);
+    }
+
+    fn add_drop_ins(&mut self, unit: &str) {
+        let drop_ins = UNIT_DIRS.split(' ').map(|d| format!("{d}/{unit}.d/*.conf"));
+        for path in drop_ins.chain([format!("/etc/systemd/system/{unit}")]) {
+            self.sources.add(path, Role::Unit, &Control::default());
+        }
     }
 
     fn add_unit_directories(&mut self, unit: &Properties, by: &Control) {
@@ -345,6 +353,9 @@ impl Found {
             return is_settings && found.is_file();
         }
         if found.is_dir() {
+            if path::is_file(path.join("pyvenv.cfg")) {
+                self.sources.add(&path, Role::CodeDirectory, by);
+            }
             self.sources.add(&path, Role::MixedDirectory, by);
         } else if found.is_file() && found.mode() & 0o111 != 0 {
             self.sources.add(&path, Role::Program, by);

@@ -4,20 +4,25 @@
 mod disk;
 pub(super) mod edits;
 mod history;
+pub(super) mod objects;
 mod rejections;
 
 pub use rejections::Rejections;
 
+use super::data::Servers;
 use super::mask::{self, Mask};
+use super::tree::{Delta, Manifest};
 use super::{Snapshot, layout};
 use crate::ReadError;
+use crate::path::Control;
 use hale_model::change::{Change, ServiceChanges};
 use hale_model::sync::lock;
 use hale_model::{Digest, ServiceName, Timestamp};
 use history::History;
+use objects::Objects;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -39,6 +44,8 @@ struct Shared {
     services: Mutex<BTreeMap<String, Entry>>,
     /// Held during a write, which must not block readers.
     writing: Mutex<()>,
+    objects: Objects,
+    servers: OnceLock<Servers>,
 }
 
 #[derive(Clone, Default)]
@@ -53,6 +60,9 @@ struct Entry {
     damage: Option<ReadError>,
     mask: Arc<mask::Cache>,
     failed_fix_at: Option<Timestamp>,
+    has_failing_client: bool,
+    /// When the last good process ended.
+    left_at: Option<Timestamp>,
 }
 
 impl Entry {
@@ -68,7 +78,16 @@ impl Entry {
             .values()
             .flatten()
             .map(|edit| edit.content);
-        files.filter_map(|file| file.content).chain(edits).collect()
+        let rejected = self
+            .history
+            .undone
+            .iter()
+            .filter_map(|(_, revert)| revert.from.as_ref()?.content());
+        files
+            .filter_map(|file| file.content)
+            .chain(edits)
+            .chain(rejected)
+            .collect()
     }
 
     fn push(&mut self, snapshot: Snapshot) {
@@ -104,9 +123,114 @@ impl Store {
     pub fn open(directory: PathBuf) -> Self {
         Self(Arc::new(Shared {
             services: Mutex::new(disk::load(&directory)),
+            objects: Objects::within(&directory),
+            servers: OnceLock::new(),
             directory: Some(directory),
             writing: Mutex::default(),
         }))
+    }
+
+    /// Returns the contents of the code trees.
+    pub fn objects(&self) -> &Objects {
+        &self.0.objects
+    }
+
+    /// Sets how databases are found and read.
+    pub fn connect(&self, servers: Servers) {
+        self.0.servers.get_or_init(|| servers);
+    }
+
+    pub(super) fn servers(&self) -> Option<&Servers> {
+        self.0.servers.get()
+    }
+
+    /// Returns whether a directory is the store's, or the node's data directory.
+    pub(super) fn is_at(&self, path: &Path) -> bool {
+        self.0
+            .directory
+            .iter()
+            .flat_map(|own| own.ancestors().take(2))
+            .any(|own| own == path)
+    }
+
+    /// Returns the trees that the host's web servers name, each with those who named it.
+    pub(super) fn document_roots(&self) -> Vec<(PathBuf, Control)> {
+        let services = lock(&self.0.services);
+        let trees = services
+            .values()
+            .filter_map(Entry::latest)
+            .flat_map(|known| &known.trees);
+        let live = trees.filter(|(_, tree)| tree.is_live);
+        live.filter_map(|(_, tree)| Some((tree.named_as.clone()?, tree.named_by.clone())))
+            .collect()
+    }
+
+    /// Deletes the objects that no snapshot and no rejected change needs. This blocks.
+    pub(super) fn collect_garbage(&self) {
+        let (mut manifests, mut deltas, mut needed) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for entry in lock(&self.0.services).values() {
+            deltas.extend(
+                entry
+                    .history
+                    .undone
+                    .iter()
+                    .filter_map(|(_, revert)| revert.kept),
+            );
+            for (_, known) in &entry.snapshots {
+                manifests.extend(known.trees.values().filter_map(|tree| tree.manifest));
+                needed.extend(known.databases.schemas.values());
+            }
+        }
+        for digest in &manifests {
+            needed.extend(
+                self.objects()
+                    .json::<Manifest>(digest)
+                    .unwrap_or_default()
+                    .digests(),
+            );
+        }
+        for delta in deltas
+            .iter()
+            .flat_map(|digest| self.objects().json::<Delta>(digest))
+        {
+            needed.extend(
+                delta
+                    .steps
+                    .iter()
+                    .flat_map(|step| &step.states)
+                    .filter_map(super::Goal::content),
+            );
+        }
+        needed.extend(manifests.union(&deltas));
+        self.objects().retain(&needed);
+    }
+
+    /// Sets whether a local service that depends on this one is failing. It is not saved.
+    pub fn set_failing_client(&self, service: &ServiceName, is_failing: bool) {
+        if let Some(entry) = lock(&self.0.services).get_mut(&key(service)) {
+            entry.has_failing_client = is_failing;
+        }
+    }
+
+    pub(crate) fn has_failing_client(&self, service: &ServiceName) -> bool {
+        self.read(service, |entry| entry.has_failing_client) == Some(true)
+    }
+
+    /// Returns the earliest end of a run since the snapshot. A crash loop soon pushes it out of a unit's history.
+    pub(crate) fn left_at(
+        &self,
+        service: &ServiceName,
+        known: &Snapshot,
+        ends: impl Iterator<Item = Timestamp>,
+    ) -> Option<Timestamp> {
+        self.update(service, |entry| {
+            entry.left_at = ends
+                .chain(entry.left_at)
+                .filter(|at| *at > known.started_at.max(known.taken_at))
+                .min();
+            entry.left_at
+        })
     }
 
     fn read<T>(&self, service: &ServiceName, view: impl FnOnce(&Entry) -> T) -> Option<T> {

@@ -78,7 +78,7 @@ pub(super) fn differing<T: PartialEq + std::fmt::Display>(
 }
 
 pub(super) const PACKAGE: (Part, &str) = (Part::Release, "package");
-const IMAGE: (Part, &str) = (Part::Definition, "container image");
+pub(super) const IMAGE: (Part, &str) = (Part::Definition, "container image");
 
 /// Compares the container, and the package if the program is among the changed `files`.
 pub(super) async fn changes(
@@ -89,11 +89,11 @@ pub(super) async fn changes(
     files: &[Change],
 ) -> Vec<Change> {
     let mut found = vec![];
-    if let Some(program) = &old.program
-        && let Some(at) = replaced_at(program, files)
-    {
-        let change = differing(service, PACKAGE, &old.package, &package(program).await);
-        found.extend(change.map(|change| Change { at, ..change }));
+    for (path, known) in old.packages() {
+        if let Some(at) = replaced_at(path, files) {
+            let change = differing(service, PACKAGE, &Some(known.clone()), &package(path).await);
+            found.extend(change.map(|change| Change { at, ..change }));
+        }
     }
     if old.image.is_some()
         && let Some(container) = container(facts, running).await
@@ -105,7 +105,7 @@ pub(super) async fn changes(
 }
 
 pub(super) fn replaced_at(program: &Path, changes: &[Change]) -> Option<hale_model::Timestamp> {
-    let is_it = |c: &&Change| c.part == Part::Release && Path::new(&c.subject) == program;
+    let is_it = |c: &&Change| c.part == Part::Release && program.starts_with(&c.subject);
     changes.iter().find(is_it).map(|change| change.at)
 }
 

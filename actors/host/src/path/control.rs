@@ -43,6 +43,13 @@ impl Control {
         control
     }
 
+    /// Returns the control of a group's members.
+    pub(crate) fn of_group(gid: u32) -> Self {
+        let mut control = Self::default();
+        control.add(Principal::Group(gid));
+        control
+    }
+
     /// Returns whether no other account has any control.
     pub fn is_root_alone(&self) -> bool {
         self.0.is_empty()

@@ -181,6 +181,11 @@ impl ProcessDir {
         self.unless_exited(file::parsed(&self.path("io")))
     }
 
+    /// Reads the list of its mappings (proc_pid_maps(5)).
+    pub(crate) fn maps(self) -> Result<String, ReadError> {
+        file::text(&self.path("maps"))
+    }
+
     /// Reads its memory mappings as text (proc_pid_smaps(5)).
     pub fn smaps(self) -> Result<String, ReadError> {
         file::text(&self.path("smaps"))

@@ -99,6 +99,8 @@ pub(super) struct Requests {
     fault: Option<Fault>,
     pub(super) rates: Rates,
     pub(super) has_durations: bool,
+    /// The requests that were served since the last poll, and the others.
+    pub(super) outcomes: [f64; 2],
 }
 
 impl Requests {
@@ -114,6 +116,7 @@ impl Requests {
         self.rates.requests += weight;
         self.rates.failures += if status >= 500 { weight } else { 0.0 };
         self.rates.seconds += weight * f64::from(seconds.unwrap_or_default());
+        self.outcomes[usize::from(status >= 400)] += weight;
         self.has_durations |= seconds.is_some();
         if status < 400 && !self.routes.contains_key(&request.route) {
             if self.routes.len() == MAX_ROUTES {

@@ -101,6 +101,10 @@ impl Watch {
             self.inspect(status, now);
         }
         let has_errors = self.read(now);
+        let outcomes = std::mem::take(&mut self.requests.outcomes);
+        for service in self.upstream.as_deref().into_iter().chain([self.name()]) {
+            super::count(service, now, outcomes);
+        }
         if is_down(self.name()) || self.upstream.as_deref().is_some_and(is_down) {
             self.timing.slow.0 = 0;
             self.requests.reset();

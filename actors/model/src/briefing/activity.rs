@@ -150,6 +150,12 @@ impl Activity {
         matches!(self, Self::Ended(ending) if ending.status == OutcomeStatus::Success)
     }
 
+    /// Returns whether a run has taken back what someone had changed.
+    pub fn has_undone_a_change(&self) -> bool {
+        let [undoing @ .., _directory] = crate::change::RESTORES;
+        matches!(self, Self::Ended(Ending { playbook: Some(name), .. }) if self.is_success() && undoing.contains(&name.as_str()))
+    }
+
     /// Returns the activity for a fault that is known to last, which a success has then not fixed.
     #[must_use]
     pub fn while_failing(self) -> Self {

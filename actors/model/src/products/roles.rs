@@ -67,6 +67,11 @@ pub fn is_file_tool(program: &str) -> bool {
     is_copier(program) || lists(OTHER_FILE_TOOLS, program)
 }
 
+/// Returns whether this is the usual port of an SQL server, or of a pool in front of one.
+pub fn is_sql_port(port: u16) -> bool {
+    [1433, 1521, 3306, 3307, 5432, 5433, 6033, 6432, 26257].contains(&port)
+}
+
 /// Returns whether a healthy server on this port may take long to respond, or never do.
 pub fn may_respond_late(port: u16) -> bool {
     DATABASE_PORTS.contains(&port)

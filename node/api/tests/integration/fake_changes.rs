@@ -15,6 +15,7 @@ pub(crate) fn change(service: &str, second: i64) -> Change {
         summary: "/etc/app.conf changed".into(),
         diff: Some("@@ -1 +1 @@\n-a\n+b\n".into()),
         evidence: Some("line 1 is invalid".into()),
+        rejected_at: None,
     }
 }
 

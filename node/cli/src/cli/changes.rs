@@ -6,7 +6,7 @@ use super::why::Page;
 use super::{CliError, Client, Exit, ok_unless, period};
 use clap::Args;
 use hale_api::{ChangeList, ChangeQuery, HostChange};
-use hale_model::change::State;
+use hale_model::change::{State, reapply_command};
 use hale_model::human::utc;
 use hale_model::{HostName, ServiceName, Timestamp};
 
@@ -26,7 +26,8 @@ States:
   unverified  the change is in effect or was tried, and the checks have not passed since
   good        the service loaded the change and then passed its checks
 
---since does not hide a change that is still in place and not good yet.
+A change that a restore has undone is `not in force` until its path changes again.
+--since hides neither such a change, nor one that is still in place and not good yet.
 --verbose shows longer diffs, and the time of each service's snapshot.
 
 Exits with 1 if a host did not provide its changes.")]
@@ -84,6 +85,7 @@ fn changes<'a>(list: &ChangeList, since: Option<Timestamp>, out: &'a Out) -> Pag
     let mut page = Page::new(out);
     for (n, HostChange { host, change }) in list.changes.iter().enumerate() {
         let (state, style) = match change.state {
+            _ if change.rejected_at.is_some() => ("not in force", Style::Bad),
             State::Pending => ("pending", Style::Warn),
             State::Unverified => ("unverified", Style::Bad),
             State::Good => ("good", Style::Good),
@@ -99,6 +101,18 @@ fn changes<'a>(list: &ChangeList, since: Option<Timestamp>, out: &'a Out) -> Pag
         );
         page.verbatim("  ", Style::Plain, &change.summary);
         page.diff("    ", change);
+        if let Some(at) = change.rejected_at {
+            page.verbatim(
+                "  ",
+                Style::Plain,
+                &format!("Hale undid it at {}. To bring it back:", utc(at)),
+            );
+            page.verbatim(
+                "    ",
+                Style::Plain,
+                &reapply_command(host, &change.service),
+            );
+        }
     }
     if list.truncated {
         page.blank();

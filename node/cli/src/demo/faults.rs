@@ -9,8 +9,8 @@ use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// A service is restarted with an invalid configuration.
-    BadConfiguration,
+    /// A service is restarted with a release that does not load.
+    BadDeploy,
     /// A service process hangs: it keeps its port and answers nothing.
     HungService,
     /// A log grows without end in a scratch directory.
@@ -21,7 +21,7 @@ pub(super) enum Fault {
 
 /// In order of injection. The last takes longest to verify, which leaves time to kill the leader.
 pub(super) const ALL: [Fault; 4] = [
-    Fault::BadConfiguration,
+    Fault::BadDeploy,
     Fault::RunawayLog,
     Fault::ExhaustedPool,
     Fault::HungService,
@@ -36,7 +36,7 @@ impl Fault {
     /// Returns the name used by `--only` and `--json`.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::BadConfiguration => "a bad configuration",
+            Self::BadDeploy => "a bad configuration and code deploy",
             Self::HungService => "a hung service",
             Self::RunawayLog => "a runaway log",
             Self::ExhaustedPool => "an exhausted connection pool",
@@ -48,8 +48,8 @@ impl Fault {
             Self::HungService => {
                 "a hung service; `shop` keeps its port open but responds to no request"
             }
-            Self::BadConfiguration => {
-                "a bad configuration; `billing` is restarted after an edit, and exits"
+            Self::BadDeploy => {
+                "a bad deploy; `billing` exits at its start. Hale gives the author 15 s to correct it"
             }
             Self::RunawayLog => "a runaway log; `reports` writes 50 MB of debug lines",
             Self::ExhaustedPool => {
@@ -60,7 +60,7 @@ impl Fault {
 
     pub(super) fn service(self) -> &'static str {
         match self {
-            Self::BadConfiguration => "billing",
+            Self::BadDeploy => "billing",
             Self::HungService => "shop",
             Self::RunawayLog => "reports",
             Self::ExhaustedPool => "postgresql",
@@ -71,7 +71,7 @@ impl Fault {
     pub(super) fn moment(self) -> Stage {
         match self {
             // After the restart, the playbook checks for 2 s that the service stays up.
-            Self::HungService | Self::BadConfiguration => Stage::Acted,
+            Self::HungService | Self::BadDeploy => Stage::Acted,
             // These finish within milliseconds of their first step.
             Self::RunawayLog | Self::ExhaustedPool => Stage::Leased,
         }
@@ -93,9 +93,7 @@ impl Fault {
     pub(super) async fn inject(self, world: &mut World) -> Result<(), DemoError> {
         match self {
             Self::HungService => service::hang(&world.dir.join("shop")),
-            Self::BadConfiguration => {
-                service::misconfigure(&world.dir.join("billing"), world.billing_port)
-            }
+            Self::BadDeploy => service::deploy(&world.dir.join("billing"), world.billing_port),
             Self::RunawayLog => {
                 let path = world.log_file();
                 let line = "DEBUG reports: cache entry 4711 was looked at again, nothing changed\n";
@@ -117,18 +115,20 @@ impl Fault {
     /// Checks independently of Hale whether the fault is fixed, and returns the evidence.
     pub(super) async fn check(self, world: &mut World) -> (bool, String) {
         match self {
-            Self::BadConfiguration => {
+            Self::BadDeploy => {
                 let config =
                     std::fs::read_to_string(service::config_file(&world.dir.join("billing")));
-                if !config.is_ok_and(|text| text == service::GOOD_CONFIG) {
-                    return (false, "the configuration was not restored".into());
+                let script = std::fs::read_to_string(service::script(&world.dir.join("billing")));
+                if !config.is_ok_and(|text| text == service::GOOD_CONFIG)
+                    || !script.is_ok_and(|text| text == service::GOOD_SCRIPT)
+                {
+                    return (false, "the release was not restored".into());
                 }
                 match service::wait_until_healthy(world.billing_port, Duration::from_secs(2)).await
                 {
                     Ok(()) => (
                         true,
-                        "the last known good configuration is back, and billing returns HTTP 200"
-                            .into(),
+                        "the last known good release is back, and billing returns HTTP 200".into(),
                     ),
                     Err(e) => (false, e.to_string()),
                 }

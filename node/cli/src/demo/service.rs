@@ -12,14 +12,25 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
 pub(super) const GOOD_CONFIG: &str = "timeout_ms = 2000\n";
-const BAD_CONFIG: &str = "timeout_ms = 5s\n";
+const NEW_CONFIG: &str = "timeout_ms = 5000\n";
+pub(super) const GOOD_SCRIPT: &str = "rate=19\n";
+const BAD_SCRIPT: &str = "rate=(19\n";
 
 pub(super) fn pid_file(dir: &Path) -> PathBuf {
     dir.join("service.pid")
 }
 
 pub(super) fn config_file(dir: &Path) -> PathBuf {
-    dir.join("service.conf")
+    release_dir(dir).join("service.conf")
+}
+
+pub(super) fn release_dir(dir: &Path) -> PathBuf {
+    dir.join("app")
+}
+
+/// Returns the script that the service runs at each start.
+pub(super) fn script(dir: &Path) -> PathBuf {
+    release_dir(dir).join("prices.sh")
 }
 
 pub(super) fn log_file(dir: &Path) -> PathBuf {
@@ -40,15 +51,17 @@ pub(crate) fn read_config(path: &Path) -> Result<Duration, DemoError> {
 
 /// Creates a service's directory and configuration, starts it and waits until it is healthy.
 pub(super) async fn install(dir: &Path, port: u16) -> Result<(), DemoError> {
-    fs::create_dir_all(dir).map_err(cannot("create a scratch directory"))?;
+    fs::create_dir_all(release_dir(dir)).map_err(cannot("create a scratch directory"))?;
     write(&config_file(dir), GOOD_CONFIG)?;
+    write(&script(dir), GOOD_SCRIPT)?;
     start(dir, port)?;
     wait_until_healthy(port, Duration::from_secs(5)).await
 }
 
-/// Deploys an invalid configuration and restarts the service, which then exits.
-pub(super) fn misconfigure(dir: &Path, port: u16) -> Result<(), DemoError> {
-    write(&config_file(dir), BAD_CONFIG)?;
+/// Deploys a setting and a broken script in place, and restarts the service, which then exits.
+pub(super) fn deploy(dir: &Path, port: u16) -> Result<(), DemoError> {
+    write(&config_file(dir), NEW_CONFIG)?;
+    write(&script(dir), BAD_SCRIPT)?;
     stop(dir);
     start(dir, port)
 }
@@ -56,6 +69,15 @@ pub(super) fn misconfigure(dir: &Path, port: u16) -> Result<(), DemoError> {
 /// Serves `200 ok` on loopback, and deadlocks on SIGUSR1. Implements `hale demo-service run`.
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
     let timeout = read_config(&config_file(dir))?;
+    let loaded = std::process::Command::new("/bin/sh")
+        .arg(script(dir))
+        .status();
+    if !loaded.is_ok_and(|status| status.success()) {
+        return Err(DemoError::Failed(format!(
+            "syntax error in {}",
+            script(dir).display()
+        )));
+    }
     let listener = TcpListener::bind(("127.0.0.1", port))
         .await
         .map_err(cannot(&format!("listen on 127.0.0.1:{port}")))?;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time from the injection of a fault to its audit record.
-const REMEDIATION_TIMEOUT: Duration = Duration::from_secs(25);
+const REMEDIATION_TIMEOUT: Duration = Duration::from_secs(45);
 /// Extra time when the leader is killed.
 const FAILOVER_DELAY: Duration = Duration::from_secs(10);
 

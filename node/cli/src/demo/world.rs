@@ -142,14 +142,8 @@ restart_command = [{program}, "demo-service", "restart", "--port", "{shop}", "--
 health_url = "http://127.0.0.1:{billing}/health"
 pid_file = {billing_pid}
 log_path = {billing_log}
-config_paths = [{billing_config}]
-config_test = [{program}, "demo-service", "check", {billing_config}]
+release_link = {billing_release}
 restart_command = [{program}, "demo-service", "restart", "--port", "{billing}", "--dir", {billing_home}]
-
-# A restore changes the host, so by default it needs approval until it has earned autonomy.
-[[decision.rules]]
-playbook = "config_restore"
-level = "auto"
 
 [services.reports]
 log_dir = {reports}
@@ -162,7 +156,7 @@ full_percent = 0  # of its disk: its logs are cut however much room there is
             billing_home = quoted(&billing_dir),
             billing_pid = quoted(&service::pid_file(&billing_dir)),
             billing_log = quoted(&service::log_file(&billing_dir)),
-            billing_config = quoted(&service::config_file(&billing_dir)),
+            billing_release = quoted(&service::release_dir(&billing_dir)),
             reports = quoted(&self.dir.join("reports")),
             reports_log = quoted(&self.log_file()),
             program = quoted(&program),

@@ -6,7 +6,7 @@ use crate::view::layout::Page;
 use crate::view::text::{relative, utc};
 use crate::view::{self, Tone, badge, banner, cell, changes, forms, host_link, section};
 use hale_api::{ChangeList, Code, HostChange, Problem, SnapshotView};
-use hale_model::change::State;
+use hale_model::change::{State, reapply_command};
 use hale_model::duration;
 use maud::{Markup, html};
 
@@ -66,6 +66,7 @@ fn results(v: &Visit, list: &ChangeList) -> Markup {
 
 fn item(v: &Visit, HostChange { host, change }: &HostChange) -> Markup {
     let state = match change.state {
+        _ if change.rejected_at.is_some() => badge(Tone::Bad, "Not in force"),
         State::Pending => badge(Tone::Info, "Pending, not loaded"),
         State::Unverified => badge(Tone::Warn, "Unverified"),
         State::Good => badge(Tone::Good, "Passed its checks"),
@@ -79,6 +80,9 @@ fn item(v: &Visit, HostChange { host, change }: &HostChange) -> Markup {
                 span { (utc(change.at)) ", " (relative(change.at, v.now)) }
             }
             (changes::diff(change))
+            @if let Some(at) = change.rejected_at {
+                p { "Hale undid it " (relative(at, v.now)) ". To bring it back: " code { (reapply_command(host, &change.service)) } }
+            }
         }
     }
 }

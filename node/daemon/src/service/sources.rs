@@ -37,6 +37,10 @@ impl NodeState {
                 held.join(", ")
             )
         }));
+        if is_upgraded && config.decision.auto_revert.is_none() {
+            let note = "until `auto_revert = \"measured\"` is set in `[decision]`, a restore that is measured safe still needs approval";
+            all.push(SourceStatus::working("snapshots", "").with_detail(note));
+        }
         all.extend(
             notes
                 .iter()

@@ -8,14 +8,12 @@ use hale_consensus::Ledger;
 use hale_consensus::ledger::RULES_WITH_LEVELS;
 use hale_decision::autonomy::{self, Autonomy, Level, Origin, Place, Rule};
 use hale_decision::confidence::Policy;
-use hale_executor::guards::Permit;
+use hale_executor::guards::{AUTO_REVERT, AutoRevert, Permit};
 use hale_model::briefing::reasons::NEVER_TESTED;
+use hale_model::change::RESTORES;
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
-
-/// The playbooks that a service's `auto_revert` allows in `safe` mode too.
-const REVERTS: [&str; 3] = ["config_restore", "definition_restore", "release_restore"];
 
 /// A snapshot of the inputs that determine autonomy levels.
 #[derive(Clone, Copy)]
@@ -109,6 +107,12 @@ impl Levels<'_> {
             // A `change` playbook reaches the guards unattended only with the level to run.
             may_change: decision.mode() == NodeMode::Auto || is_ruled || self.is_change(playbook),
             may_reverse: is_ruled && decision.rules.iter().any(names_playbook),
+            auto_revert: self.auto_revert(service),
+            // Restores that were measured safe earn no trust for those that are not.
+            is_trusted: decision.mode() == NodeMode::Auto
+                || is_ruled
+                || !self.is_allowed_revert(playbook, service)
+                    && self.earned_from_ask(playbook, service).0 == Level::Auto,
         }
     }
 
@@ -138,10 +142,42 @@ impl Levels<'_> {
         known.is_some_and(|k| k.impact == Impact::Change)
     }
 
+    fn auto_revert(&self, service: Option<&ServiceName>) -> Option<AutoRevert> {
+        let own = service.and_then(|name| {
+            self.config
+                .executor
+                .services
+                .get(name)?
+                .get(AUTO_REVERT)?
+                .clone()
+                .try_into()
+                .ok()
+        });
+        own.or(self.config.decision.auto_revert)
+            .or((!self.ledger.predates_workers()).then_some(AutoRevert::Measured))
+    }
+
+    /// Returns whether a playbook is a built-in restore, which its measurements may allow in `safe` mode.
     fn is_allowed_revert(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
-        let settings = service.and_then(|name| self.config.services.get(name.as_str()));
-        let setting = settings.and_then(|all| all.get(hale_executor::guards::AUTO_REVERT));
-        REVERTS.contains(&playbook.as_str()) && setting.is_some_and(|value| *value == true)
+        let allowed = match self.auto_revert(service) {
+            None | Some(AutoRevert::Never) => return false,
+            Some(AutoRevert::Always) if self.auto_revert(None).is_none() => &RESTORES[..3],
+            Some(_) => &RESTORES[..],
+        };
+        allowed.contains(&playbook.as_str())
+    }
+
+    /// Returns the level that a change has earned in `safe` mode.
+    fn earned_from_ask(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> (Level, String) {
+        let from_ask = Autonomy {
+            new: Level::Ask,
+            ..self.config.decision.autonomy
+        };
+        autonomy::level(&from_ask, Origin::Own, self.history(playbook, service))
     }
 
     /// Below `auto` mode, a change runs unattended only after it has resolved incidents on the
@@ -163,11 +199,7 @@ impl Levels<'_> {
             };
             return (level, why, plain);
         }
-        let from_ask = Autonomy {
-            new: Level::Ask,
-            ..self.config.decision.autonomy
-        };
-        let (level, why) = autonomy::level(&from_ask, Origin::Own, self.history(playbook, service));
+        let (level, why) = self.earned_from_ask(playbook, service);
         (
             level,
             format!("a change in `safe` mode, {why}"),

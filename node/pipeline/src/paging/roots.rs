@@ -241,7 +241,7 @@ impl Context {
         )]
     }
 
-    fn node_on(&self, host: &HostName) -> Option<NodeId> {
+    pub(crate) fn node_on(&self, host: &HostName) -> Option<NodeId> {
         self.read_stale(|l| {
             l.roster()
                 .find(|(_, name)| *name == host)

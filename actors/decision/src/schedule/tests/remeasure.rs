@@ -165,6 +165,7 @@ fn a_restore_learns_of_the_restart_that_failed() {
         summary: String::new(),
         diff: None,
         evidence: Some("a restart has not helped".into()),
+        rejected_at: None,
     });
     let tags = attempts.for_run(incident).tags;
     assert_eq!(tags["tried_in_vain"], "service_restart");

@@ -253,12 +253,16 @@ fn replace(entry: &Entry, old: &File, text: &str) -> io::Result<()> {
 
 /// Returns a free name beside an entry.
 pub(super) fn temporary(entry: &Entry) -> OsString {
-    let mut name = OsString::from(".");
-    name.push(&entry.name);
-    name.push(".hale-tmp");
+    let name = temporary_name(entry);
     // A crash may have left one behind.
     let _ = unlinkat(&entry.directory, &name, AtFlags::empty());
     name
+}
+
+pub(super) fn temporary_name(entry: &Entry) -> OsString {
+    [".".as_ref(), entry.name.as_os_str(), ".hale-tmp".as_ref()]
+        .into_iter()
+        .collect()
 }
 
 /// Writes a temporary file, lets `finish` set its attributes, and renames it to the entry.

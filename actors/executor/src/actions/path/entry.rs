@@ -82,6 +82,25 @@ impl Entry {
         Ok(Some(entry))
     }
 
+    /// Like [`Self::find`], for a path of a snapshot's code tree. It must lead through no link, and
+    /// may be where applications are installed in `/usr`.
+    pub(super) fn in_code(path: &Path, protected: &[PathBuf]) -> Result<Option<Self>, ActionError> {
+        let resolved = resolve(path, Last::Keep, Access::Replace)?;
+        if resolved.path() != path {
+            return Err(Refused(format!(
+                "{} leads to another place now",
+                path.display()
+            )));
+        }
+        let is_installed = ["/usr/local", "/usr/share", "/usr/src"]
+            .iter()
+            .any(|top| path.starts_with(top));
+        refuse_if(!is_installed && is_system(path), path, protected)?;
+        (resolved.missing_components() <= 1)
+            .then(|| Self::new(resolved).map_err(|e| failure(path, e)))
+            .transpose()
+    }
+
     pub(super) fn child(&self, name: &OsStr) -> Result<Self, ActionError> {
         self.resolved
             .child(name)
@@ -177,7 +196,11 @@ pub(in crate::actions) fn mount_point(path: &str) -> Result<String, ActionError>
 /// Rejects the node's files, the system's, and the top-level directories. Configuration files are
 /// allowed.
 fn check(path: &Path, protected: &[PathBuf]) -> Result<(), ActionError> {
-    let is_system = match path.strip_prefix("/etc") {
+    refuse_if(is_system(path), path, protected)
+}
+
+fn is_system(path: &Path) -> bool {
+    match path.strip_prefix("/etc") {
         Ok(rest) => {
             let rest = rest.to_string_lossy();
             PROTECTED_IN_ETC.iter().any(|name| rest.starts_with(name))
@@ -185,7 +208,10 @@ fn check(path: &Path, protected: &[PathBuf]) -> Result<(), ActionError> {
         // Packages install nothing there.
         Err(_) if path.starts_with("/usr/local") => path.components().count() < 5,
         Err(_) => SYSTEM_DIRS.iter().any(|top| path.starts_with(top)),
-    };
+    }
+}
+
+fn refuse_if(is_system: bool, path: &Path, protected: &[PathBuf]) -> Result<(), ActionError> {
     let overlaps = |own: &PathBuf| {
         let own = own.canonicalize().unwrap_or_else(|_| own.clone());
         path.starts_with(&own) || own.starts_with(path)

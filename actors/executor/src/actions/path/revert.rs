@@ -24,7 +24,7 @@ const ACL_ATTRIBUTE: &str = "system.posix_acl_access";
 const REJECTED: &str = "rejected";
 /// The limit for a rejected file, which is also that for planning its restore.
 const MAX_REJECTED_BYTES: u64 = 16 << 20;
-const CHANGED_MEANWHILE: &str = "another program has changed it";
+pub(super) const CHANGED_MEANWHILE: &str = "another program has changed it";
 
 /// What is at a path, except for a file's bytes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ pub(in crate::actions) async fn apply(
                 .map(drop);
         }
         Goal::File(digest, _) => attempt.tools.clients.known_good.content(service, digest)?,
-        Goal::Link(..) | Goal::Absent => vec![],
+        _ => vec![],
     };
     let data_dir = attempt.tools.data_dir.clone();
     let data_dir =
@@ -122,7 +122,7 @@ impl Rejected {
         run: &str,
     ) -> Result<Option<Self>, ActionError> {
         let (version, bytes) = Version::read(entry).map_err(|e| entry.error("read", e))?;
-        if has_same_content(&version.state, &revert.goal) {
+        if version.state.has_content_of(&revert.goal) {
             return Ok(None);
         } else if !revert.starts_from(&version.state) {
             return Err(entry.error("restore", CHANGED_MEANWHILE));
@@ -225,14 +225,6 @@ impl Version {
     }
 }
 
-fn has_same_content(a: &Goal, b: &Goal) -> bool {
-    match (a, b) {
-        (Goal::File(a, _), Goal::File(b, _)) => a == b,
-        (Goal::Link(a, _), Goal::Link(b, _)) => a == b,
-        _ => a == b,
-    }
-}
-
 /// Replaces the `expected` state of an entry in one step. Returns whether that was necessary.
 fn replace(
     entry: &Entry,
@@ -243,8 +235,8 @@ fn replace(
     let (directory, temporary) = (&entry.directory, content::temporary(entry));
     let (now, _) = Version::read(entry).map_err(|e| entry.error("read", e))?;
     let replaced = match &wanted.state {
-        state if has_same_content(&now.state, state) => return Ok(false),
-        _ if !has_same_content(&now.state, expected) => Err(io::Error::other(CHANGED_MEANWHILE)),
+        state if now.state.has_content_of(state) => return Ok(false),
+        _ if !now.state.has_content_of(expected) => Err(io::Error::other(CHANGED_MEANWHILE)),
         Goal::File(_, attributes) => wanted.write(entry, *attributes, bytes),
         // The link gets its known owner, because one of root's could lead anywhere.
         Goal::Link(target, known) => symlinkat(target, directory, &temporary)
@@ -260,7 +252,7 @@ fn replace(
 
 /// Removes the ACL that a new file inherits from another account's directory. That account could
 /// otherwise delete a file that it cannot read, and read the restored one.
-fn drop_foreign_acl(file: &File, directory_owner: u32, owner: u32) -> Result<(), Errno> {
+pub(super) fn drop_foreign_acl(file: &File, directory_owner: u32, owner: u32) -> Result<(), Errno> {
     if directory_owner == 0 || directory_owner == owner {
         return Ok(());
     }

@@ -129,6 +129,15 @@ impl Instance {
         query.run(&client, Box::pin(cancel), stop).await
     }
 
+    /// Opens a connection for several statements, to the usual database or to another.
+    pub(crate) async fn session(&self, database: Option<&str>) -> Result<Client, Error> {
+        let server = Self {
+            database: database.unwrap_or(&self.database).into(),
+            ..self.clone()
+        };
+        linger::complete(Box::pin(async move { server.connect().await })).await
+    }
+
     async fn connect(&self) -> Result<Client, Error> {
         let (stream, uid) = self.open().await?;
         let role = account::name(uid);

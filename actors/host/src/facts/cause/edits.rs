@@ -65,13 +65,25 @@ pub(super) async fn read(facts: &Facts, evidence: &mut Evidence) -> Result<Edits
         .flatten()
         .filter(|c| is_setting(c.part));
     files.extend(added.map(|change| PathBuf::from(&change.subject)));
+    let deployed = evidence
+        .changes
+        .iter()
+        .flatten()
+        .filter(|c| c.part == Part::Release && c.state == State::Pending)
+        .map(|c| c.at)
+        .max();
+    let deployed = deployed.max(
+        snapshot
+            .as_ref()
+            .and_then(|known| facts.clients.known_good.restored_at(known)),
+    );
     let edits = blocking(move || {
         match &snapshot {
             Some(known) => files.extend(known.files.keys().chain(known.links.keys()).cloned()),
             None => files.extend(last_run::config_files(&unit.name, &unit.shown)),
         }
         Edits {
-            file: last_change(&files),
+            file: last_change(&files).max(deployed),
             directory: snapshot
                 .as_deref()
                 .and_then(|known| last_change(directories(known))),

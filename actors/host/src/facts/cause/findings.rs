@@ -235,7 +235,11 @@ fn is_read_only(path: &Path) -> bool {
 pub(super) fn written_places(evidence: &Evidence) -> Vec<PathBuf> {
     let places = evidence.snapshot.iter().flat_map(|known| &known.places);
     let written = places.filter(|(_, place)| place.purpose != Purpose::Input);
-    written.map(|(path, _)| path.clone()).collect()
+    let trees = evidence.snapshot.iter().flat_map(|known| &known.trees);
+    let in_trees = trees.flat_map(|(root, tree)| tree.data.iter().map(|name| root.join(name)));
+    Vec::from_iter(std::collections::BTreeSet::from_iter(
+        written.map(|(path, _)| path.clone()).chain(in_trees),
+    ))
 }
 
 /// Without a path, a full file system that the service is not known to use leaves the question open.

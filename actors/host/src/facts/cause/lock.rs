@@ -51,7 +51,7 @@ pub(super) fn examine(
     Some(true)
 }
 
-/// Returns the file that the line names, or else the configured one.
+/// Returns the file that the line names, the configured one, or the only one that the service wrote.
 fn path(line: &str, evidence: &Evidence, target: &Target) -> Option<PathBuf> {
     let setting =
         |name: &str| Some(evidence.unit.as_ref()?.shown.get(name)).filter(|s| !s.is_empty());
@@ -71,7 +71,15 @@ fn path(line: &str, evidence: &Evidence, target: &Target) -> Option<PathBuf> {
     let configured = lock_file.or(target.text("pid_file")).or(of_unit);
     // The absence of another file does not show that the named one is gone.
     let is_named = |path: &PathBuf| name.is_none_or(|name| path.ends_with(name));
-    named.or(configured.map(PathBuf::from).filter(is_named))
+    let is_lock =
+        |path: &PathBuf| LOCK_PATH.matches(&path.to_string_lossy()) && crate::path::is_file(path);
+    let mut learned = super::findings::written_places(evidence)
+        .into_iter()
+        .filter(is_lock)
+        .filter(is_named);
+    named
+        .or(configured.map(PathBuf::from).filter(is_named))
+        .or_else(|| learned.next().filter(|_| learned.next().is_none()))
 }
 
 /// Returns why the file may still be in use.

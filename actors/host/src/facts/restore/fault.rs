@@ -5,6 +5,7 @@ use crate::facts::log::{self, Author, Line};
 use crate::facts::text::Pattern;
 use crate::facts::unit::Unit;
 use crate::facts::{Facts, blocking, port, tool};
+use crate::health::FailureKind;
 use crate::known_good::Snapshot;
 use crate::known_good::blame::Fault;
 use crate::proc::net;
@@ -33,7 +34,11 @@ pub(super) async fn observe(
 ) -> Result<Fault, ReadError> {
     let log = Box::pin(log::after_check(facts));
     let (cause, log) = tokio::join!(facts.cause(), log);
-    let (cause, log) = (cause?.cloned().unwrap_or_default(), log?);
+    let (mut cause, log) = (cause?.cloned().unwrap_or_default(), log?);
+    let manager_unit = failed_manager(latest, cause.kind).await?;
+    if let Some(unit) = &manager_unit {
+        (cause.kind, cause.summary) = (Kind::CrashLoop, format!("{unit} does not start"));
+    }
     let (unit, health) = (facts.unit().await?, facts.health().await?);
     let service = facts.service().await?.cloned().unwrap_or_default();
     let incident = &facts.target().incident;
@@ -71,6 +76,7 @@ pub(super) async fn observe(
     };
     let mut errors = errors(&log.all, !service.is_running);
     let is_relayed = service.is_proxy
+        && latest.trees.values().all(|tree| !tree.is_live)
         && errors.is_empty()
         && health.and_then(|health| health.status) >= Some(500);
     let now = log::timestamp(SystemTime::now());
@@ -97,7 +103,36 @@ pub(super) async fn observe(
         .any(|peer| peers.contains(peer) && cause.kind == Kind::DependencyDown)
         || facts.dependencies().await?.is_some_and(|all| !all.all_up);
     let own = latest.listens.clone();
+    let (name, failure) = (
+        changes.first().map(|change| &change.service),
+        health.and_then(|health| health.failure),
+    );
+    let ends = unit
+        .iter()
+        .flat_map(|unit| &unit.history.ends)
+        .map(|(at, _)| *at);
+    let left_at = name.and_then(|name| store.left_at(name, latest, ends));
+    let is_running = service.is_running && !is_looping;
+    let is_answer = failure == Some(FailureKind::WrongBody)
+        || health
+            .is_some_and(|health| health.is_up || health.status.is_some_and(|status| status < 500));
     Ok(Fault {
+        may_serve: is_running && is_failing && is_answer,
+        is_provokable: is_running
+            && matches!(
+                failure,
+                Some(
+                    FailureKind::SomeRequestsFail
+                        | FailureKind::RequestsSlow
+                        | FailureKind::NewErrors
+                )
+            ),
+        has_failing_client: name.is_some_and(|name| store.has_failing_client(name)),
+        pids: service.pids,
+        is_running,
+        has_moved,
+        left_at,
+        manager_unit,
         has_lost_peer: has_lost_peer
             || is_relayed
             || blocking(move || peers.difference(&own).any(|peer| is_closed(peer))).await?,
@@ -119,6 +154,22 @@ pub(super) async fn observe(
     })
 }
 
+/// Returns the unit of a supervisor that is down after a failure.
+async fn failed_manager(latest: &Snapshot, cause: Kind) -> Result<Option<String>, ReadError> {
+    let Some(name) = latest
+        .manager_unit
+        .as_ref()
+        .filter(|_| cause == Kind::DependencyDown)
+    else {
+        return Ok(None);
+    };
+    let shown = crate::facts::unit::show(&[name], "Id,Result,MainPID").await?;
+    Ok(shown
+        .iter()
+        .any(|unit| unit.get("Result") == "exit-code" && unit.get("MainPID") == "0")
+        .then(|| name.clone()))
+}
+
 /// Returns the error messages: the service's newest first, and then systemd's.
 fn errors(lines: &[Line], has_exited: bool) -> Vec<(Timestamp, String)> {
     let mut lines = Vec::from_iter(lines.iter().rev());
@@ -138,8 +189,14 @@ fn errors(lines: &[Line], has_exited: bool) -> Vec<(Timestamp, String)> {
     lines.into_iter().enumerate().filter_map(error).collect()
 }
 
-/// Returns nginx's error about a request and the upstream's address, without what the client sent.
+/// Returns a web server's error about a request and the upstream's address, without what the client sent.
 fn without_request(line: &str) -> Option<String> {
+    if let Some((_, error)) = line
+        .split_once("] [client ")
+        .and_then(|(_, rest)| rest.split_once("] "))
+    {
+        return error.split(", referer").next().map(str::to_owned);
+    }
     let (error, rest) = line.split_once(", client: ")?;
     let url = rest.rsplit_once(", upstream: \"").map(|(_, url)| url);
     Some(match url.and_then(|url| url.split(['/', '"']).nth(2)) {

@@ -1,10 +1,11 @@
 //! Chooses how far back each change that is tied to the fault is undone. Every function blocks.
 
-use super::Restore;
+use super::{Question, Restore, Safety};
 use crate::facts::text::excerpt;
 use crate::known_good::blame::{Fault, Suspect, Tie};
-use crate::known_good::{Mask, Rejections, Revert, Snapshot, Store, diff};
-use hale_model::change::{Change, Kind, Part};
+use crate::known_good::data::Schemas;
+use crate::known_good::{Goal, Mask, Rejections, Revert, Snapshot, Store, diff};
+use hale_model::change::{Change, Kind, Part, State};
 use hale_model::log_meaning::without_time;
 use hale_model::{Digest, ServiceName};
 
@@ -18,6 +19,8 @@ pub(super) struct Planner<'a> {
     pub(super) fault: &'a Fault,
     pub(super) mask: &'a Mask,
     pub(super) rejections: Rejections,
+    /// The current schemas, if a release is at stake.
+    pub(super) schemas: Option<Schemas>,
 }
 
 impl Planner<'_> {
@@ -28,11 +31,14 @@ impl Planner<'_> {
         reverts: &[Vec<Revert>],
     ) -> Restore {
         let (mut restore, mut chosen) = (Restore::default(), Vec::<Revert>::new());
-        let (mut is_partial, mut hazards) = (false, vec![]);
+        let (mut is_partial, mut safety) = (false, Safety::default());
         for ((suspect, tie), ways) in suspects.iter().zip(ties).zip(reverts) {
             // A change away from a rejected state is Hale's own restore.
-            let Some(tie) = tie.filter(|_| !ways.last().is_some_and(|way| self.is_rejected(way)))
-            else {
+            let Some(tie) = tie.filter(|_| {
+                !ways
+                    .last()
+                    .is_some_and(|way| self.is_own_work(way, &suspect.change))
+            }) else {
                 continue;
             };
             let errors = self.errors(&tie);
@@ -51,13 +57,16 @@ impl Planner<'_> {
                         .diff
                         .and_then(|_| diff::blaming(&revert.path, &old, &new, &errors));
                 }
-                hazards.extend(revert.hazard(self.store, self.service, self.latest));
+                revert.add_hazards(self.store, self.service, self.latest, &mut safety);
                 if skipped > 0 {
-                    hazards.push(format!(
-                        "it would undo the last {} edits of {}",
-                        skipped + 1,
-                        change.subject
-                    ));
+                    safety.objects(
+                        Question::Undo,
+                        Some(format!(
+                            "it would undo the last {} edits of {}",
+                            skipped + 1,
+                            change.subject
+                        )),
+                    );
                 }
                 if !chosen.contains(revert) {
                     chosen.push(revert.clone());
@@ -87,9 +96,82 @@ impl Planner<'_> {
         restore.withdrawal = chosen
             .iter()
             .find_map(|one| one.withdrawal.as_deref().map(excerpt));
-        restore.hazard = (!hazards.is_empty()).then(|| excerpt(&hazards.join("; ")));
+        self.measure(&mut restore, suspects, &chosen, safety);
         restore.actions = chosen.into_iter().map(|one| one.description).collect();
         restore
+    }
+
+    /// Completes the answers.
+    fn measure(
+        &self,
+        restore: &mut Restore,
+        suspects: &[Suspect],
+        chosen: &[Revert],
+        mut safety: Safety,
+    ) {
+        for found in self
+            .schemas
+            .iter()
+            .flat_map(|now| self.latest.compare_schemas(self.store, now))
+        {
+            match found {
+                Ok(change) => safety.objects(Question::Data, Some(change)),
+                Err(why) => safety.unknown(Question::Data, &why),
+            }
+        }
+        let deploys = self.deploys(chosen, &mut safety);
+        if chosen.iter().any(Revert::is_release) {
+            let first_at = restore
+                .tied
+                .iter()
+                .map(|change| change.at)
+                .min()
+                .unwrap_or_default();
+            self.measure_release(&deploys, first_at, &mut safety);
+        }
+        restore.hazard = safety.reasons(&[Question::Access, Question::Undo]);
+        safety.objects(
+            Question::Access,
+            restore
+                .withdrawal
+                .clone()
+                .or_else(|| chosen.iter().find_map(|one| one.widening(self.latest))),
+        );
+        safety.objects(Question::Cause, restore.doubt.clone());
+        safety.objects(
+            Question::Undo,
+            restore
+                .has_returned
+                .then(|| "the change has returned after a restore".into()),
+        );
+        safety.objects(
+            Question::Undo,
+            chosen
+                .is_empty()
+                .then(|| "Hale does not hold the earlier version whole".into()),
+        );
+        restore.rest_ms = self.measure_work(
+            &Vec::from_iter(suspects.iter().map(|one| &one.change)),
+            chosen,
+            &mut safety,
+        );
+        self.measure_loss(restore, &deploys, &mut safety);
+        restore.replaces_container = chosen.iter().any(|one| matches!(one.goal, Goal::Image(_)));
+        let is_started_with = |change: &Change| {
+            change.part == Part::Configuration && change.state == State::Unverified
+        };
+        restore.needs_restart = self.fault.has_failing_client
+            && self.fault.left_at.is_some()
+            && restore.tied.iter().any(is_started_with);
+        restore.manager_unit.clone_from(&self.fault.manager_unit);
+        restore.safety = safety.0;
+    }
+
+    /// A rejected state that has since become known good may be restored like any other.
+    fn is_own_work(&self, way: &Revert, change: &Change) -> bool {
+        self.rejections
+            .get(&way.goal_fingerprint())
+            .is_some_and(|at| change.state == State::Good || *at > self.latest.taken_at)
     }
 
     fn is_rejected(&self, way: &Revert) -> bool {

@@ -10,20 +10,20 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Returns the suspects, and for each the ways to undo it.
+/// Returns the suspects, given the ways to undo each.
 pub(super) fn all(
     changes: Vec<Change>,
+    reverts: &[Vec<Revert>],
     snapshots: &[Arc<Snapshot>],
     store: &Store,
-) -> Result<(Vec<Suspect>, Vec<Vec<Revert>>), ReadError> {
-    let reverts = Revert::all(&changes, snapshots, store);
+) -> Result<Vec<Suspect>, ReadError> {
     let known = snapshots
         .iter()
         .take(1)
         .flat_map(|latest| latest.links.keys());
     let links = Vec::from_iter(known.filter_map(|link| Some((link, target(link)?))));
     let live = live_addresses(snapshots)?;
-    let examine = |(change, revert): (Change, Vec<Revert>)| {
+    let examine = |(change, revert): (Change, &Vec<Revert>)| {
         let path = Path::new(&change.subject);
         let through =
             |(link, target): &(&PathBuf, PathBuf)| Some(link.join(path.strip_prefix(target).ok()?));
@@ -34,16 +34,18 @@ pub(super) fn all(
             .last()
             .and_then(|revert| revert.texts(store, &change.service));
         let edit = texts.map(|(old, new)| Edit::between(&old, &new, &live));
-        (
-            Suspect {
-                change,
-                aliases,
-                edit,
-            },
-            revert,
-        )
+        let locks_out = revert
+            .iter()
+            .zip(snapshots.first())
+            .any(|(way, latest)| way.locks_out(latest));
+        Suspect {
+            change,
+            aliases,
+            edit,
+            locks_out,
+        }
     };
-    Ok(changes.into_iter().zip(reverts).map(examine).unzip())
+    Ok(changes.into_iter().zip(reverts).map(examine).collect())
 }
 
 /// Returns where a symbolic link leads.

@@ -17,11 +17,13 @@ fn suspect(part: Part, subject: &str) -> Suspect {
         summary: String::new(),
         diff: None,
         evidence: None,
+        rejected_at: None,
     };
     Suspect {
         change,
         aliases: vec![],
         edit: None,
+        locks_out: false,
     }
 }
 

@@ -12,6 +12,10 @@ use crate::{ReadError, proc};
 use hale_model::Timestamp;
 use hale_model::change::{Change, Part};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a service must work with code that needs no restart.
+const LIVE_TRIAL_PERIOD: Duration = Duration::from_secs(30);
 
 /// One reading of a service.
 struct Reading {
@@ -102,6 +106,9 @@ impl Recorder {
         let shared = (Arc::clone(&running), Arc::clone(&old));
         let read = move || Capture::read(&store, &service, &target, &shared.0, &shared.1);
         let mut capture = blocking(read).await??;
+        for (root, tree) in &old.trees {
+            tree.watch(root, &mut capture.scan.watch);
+        }
         self.files = Arc::new(std::mem::take(&mut capture.scan.watch));
         if !capture.differences.is_empty() {
             self.processes.extend(running.workers.first().cloned());
@@ -131,6 +138,8 @@ impl Recorder {
             reload: running
                 .reloaded_at()
                 .filter(|at| at.since(old.reloaded_at) > CLOCK_TOLERANCE),
+            served: Some(now().minus(LIVE_TRIAL_PERIOD))
+                .filter(|at| Some(*at) > self.verdict.recovered_at),
             worker_paths: paths.flatten().collect(),
             is_unit_stale: running.property("NeedDaemonReload") == "yes",
             ..Loads::default()
@@ -232,12 +241,25 @@ impl Recorder {
         if loads.start.is_some() || self.replication.is_unknown() {
             good.extend(self.replication.read(facts, &self.service, &mut next).await);
         }
+        if old.taken_at == Timestamp::default() {
+            // A large tree must not delay the first snapshot.
+            self.store.adopt(
+                &self.service,
+                next.clone(),
+                capture.scan.contents.clone(),
+                vec![],
+            );
+        }
+        Box::pin(self.add_trees(&old, &mut next, capture.trees, &pending, capture.read_at)).await?;
         if next.taken_at != old.taken_at {
             tracing::info!(service = %self.service, changes = good.len(), "recorded a known good state");
         }
         let awaits_reload = running.property("CanReload") == "yes"
             && running.workers.is_empty()
-            && (!next.unloaded.is_empty() || pending.iter().any(|c| c.part == Part::Configuration));
+            && (!next.unloaded.is_empty() || pending.iter().any(|c| c.part == Part::Configuration))
+            || pending
+                .iter()
+                .any(|change| next.is_live(change.subject.as_ref()));
         self.store.keep_edits(&self.service, capture.edits);
         self.store
             .adopt(&self.service, next, capture.scan.contents, good);

@@ -1,12 +1,98 @@
 //! What a revert would do besides undoing the fault. Every function blocks.
 
 use super::{Goal, Revert, current};
-use crate::known_good::{Snapshot, Store, layout, reopening};
-use crate::path::{self, Last};
+use crate::facts::restore::{Question, Safety};
+use crate::known_good::tree::{self, Delta, Tree};
+use crate::known_good::{Attributes, Snapshot, Store, layout, relocation, reopening};
+use crate::path::{self, Last, Resolved};
 use hale_model::change::Part;
 use hale_model::{Digest, ServiceName};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+
+/// The most files of a deploy whose text is examined.
+const MAX_TEXTS: usize = 1000;
+
+/// Notes the credentials, access rules and addresses that would go back in one file.
+fn examine(
+    path: &Path,
+    is_code: bool,
+    texts: Option<(String, String)>,
+    known: &Snapshot,
+    safety: &mut Safety,
+) {
+    let Some((old, new)) = texts else {
+        return safety.unknown(
+            Question::Access,
+            &format!(
+                "Hale cannot read what it would take back in {}",
+                path.display()
+            ),
+        );
+    };
+    safety.objects(
+        Question::Access,
+        reopening::of(path, is_code && !layout::is_settings(path), &old, &new),
+    );
+    safety.objects(
+        Question::OtherData,
+        relocation::of(path, layout::is_code(path), &old, &new, known),
+    );
+}
+
+impl Delta {
+    /// Examines the application's own code and settings.
+    pub(crate) fn add_hazards(
+        &self,
+        store: &Store,
+        (root, tree): (&Path, &Tree),
+        known: &Snapshot,
+        safety: &mut Safety,
+    ) {
+        let mut examined = 0;
+        for step in self
+            .steps
+            .iter()
+            .filter(|step| !tree::is_dependency(&step.name))
+        {
+            let path = tree::at(root, &step.name);
+            let is_setting = layout::is_settings(&path)
+                || layout::is_key(&path)
+                || layout::has_extension(&path, "yaml yml htaccess htpasswd")
+                || known
+                    .files
+                    .get(&path)
+                    .is_some_and(|file| file.part != Part::Release);
+            if let [Goal::Link(old, _), Goal::Link(..)] = &step.states {
+                let leads_out =
+                    path::resolve(path.with_file_name(old), Last::Follow).is_ok_and(|to| {
+                        !to.path().starts_with(root) && to.metadata().is_ok_and(|m| m.is_dir())
+                    });
+                safety.objects(
+                    Question::OtherData,
+                    leads_out.then(|| {
+                        format!(
+                            "the link {} would lead to another directory",
+                            path.display()
+                        )
+                    }),
+                );
+            } else if is_setting || layout::is_code(&path) && step.states[0] != Goal::Absent {
+                examined += 1;
+                if examined > MAX_TEXTS {
+                    return safety.unknown(
+                        Question::Access,
+                        "the deploy changed over 1,000 files, too many to examine for credentials",
+                    );
+                }
+                let texts = step.texts(store, tree, root);
+                if is_setting || texts.is_some() {
+                    examine(&path, !is_setting, texts, known, safety);
+                }
+            }
+        }
+    }
+}
 
 impl Revert {
     /// Returns the text that it would restore, and the current one.
@@ -14,80 +100,149 @@ impl Revert {
         let old = match &self.goal {
             Goal::File(digest, _) => stored(store, service, digest)?,
             Goal::Absent => String::new(),
-            Goal::Link(..) | Goal::Attributes(_) | Goal::Directory => return None,
+            _ => return None,
         };
         Some((old, present(&self.path)?))
     }
 
-    /// Returns why it needs approval, whatever the mode and the service's settings allow.
-    pub(crate) fn hazard(
+    /// Notes what it would take back besides the fault.
+    pub(crate) fn add_hazards(
         &self,
         store: &Store,
         service: &ServiceName,
         known: &Snapshot,
-    ) -> Option<String> {
+        safety: &mut Safety,
+    ) -> Option<()> {
+        if let Goal::Packages(_) | Goal::Image(_) = self.goal {
+            safety.objects(
+                Question::Access,
+                Some("the newer version may carry a security fix".into()),
+            );
+            return None;
+        }
         let (name, found) = (
             self.path.display(),
             path::resolve(&self.path, Last::Keep).ok()?,
         );
-        let compare = |path: &Path, part, texts: Option<(String, String)>| match texts {
-            Some((old, new)) => reopening::of(
-                path,
-                part == Part::Release && !layout::is_settings(path),
-                &old,
-                &new,
-            ),
-            None => Some(format!(
-                "Hale cannot read what it would take back in {}",
-                path.display()
-            )),
-        };
         match &self.goal {
-            Goal::Directory => None,
-            // An account can give any file in its directory this name.
             Goal::Attributes(goal) => {
-                let (file, now) = (known.files.get(&self.path)?, found.metadata().ok()?);
-                let is_same = match file.content {
-                    Some(digest) => current(&found) == Some(Goal::File(digest, now.into())),
-                    None => known
-                        .origins
-                        .get(&self.path)
-                        .is_some_and(|o| o.version.0 == now.ino()),
-                };
-                (!is_same && goal.exceeds(now.into(), None)).then(|| {
-                    format!("{name} has new content, which it would open to another account")
-                })
+                safety.objects(Question::Access, self.exposure(*goal, &found, known))
             }
             // A mask is a withdrawal, and has no text.
             _ if found
                 .link_target()
-                .is_ok_and(|target| target == Path::new("/dev/null")) =>
-            {
-                None
-            }
+                .is_ok_and(|target| target == Path::new("/dev/null")) => {}
             Goal::File(..) | Goal::Absent => {
+                examine(
+                    &self.path,
+                    self.part == Part::Release,
+                    self.texts(store, service),
+                    known,
+                    safety,
+                );
                 let has_other_names = found.metadata().is_ok_and(|now| now.nlink() > 1);
-                let split =
-                    || format!("{name} has other hard links, which would keep the rejected text");
-                compare(&self.path, self.part, self.texts(store, service))
-                    .or_else(|| has_other_names.then(split))
+                safety.objects(
+                    Question::Undo,
+                    has_other_names.then(|| {
+                        format!("{name} has other hard links, which would keep the rejected text")
+                    }),
+                );
             }
             Goal::Link(target, _) => {
                 let target = path::resolve(self.path.parent()?.join(target), Last::Follow)
                     .ok()?
                     .path();
-                let mut settings = known
+                for (path, file) in known
                     .files
                     .iter()
-                    .filter(|(_, file)| file.part != Part::Release);
-                settings.find_map(|(path, file)| {
-                    let mut counterpart = self.path.clone();
-                    counterpart.extend(path.strip_prefix(&target).ok()?);
-                    let old = stored(store, service, &file.content?);
-                    compare(&counterpart, file.part, old.zip(present(&counterpart)))
-                })
+                    .filter(|(_, file)| file.part != Part::Release)
+                {
+                    if let Some((below, digest)) = path.strip_prefix(&target).ok().zip(file.content)
+                    {
+                        let mut counterpart = self.path.clone();
+                        counterpart.extend(below);
+                        examine(
+                            &counterpart,
+                            false,
+                            stored(store, service, &digest).zip(present(&counterpart)),
+                            known,
+                            safety,
+                        );
+                    }
+                }
             }
+            _ => {}
         }
+        Some(())
+    }
+
+    /// An account can give any file in its directory this name.
+    fn exposure(&self, goal: Attributes, found: &Resolved, known: &Snapshot) -> Option<String> {
+        let (file, now) = (known.files.get(&self.path)?, found.metadata().ok()?);
+        let is_same = match file.content {
+            Some(digest) => current(found) == Some(Goal::File(digest, now.into())),
+            None => known
+                .origins
+                .get(&self.path)
+                .is_some_and(|o| o.version.0 == now.ino()),
+        };
+        (!is_same && goal.exceeds(now.into(), None)).then(|| {
+            format!(
+                "{} has new content, which it would open to another account",
+                self.path.display()
+            )
+        })
+    }
+
+    /// Describes the access that an owner or mode would return to an account other than the service's, or
+    /// give to a file that is not the one that the snapshot saw.
+    pub(crate) fn widening(&self, known: &Snapshot) -> Option<String> {
+        let (Goal::Attributes(mut goal), Some(Goal::Attributes(now))) =
+            (self.goal.clone(), &self.from)
+        else {
+            return None;
+        };
+        let (name, found) = (
+            self.path.display(),
+            path::resolve(&self.path, Last::Keep).ok()?,
+        );
+        let inode = found.metadata().ok().map(MetadataExt::ino);
+        let is_other = known.places.contains_key(&self.path)
+            && known.origins.get(&self.path).map(|origin| origin.version.0) != inode;
+        if is_other
+            && found
+                .parent()
+                .is_some_and(|parent| !parent.control().is_root_alone())
+            && goal.exceeds(*now, None)
+        {
+            return Some(format!(
+                "{name} has been replaced, and the service may never have had access to its content"
+            ));
+        }
+        if known.worker.is_some() && path::Control::of_group(goal.gid).sole_user() == known.worker {
+            goal.mode &= !0o070;
+        }
+        goal.exceeds(*now, known.worker)
+            .then(|| format!("it would open {name} again to accounts other than the service's"))
+    }
+
+    /// Returns whether the change of an owner or mode has taken a right from the service's account.
+    pub(crate) fn locks_out(&self, known: &Snapshot) -> bool {
+        let (Goal::Attributes(was), Some(Goal::Attributes(is)), Some(user @ 1..)) =
+            (&self.goal, &self.from, known.worker)
+        else {
+            return false;
+        };
+        let groups = path::Account::of(path::Principal::User(user)).groups;
+        let rights = |of: &Attributes| {
+            0o7 & of.mode
+                >> if of.uid == user {
+                    6
+                } else {
+                    3 * u32::from(groups.contains(&of.gid))
+                }
+        };
+        rights(was) & !rights(is) != 0
     }
 }
 

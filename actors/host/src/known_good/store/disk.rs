@@ -30,7 +30,11 @@ fn names(directory: &Path) -> Vec<String> {
 
 pub(super) fn load(directory: &Path) -> BTreeMap<String, Entry> {
     let load = |name: String| (name.clone(), load_service(&directory.join(name)));
-    names(directory).into_iter().map(load).collect()
+    names(directory)
+        .into_iter()
+        .filter(|name| name != super::objects::DIRECTORY)
+        .map(load)
+        .collect()
 }
 
 fn load_service(directory: &Path) -> Entry {

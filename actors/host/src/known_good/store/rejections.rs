@@ -1,7 +1,9 @@
 //! The changes that Hale has undone, so that it recognizes one that returns.
 
 use super::Store;
-use crate::known_good::now;
+use crate::known_good::{Revert, Snapshot, now};
+use hale_model::change::{Change, State};
+use hale_model::sync::lock;
 use hale_model::{Digest, ServiceName, Timestamp};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,6 +21,54 @@ impl Store {
         let all = all.into_iter().flatten();
         all.filter(|(_, at)| now().since(*at) < RETENTION_PERIOD)
             .collect()
+    }
+
+    /// Records that a restore has undone a change, or that its reversal has brought it back. This blocks.
+    pub fn set_undone(&self, service: &ServiceName, revert: &Revert) {
+        self.update(service, |entry| entry.history.undo(revert, now()));
+        if let Err(error) = self.flush(service) {
+            tracing::warn!(%service, %error, "failed to write a rejected change; keeping it in memory");
+        }
+    }
+
+    /// Returns the reverts that bring back the changes that are not in force. This blocks.
+    pub(crate) fn reversals(&self, service: &ServiceName) -> Vec<Revert> {
+        let all = self.read(service, |entry| {
+            Vec::from_iter(
+                entry
+                    .history
+                    .undone()
+                    .filter_map(|(_, revert)| revert.reversal()),
+            )
+        });
+        all.into_iter()
+            .flatten()
+            .filter(Revert::is_current)
+            .collect()
+    }
+
+    /// Returns when a restore of any service last changed one of a snapshot's trees.
+    pub(crate) fn restored_at(&self, known: &Snapshot) -> Option<Timestamp> {
+        let services = lock(&self.0.services);
+        let undone = services.values().flat_map(|entry| entry.history.undone());
+        undone
+            .filter(|(_, revert)| known.trees.contains_key(&revert.path))
+            .filter_map(|(change, _)| change.rejected_at)
+            .max()
+    }
+
+    /// Returns another service that has loaded the same change, and has worked with it.
+    pub(crate) fn working_with(&self, change: &Change) -> Option<ServiceName> {
+        let services = lock(&self.0.services);
+        let mut all = services
+            .values()
+            .flat_map(|entry| entry.history.list(change.at));
+        let same = all.find(|other| {
+            other.state == State::Good
+                && other.service != change.service
+                && (other.part, &other.subject) == (change.part, &change.subject)
+        });
+        same.map(|other| other.service)
     }
 
     /// Records when a state was rejected, or forgets it. Returns whether that is new. This blocks.

@@ -133,7 +133,9 @@ fn a_release_link_does_not_bring_back_a_credential_unnoticed() {
             "releases/42/.env",
             &format!("API_TOKEN={value}\nWORKERS=2\n"),
         );
-        let hazard = reverts(&host, |_| {})[0].hazard(&host.store, &shop(), &host.latest());
+        let mut safety = crate::facts::restore::Safety::default();
+        reverts(&host, |_| {})[0].add_hazards(&host.store, &shop(), &host.latest(), &mut safety);
+        let hazard = safety.reasons(&[crate::facts::restore::Question::Access]);
         assert_eq!(hazard.is_some(), has_hazard);
     }
 }

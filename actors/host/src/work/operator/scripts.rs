@@ -8,7 +8,7 @@ use crate::{Optional, ReadError};
 use std::io::{ErrorKind, Read};
 use std::path::Path;
 
-const EDITORS: [&str; 10] = [
+pub(in crate::work) const EDITORS: [&str; 10] = [
     "vi",
     "vim",
     "vim.basic",
@@ -50,14 +50,18 @@ pub(super) fn activity(process: &Process, paths: &UnitPaths) -> Result<Option<St
 }
 
 /// Returns the language of an interpreter: `python` for `python3.11`.
-pub(super) fn language(program: &str) -> Option<&str> {
+pub(in crate::work) fn language(program: &str) -> Option<&str> {
     let name = program.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     INTERPRETERS.contains(&name).then_some(name)
 }
 
 /// Returns the script that an interpreter runs: an inline text, or the start of a file, which may
 /// be its standard input.
-fn script_text(pid: i32, language: &str, arguments: &[&str]) -> Result<String, ReadError> {
+pub(in crate::work) fn script_text(
+    pid: i32,
+    language: &str,
+    arguments: &[&str],
+) -> Result<String, ReadError> {
     let inline_option = if matches!(language, "perl" | "ruby") {
         'e'
     } else {

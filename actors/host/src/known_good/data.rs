@@ -1,0 +1,277 @@
+//! The state of a service's data, by which Hale measures whether an earlier release still fits it.
+
+pub(super) mod files;
+mod mysql;
+mod postgres;
+pub(super) mod sqlite;
+
+use super::scan::Scan;
+use super::{Snapshot, Store, layout};
+use crate::clients::is_server;
+use crate::facts::{Facts, blocking};
+use crate::{ReadError, proc};
+use hale_model::pattern::Pattern;
+use hale_model::port::Port;
+use hale_model::{Digest, ServiceName};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The time for reading all schemas of one server.
+pub const READ_TIMEOUT: Duration = Duration::from_secs(4);
+/// The limit for the tables and migrations of one server.
+const MAX_ITEMS: usize = 10_000;
+const MAX_ADDRESSES: usize = 8;
+/// The columns that name a migration.
+const NAME_COLUMNS: &str =
+    "name migration migration_name migrationid script filename version version_num version_id";
+const DRIVERS: &str = "psycopg psycopg2 pg8000 asyncpg pymysql MySQLdb aiomysql pg mysql2 pyodbc pymssql mssql oracledb";
+
+/// The tables in which migration tools record their work.
+static MIGRATION_TABLE: Pattern = Pattern::new(
+    r"(^|[._])(migrations?(_\w+)?|efmigrationshistory|alembic_version|schema_?(versions?|history|info)|db_version|databasechangelog|sequelizemeta)$",
+);
+static SQL_URL: Pattern =
+    Pattern::new(r"\b(postgres|mysql|mariadb)[\w+]*://(?:[^\s/]*@)?([a-z0-9][\w.-]*)(:\d+)?");
+static SQL_SETTING: Pattern = Pattern::new(
+    r"\b(postgres|mysql|mariadb|mssql|sqlserver|oracle)[\w+]*://|\bjdbc:|\b(pgsql|mysql):host|backends\.(postg|mysql|oracle)|adapter: *(postg|mysql|trilogy)|\b(db_?host|pghost|pgdatabase|dbname)\b",
+);
+static SQL_LIBRARY: Pattern = Pattern::new(r"/(libpq|libmysqlclient|libmariadb)[.-]");
+
+/// The schemas of a service's databases by their places, or why one cannot be read.
+pub type Schemas = BTreeMap<String, Result<Schema, String>>;
+
+/// How the node finds and reads the SQL servers that a service uses.
+pub struct Servers {
+    /// Returns the addresses that a service has been seen to use.
+    pub addresses: Port<ServiceName, BTreeSet<String>>,
+    /// Reads those of the addresses that are SQL servers.
+    pub read: Port<BTreeSet<String>, Schemas>,
+}
+
+/// The structure of a server's databases. It holds names and digests, and no data.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schema {
+    /// The digest of each table's definition.
+    tables: BTreeMap<String, String>,
+    /// The name of each migration, by the digest of its row.
+    migrations: BTreeMap<String, String>,
+}
+
+impl Schema {
+    fn has_room(&self) -> Result<(), String> {
+        (self.tables.len() + self.migrations.len() < MAX_ITEMS)
+            .then_some(())
+            .ok_or_else(|| "it has more than 10,000 tables and migrations".into())
+    }
+
+    fn add_table(&mut self, name: &str, definition: &str) -> Result<(), String> {
+        self.tables.insert(
+            format!("{name:.150}"),
+            Digest::of(definition.as_bytes()).short(),
+        );
+        self.has_room()
+    }
+
+    fn add_migration(&mut self, table: &str, row: &[(&str, String)]) -> Result<(), String> {
+        let value = |wanted: &str| {
+            row.iter().find(|(column, value)| {
+                column.eq_ignore_ascii_case(wanted) && value.contains(char::is_numeric)
+            })
+        };
+        let name = match NAME_COLUMNS.split(' ').find_map(value) {
+            Some((_, name)) => format!("the migration {name:.80}"),
+            None => format!("a migration in {table:.150}"),
+        };
+        self.migrations.insert(
+            Digest::of(format!("{table}{row:?}").as_bytes()).short(),
+            name,
+        );
+        self.has_room()
+    }
+
+    /// Describes the most telling difference from an earlier schema.
+    pub(crate) fn change_since(&self, old: &Self) -> Option<String> {
+        let only = |a: &Self, b: &Self| {
+            a.migrations
+                .iter()
+                .filter(|(row, _)| !b.migrations.contains_key(*row))
+                .map(|(_, name)| name.clone())
+                .max()
+        };
+        let table = self
+            .tables
+            .keys()
+            .chain(old.tables.keys())
+            .find(|name| self.tables.get(*name) != old.tables.get(*name));
+        (only(self, old).map(|name| format!("{name} has run")))
+            .or(only(old, self).map(|name| format!("{name} was reversed")))
+            .or(table.map(|name| format!("a migration has changed the schema of {name}")))
+    }
+}
+
+/// Returns the schema of a service that is a PostgreSQL or MySQL server.
+pub async fn of_server(facts: &Facts) -> Option<Result<Schema, String>> {
+    let read = async {
+        if is_server(facts.target(), "postgresql") {
+            Some(Box::pin(postgres::read(facts)).await)
+        } else if is_server(facts.target(), "mysql") {
+            Some(Box::pin(mysql::read(facts)).await)
+        } else {
+            None
+        }
+    };
+    tokio::time::timeout(READ_TIMEOUT, read)
+        .await
+        .unwrap_or_else(|_| Some(Err("it did not respond in time".into())))
+}
+
+pub(super) fn is_driver(directory: &str) -> bool {
+    layout::is_in(DRIVERS, layout::name(directory.as_ref()))
+}
+
+/// What a snapshot knows of the service's databases.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Databases {
+    /// The servers that its settings name.
+    pub(super) named: BTreeSet<String>,
+    /// What shows that it uses an SQL server.
+    pub(super) sign: Option<String>,
+    /// The object that holds each schema, as it was when the release was first seen to work.
+    pub(super) schemas: BTreeMap<String, Digest>,
+}
+
+impl Databases {
+    /// Finds the signs of SQL servers in a service's files and processes. This blocks.
+    pub(super) fn find(scan: &Scan, processes: &[proc::Process]) -> Self {
+        let mut found = Self::default();
+        let files = scan
+            .state
+            .files
+            .keys()
+            .filter_map(|path| Some((path.display().to_string(), scan.text(path)?)));
+        let environment = processes
+            .first()
+            .and_then(|main| proc::of(main.pid).environment().ok());
+        for (place, text) in
+            files.chain(environment.map(|all| ("its environment".into(), all.join("\n"))))
+        {
+            let lines = text
+                .lines()
+                .filter(|line| !line.trim_start().starts_with(['#', ';']));
+            for line in lines
+                .take(if SQL_SETTING.matches(&text) {
+                    usize::MAX
+                } else {
+                    0
+                })
+                .filter(|line| SQL_SETTING.matches(line))
+            {
+                found.sign.get_or_insert_with(|| place.clone());
+                if let [product, host, port @ ..] = &SQL_URL.groups(line)[..]
+                    && found.named.len() < MAX_ADDRESSES
+                {
+                    let usual = if product.eq_ignore_ascii_case("postgres") {
+                        ":5432"
+                    } else {
+                        ":3306"
+                    };
+                    found.named.insert(format!(
+                        "{host}{}",
+                        port.first()
+                            .filter(|port| !port.is_empty())
+                            .unwrap_or(&usual)
+                    ));
+                }
+            }
+        }
+        let library = |process: &proc::Process| {
+            Some(
+                (*SQL_LIBRARY
+                    .groups(&proc::of(process.pid).maps().ok()?)
+                    .first()?)
+                .to_owned(),
+            )
+        };
+        found.sign = found
+            .sign
+            .or_else(|| processes.iter().take(2).find_map(library));
+        found
+    }
+}
+
+impl Snapshot {
+    /// Returns the addresses behind which the service may have a database.
+    pub(super) async fn database_addresses(
+        &self,
+        store: &Store,
+        service: &ServiceName,
+    ) -> BTreeSet<String> {
+        let mut all = &self.databases.named | &self.peers;
+        if let Some(servers) = store.servers() {
+            all.extend((servers.addresses)(service.clone()).await);
+        }
+        &all - &self.listens
+    }
+
+    /// Reads the current schemas of the service's servers and SQLite files.
+    pub(crate) async fn read_schemas(
+        self: &std::sync::Arc<Self>,
+        store: &Store,
+        service: &ServiceName,
+    ) -> Result<Schemas, ReadError> {
+        let mut all = match store.servers() {
+            Some(servers) => (servers.read)(self.database_addresses(store, service).await).await,
+            None => Schemas::new(),
+        };
+        let sign = self
+            .databases
+            .sign
+            .as_ref()
+            .or(self.trees.values().find_map(|tree| tree.driver.as_ref()));
+        if let Some(sign) = sign.filter(|_| all.is_empty()) {
+            all.insert(
+                "its SQL database".into(),
+                Err(format!(
+                    "{sign} suggests one, but Hale has not found it; name it in `depends_on`"
+                )),
+            );
+        }
+        let own = std::sync::Arc::clone(self);
+        all.extend(blocking(move || files::schemas(&own)).await?);
+        Ok(all)
+    }
+
+    /// Returns what has changed in each database, or why that is unknown. This blocks.
+    pub(crate) fn compare_schemas(
+        &self,
+        store: &Store,
+        now: &Schemas,
+    ) -> Vec<Result<String, String>> {
+        let compare = |place: &String| {
+            let known = self
+                .databases
+                .schemas
+                .get(place)
+                .and_then(|digest| store.objects().json::<Schema>(digest).ok());
+            let why = match (known, now.get(place)) {
+                (Some(old), Some(Ok(new))) => {
+                    return new
+                        .change_since(&old)
+                        .map(|change| Ok(format!("{change} in {place}")));
+                }
+                (_, Some(Err(why))) => why,
+                (None, _) => "the snapshot lacks its schema",
+                (_, None) => "Hale no longer finds it",
+            };
+            Some(Err(format!(
+                "Hale cannot read whether a migration has run in {place}: {why}"
+            )))
+        };
+        BTreeSet::from_iter(now.keys().chain(self.databases.schemas.keys()))
+            .into_iter()
+            .filter_map(compare)
+            .collect()
+    }
+}

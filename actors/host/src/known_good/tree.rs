@@ -1,0 +1,230 @@
+//! An application's code as a whole: a directory with all that is below it, or one program.
+//! Everything here blocks.
+
+mod classify;
+mod delta;
+mod describe;
+pub(super) mod git;
+mod roots;
+mod walk;
+
+pub(crate) use classify::is_dependency;
+pub use delta::{Delta, Step};
+pub(super) use roots::find as roots;
+
+use super::store::objects::Need;
+use super::watch::Watch;
+use super::{Attributes, Goal, Store, layout};
+use crate::path::{self, Control, Last, Resolved};
+use hale_model::{Digest, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Seek};
+use std::path::{Path, PathBuf};
+use walk::{Listing, Stat};
+
+/// A larger file is compared by its metadata, and not stored.
+const MAX_FILE_BYTES: u64 = 512 << 20;
+/// The limit for the paths that a tree remembers as data.
+const MAX_DATA_PATHS: usize = 512;
+
+/// A tree in a snapshot.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Tree {
+    /// The accounts that led Hale to it.
+    pub(crate) named_by: Control,
+    /// The path by which a server's configuration names it.
+    pub(super) named_as: Option<PathBuf>,
+    /// The symbolic links on the way to it.
+    pub(super) links: Vec<PathBuf>,
+    /// The account that runs its code.
+    pub(super) user: u32,
+    /// Whether each request reads the code again, so that a change needs no restart.
+    pub(crate) is_live: bool,
+    /// What the service writes in it.
+    pub(crate) data: BTreeSet<String>,
+    /// The object that holds its [`Manifest`].
+    pub(super) manifest: Option<Digest>,
+    /// Identifies the metadata of all of its files.
+    listing: Option<Digest>,
+    /// When its code last changed.
+    pub(super) deployed_at: Timestamp,
+    /// The name and version of its package.
+    pub(super) package: Option<String>,
+    /// Why some contents are not stored.
+    pub(super) gap: Option<String>,
+    /// A client of an SQL database that is among its dependencies.
+    pub(super) driver: Option<String>,
+    /// The paths that a deploy is most likely to touch.
+    sentinels: Vec<String>,
+}
+
+/// The files of a tree, by their relative paths.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    /// Each file or link, with the [`Stat::stamp`] and the modification time that it had.
+    files: BTreeMap<String, (Goal, u64, Timestamp)>,
+    directories: BTreeMap<String, Attributes>,
+    git: Option<git::Checkout>,
+}
+
+impl Manifest {
+    pub(super) fn digests(&self) -> impl Iterator<Item = Digest> {
+        let of_git = self.git.iter().flat_map(|git| git.files.values());
+        self.files
+            .values()
+            .map(|(state, ..)| state)
+            .chain(of_git)
+            .filter_map(Goal::content)
+    }
+}
+
+/// Returns the absolute path of an entry. A tree of one file has an entry without a name.
+pub fn at(root: &Path, name: &str) -> PathBuf {
+    if name.is_empty() {
+        root.to_owned()
+    } else {
+        root.join(name)
+    }
+}
+
+impl Tree {
+    /// Resolves an entry with the rights of those who named the tree, and through no link.
+    pub(super) fn open(&self, root: &Path, name: &str) -> io::Result<Resolved> {
+        let path = at(root, name);
+        let found = path::resolve_for(&self.named_by, &path, Last::Keep)?;
+        match found.path() == path {
+            true => Ok(found),
+            false => Err(io::Error::other(
+                "a symbolic link has replaced one of its directories",
+            )),
+        }
+    }
+
+    /// Reads an entry. What Hale may not read is identified by its metadata, and has no copy.
+    fn state(
+        &self,
+        root: &Path,
+        name: &str,
+        stat: &Stat,
+    ) -> (Goal, io::Result<Option<std::fs::File>>) {
+        let read = || {
+            let found = self.open(root, name)?;
+            if stat.is_link {
+                return Ok((Goal::Link(found.link_target()?, stat.attributes), None));
+            } else if stat.size > MAX_FILE_BYTES {
+                return Err(io::Error::other("it is larger than 512 MiB"));
+            }
+            let mut file = found.open()?;
+            let digest = Digest::of_copy(io::Read::take(&file, stat.size), io::sink())?;
+            if walk::stamp(&file.metadata()?) != stat.stamp {
+                return Err(io::Error::other("it changed while it was read"));
+            }
+            file.rewind()?;
+            Ok((Goal::File(digest, stat.attributes), Some(file)))
+        };
+        match read() {
+            Ok((state, file)) => (state, Ok(file)),
+            Err(error) => (
+                Goal::File(Digest::of(&stat.stamp.to_be_bytes()), stat.attributes),
+                Err(error),
+            ),
+        }
+    }
+
+    pub(super) fn watch(&self, root: &Path, watch: &mut Watch) {
+        self.sentinels
+            .iter()
+            .for_each(|name| watch.add(&at(root, name)));
+    }
+
+    /// Records the current files, unless code has changed after `worked_at`, the time up to which
+    /// the service is known to work with it.
+    pub(super) fn record(
+        &mut self,
+        store: &Store,
+        root: &Path,
+        worked_at: Timestamp,
+    ) -> io::Result<()> {
+        let mut listing = Listing::read(store, self, root)?;
+        if self.listing == Some(listing.digest) && self.gap.is_none() {
+            return Ok(());
+        }
+        let known = self
+            .manifest
+            .and_then(|digest| store.objects().json::<Manifest>(&digest).ok());
+        let delta = known
+            .as_ref()
+            .map(|known| Delta::between(store, self, root, known, &listing));
+        let deployed_at = match &delta {
+            Some(delta) => delta.last_at.max(self.deployed_at),
+            None => listing.newest_code(),
+        };
+        if deployed_at > worked_at {
+            return Err(io::Error::other(
+                "Hale has not seen the version that the service loaded",
+            ));
+        }
+        let written = delta.into_iter().flat_map(|delta| delta.written);
+        let room = MAX_DATA_PATHS.saturating_sub(self.data.len());
+        self.data
+            .extend(written.chain(listing.data.iter().cloned()).take(room));
+        listing.files.retain(|name, _| !self.is_data(name));
+        let (known, mut manifest, mut gap) = (known.unwrap_or_default(), Manifest::default(), None);
+        for (name, stat) in &listing.files {
+            let is_stored = |state: &Goal| {
+                self.gap.is_none() || state.content().is_none_or(|d| store.objects().has(&d))
+            };
+            let state = match known
+                .files
+                .get(name)
+                .filter(|(_, stamp, _)| *stamp == stat.stamp)
+            {
+                Some((state, ..)) if gap.is_some() || is_stored(state) => state.clone(),
+                _ => {
+                    let (state, file) = self.state(root, name, stat);
+                    let stored = file.and_then(|file| match state.content().zip(file) {
+                        Some((digest, file)) => {
+                            store.objects().put(&digest, file, stat.size, Need::Copy)
+                        }
+                        None => Ok(()),
+                    });
+                    gap = gap.or(stored.err().map(|why| {
+                        format!(
+                            "some files have only a digest, such as {}: {why}",
+                            layout::name(&at(root, name))
+                        )
+                    }));
+                    state
+                }
+            };
+            manifest
+                .files
+                .insert(name.clone(), (state, stat.stamp, stat.modified_at));
+        }
+        manifest.directories = listing
+            .directories
+            .iter()
+            .map(|(name, stat)| (name.clone(), stat.attributes))
+            .collect();
+        manifest.git = listing
+            .git
+            .clone()
+            .map(|git| git.stored(store, self, root))
+            .transpose()?;
+        self.manifest = Some(store.objects().put_json(&manifest)?);
+        self.driver = listing
+            .directories
+            .keys()
+            .find(|name| is_dependency(name) && super::data::is_driver(name))
+            .cloned();
+        (self.listing, self.sentinels) = (Some(listing.digest), listing.sentinels());
+        (self.deployed_at, self.gap) = (deployed_at, gap);
+        Ok(())
+    }
+
+    fn is_data(&self, name: &str) -> bool {
+        !self.data.is_empty() && walk::lineage(name).any(|above| self.data.contains(above))
+    }
+}

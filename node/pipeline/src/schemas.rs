@@ -1,0 +1,123 @@
+//! Reads the schemas of the SQL servers that a service uses, through the node on each server's host.
+
+use super::Context;
+use hale_host::known_good::data::{self, READ_TIMEOUT, Schema, Schemas, Servers};
+use hale_model::map::{ServiceRef, Target};
+use hale_model::port::port;
+use hale_model::products::{self, roles};
+use hale_model::{NodeId, ServiceName};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::task::JoinSet;
+
+/// A server's schema, why it cannot be read, or `None` for any other service.
+type Response = Option<Result<Schema, String>>;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Request {
+    schema_of: ServiceName,
+}
+
+/// The latest reading of each local server, with the time at which it began.
+pub(super) type Readings = tokio::sync::Mutex<BTreeMap<ServiceName, (Instant, Response)>>;
+
+fn looks_like_sql(address: &str) -> bool {
+    let is_product = || {
+        products::of_service(address)
+            .is_some_and(|product| ["postgresql", "mysql"].contains(&product.name()))
+    };
+    hale_host::address::split(address).map_or_else(
+        || address.contains(".s.PGSQL.") || address.contains("mysql") || is_product(),
+        |(_, port)| roles::is_sql_port(port),
+    )
+}
+
+impl Context {
+    pub(super) fn connect_schemas(self: &Arc<Self>) {
+        let (map, context) = (Arc::downgrade(&self.map), Arc::downgrade(self));
+        self.known_good.store.connect(Servers {
+            addresses: port(move |service: ServiceName| {
+                let all = map
+                    .upgrade()
+                    .into_iter()
+                    .flat_map(|map| map.dependencies(&service));
+                std::future::ready(all.map(|dependency| dependency.address).collect())
+            }),
+            read: port(move |addresses: BTreeSet<String>| {
+                let mut tasks = JoinSet::new();
+                for (address, context) in addresses
+                    .into_iter()
+                    .filter_map(|address| Some((address, context.upgrade()?)))
+                {
+                    tasks.spawn(async move { Box::pin(context.schema_behind(address)).await });
+                }
+                async {
+                    tasks
+                        .join_all()
+                        .await
+                        .into_iter()
+                        .flatten()
+                        .collect::<Schemas>()
+                }
+            }),
+        });
+    }
+
+    async fn schema_behind(&self, address: String) -> Option<(String, Result<Schema, String>)> {
+        if let Target::Service(server) = self.map.resolve(&address).await {
+            match self.ask_schema(&server).await {
+                Some(Some(schema)) => return Some((server.to_string(), schema)),
+                None if looks_like_sql(&address) || looks_like_sql(server.service.as_str()) => {
+                    return Some((server.to_string(), Err("its node did not respond".into())));
+                }
+                _ => {}
+            }
+        }
+        looks_like_sql(&address).then(|| {
+            (
+                format!("the database at {address}"),
+                Err("no node watches a server there".into()),
+            )
+        })
+    }
+
+    async fn ask_schema(&self, server: &ServiceRef) -> Option<Response> {
+        if server.host == self.deps.host {
+            return Some(self.local_schema(&server.service).await);
+        }
+        let request = serde_json::to_vec(&Request {
+            schema_of: server.service.clone(),
+        })
+        .ok()?;
+        let asking = self.deps.cluster.as_ref()?.ask_profile(
+            self.node_on(&server.host)?,
+            &request,
+            READ_TIMEOUT,
+        );
+        serde_json::from_slice(&asking.await?).ok()
+    }
+
+    /// Requests that wait at the same time share one reading, so that 200 clients cause few queries.
+    async fn local_schema(&self, service: &ServiceName) -> Response {
+        self.deps.config.current().executor.services.get(service)?;
+        let (asked_at, mut readings) = (Instant::now(), self.known_good.schemas.lock().await);
+        if readings.get(service).is_none_or(|(at, _)| *at < asked_at) {
+            let facts = self.known_good.facts(service);
+            readings.insert(
+                service.clone(),
+                (Instant::now(), Box::pin(data::of_server(&facts)).await),
+            );
+        }
+        readings.get(service)?.1.clone()
+    }
+
+    /// Responds to a member of the same environment.
+    pub(super) async fn schema_for(&self, from: &NodeId, request: Request) -> Option<Vec<u8>> {
+        let config = self.deps.config.current();
+        self.read_stale(|ledger| ledger.environment(from) == Some(&config.node.environment))
+            .then_some(())?;
+        serde_json::to_vec(&self.local_schema(&request.schema_of).await).ok()
+    }
+}
