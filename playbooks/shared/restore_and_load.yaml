@@ -16,5 +16,5 @@ steps:
     type: service
     operation: start
     when: has(facts.restore.manager_unit)
-    unit: ${facts.restore.?manager_unit.orValue('')}
+    unit: ${facts.restore.manager_unit}
     timeout: 60s

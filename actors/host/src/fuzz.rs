@@ -17,6 +17,7 @@ pub const PARSERS: &[Parser] = &[
     proc::fuzz::PARSER,
     crate::served::fuzz::PARSER,
     known_good::fuzz::PROFILES,
+    known_good::fuzz::APPLICATION_FILES,
     Parser {
         name: "service_files",
         seeds: || FILES.map(Vec::from).into(),

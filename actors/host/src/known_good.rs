@@ -43,7 +43,7 @@ pub use store::{Rejections, Store};
 
 use crate::ReadError;
 use crate::facts::{Facts, blocking};
-use hale_model::change::{Change, State};
+use hale_model::change::{Change, Part, State};
 use hale_model::{ServiceName, Timestamp};
 use running::Running;
 use std::sync::Arc;
@@ -53,6 +53,24 @@ use std::time::{Duration, SystemTime};
 const RECENT_PERIOD: Duration = Duration::from_secs(3600);
 
 impl Facts {
+    /// Returns whether a database on this host runs with settings that are not known to be good.
+    pub async fn has_reconfigured_database(&self) -> bool {
+        for other in Vec::from_iter(self.clients.targets().map(|target| self.about(target))) {
+            let is_database = crate::facts::service::identify(other.target()).is_backend;
+            let is_on_trial = |change: &Change| {
+                change.state == State::Unverified && change.part == Part::Configuration
+            };
+            if is_database
+                && Box::pin(differences(&other))
+                    .await
+                    .is_ok_and(|all| all.iter().any(is_on_trial))
+            {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Returns the latest snapshot of the target: that of its service, or else of its unit.
     ///
     /// # Errors

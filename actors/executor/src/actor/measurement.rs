@@ -86,7 +86,8 @@ async fn read(facts: &Facts, incident: &Incident) -> Diagnosis {
         .is_some_and(|(unit, all)| all.is_exhausted_by(&unit.name))
         && service.is_some_and(|service| !service.is_backend && !service.is_proxy)
         && cause.is_some_and(|cause| cause.kind.restart() != Restart::Harms)
-        && facts.known_good().is_ok_and(|snapshot| snapshot.is_some());
+        && facts.known_good().is_ok_and(|snapshot| snapshot.is_some())
+        && !Box::pin(facts.has_reconfigured_database()).await;
     let changes = changes.map(|fact| {
         let mut items = fact.map(|fact| fact.items.clone()).unwrap_or_default();
         items.sort_by_key(|change| change.evidence.is_none());

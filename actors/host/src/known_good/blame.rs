@@ -55,6 +55,10 @@ pub(crate) struct Fault {
     pub(crate) has_moved: bool,
     /// Whether a service that depends on it is failing.
     pub(crate) has_failing_client: bool,
+    /// When its process started, unless that is a proxy's, which applies every setting in a reload.
+    pub(crate) started_at: Option<Timestamp>,
+    /// Whether it runs without logging an error, and does not report an internal one.
+    pub(crate) is_quiet: bool,
     /// When its last good process ended.
     pub(crate) left_at: Option<Timestamp>,
     /// The failed unit of its supervisor.

@@ -21,6 +21,8 @@ pub(crate) fn compare(text: &str) {
     let is_hidden = |c: char| c.is_control() && !"\t\n".contains(c);
     assert!(!shown.unwrap_or_default().contains(is_hidden));
     let _ = diff::names(old, new);
+    let moved = |old| super::relocation::of(Path::new(PATH), false, old, new, &Default::default());
+    assert!(moved(new).is_none() && !moved(old).is_some_and(|why| why.contains('\n')));
     let edit = Edit::between(old, new, &BTreeSet::new());
     let _ = edit.mask(new);
     assert_eq!(Edit::between(new, new, &BTreeSet::new()).mask(new), new);
@@ -48,3 +50,21 @@ pub(crate) fn keep_secrets(text: &str) {
             .contains(TOKEN)
     );
 }
+
+pub(crate) const APPLICATION_FILES: hale_hostile::Parser = hale_hostile::Parser {
+    name: "application_files",
+    seeds: || {
+        vec![
+            include_bytes!("data/seed.sqlite3").into(),
+            [&b"DIRC\0\0\0\x02\0\0\0\x01"[..], &[0; 62], b"a\0"].concat(),
+        ]
+    },
+    feed: |bytes| {
+        let open = || std::io::Cursor::new(bytes);
+        let schema = super::data::sqlite::read(open(), Some(open()));
+        assert!(schema.is_none_or(|schema| schema.change_since(&schema).is_none()));
+        assert!(
+            super::tree::git::tracked(bytes, 20).is_none_or(|all| all.len() * 64 <= bytes.len())
+        );
+    },
+};

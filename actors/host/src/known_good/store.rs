@@ -1,6 +1,7 @@
 //! Keeps each service's snapshots, their contents and its history. Memory is authoritative, so a
 //! full disk only delays the copy that survives a restart.
 
+mod application;
 mod disk;
 pub(super) mod edits;
 mod history;
@@ -11,17 +12,15 @@ pub use rejections::Rejections;
 
 use super::data::Servers;
 use super::mask::{self, Mask};
-use super::tree::{Delta, Manifest};
 use super::{Snapshot, layout};
 use crate::ReadError;
-use crate::path::Control;
 use hale_model::change::{Change, ServiceChanges};
 use hale_model::sync::lock;
 use hale_model::{Digest, ServiceName, Timestamp};
 use history::History;
 use objects::Objects;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
@@ -45,6 +44,8 @@ struct Shared {
     /// Held during a write, which must not block readers.
     writing: Mutex<()>,
     objects: Objects,
+    /// When each tree was last found to be unchanged.
+    listings: Mutex<BTreeMap<Digest, Timestamp>>,
     servers: OnceLock<Servers>,
 }
 
@@ -124,86 +125,11 @@ impl Store {
         Self(Arc::new(Shared {
             services: Mutex::new(disk::load(&directory)),
             objects: Objects::within(&directory),
+            listings: Mutex::default(),
             servers: OnceLock::new(),
             directory: Some(directory),
             writing: Mutex::default(),
         }))
-    }
-
-    /// Returns the contents of the code trees.
-    pub fn objects(&self) -> &Objects {
-        &self.0.objects
-    }
-
-    /// Sets how databases are found and read.
-    pub fn connect(&self, servers: Servers) {
-        self.0.servers.get_or_init(|| servers);
-    }
-
-    pub(super) fn servers(&self) -> Option<&Servers> {
-        self.0.servers.get()
-    }
-
-    /// Returns whether a directory is the store's, or the node's data directory.
-    pub(super) fn is_at(&self, path: &Path) -> bool {
-        self.0
-            .directory
-            .iter()
-            .flat_map(|own| own.ancestors().take(2))
-            .any(|own| own == path)
-    }
-
-    /// Returns the trees that the host's web servers name, each with those who named it.
-    pub(super) fn document_roots(&self) -> Vec<(PathBuf, Control)> {
-        let services = lock(&self.0.services);
-        let trees = services
-            .values()
-            .filter_map(Entry::latest)
-            .flat_map(|known| &known.trees);
-        let live = trees.filter(|(_, tree)| tree.is_live);
-        live.filter_map(|(_, tree)| Some((tree.named_as.clone()?, tree.named_by.clone())))
-            .collect()
-    }
-
-    /// Deletes the objects that no snapshot and no rejected change needs. This blocks.
-    pub(super) fn collect_garbage(&self) {
-        let (mut manifests, mut deltas, mut needed) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        for entry in lock(&self.0.services).values() {
-            deltas.extend(
-                entry
-                    .history
-                    .undone
-                    .iter()
-                    .filter_map(|(_, revert)| revert.kept),
-            );
-            for (_, known) in &entry.snapshots {
-                manifests.extend(known.trees.values().filter_map(|tree| tree.manifest));
-                needed.extend(known.databases.schemas.values());
-            }
-        }
-        for digest in &manifests {
-            needed.extend(
-                self.objects()
-                    .json::<Manifest>(digest)
-                    .unwrap_or_default()
-                    .digests(),
-            );
-        }
-        for delta in deltas
-            .iter()
-            .flat_map(|digest| self.objects().json::<Delta>(digest))
-        {
-            needed.extend(
-                delta
-                    .steps
-                    .iter()
-                    .flat_map(|step| &step.states)
-                    .filter_map(super::Goal::content),
-            );
-        }
-        needed.extend(manifests.union(&deltas));
-        self.objects().retain(&needed);
     }
 
     /// Sets whether a local service that depends on this one is failing. It is not saved.

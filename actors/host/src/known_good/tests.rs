@@ -4,6 +4,7 @@ mod peers;
 mod recording;
 mod reverts;
 mod storage;
+mod trees;
 
 use super::adopt::Loads;
 use super::capture::Capture;

@@ -147,6 +147,9 @@ impl Tree {
         root: &Path,
         worked_at: Timestamp,
     ) -> io::Result<()> {
+        if self.gap.is_none() && store.was_listed_since(self.listing, worked_at) {
+            return Ok(());
+        }
         let mut listing = Listing::read(store, self, root)?;
         if self.listing == Some(listing.digest) && self.gap.is_none() {
             return Ok(());

@@ -46,7 +46,10 @@ pub(super) async fn observe(
         || unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
     let events = incident["events"].as_array().map_or(&[][..], Vec::as_slice);
     let has_failed_check = events.iter().any(|event| event["kind"] == "check_failed");
-    let is_unhealthy = has_failed_check || health.is_some_and(|health| !health.is_up);
+    let container = crate::facts::container::in_place_of_unit(facts).await;
+    let is_unhealthy = container.is_some_and(|own| !own.is_up() || is_looping)
+        || has_failed_check
+        || health.is_some_and(|health| !health.is_up);
     let is_failing = match cause.kind {
         Kind::Starting | Kind::Busy | Kind::Maintenance | Kind::Stopped | Kind::Finished => false,
         _ => {
@@ -75,6 +78,14 @@ pub(super) async fn observe(
         }),
     };
     let mut errors = errors(&log.all, !service.is_running);
+    errors.extend(Box::pin(errors_in_front(facts, latest)).await);
+    let is_quiet = errors.is_empty()
+        && log.frames.is_empty()
+        && cause.kind != Kind::Hung
+        && health.and_then(|health| health.status) != Some(500)
+        || errors.is_empty()
+            && health.and_then(|health| health.failure) == Some(FailureKind::Refused)
+            && service.is_proxy;
     let is_relayed = service.is_proxy
         && latest.trees.values().all(|tree| !tree.is_live)
         && errors.is_empty()
@@ -128,6 +139,11 @@ pub(super) async fn observe(
                 )
             ),
         has_failing_client: name.is_some_and(|name| store.has_failing_client(name)),
+        started_at: service
+            .age
+            .filter(|_| !service.is_proxy)
+            .map(|age| now.minus(age)),
+        is_quiet: is_running && is_quiet,
         pids: service.pids,
         is_running,
         has_moved,
@@ -152,6 +168,38 @@ pub(super) async fn observe(
         errors,
         rejection,
     })
+}
+
+/// Returns what a web server has logged about the service's scripts, whose errors FastCGI passes on.
+async fn errors_in_front(facts: &Facts, latest: &Snapshot) -> Vec<(Timestamp, String)> {
+    let mut all = vec![];
+    for (root, _) in latest
+        .trees
+        .iter()
+        .filter(|(_, tree)| tree.is_live)
+        .collect::<Vec<_>>()
+    {
+        for other in facts
+            .clients
+            .targets()
+            .map(|target| facts.about(target))
+            .collect::<Vec<_>>()
+        {
+            if other.target().text("name") != facts.target().text("name")
+                && other
+                    .known_good()
+                    .is_ok_and(|known| known.is_some_and(|known| known.trees.contains_key(root)))
+                && let Ok(Some(log)) = other.log().await
+            {
+                all.extend(
+                    errors(&log.all, false).into_iter().filter(|(_, text)| {
+                        text.contains("FastCGI") || text.contains("PHP message")
+                    }),
+                );
+            }
+        }
+    }
+    all
 }
 
 /// Returns the unit of a supervisor that is down after a failure.

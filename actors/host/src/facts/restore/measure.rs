@@ -167,6 +167,13 @@ impl Planner<'_> {
         if fault.may_serve && served.is_none() {
             safety.unknown(Question::Loss, "the service still responds, and no access log shows whether its clients are served");
         }
+        // Such an edit may close a site, or announce maintenance.
+        if fault.is_quiet && safety.reasons(&[Question::Loss]).is_none() {
+            safety.unknown(
+                Question::Loss,
+                "the service runs and logs no error, so the effect of the change may be intended",
+            );
+        }
         let steps = deploys
             .iter()
             .flat_map(|(_, root, delta)| delta.steps.iter().map(|step| tree::at(root, &step.name)));

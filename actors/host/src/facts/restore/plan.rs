@@ -158,11 +158,9 @@ impl Planner<'_> {
         self.measure_loss(restore, &deploys, &mut safety);
         restore.replaces_container = chosen.iter().any(|one| matches!(one.goal, Goal::Image(_)));
         let is_started_with = |change: &Change| {
-            change.part == Part::Configuration && change.state == State::Unverified
+            change.part == Part::Configuration && Some(change.at) <= self.fault.started_at
         };
-        restore.needs_restart = self.fault.has_failing_client
-            && self.fault.left_at.is_some()
-            && restore.tied.iter().any(is_started_with);
+        restore.needs_restart = !restore.fails_test && restore.tied.iter().any(is_started_with);
         restore.manager_unit.clone_from(&self.fault.manager_unit);
         restore.safety = safety.0;
     }

@@ -6,12 +6,15 @@ use crate::known_good::tree::{self, Delta, Tree};
 use crate::known_good::{Attributes, Snapshot, Store, layout, relocation, reopening};
 use crate::path::{self, Last, Resolved};
 use hale_model::change::Part;
+use hale_model::pattern::Pattern;
 use hale_model::{Digest, ServiceName};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// The most files of a deploy whose text is examined.
 const MAX_TEXTS: usize = 1000;
+
+static VERSION: Pattern = Pattern::new(r"(\b|_)(?-i)(VERSION|RELEASE|IMAGE|Image|TAG)=");
 
 /// Notes the credentials, access rules and addresses that would go back in one file.
 fn examine(
@@ -40,6 +43,34 @@ fn examine(
     );
 }
 
+/// Returns whether an edit of settings has made the service run another release.
+fn selects_code(old: &str, new: &str, known: &Snapshot) -> bool {
+    let is_release = |word: &str| {
+        let path = Path::new(word);
+        let is_code = || match path::metadata(path) {
+            Ok(found) if found.is_file() => layout::is_code(path) || found.mode() & 0o111 != 0,
+            _ => path::list(path)
+                .is_ok_and(|all| all.take(MAX_TEXTS).any(|entry| layout::is_code(&entry))),
+        };
+        path.is_absolute()
+            && !layout::is_packaged(path)
+            && !layout::is_shared(path)
+            && !known.origins.contains_key(path)
+            && !old.contains(word)
+            && is_code()
+    };
+    let before = std::collections::BTreeSet::from_iter(old.lines());
+    new.lines()
+        .filter(|line| !line.starts_with('#') && !before.contains(line))
+        .any(|line| {
+            VERSION.matches(line)
+                || known.image.is_some() && line.contains(':')
+                || line
+                    .split([' ', '\t', '=', '"', '\'', ';', ':'])
+                    .any(is_release)
+        })
+}
+
 impl Delta {
     /// Examines the application's own code and settings.
     pub(crate) fn add_hazards(
@@ -63,6 +94,18 @@ impl Delta {
                     .files
                     .get(&path)
                     .is_some_and(|file| file.part != Part::Release);
+            if let [Goal::File(_, was), Goal::File(_, is)] = &step.states
+                && ![Some(0), Some(is.uid), known.worker].contains(&Some(was.uid))
+                && known.trees.contains_key(root)
+            {
+                safety.objects(
+                    Question::Access,
+                    Some(format!(
+                        "it would return {} to another account",
+                        path.display()
+                    )),
+                );
+            }
             if let [Goal::Link(old, _), Goal::Link(..)] = &step.states {
                 let leads_out =
                     path::resolve(path.with_file_name(old), Last::Follow).is_ok_and(|to| {
@@ -140,6 +183,18 @@ impl Revert {
                     known,
                     safety,
                 );
+                if self.part != Part::Release
+                    && self
+                        .texts(store, service)
+                        .is_some_and(|(old, new)| selects_code(&old, &new, known))
+                {
+                    let question = if known.image.is_some() {
+                        Question::Access
+                    } else {
+                        Question::Data
+                    };
+                    safety.unknown(question, &format!("the edit of {name} selects another release, which Hale has not compared with the previous one"));
+                }
                 let has_other_names = found.metadata().is_ok_and(|now| now.nlink() > 1);
                 safety.objects(
                     Question::Undo,

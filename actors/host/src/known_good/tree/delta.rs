@@ -59,6 +59,7 @@ impl Tree {
         let manifest = self.manifest.ok_or(io::ErrorKind::NotFound)?;
         let listing = Listing::read(store, self, root)?;
         if self.listing == Some(listing.digest) {
+            store.note_listing(listing.digest);
             return Ok(Arc::default());
         }
         // `git status` rewrites the index.

@@ -1,0 +1,102 @@
+//! What the store knows of code trees and databases.
+
+use super::objects::Objects;
+use super::{Entry, Store};
+use crate::known_good::data::Servers;
+use crate::known_good::tree::{Delta, Manifest};
+use crate::known_good::{Goal, now};
+use crate::path::Control;
+use hale_model::sync::lock;
+use hale_model::{Digest, Timestamp};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+impl Store {
+    /// Returns the contents of the code trees.
+    pub fn objects(&self) -> &Objects {
+        &self.0.objects
+    }
+
+    /// Sets how databases are found and read.
+    pub fn connect(&self, servers: Servers) {
+        self.0.servers.get_or_init(|| servers);
+    }
+
+    pub(in crate::known_good) fn servers(&self) -> Option<&Servers> {
+        self.0.servers.get()
+    }
+
+    /// Returns whether a directory is the store's, or the node's data directory.
+    pub(in crate::known_good) fn is_at(&self, path: &Path) -> bool {
+        self.0
+            .directory
+            .iter()
+            .flat_map(|own| own.ancestors().take(2))
+            .any(|own| own == path)
+    }
+
+    /// Returns the trees that the host's web servers name, each with those who named it.
+    pub(in crate::known_good) fn document_roots(&self) -> Vec<(PathBuf, Control)> {
+        let services = lock(&self.0.services);
+        let trees = services
+            .values()
+            .filter_map(Entry::latest)
+            .flat_map(|known| &known.trees);
+        let live = trees.filter(|(_, tree)| tree.is_live);
+        live.filter_map(|(_, tree)| Some((tree.named_as.clone()?, tree.named_by.clone())))
+            .collect()
+    }
+
+    pub(in crate::known_good) fn note_listing(&self, listing: Digest) {
+        lock(&self.0.listings).insert(listing, now());
+    }
+
+    pub(in crate::known_good) fn was_listed_since(
+        &self,
+        listing: Option<Digest>,
+        at: Timestamp,
+    ) -> bool {
+        listing.and_then(|listing| lock(&self.0.listings).remove(&listing)) >= Some(at)
+    }
+
+    /// Deletes the objects that no snapshot and no rejected change needs. This blocks.
+    pub(in crate::known_good) fn collect_garbage(&self) {
+        let (mut manifests, mut deltas, mut needed) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for entry in lock(&self.0.services).values() {
+            deltas.extend(
+                entry
+                    .history
+                    .undone
+                    .iter()
+                    .filter_map(|(_, revert)| revert.kept),
+            );
+            for (_, known) in &entry.snapshots {
+                manifests.extend(known.trees.values().filter_map(|tree| tree.manifest));
+                needed.extend(known.databases.schemas.values());
+            }
+        }
+        for digest in &manifests {
+            needed.extend(
+                self.objects()
+                    .json::<Manifest>(digest)
+                    .unwrap_or_default()
+                    .digests(),
+            );
+        }
+        for delta in deltas
+            .iter()
+            .flat_map(|digest| self.objects().json::<Delta>(digest))
+        {
+            needed.extend(
+                delta
+                    .steps
+                    .iter()
+                    .flat_map(|step| &step.states)
+                    .filter_map(Goal::content),
+            );
+        }
+        needed.extend(manifests.union(&deltas));
+        self.objects().retain(&needed);
+    }
+}
