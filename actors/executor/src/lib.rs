@@ -2,6 +2,9 @@
 //! write-ahead log, and [`plan`] is what is leased, signed and approved. `actions/` has one file
 //! per step type, `guards/` one per safety rule, and [`actor`] drives them.
 
+// The proof that a run is `Send` descends through the futures of all facts.
+#![recursion_limit = "256"]
+
 pub mod actions;
 pub mod actor;
 pub mod config;

@@ -57,6 +57,12 @@ pre_execution_checks:
   - name: still_failing
     type: condition
     condition: facts.cause.kind != 'none' || 'none' in params.causes
+  # A start that was in progress may fail because of a change. The next evaluation then chooses the restore.
+  - name: no_restore_applies
+    type: condition
+    when: "!(facts.cause.kind in params.causes)"
+    condition: "!has(facts.restore) || facts.restore.parts == []"
+    timeout: 7s
   - name: restart_treats_cause
     type: condition
     condition: facts.cause.kind in params.causes

@@ -169,8 +169,21 @@ impl Guards<'_> {
             && (*target == Target::Service
                 || matches!(target, Target::Supervised(_, name) if name == program.name()))
         {
-            let is_stopped =
-                is_first && Box::pin(program.status()).await?.state == manager::State::Stopped;
+            let is_stopped = is_first
+                && match Box::pin(program.status()).await {
+                    // The run starts the manager first, and that unit's state is checked for a withdrawal.
+                    Err(hale_host::ReadError::Absent(_))
+                        if done.iter().any(|earlier| {
+                            matches!(
+                                earlier,
+                                Effect::Start(Target::Unit(_)) | Effect::Restart(Target::Unit(_))
+                            )
+                        }) =>
+                    {
+                        false
+                    }
+                    status => status?.state == manager::State::Stopped,
+                };
             let name = program.name();
             return Ok(match is_stopped {
                 true => Some(format!(

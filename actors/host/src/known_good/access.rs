@@ -38,7 +38,7 @@ impl Attributes {
         has_new_owner || (to_group | self.mode & !other.mode) & READ_WRITE != 0
     }
 
-    fn rights_of_group(self, gid: u32) -> u32 {
+    pub(super) fn rights_of_group(self, gid: u32) -> u32 {
         0o7 & if gid == self.gid {
             self.mode >> 3
         } else {

@@ -71,6 +71,8 @@ pub struct Recorder {
     probation: Option<Probation>,
     replication: Replication,
     schemas: Option<application::Attempt>,
+    /// How many document roots the host's web servers had named at the last step.
+    document_roots: usize,
     event_at: Instant,
     read_at: Instant,
     sweep_at: Instant,
@@ -100,6 +102,7 @@ impl Recorder {
             probation: None,
             replication: Replication::default(),
             schemas: None,
+            document_roots: 0,
             event_at: start,
             read_at: start,
             sweep_at: start,
@@ -118,7 +121,11 @@ impl Recorder {
                 (self.event_at, self.read_at) = (Instant::now(), Instant::now());
                 self.unit = None;
             }
-            if Instant::now() >= self.read_at {
+            // A FastCGI server may have been read before the web server that names its scripts.
+            let roots = self.store.document_roots().len();
+            if std::mem::replace(&mut self.document_roots, roots) < roots
+                || Instant::now() >= self.read_at
+            {
                 Box::pin(self.read()).await;
             }
             if !self.processes.is_empty() || verdict.passed_at.is_some() {

@@ -291,7 +291,24 @@ fn permissions(snapshot: &Snapshot, found: &Resolved) -> Option<Goal> {
     let is_same_kind = !now.is_symlink() && now.is_dir() == place.is_some_and(|p| p.is_directory);
     // An approver could not see what such a file holds now.
     let is_unseen = purpose == Some(Purpose::Input) && publishes(snapshot, now, known);
-    (is_same_kind && !is_partial && !is_unseen).then_some(Goal::Attributes(known))
+    (is_same_kind && !is_partial && !is_unseen)
+        .then(|| Goal::Attributes(least_access(snapshot, known, new).unwrap_or(known)))
+}
+
+/// Returns the earlier owner with a mode that lets only the service's account back in, if the path
+/// was taken from that account. Closing it to others may have been the purpose of the change.
+fn least_access(snapshot: &Snapshot, known: Attributes, new: Attributes) -> Option<Attributes> {
+    let user = snapshot.worker.filter(|user| *user != 0)?;
+    let is_own_group = Control::of_group(known.gid).sole_user() == Some(user);
+    let was_taken = known.uid == user && new.uid != user
+        || is_own_group && known.gid != new.gid && known.uid == new.uid;
+    let group = if is_own_group {
+        0o7
+    } else {
+        new.rights_of_group(known.gid)
+    };
+    let mode = known.mode & (0o7700 | group << 3 | new.mode & 0o7);
+    was_taken.then_some(Attributes { mode, ..known })
 }
 
 /// Returns a missing directory as it was, unless an empty one would hide a loss of data or a volume.

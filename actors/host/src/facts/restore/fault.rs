@@ -42,6 +42,19 @@ pub(super) async fn observe(
     let (unit, health) = (facts.unit().await?, facts.health().await?);
     let service = facts.service().await?.cloned().unwrap_or_default();
     let incident = &facts.target().incident;
+    // A supervisor reports each attempt of a failing start as a new one.
+    if cause.kind == Kind::Starting
+        && unit.is_none()
+        && crate::manager::Managed::program(facts.target()).is_some()
+        && let Ok(
+            earlier @ (Kind::CrashLoop
+            | Kind::BadConfig
+            | Kind::MissingFile
+            | Kind::PermissionDenied),
+        ) = Kind::deserialize(&incident["cause_kind"])
+    {
+        cause.kind = earlier;
+    }
     let is_looping = cause.kind == Kind::CrashLoop && unit.is_none()
         || unit.is_some_and(|unit| unit.is_crash_looping || unit.hit_start_limit);
     let events = incident["events"].as_array().map_or(&[][..], Vec::as_slice);
@@ -147,6 +160,8 @@ pub(super) async fn observe(
         pids: service.pids,
         is_running,
         has_moved,
+        fails_in_setup: unit
+            .is_some_and(|unit| crate::facts::cause::SETUP_FAILURES.contains(&unit.exit_status)),
         left_at,
         manager_unit,
         has_lost_peer: has_lost_peer
