@@ -55,6 +55,7 @@ OUTAGE_TESTS = [
     outage.a_scope_hides_the_other_hosts_of_an_alert,
     outage.a_resolved_alert_has_a_postmortem,
     outage.one_approval_answers_the_plans_that_were_shown,
+    outage.an_alert_can_be_resolved_by_hand,
 ]
 # Each suite has a cluster of its own, or a recording.
 SUITES = {

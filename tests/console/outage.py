@@ -123,6 +123,15 @@ def a_resolved_alert_has_a_postmortem(s):
     s.ana.open(f"/ui/alerts/{alert['id']}")
     s.ana.sees("#summary .diff .good", "shared_buffers")
     s.look("outage-alert", s.ana)
+    page, silence = s.ana.page, "Silence postgresql on db-1 for 1 h"
+    for size in (looks.PHONE, looks.DESKTOP):
+        page.set_viewport_size(size)
+        expect(page.locator("#summary dd").first).to_be_in_viewport(ratio=1)
+        for name in ["Acknowledge", "Resolve", silence]:
+            expect(page.get_by_role("button", name=name)).to_be_in_viewport(ratio=1)
+    s.ana.sees("#harm .key", "postgresql.conf")
+    s.ana.press(silence)
+    s.ana.sees("#notice", "Silenced postgresql on db-1")
     s.ana.press("Acknowledge")
     world.config.write_text(world.config.read_text().replace("16 gigs", "16MB"))
     world.pg_ctl("start")
@@ -159,3 +168,13 @@ def one_approval_answers_the_plans_that_were_shown(s):
     s.ana.press("Approve all 2")
     s.ana.sees("#notice", "Approved 2 plans")
     wait_for("both restarts", lambda: not any(file.exists() for file in files))
+
+
+def an_alert_can_be_resolved_by_hand(s):
+    console = s.world.console
+    wait_for("the alerts to end", lambda: not console.get("/v1/alerts")["alerts"])
+    (s.world.directory / "shop-1.down").touch()
+    s.ana.open("/ui/")
+    s.ana.page.locator(".alert h2 a").first.click(timeout=120_000)
+    s.ana.press("Resolve")
+    s.ana.sees("h1 + .meta", "Resolved")

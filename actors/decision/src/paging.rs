@@ -20,6 +20,7 @@ mod episode;
 mod outage;
 mod root_cause;
 mod rules;
+mod stages;
 #[cfg(test)]
 mod tests;
 mod tracked;
@@ -102,7 +103,7 @@ pub enum Effect<M> {
     Send(Box<Message<M>>),
     /// Starts a measurement in the background. It ends in [`Event::Measured`].
     Measure(Box<Incident>),
-    /// Records why nothing is sent about a mere deviation.
+    /// Records why nothing is sent.
     Withhold(Box<Incident>, Withheld),
 }
 
@@ -125,6 +126,8 @@ pub struct Message<M> {
     pub root: Option<Root>,
     /// Whether it only joins that alert, and notifies no receiver.
     pub is_quiet: bool,
+    /// What may distinguish it from the reports of other hosts.
+    pub news: hale_model::notify::News,
     /// Whether a fix also closes the alert.
     pub resolves: bool,
     /// What Hale did or does, if anything.
@@ -241,12 +244,13 @@ impl<M: Clone> Pager<M> {
             if is_at_work && lead.is_some_and(|symptom| symptom.kind == SymptomKind::Logged) {
                 tracked.disturbed_at = Some(now);
             }
-            let is_held = is_held(&tracked.incident);
+            let is_held = tracked.is_in_window(&is_held);
             if tracked.is_mere_deviation() && !settings.every_anomaly {
                 deviations.push((tracked, is_held));
                 continue;
             }
             let messages = tracked.poll(now, settings, is_held);
+            effects.extend(tracked.note_stage(now, settings, is_held));
             is_disturbed |= tracked.explains_deviations(now);
             effects.extend(messages.into_iter().map(|m| Effect::Send(Box::new(m))));
             if std::mem::take(&mut tracked.needs_measurement) {

@@ -97,6 +97,9 @@ pub struct Diagnosis {
     pub explanation: Option<Explanation>,
     /// Where the cause lies.
     pub blame: Blame,
+    /// Whether the service is a proxy, which passes on the failures of the servers behind it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_proxy: bool,
     /// The failure that explains this one.
     pub root: Option<Root>,
     /// When that failure ended, if the service has outlasted it.

@@ -56,6 +56,9 @@ pub struct IncidentSummary {
     pub detect_ms: Option<u64>,
     /// Whether any notification about it was queued for a receiver.
     pub is_announced: bool,
+    /// Whether Hale fixed it unattended.
+    #[serde(default)]
+    pub is_fixed: bool,
     /// The pages among those notifications.
     pub pages: Vec<AnnouncedPage>,
 }

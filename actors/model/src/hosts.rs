@@ -101,6 +101,33 @@ impl<'a> Claim<'a> {
         best?.1
     }
 
+    /// Like [`Self::among`], but a host's own choice of further names cannot override the name of
+    /// another node. Such a claim denotes no host, unless that node is known to have another domain.
+    pub fn among_rivals<'h, T: Copy>(
+        &self,
+        hosts: &[(T, &'h HostName, &'h [String])],
+    ) -> Option<T> {
+        let best = self.among(hosts.iter().map(|host| (host, host.1, host.2)))?;
+        let others = hosts.iter().filter(|other| other.1 != best.1);
+        let has_its_name = others.clone().any(|(_, name, aliases)| {
+            let is_elsewhere =
+                |alias: &str| is_short_form(name.as_str(), alias) && !self.equals(alias);
+            self.differs_by_domain(name.as_str())
+                && !aliases
+                    .iter()
+                    .any(|alias| is_elsewhere(alias.trim_start_matches(DETECTED)))
+        });
+        // An address that several hosts have detected, such as that of a bridge, belongs to none.
+        let holders = hosts.iter().filter(|host| {
+            host.2
+                .iter()
+                .filter_map(|alias| alias.strip_prefix(DETECTED))
+                .any(|alias| self.equals(alias))
+        });
+        let is_held = matches!(Vec::from_iter(holders)[..], [only] if only.1 != best.1);
+        (self.equals(best.1.as_str()) || !has_its_name && !is_held).then_some(best.0)
+    }
+
     fn fit<S: AsRef<str>>(&self, name: &str, aliases: &[S]) -> Option<Fit> {
         let marked = || aliases.iter().map(S::as_ref);
         let aliases = || marked().map(|alias| alias.trim_start_matches(DETECTED));

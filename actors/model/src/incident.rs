@@ -133,10 +133,35 @@ impl Incident {
             && self.events.iter().all(|e| e.level < crate::Level::Error)
     }
 
+    /// Returns hashes of what may have caused it: the suspect changes, or else the kind of cause.
+    /// They are the same on every host, and two incidents that share one have the same cause.
+    pub fn cause_ids(&self) -> std::collections::BTreeSet<String> {
+        use crate::cause::Kind;
+        let suspects = self.changes.iter().filter(|change| {
+            change.evidence.is_some() || change.state == crate::change::State::Unverified
+        });
+        let is_tied = suspects.clone().any(|change| change.evidence.is_some());
+        // Numbers in paths often distinguish only hosts or instances.
+        let mut names = Vec::from_iter(
+            suspects
+                .filter(|change| !is_tied || change.evidence.is_some())
+                .map(|change| change.subject.replace(|c: char| c.is_ascii_digit(), "")),
+        );
+        match self.cause_kind.filter(|_| !is_tied) {
+            None | Some(Kind::None | Kind::Unknown | Kind::Starting) => {}
+            Some(Kind::CrashLoop) => names.push(Kind::Crashed.description().into()),
+            Some(kind) => names.push(kind.description().into()),
+        }
+        names
+            .iter()
+            .map(|name| Digest::of(name.as_bytes()).short())
+            .collect()
+    }
+
     /// Returns when the fault began. An outage can join an incident that is open for something less.
     pub fn began_at(&self) -> Timestamp {
         let harm = self.symptoms.iter().filter(|s| s.is_measured_harm());
-        let Some(onset) = harm.map(|symptom| symptom.since).min() else {
+        let Some(onset) = harm.map(Symptom::onset).min() else {
             return self.opened_at;
         };
         // A symptom starts again whenever a check flaps, while the check's anomaly lasts.

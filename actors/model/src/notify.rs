@@ -4,12 +4,14 @@
 mod detail;
 mod members;
 mod silence;
+mod stage;
 
-pub use detail::{AlertDetail, Delivery, Detail, HostDetail, Rise};
+pub use detail::{AlertDetail, Delivery, Detail, HostDetail, News, Rise};
 pub use members::{AlertRoot, Member};
 pub use silence::{
     MAX_SILENCE, NOTIFICATION_SCHEMA, NotificationAction, NotificationEntry, Silence,
 };
+pub use stage::Stage;
 
 use crate::{
     ApprovalId, Digest, HostName, IncidentId, OutcomeStatus, ServiceName, Severity, Timestamp,
@@ -32,6 +34,22 @@ impl Receiver {
     pub fn text_webhook(url: &str) -> Self {
         let hash = Digest::of(url.as_bytes()).short();
         Self(format!("{}#{hash}", Self::TEXT_WEBHOOK))
+    }
+
+    /// Returns the receiver with this name that stands for one destination.
+    #[must_use]
+    pub fn bound_to(&self, destination: &[&str]) -> Self {
+        let parts = Vec::from_iter(destination.iter().map(|part| part.as_bytes()));
+        Self(format!(
+            "{}#{}",
+            self.name(),
+            Digest::of_parts(&parts).short()
+        ))
+    }
+
+    /// Returns whether it stands for one destination.
+    pub fn is_bound(&self) -> bool {
+        self.0.contains('#')
     }
 
     /// Returns the name that routes, metrics and logs use.

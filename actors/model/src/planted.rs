@@ -28,10 +28,16 @@ pub enum Mistake {
     LostTrialForgotten,
     /// A notice whose proposal timed out is taken for committed, so its node does not send it.
     UnconfirmedPageDropped,
+    /// A window on a dependency holds the page of a service that only timing links to it.
+    GuessHoldsPage,
+    /// A second cause with the same symptom does not page.
+    CauseGrouped,
+    /// No message names a target that joins an announced alert.
+    TargetGrouped,
 }
 
 impl Mistake {
-    /// All injectable bugs.
+    /// The bugs that the cluster's simulation must find. The others are for that of paging.
     pub const ALL: [Self; 12] = [
         Self::AckBeforeSync,
         Self::FenceNotChecked,

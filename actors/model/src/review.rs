@@ -98,6 +98,50 @@ impl Review {
         }
     }
 
+    /// Returns a digest of what a message shows of the plan. Unlike the digest of a request, it is
+    /// the same on every host with these steps, diffs and warnings.
+    pub fn outline(&self, playbook: &crate::PlaybookName) -> crate::Digest {
+        // Each host has its own times of snapshots, process IDs and measurements.
+        let timeless =
+            |text: &str| {
+                Vec::from_iter(text.split([' ', ';', ',']).filter(|word| {
+                    !word.ends_with('Z') || word.parse::<crate::Timestamp>().is_err()
+                }))
+                .join(" ")
+            };
+        let steps = Vec::from_iter(
+            self.steps
+                .iter()
+                .chain(&self.rollback)
+                .map(|step| (timeless(&step.does), &step.when)),
+        );
+        let notes = Vec::from_iter(
+            self.targets
+                .iter()
+                .chain(&self.reasons.clauses)
+                .map(|text| text.replace(|c: char| c.is_ascii_digit(), "")),
+        );
+        let diffs = Vec::from_iter(
+            self.analysis
+                .changes
+                .iter()
+                .filter(|change| change.evidence.is_some())
+                .map(|change| &change.diff),
+        );
+        let parts = serde_json::json!([
+            playbook,
+            self.service,
+            self.requested_by,
+            self.proposal,
+            self.params,
+            steps,
+            notes,
+            diffs,
+            self.reasons.withdrawal.is_some()
+        ]);
+        crate::Digest::of(parts.to_string().as_bytes())
+    }
+
     /// Returns whether another host's request would do the same, with the same warnings.
     pub fn has_plan_of(&self, other: &Self) -> bool {
         let outline = |review: &Self| {

@@ -65,6 +65,9 @@ pub struct Symptom {
     pub urgency: Urgency,
     /// When it was detected, or when it last returned.
     pub since: Timestamp,
+    /// When it was first detected, if it has since returned after a brief pause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_at: Option<Timestamp>,
     /// When it ended. Absent while it lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Timestamp>,
@@ -95,6 +98,11 @@ impl Extent {
 }
 
 impl Symptom {
+    /// Returns when it began, regardless of brief pauses.
+    pub fn onset(&self) -> Timestamp {
+        self.first_at.unwrap_or(self.since)
+    }
+
     /// Returns whether it is or was harm that Hale measured itself, unlike another system's alert.
     pub fn is_measured_harm(&self) -> bool {
         self.urgency == Urgency::Page && self.kind != SymptomKind::Alert

@@ -114,6 +114,10 @@ impl AlertmanagerAlert {
         // If not all fit, long values are the least likely to name an object.
         let mut labels = Vec::from_iter(self.labels.iter().map(|(k, v)| (k.as_str(), v.as_str())));
         labels.retain(|(name, _)| !["alertname", "severity"].contains(name));
+        // The level cannot express this, because an alert below an error opens no incident.
+        if ["info", "informational", "none"].contains(&severity.as_str()) {
+            labels.push(("severity", "info"));
+        }
         labels.sort_by_key(|(name, value)| (!name.starts_with("hale_"), value.len()));
         signal.with_labels(labels)
     }

@@ -19,7 +19,7 @@ use hale_model::notify::Silence;
 #[async_trait]
 pub trait Notifications {
     /// Returns the notifiers, by name.
-    fn notifiers(&self) -> Vec<NotifierView>;
+    async fn notifiers(&self) -> Vec<NotifierView>;
 
     /// Sends a test alert from this node.
     async fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>>;
@@ -57,7 +57,7 @@ pub trait Notifications {
 }
 
 pub(crate) async fn notifiers(c: Call) -> Reply<Notifiers> {
-    let notifiers = c.backend().notifiers();
+    let notifiers = c.backend().notifiers().await;
     Ok(Notifiers { notifiers })
 }
 

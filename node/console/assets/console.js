@@ -155,7 +155,7 @@ function schedule() {
 // Charts
 
 function showReadout(event) {
-  const svg = event.target.closest?.(".chart svg");
+  const svg = event.target.closest?.(".chart[data-readouts] svg");
   if (!svg) return;
   const [chart, box] = [svg.closest(".chart"), svg.getBoundingClientRect()];
   Object.assign(pointed, { chart, at: Date.now() });

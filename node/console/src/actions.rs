@@ -126,6 +126,27 @@ pub(crate) async fn acknowledge(v: &Visit) -> Answered {
     Ok(Reply::Done("Acknowledged the alert.".into()))
 }
 
+pub(crate) async fn resolve(v: &Visit) -> Answered {
+    let path = format!("/v1/alerts/{}/ack", segment(&v.id));
+    v.send::<Value>(Method::POST, &path, json!({"resolve": true}))
+        .await?;
+    Ok(Reply::Done("Resolved the alert.".into()))
+}
+
+pub(crate) async fn silence(v: &Visit) -> Answered {
+    let (host, service) = (v.params.get("host"), v.params.get("service"));
+    // Without either, the silence would cover the whole cluster.
+    host.or(service)
+        .ok_or_else(|| invalid("the form names no host or service"))?;
+    let body = json!({"host": host, "service": service, "duration_seconds": 3600, "reason": format!("alert {}", v.id)});
+    let silence: hale_model::notify::Silence = v.send(Method::POST, "/v1/silences", body).await?;
+    Ok(Reply::Done(format!(
+        "Silenced {} for 1 h. To end that, run: hale silence rm {}",
+        silence.scope(),
+        silence.id
+    )))
+}
+
 pub(crate) async fn close_note(v: &Visit) -> Answered {
     let path = format!("/v1/notes/{}/close", segment(&v.id));
     let body = json!({"cause": v.params.text("cause")});

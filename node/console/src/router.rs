@@ -72,7 +72,7 @@ const PAGES: [(&str, Handler); 21] = [
     ("/ui/{*id}", action!(unknown)),
 ];
 
-const FORMS: [(&str, Handler); 10] = [
+const FORMS: [(&str, Handler); 12] = [
     ("/ui/approvals/{id}", action!(actions::answer)),
     ("/ui/maintenance", action!(actions::start_maintenance)),
     (
@@ -81,6 +81,8 @@ const FORMS: [(&str, Handler); 10] = [
     ),
     ("/ui/freeze", action!(actions::freeze)),
     ("/ui/thaw", action!(actions::thaw)),
+    ("/ui/alerts/{id}/resolve", action!(actions::resolve)),
+    ("/ui/alerts/{id}/silence", action!(actions::silence)),
     ("/ui/alerts/{id}/ack", action!(actions::acknowledge)),
     ("/ui/alerts/{id}/answer", action!(actions::answer_alert)),
     ("/ui/notes/{id}/close", action!(actions::close_note)),

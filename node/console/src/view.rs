@@ -6,6 +6,7 @@ pub(crate) mod approval;
 pub(crate) mod changes;
 pub(crate) mod chart;
 pub(crate) mod forms;
+pub(crate) mod harm;
 pub(crate) mod health;
 pub(crate) mod incidents;
 pub(crate) mod layout;

@@ -8,6 +8,7 @@ mod queue;
 mod report;
 mod schedule;
 mod sender;
+mod stages;
 #[cfg(test)]
 mod tests;
 mod turn;
@@ -148,7 +149,7 @@ struct State {
     local: Local,
     /// Messages of the cluster's outbox that this node has finished, until its copy shows that.
     finished: BTreeMap<u64, Finished>,
-    receivers: BTreeMap<Receiver, ReceiverStatus>,
+    receivers: BTreeMap<String, ReceiverStatus>,
     unrouted: u64,
     /// The attempts in progress: whether the message is local, and its position.
     in_flight: BTreeSet<(bool, u64)>,
@@ -263,27 +264,11 @@ impl<C: Cluster> Engine<C> {
         configured.unwrap_or_else(|| self.cluster.predates_urgency())
     }
 
-    /// Returns the receivers that the routes select for a notice, unless a silence covers it.
-    pub fn reached_by(&self, notice: &Notice) -> Vec<Receiver> {
-        let mut notice = notice.clone();
-        notice.detail.delivery.every_anomaly = self.every_anomaly();
-        let silences = self.cluster.read(|ledger| ledger.silences(notice.at));
-        match silences.iter().any(|s| s.covers(&notice, notice.at)) {
-            true => vec![],
-            false => self.settings().route(&notice),
-        }
-    }
-
     /// Routes a notice and queues it. Returns false if it could not be written to disk; it is then
     /// sent from memory.
-    pub async fn submit(&self, mut notice: Notice) -> bool {
-        let settings = self.settings();
-        notice.detail.urgency = notice.urgency();
+    pub async fn submit(&self, notice: Notice) -> bool {
+        let (settings, mut notice) = (self.settings(), self.routed(notice));
         notice.detail.delivery.reporter = Some(self.cluster.topology().me);
-        notice.detail.delivery.every_anomaly = self.every_anomaly();
-        if notice.kind != NoticeKind::Recovered {
-            notice.receivers = settings.route(&notice);
-        }
         if notice.receivers.is_empty() {
             let is_needed = notice.is_page() || (notice.kind.opens() && self.every_anomaly());
             if is_needed && notice.detail.root.is_none() && !settings.notifiers.is_empty() {
@@ -321,7 +306,11 @@ impl<C: Cluster> Engine<C> {
         let state = lock(&self.state);
         let mut receivers = BTreeMap::new();
         for receiver in self.settings().notifiers.keys() {
-            let status = state.receivers.get(receiver).cloned().unwrap_or_default();
+            let status = state
+                .receivers
+                .get(receiver.name())
+                .cloned()
+                .unwrap_or_default();
             receivers.insert(receiver.name().to_owned(), status);
         }
         for receiver in state.local.queued() {
@@ -386,14 +375,13 @@ impl<C: Cluster> Engine<C> {
         }
     }
 
-    /// Logs the warnings about a new configuration, and follows a corrected `webhook_url`.
+    /// Logs the warnings about a new configuration, and follows a corrected destination.
     fn apply(&self, config: &NotifyConfig) {
         for warning in config.warnings() {
             tracing::warn!("{warning}");
         }
-        let settings = self.settings();
-        if let Some(new) = settings.notifiers.keys().find(|r| r.is_text_webhook()) {
-            lock(&self.state).local.redirect_text_webhook(new);
+        for new in self.receivers() {
+            lock(&self.state).local.redirect(&new);
         }
     }
 

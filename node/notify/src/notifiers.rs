@@ -42,6 +42,16 @@ impl Notifier {
         result.map_err(|failure| failure.redacted(&self.secrets()))
     }
 
+    /// Returns what determines who gets its messages.
+    pub(crate) fn destination(&self) -> Vec<&str> {
+        match self {
+            Self::Slack(slack) => vec![&slack.api_url, &slack.bot_token.0, &slack.channel],
+            Self::PagerDuty(pagerduty) => vec![&pagerduty.api_url, &pagerduty.routing_key.0],
+            Self::Webhook(webhook) => vec![webhook.url.as_str()],
+            Self::Text(text) => vec![text.0.as_str()],
+        }
+    }
+
     fn secrets(&self) -> Vec<&str> {
         match self {
             // Slack's calls remove their own token.

@@ -96,6 +96,13 @@ impl Settings {
         }
     }
 
+    /// Returns the notifier with a receiver's name.
+    pub(crate) fn notifier(&self, receiver: &Receiver) -> Option<&Notifier> {
+        self.notifiers
+            .get(receiver)
+            .or_else(|| self.notifiers.get(&Receiver(receiver.name().into())))
+    }
+
     /// Returns the receivers of a notice.
     pub(crate) fn route(&self, notice: &Notice) -> Vec<Receiver> {
         routes::route(&self.routes, self.notifiers.keys(), notice)

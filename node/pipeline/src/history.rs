@@ -95,6 +95,7 @@ impl History {
             ended_at: incident.resolved_at,
             detect_ms: known.and_then(|known| known.detect_ms),
             is_announced: known.is_some_and(|known| known.is_announced),
+            is_fixed: known.is_some_and(|known| known.is_fixed),
             pages: known.map(|known| known.pages.clone()).unwrap_or_default(),
         };
         // A title can change in every cycle, and waits for the next write.
@@ -128,12 +129,16 @@ impl History {
         });
     }
 
+    /// Notes an unattended fix.
+    pub(super) fn fixed(&self, id: &IncidentId) {
+        self.change(id, |summary| summary.is_fixed = true);
+    }
+
     /// Notes a notice that was queued for a receiver.
     pub(super) fn announced(&self, notice: &Notice) {
         let Some(id) = &notice.incident else { return };
         // The page of a root in the cluster is counted there.
-        let is_shared =
-            notice.detail.is_quiet || notice.detail.root.iter().any(|root| root.host.is_some());
+        let is_shared = notice.detail.root.iter().any(|root| root.host.is_some());
         let is_page = notice.is_page() && !is_shared;
         self.change(id, |summary| {
             summary.is_announced = true;

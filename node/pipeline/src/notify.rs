@@ -22,7 +22,7 @@ use hale_consensus::ledger::outbox::Outbox;
 use hale_model::briefing::Briefing;
 use hale_model::history::DailyDigest;
 use hale_model::ledger::{Approval, Note};
-use hale_model::notify::{Notice, NoticeKind, Receiver};
+use hale_model::notify::{Notice, NoticeKind, Receiver, Stage};
 use hale_model::record::Record;
 use hale_model::review::Review;
 use hale_model::{HostName, OutcomeStatus, PlaybookName, ServiceName, Severity, Urgency};
@@ -76,12 +76,25 @@ impl Notifier {
         self.0.engine.reached_by(notice)
     }
 
+    /// Returns the stage that would hold a notice.
+    pub(super) fn held_by(&self, notice: &Notice) -> Option<Stage> {
+        self.0.engine.held_by(notice)
+    }
+
     /// Queues a notice. Every notice passes through here. Returns whether it is on disk.
     pub(super) async fn submit(&self, notice: Notice) -> bool {
-        if notice.kind != NoticeKind::Recovered
-            && (!notice.detail.is_quiet || notice.detail.root.is_some())
-            && !self.reached_by(&notice).is_empty()
-        {
+        let is_fix = notice.kind
+            == NoticeKind::Fixed {
+                is_unattended: true,
+            };
+        if let Some(id) = notice.incident.as_ref().filter(|_| is_fix) {
+            self.0.history.fixed(id);
+        }
+        // What no message names is left for the digest.
+        let is_named = self
+            .held_by(&notice)
+            .is_none_or(|stage| stage == Stage::Group && !is_fix);
+        if notice.kind != NoticeKind::Recovered && !notice.detail.is_quiet && is_named {
             self.0.history.announced(&notice);
         }
         self.0.engine.submit(notice).await

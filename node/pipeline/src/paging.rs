@@ -10,7 +10,7 @@ use super::{CALL_TIMEOUT, Context, timeline};
 use hale_config::NotifyConfig;
 use hale_decision::actor as decision;
 use hale_decision::incident::Change;
-use hale_decision::paging::{Effect, Event, Message, Pager, Settings, alert_key};
+use hale_decision::paging::{Effect, Event, Message, Pager, Settings, Withheld, alert_key};
 use hale_model::briefing::Activity;
 use hale_model::ledger::Approval;
 use hale_model::notify::{AlertRoot, Notice, NoticeKind};
@@ -162,6 +162,28 @@ impl Context {
         }
     }
 
+    /// Counts the members that run an incident's service, if that fails its clients.
+    fn replicas(&self, incident: &Incident) -> usize {
+        use hale_model::SymptomKind::{Check, Down, Requests};
+        let is_down = incident
+            .symptoms
+            .iter()
+            .any(|s| matches!(s.kind, Check | Down | Requests));
+        incident
+            .service
+            .as_ref()
+            .filter(|_| is_down)
+            .map_or(0, |service| {
+                self.read_stale(|l| {
+                    l.roster()
+                        .filter(|(node, _)| {
+                            !l.is_stopped(node) && l.services(node).contains(service)
+                        })
+                        .count()
+                })
+            })
+    }
+
     async fn send_due(self: &Arc<Self>) {
         let (paging, config) = (&self.paging, self.deps.config.current());
         let has_quorum = self.deps.consensus.metrics().leader.is_some();
@@ -199,8 +221,17 @@ impl Context {
                         }
                         _ => None,
                     };
+                    let incident = message.incident.clone();
+                    message.news.replicas = self.replicas(&incident);
                     let mut notice = notice(*message, approval.as_ref(), has_quorum, now());
                     if notice.is_page() && !notice.detail.is_quiet {
+                        if let Some(stage) = self.notifier.held_by(&notice) {
+                            self.publish(timeline::withheld(
+                                &incident,
+                                &Withheld::Stage(stage),
+                                now(),
+                            ));
+                        }
                         notice.detail.is_quiet =
                             !has_quorum && self.is_paged_by_root(&notice).await;
                         if let Some(id) = notice.incident.clone() {
@@ -265,7 +296,7 @@ pub(super) fn notice(
     alert.key = alert_key(&incident, &message.key);
     let mut notice = alert.into_notice(kind, environment, at);
     let detail = &mut notice.detail;
-    detail.is_quiet = message.is_quiet;
+    (detail.is_quiet, detail.news) = (message.is_quiet, Some(message.news));
     detail.root = message.root.map(|root| AlertRoot {
         key: root.key,
         host: root.host,

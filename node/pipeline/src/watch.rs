@@ -222,6 +222,9 @@ impl FleetWatch {
         let incident = self.expand(stored);
         let mut alert = alert(stored, &incident, view);
         self.deps.history.observe(&incident);
+        if incident.urgency == hale_model::Urgency::None && !self.notifier.every_anomaly() {
+            return;
+        }
         if let FleetFault::HostDown(host) = &stored.fault
             && stored.is_open()
         {
@@ -272,6 +275,9 @@ fn expand(
     let host = &stored.host;
     let is_critical = matches!(&reported, Some(e) if e.level == Level::Critical);
     let (severity, level) = match stored.fault {
+        _ if reported.iter().any(Event::is_informational) && !is_critical => {
+            (Severity::Info, Level::Info)
+        }
         _ if is_critical => (Severity::Critical, Level::Critical),
         FleetFault::HostDown(_)
         | FleetFault::QuorumLost
@@ -319,6 +325,7 @@ fn expand(
         cause_kind: None,
         urgency: match severity {
             Severity::Critical => hale_model::Urgency::Page,
+            Severity::Info => hale_model::Urgency::None,
             _ => hale_model::Urgency::Notice,
         },
         top_consumers: vec![],
@@ -367,6 +374,9 @@ fn title(incident: &FleetIncident) -> String {
     match &incident.fault {
         FleetFault::HostDown(_) => format!("{host}: the host is down"),
         FleetFault::Stalled(_) => format!("{host}: the Hale node has stalled"),
+        FleetFault::QuorumLost if incident.detail.starts_with(wording::CUT_OFF) => {
+            format!("{host}: this host cannot reach the others, and has lost its quorum")
+        }
         FleetFault::QuorumLost => format!("{host}: the cluster has lost its quorum"),
         FleetFault::DiskFull => format!("{host}: the ledger's disk is full"),
         FleetFault::ClockSkew => format!("{host}: the clock is skewed"),

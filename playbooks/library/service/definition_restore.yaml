@@ -4,7 +4,7 @@ metadata:
   summary: Restore a service's last known good unit, drop-ins or environment files, and restart it.
   description: >
     A service fails since its unit file, a drop-in or an environment file was edited, added or removed. Puts back the
-    version with which it last passed its checks, keeps the rejected one beside it, makes systemd read its units again
+    version with which it last passed its checks, keeps the rejected one, makes systemd read its units again
     and restarts the service.
   tags: [restore, systemd, environment]
   impact: change

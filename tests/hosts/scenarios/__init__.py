@@ -16,6 +16,11 @@ from .fleet import (
     useful_restart,
     useless_restart,
 )
+from .news import (
+    bad_release_during_database_maintenance,
+    host_never_returns,
+    second_cause_with_the_same_symptom,
+)
 from .quorum import outage_without_quorum, scale_in
 from .runbook import own_script
 from .watchdog import node_hangs
@@ -35,6 +40,9 @@ ALL = [
     bad_release_on_one_host,
     django_import_error,
     django_migration,
+    second_cause_with_the_same_symptom,
+    bad_release_during_database_maintenance,
+    host_never_returns,
     own_script,
     all_requests_fail_but_not_the_check,
     every_order_fails,

@@ -141,6 +141,7 @@ mod tests {
             ended_at: Some(day(n + 1)),
             detect_ms: Some(1500),
             is_announced: has_paged,
+            is_fixed: false,
             pages: Vec::from_iter(has_paged.then(|| AnnouncedPage {
                 at: day(n),
                 key: "down".into(),

@@ -74,6 +74,9 @@ struct Tracked {
     /// When a check last failed with the symptom's text.
     #[serde(default)]
     stated_at: Option<Timestamp>,
+    /// For how long a check has failed with each text.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    texts: BTreeMap<String, Duration>,
 }
 
 impl Tracker {
@@ -89,17 +92,36 @@ impl Tracker {
         let words: Vec<&str> = sign.text.split_whitespace().collect();
         let text = human::truncate(&words.join(" "), MAX_TEXT_BYTES);
         let (mut since, mut extent) = (now, sign.extent);
+        let (mut first_at, mut texts) = (None, BTreeMap::new());
         if let Some(known) = self.tracked.get_mut(&sign.key) {
             let (lasts, urgency) = (known.symptom.ended_at.is_none(), known.symptom.urgency);
             // One failed probe is no relapse, and a warning does not prolong an error.
             if sign.is_weak && sign.urgency < urgency {
                 return;
             }
+            if lasts
+                && sign.kind == SymptomKind::Check
+                && (known.texts.len() < MAX_SYMPTOMS
+                    || known.texts.contains_key(&known.symptom.text))
+            {
+                *known.texts.entry(known.symptom.text.clone()).or_default() +=
+                    now.since(known.seen_at);
+            }
             known.seen_at = now;
             let is_recent = |at: Timestamp| at <= now && now.since(at) < RESTATE_DELAY;
             let is_held = text != known.symptom.text && known.stated_at.is_some_and(is_recent);
             if lasts && (sign.is_weak || is_held) && sign.urgency == urgency {
                 return;
+            }
+            if known
+                .symptom
+                .ended_at
+                .is_none_or(|at| now.since(at) < NEW_OUTAGE_DELAY)
+            {
+                (first_at, texts) = (
+                    Some(known.symptom.onset()),
+                    std::mem::take(&mut known.texts),
+                );
             }
             if lasts {
                 since = known.symptom.since.min(now);
@@ -114,6 +136,7 @@ impl Tracker {
                 false => sign.urgency,
             },
             since,
+            first_at: first_at.filter(|at| *at < since),
             ended_at: None,
             text,
             extent,
@@ -123,6 +146,7 @@ impl Tracker {
             stated_at: matches!(sign.end, End::Passes(_)).then_some(now),
             end: sign.end,
             seen_at: now,
+            texts,
         };
         self.tracked.insert(sign.key, tracked);
     }
@@ -151,6 +175,7 @@ impl Tracker {
             symptom,
             end,
             seen_at,
+            texts,
             ..
         } in self.tracked.values_mut()
         {
@@ -158,6 +183,10 @@ impl Tracker {
             if symptom.ended_at.is_none() && is_unseen && end.is_met(observed, now.since(*seen_at))
             {
                 symptom.ended_at = Some(now);
+                // The last text is often that of the restart which ended the fault.
+                if let Some((text, _)) = texts.iter().max_by_key(|(_, lasted)| **lasted) {
+                    symptom.text.clone_from(text);
+                }
             }
         }
         for (key, patterns) in &alerts {
@@ -284,9 +313,20 @@ fn development(now: Timestamp, before: &[Symptom], after: &[Symptom]) -> Develop
 /// replace a worse symptom that has ended.
 fn title(incident: &Incident) -> Option<String> {
     use SymptomKind::{Deviation, Logged, Report};
+    let began_at = incident.began_at();
     let worst = incident.symptoms.iter().min_by_key(|s| {
+        // A brief symptom late in an outage belongs to its repair.
+        let is_repair = s
+            .ended_at
+            .is_some_and(|at| s.onset().since(began_at) > at.since(s.onset()).max(RESTATE_DELAY));
         let trails = s.urgency < Urgency::Page && matches!(s.kind, Logged | Deviation | Report);
-        (s.ended_at.is_some() || trails, rank(s), s.since)
+        (
+            s.ended_at.is_some() || trails,
+            Reverse(s.urgency),
+            is_repair,
+            rank(s),
+            s.since,
+        )
     });
     let text = match worst {
         Some(symptom) => symptom.text.clone(),

@@ -11,15 +11,17 @@ use hale_model::{Digest, IncidentId, ServiceName, SymptomKind, Timestamp, Urgenc
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Time in which a dependent may recover by itself after its root, or be repaired.
-const RECOVERY_PERIOD: Duration = Duration::from_secs(30);
-
 /// An incident's relation to the failures of its dependencies.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Grouping {
     /// The result of the latest measurement that found a fault.
     pub(super) blame: Option<Blame>,
+    #[serde(default)]
+    pub(super) is_proxy: bool,
     pub(super) link: Option<Link>,
+    /// The link is a guess, and a window keeps its root from paging.
+    #[serde(default)]
+    pub(super) is_detached: bool,
     pub(super) recovered_at: Option<Timestamp>,
     is_silent: bool,
     /// A dependency counts it among its own causes.
@@ -34,16 +36,19 @@ pub(super) struct Grouping {
 impl Grouping {
     /// Returns the link to the root under whose alert it is announced.
     pub(super) fn shared(&self) -> Option<&Link> {
-        self.link.as_ref().filter(|_| !self.is_independent)
+        self.link
+            .as_ref()
+            .filter(|_| !self.is_independent && !self.is_detached)
     }
 
     /// Returns whether another incident's page probably covers it, so that only its deadline counts.
     pub(super) fn is_waiting(&self, now: Timestamp) -> bool {
         self.shared().is_some_and(|link| !link.is_worse)
+            || self.is_detached
             || self.is_silent
             || self
                 .recovered_at
-                .is_some_and(|at| now.since(at) < RECOVERY_PERIOD)
+                .is_some_and(|at| now.since(at) < super::outage::SENSOR_LAG)
     }
 }
 
@@ -109,6 +114,7 @@ impl<M: Clone> Pager<M> {
             id,
             own: &own,
             blame: &blame,
+            is_proxy: tracked.grouping.is_proxy,
             link: tracked.grouping.link.as_ref(),
         };
         let link = dependent.find(&local, upstreams);
@@ -184,7 +190,12 @@ impl<M: Clone> Tracked<M> {
     }
 
     pub(super) fn copy_root(&mut self) {
-        self.incident.root = self.grouping.link.as_ref().map(|link| link.root.clone());
+        self.incident.root = self
+            .grouping
+            .link
+            .as_ref()
+            .filter(|_| !self.grouping.is_detached)
+            .map(|link| link.root.clone());
         self.incident.dependency_recovered_at = self.grouping.recovered_at;
     }
 
@@ -218,6 +229,7 @@ impl<M: Clone> Tracked<M> {
                 || matches!(self.grouping.blame, Some(Blame::Disk(_))),
             is_paged: link.map_or(self.grouping.is_independent, |link| link.is_paged),
             is_in_cycle: link.map_or(self.grouping.is_in_cycle, |link| link.is_in_cycle),
+            is_guess: link.is_some_and(|link| link.is_guess),
             resources: harm
                 .map(|s| &s.key)
                 .filter(|key| is_resource(key))

@@ -30,7 +30,7 @@ const WARNING_SIGMA: u32 = 3;
 /// Limit on the closing messages that wait. The oldest is sent early.
 const MAX_CLOSINGS: usize = 8;
 
-/// Why nothing is sent about a mere deviation. A later variant replaces an earlier one.
+/// Why nothing is sent. For a mere deviation, a later variant replaces an earlier one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Withheld {
@@ -45,6 +45,8 @@ pub enum Withheld {
         /// The incident that the notice was about.
         incident: IncidentId,
     },
+    /// A stage holds its message.
+    Stage(hale_model::notify::Stage),
 }
 
 impl fmt::Display for Withheld {
@@ -53,6 +55,7 @@ impl fmt::Display for Withheld {
             Self::Unconfirmed => f.write_str(
                 "a notice needs 2 independent kinds of series that deviate; load does not count",
             ),
+            Self::Stage(stage) => f.write_str(stage.explanation()),
             Self::Brief => f.write_str("the deviation passed before its notice was due"),
             Self::Episode { at, incident } => write!(
                 f,
@@ -246,6 +249,7 @@ impl<M> Closing<M> {
             is_due: false,
             root: None,
             is_quiet: false,
+            news: Default::default(),
             resolves: false,
             content: self.content,
             doubt: self.doubt,

@@ -6,18 +6,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Unexplained harm that returns within this time is the same outage.
-const FLAP_WINDOW: Duration = Duration::from_secs(30);
-/// The same for harm that was fixed, or that ordinary work probably caused.
-const STABLE_PERIOD: Duration = Duration::from_secs(10);
-/// Symptoms that appear within this time of the first are one fault.
+/// Symptoms that appear within this time of the first are one fault. So is harm that returns this
+/// soon after a fix or ordinary work.
 const ONSET_PERIOD: Duration = Duration::from_secs(10);
-/// Sensors of different kinds detect one fault within this time of each other.
-const SENSOR_LAG: Duration = Duration::from_secs(30);
+/// The time in which every sensor sees a fault begin or end. Until it has passed, a further symptom
+/// or a return is the same outage, and neither a recovery nor a new cause is certain.
+pub(super) const SENSOR_LAG: Duration = Duration::from_secs(30);
 /// A unit that goes down within this time of its failing check, or of being down, is the same fault.
 const COLLAPSE_PERIOD: Duration = Duration::from_secs(300);
-/// The pauses of a flapping check differ by about this much.
-const PAUSE_TOLERANCE: Duration = Duration::from_secs(2);
 /// Harm that has returned this often is flapping.
 const MIN_RETURNS: u32 = 2;
 
@@ -72,7 +68,7 @@ impl Harm {
     /// Returns whether it lasts, or flaps and is expected back.
     fn is_present(&self, now: Timestamp) -> bool {
         self.ended_at.is_none_or(|at| {
-            self.is_flapping() && now.since(at) <= self.longest_pause + PAUSE_TOLERANCE
+            self.is_flapping() && now.since(at) <= self.longest_pause + super::rules::SETTLE_DELAY
         })
     }
 
@@ -80,12 +76,12 @@ impl Harm {
     fn is_over(&self, now: Timestamp) -> bool {
         let window = match self.explanation {
             _ if self.is_fixed && self.is_paged => Duration::ZERO,
-            _ if self.is_fixed => STABLE_PERIOD,
-            _ if self.is_paged && self.is_flapping() => FLAP_WINDOW,
-            _ if self.is_paged => STABLE_PERIOD,
+            _ if self.is_fixed => ONSET_PERIOD,
+            _ if self.is_paged && self.is_flapping() => SENSOR_LAG,
+            _ if self.is_paged => ONSET_PERIOD,
             Some(Explanation::Deliberate) => Duration::ZERO,
-            Some(Explanation::Passing | Explanation::Recovering) | None => FLAP_WINDOW,
-            Some(_) => STABLE_PERIOD,
+            Some(Explanation::Passing | Explanation::Recovering) | None => SENSOR_LAG,
+            Some(_) => ONSET_PERIOD,
         };
         self.ended_at.is_some_and(|at| now.since(at) >= window)
     }

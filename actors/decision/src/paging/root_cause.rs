@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::Duration;
 
-/// A dependent may detect a fault this much earlier than its dependency does.
+/// Two hosts detect one fault within this time of each other.
 const MAX_HEAD_START: Duration = Duration::from_secs(20);
 /// A service that has worked for this long without a dependency does not need it.
 const MAX_LAG: Duration = Duration::from_secs(90);
@@ -40,6 +40,9 @@ pub struct Failure {
     /// Its root has no root only because that would close a cycle.
     #[serde(default)]
     pub(super) is_in_cycle: bool,
+    /// See [`Link::is_guess`].
+    #[serde(default)]
+    pub(super) is_guess: bool,
 }
 
 /// A dependency that is not known to work.
@@ -89,6 +92,10 @@ pub(super) struct Link {
     /// See [`Failure::is_in_cycle`].
     #[serde(default)]
     pub(super) is_in_cycle: bool,
+    /// Some step on the way rests only on timing. The dependent may then share a page that is
+    /// sent, but no window on the root covers it.
+    #[serde(default)]
+    pub(super) is_guess: bool,
 }
 
 /// An incident whose root is sought.
@@ -96,6 +103,7 @@ pub(super) struct Dependent<'a> {
     pub(super) id: &'a IncidentId,
     pub(super) own: &'a Failure,
     pub(super) blame: &'a Blame,
+    pub(super) is_proxy: bool,
     pub(super) link: Option<&'a Link>,
 }
 
@@ -130,39 +138,23 @@ impl Dependent<'_> {
         if !self.blame.allows_dependency() || !self.own.resources.is_empty() {
             return None;
         }
-        // Errors that name no address may be about any dependency.
-        let is_any_blamed = matches!(self.blame, Blame::Dependency(None) | Blame::Disk(None));
-        let named = upstreams.named.iter().map(|upstream| (upstream, true));
-        let others = upstreams
-            .others
+        let named = upstreams
+            .named
             .iter()
-            .map(|upstream| (upstream, is_any_blamed));
-        let links = named
-            .chain(others)
-            .filter_map(|(upstream, is_blamed)| match upstream {
-                Upstream::Failing(other)
-                    if is_other(&other) && self.suffers_from(other, is_blamed) =>
-                {
-                    self.follow(other)
-                }
-                Upstream::Down(root, lasted) => {
-                    let is_linked = self.link.is_some_and(|link| link.root == *root);
-                    (is_blamed || is_linked || self.began_soon_after(*lasted)).then(|| Link {
-                        root: root.clone(),
-                        path: vec![],
-                        is_paged: false,
-                        is_worse: false,
-                        is_in_cycle: false,
-                    })
-                }
-                _ => None,
-            });
+            .filter_map(|one| self.link_to(one, true));
+        let links = named.chain(
+            upstreams
+                .others
+                .iter()
+                .filter_map(|one| self.link_to(one, false)),
+        );
         // Of two faults, it stays with the one that it has. The other has an alert of its own.
         links.min_by_key(|link| {
             let is_new = self.link.is_none_or(|old| old.root.key != link.root.key);
             (
                 link.is_in_cycle,
                 link.root.kind == RootKind::Outside,
+                link.is_guess,
                 is_new,
                 link.root.key.clone(),
             )
@@ -171,7 +163,52 @@ impl Dependent<'_> {
 
     /// Returns whether it did not work for long during a failure that has lasted this long.
     fn began_soon_after(&self, lasted: Duration) -> bool {
-        lasted <= self.own.lasted.saturating_add(MAX_LAG)
+        let lag = if self.is_proxy || *self.blame != Blame::Unknown {
+            MAX_LAG
+        } else {
+            MAX_HEAD_START
+        };
+        lasted <= self.own.lasted.saturating_add(lag)
+    }
+
+    /// Returns whether its errors are about a dependency that they do not name, and began in time.
+    fn may_blame(&self, lasted: Duration) -> bool {
+        *self.blame == Blame::Disk(None)
+            || *self.blame == Blame::Dependency(None) && self.began_soon_after(lasted)
+    }
+
+    /// `is_named` says whether it was measured to miss this dependency's address.
+    fn link_to(&self, upstream: &Upstream, is_named: bool) -> Option<Link> {
+        let mut link = match upstream {
+            Upstream::Failing(other)
+                if other.path.first() != Some(self.id)
+                    && self.suffers_from(other, is_named || self.may_blame(other.lasted)) =>
+            {
+                self.follow(other)?
+            }
+            Upstream::Down(root, lasted)
+                if is_named
+                    || self.link.is_some_and(|link| link.root == *root)
+                    || self.began_soon_after(*lasted) =>
+            {
+                Link {
+                    root: root.clone(),
+                    path: vec![],
+                    is_paged: false,
+                    is_worse: false,
+                    is_in_cycle: false,
+                    is_guess: false,
+                }
+            }
+            _ => return None,
+        };
+        // A later measurement may find no recent error.
+        let was_measured = self
+            .link
+            .is_some_and(|old| !old.is_guess && old.root == link.root);
+        let names_another = matches!(self.blame, Blame::Dependency(Some(_)));
+        link.is_guess |= !is_named && (names_another || !self.is_proxy && !was_measured);
+        Some(link)
     }
 
     /// Returns whether it fails for lack of the resource that another incident is about.
@@ -219,6 +256,7 @@ impl Dependent<'_> {
             is_paged: other.is_paged,
             is_worse: false,
             is_in_cycle: other.is_in_cycle,
+            is_guess: other.is_guess,
         })
     }
 }

@@ -1,6 +1,6 @@
 //! The rules for pages, notices and closing messages.
 
-use super::outage::{Harm, is_explicable};
+use super::outage::{SENSOR_LAG, is_explicable};
 use super::tracked::{Need, OpenAlert, Tracked};
 use super::{Message, Settings};
 use hale_model::notify::NoticeKind;
@@ -8,20 +8,13 @@ use hale_model::{Incident, OutcomeStatus, Symptom, SymptomKind, Timestamp, Urgen
 use std::time::Duration;
 
 /// Time in which a recovery or the next playbook may make a request or an outcome obsolete.
-const SETTLE_DELAY: Duration = Duration::from_secs(2);
+pub(super) const SETTLE_DELAY: Duration = Duration::from_secs(2);
 /// Time in which the symptoms of one fault gather for one message.
 pub(super) const GATHER_DELAY: Duration = Duration::from_secs(5);
-/// A cluster without a leader for this long is not merely holding an election.
-const ELECTION_PERIOD: Duration = Duration::from_secs(15);
 /// Log lines and deviations outlast an outage or a restart by up to this time.
 const AFTERMATH_PERIOD: Duration = Duration::from_secs(125);
-/// How long a closing message waits for the outcome of a run.
-const OUTCOME_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a dependent lets its root page first when both are due.
-const ROOT_PRECEDENCE: Duration = Duration::from_millis(1000);
 
 const ESCALATED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Escalated);
-const ABORTED: NoticeKind = NoticeKind::Unresolved(OutcomeStatus::Aborted);
 
 /// Returns the symptom that an incident's title states.
 fn lead(incident: &Incident) -> Option<&Symptom> {
@@ -56,6 +49,9 @@ impl<M: Clone> Tracked<M> {
         if !is_held || self.need.as_ref().is_some_and(Need::is_failed_run) {
             messages.extend(self.notice(now, settings));
         }
+        if !is_held {
+            messages.extend(self.announce_cause(now));
+        }
         if !self.outage.is_lasting() {
             messages.extend(self.announce_fix());
             messages.extend(self.close(now, settings, is_held));
@@ -73,37 +69,11 @@ impl<M: Clone> Tracked<M> {
         self.alert.iter().any(|a| a.urgency == Urgency::Page)
     }
 
-    /// Returns whether waiting for the deadline is pointless.
-    fn needs_person(&self, now: Timestamp, harm: &Harm, settings: &Settings) -> bool {
-        if self.grouping.is_waiting(now) {
-            return false;
-        }
-        let need = self.settled_need(now);
-        if need.is_some_and(|n| !n.is_sent && (n.is_failed_run() || settings.every_anomaly)) {
-            return true;
-        }
-        // A playbook whose pre-checks failed is retried, or another takes its place.
-        let has_given_up = need.is_some_and(|need| {
-            need.is_request() || need.at >= harm.since && need.report.kind != ABORTED
-        });
-        let is_unexplained =
-            !is_explicable(harm.kind) || harm.is_measured && harm.explanation.is_none();
-        let is_settling = self.need.is_some() && need.is_none();
-        let is_blocked = self
-            .blocked_since
-            .is_some_and(|at| now.since(at) >= ELECTION_PERIOD);
-        (has_given_up || is_blocked || self.is_paged() && !self.is_running && !is_settling)
-            && is_unexplained
-            && now.since(harm.seen_at) >= GATHER_DELAY
-    }
-
     fn page(&mut self, now: Timestamp, settings: &Settings) -> Option<Message<M>> {
         let unpaged = Vec::from_iter(self.outage.unpaged(now));
         let since = unpaged.iter().map(|(_, harm)| harm.since).min()?;
-        let is_urgent = |harm: &Harm| harm.is_lasting() && self.needs_person(now, harm, settings);
         let link = self.grouping.shared().cloned();
-        let due_since = link.as_ref().map_or(since, |_| since.plus(ROOT_PRECEDENCE));
-        if !settings.is_due(now, due_since) && !unpaged.iter().any(|(_, harm)| is_urgent(harm)) {
+        if self.held_by(now, settings, false).is_some() {
             return None;
         }
         let mut symptoms = self.incident.symptoms.iter();
@@ -160,7 +130,14 @@ impl<M: Clone> Tracked<M> {
     fn is_news(&self, now: Timestamp, need: &Need<M>) -> bool {
         // An incident whose fault has come and gone stays open for a while, and so may its request.
         let is_over = |s: &Symptom| s.ended_at.is_some() || s.urgency == Urgency::None;
-        if self.incident.urgency == Urgency::Page && self.incident.symptoms.iter().all(is_over) {
+        let is_informational = self
+            .incident
+            .events
+            .iter()
+            .any(hale_model::Event::is_informational);
+        if (is_informational || self.incident.urgency == Urgency::Page)
+            && self.incident.symptoms.iter().all(is_over)
+        {
             return false;
         }
         let kind = &need.report.kind;
@@ -240,6 +217,19 @@ impl<M: Clone> Tracked<M> {
                     _ => message.incident.title.clone(),
                 },
                 downstream: self.downstream(),
+                causes: Some(
+                    self.alert
+                        .iter()
+                        .flat_map(|alert| alert.causes.iter().flatten().cloned())
+                        .chain(self.incident.cause_ids())
+                        .collect(),
+                ),
+                new_cause_since: None,
+                began_at: self
+                    .alert
+                    .as_ref()
+                    .and_then(|alert| alert.began_at)
+                    .or((urgency == Urgency::Page).then(|| self.incident.began_at())),
             });
         }
         Message {
@@ -293,6 +283,24 @@ impl<M: Clone> Tracked<M> {
         )
     }
 
+    /// Sends a cause that was measured after the page, unless a request or an outcome soon does.
+    fn announce_cause(&mut self, now: Timestamp) -> Option<Message<M>> {
+        // The person who has the page may stop the service to repair it.
+        let is_open = self.outage.has_paged()
+            && self.grouping.shared().is_none()
+            && !self.is_running
+            && self.incident.cause_kind != Some(hale_model::cause::Kind::Stopped);
+        let (alert, causes) = (self.alert.as_mut()?, self.incident.cause_ids());
+        let named = alert.causes.get_or_insert_with(|| causes.clone());
+        let is_new = is_open && !causes.is_empty() && named.is_disjoint(&causes);
+        alert.new_cause_since = is_new.then(|| alert.new_cause_since.unwrap_or(now));
+        if now.since(alert.new_cause_since?) < SENSOR_LAG {
+            return None;
+        }
+        named.extend(causes);
+        Some(self.message(NoticeKind::Update, self.activity.clone()))
+    }
+
     /// Sends the failing downstream if its spans have arrived after the alert.
     fn announce_downstream(&mut self) -> Option<Message<M>> {
         let downstream = self
@@ -318,7 +326,7 @@ impl<M: Clone> Tracked<M> {
             return (has_recovered && is_outlasted).then(|| self.recovered());
         };
         let Some(doubt) = ending.doubt.clone() else {
-            let awaits_outcome = self.is_running && now.since(ending.at) < OUTCOME_TIMEOUT;
+            let awaits_outcome = self.is_running && now.since(ending.at) < SENSOR_LAG;
             let is_announced = self.alert.is_some() || self.is_adopted;
             let is_stable = !awaits_outcome && !self.outage.is_flapping();
             return (is_announced && is_stable).then(|| self.recovered());
@@ -368,6 +376,14 @@ impl<M: Clone> Tracked<M> {
         if let Some(alert) = self.alert.take() {
             (message.incident.id, message.urgency) = (alert.incident, alert.urgency);
             message.incident.title = alert.title;
+            if let Some(at) = alert.began_at {
+                message.incident.opened_at = message.incident.opened_at.min(at);
+                message
+                    .incident
+                    .symptoms
+                    .iter_mut()
+                    .for_each(|symptom| symptom.first_at = Some(at));
+            }
         }
         (self.is_adopted, self.grouping.is_independent) = (false, false);
         self.outage.forget_paged();
@@ -390,6 +406,14 @@ impl<M: Clone> Tracked<M> {
             key: self.signal().to_owned(),
             root: link.map(|link| link.root.clone()),
             is_quiet: false,
+            news: hale_model::notify::News {
+                causes: self.incident.cause_ids(),
+                began_at: self.incident.began_at(),
+                is_link_guessed: link.is_some_and(|link| link.is_guess)
+                    && self.grouping.blame == Some(hale_model::diagnosis::Blame::Unknown),
+                has_paged: self.outage.has_paged(),
+                ..Default::default()
+            },
             kind,
             urgency: Urgency::Notice,
             is_worse: false,

@@ -52,6 +52,7 @@ fn change(step: Step, now: Timestamp, incident: &mut Incident) -> Option<Change>
             incident.symptoms.retain(|s| s.key != key);
             incident.urgency = incident.urgency.max(urgency);
             incident.symptoms.push(Symptom {
+                first_at: None,
                 key: key.into(),
                 kind,
                 urgency,

@@ -55,6 +55,8 @@ pub(super) struct Tracked<M> {
     is_attended: bool,
     /// The latest reason that was given for sending nothing.
     pub(super) withheld: Option<Withheld>,
+    /// The stage that last held its page.
+    pub(super) stage: Option<hale_model::notify::Stage>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -88,6 +90,12 @@ pub(super) struct OpenAlert {
     pub(super) kind: NoticeKind,
     /// The failing downstream that it has named.
     pub(super) downstream: Option<String>,
+    /// The causes that it has named. Absent in the state of an earlier release.
+    pub(super) causes: Option<std::collections::BTreeSet<String>>,
+    /// Since when another cause has been measured.
+    pub(super) new_cause_since: Option<Timestamp>,
+    /// When the harm began for which it paged, perhaps in an earlier incident.
+    pub(super) began_at: Option<Timestamp>,
 }
 
 impl<M> Need<M> {
@@ -131,6 +139,7 @@ impl<M: Clone> Tracked<M> {
             is_adopted,
             is_attended: false,
             withheld: None,
+            stage: None,
         }
     }
 
@@ -242,6 +251,7 @@ impl<M: Clone> Tracked<M> {
         measurement.apply_to(&mut self.incident);
         self.copy_root();
         if measurement.is_failing() {
+            self.grouping.is_proxy = measurement.is_proxy;
             self.grouping.blame = Some(measurement.blame.clone());
         }
         // Hale's own restart looks like an operator's.

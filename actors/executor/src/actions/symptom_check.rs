@@ -55,6 +55,7 @@ mod tests {
     #[test]
     fn only_the_named_symptom_must_end_unless_the_incident_never_had_it() {
         let alert = |key: &str, ended_at| Symptom {
+            first_at: None,
             key: key.into(),
             kind: SymptomKind::Alert,
             urgency: Urgency::Page,

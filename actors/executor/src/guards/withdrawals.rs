@@ -171,14 +171,13 @@ impl Guards<'_> {
         {
             let is_stopped = is_first
                 && match Box::pin(program.status()).await {
-                    // The run starts the manager first, and that unit's state is checked for a withdrawal.
+                    // A manager that failed to start holds no stop of a program.
                     Err(hale_host::ReadError::Absent(_))
-                        if done.iter().any(|earlier| {
-                            matches!(
-                                earlier,
-                                Effect::Start(Target::Unit(_)) | Effect::Restart(Target::Unit(_))
-                            )
-                        }) =>
+                        if self
+                            .facts_about(&subject)
+                            .restore()
+                            .await?
+                            .is_some_and(|restore| restore.manager_unit.is_some()) =>
                     {
                         false
                     }

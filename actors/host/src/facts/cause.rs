@@ -23,8 +23,6 @@ pub(crate) use evidence::UNCAUGHT;
 pub use hale_model::cause::Kind;
 pub use load::overload;
 
-pub(crate) use classify::SETUP_FAILURES;
-
 use super::database::State;
 use super::health::Check;
 use super::text::excerpt;

@@ -59,8 +59,6 @@ pub(crate) struct Fault {
     pub(crate) started_at: Option<Timestamp>,
     /// Whether it runs without logging an error, and does not report an internal one.
     pub(crate) is_quiet: bool,
-    /// Whether systemd could not apply the unit's settings, so that the program never ran.
-    pub(crate) fails_in_setup: bool,
     /// When its last good process ended.
     pub(crate) left_at: Option<Timestamp>,
     /// The failed unit of its supervisor.
@@ -250,7 +248,10 @@ fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> 
         Cause::DependencyDown => !suspect.edit.iter().any(|e| e.replaces_a_live_address),
         // The summary has the measured path, which the error itself may lack.
         Cause::MissingFile | Cause::PermissionDenied => {
-            !(fault.fails_in_setup && change.part == Part::Definition && all.len() == 1)
+            all.iter()
+                .filter(|one| one.change.state != State::Good)
+                .count()
+                > 1
                 && !suspect
                     .edit
                     .iter()

@@ -12,6 +12,7 @@ use std::time::Duration;
 fn incident(symptoms: &[(SymptomKind, &str)]) -> Incident {
     let at = Timestamp::from_secs(60);
     let symptoms = Vec::from_iter(symptoms.iter().map(|&(kind, text)| Symptom {
+        first_at: None,
         key: text.into(),
         kind,
         urgency: Urgency::Page,

@@ -44,6 +44,9 @@ pub struct DigestGroup {
     pub incidents: u64,
     /// How many of them are still open.
     pub open: u64,
+    /// How many of them Hale fixed unattended.
+    #[serde(default)]
+    pub fixed: u64,
     /// The duration of the longest one.
     pub longest_seconds: u64,
 }
@@ -121,6 +124,7 @@ impl DigestGroup {
             hosts: hosts.into_iter().collect(),
             incidents: group.len() as u64,
             open: group.iter().filter(|i| i.ended_at.is_none()).count() as u64,
+            fixed: group.iter().filter(|i| i.is_fixed).count() as u64,
             longest_seconds: durations.max()?.as_secs(),
         })
     }
@@ -133,7 +137,12 @@ impl DigestGroup {
             (times, 0) => format!("{times} times, for up to {longest}"),
             (times, open) => format!("{times} times, {open} still open"),
         };
-        format!("- {} ({course}): {}", names(&self.hosts), self.title)
+        let fixed = match self.fixed {
+            0 => String::new(),
+            count if count == self.incidents => ", fixed by Hale".into(),
+            count => format!(", {count} fixed by Hale"),
+        };
+        format!("- {} ({course}{fixed}): {}", names(&self.hosts), self.title)
     }
 }
 
@@ -167,6 +176,7 @@ mod tests {
             ended_at: (n != 3).then_some(at(n + 5)),
             detect_ms: None,
             is_announced: n == 2,
+            is_fixed: false,
             pages: vec![],
         };
         let all: Vec<_> = (0..40).map(incident).collect();

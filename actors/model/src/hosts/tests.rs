@@ -115,3 +115,19 @@ fn the_kernels_name_counts_unless_it_is_implied_or_loopback() {
         assert_eq!(further_names(&host, kernel, &addresses), ["192.0.2.7"]);
     }
 }
+
+#[test]
+fn an_alias_does_not_take_what_fits_another_member() {
+    let names: [HostName; 2] = ["db-1", "web-1"].map(|name| name.parse().unwrap());
+    for (of_db, claim, expected) in [
+        ("", "db-1.corp.example", None),
+        ("", "db-1", Some(0)),
+        ("~10.0.0.7", "10.0.0.7", None),
+        ("~db-1.eu.example", "db-1.us.example", Some(1)),
+        ("", "shop.example", Some(1)),
+    ] {
+        let aliases = [[of_db.to_owned()], [claim.to_owned()]];
+        let hosts = [0, 1].map(|n| (n, &names[n], &aliases[n][..]));
+        assert_eq!(Claim::new(claim).among_rivals(&hosts), expected, "{claim}");
+    }
+}

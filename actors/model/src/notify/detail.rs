@@ -32,6 +32,27 @@ pub struct Detail {
     pub briefing: Option<Briefing>,
     /// What the engine and the outbox add.
     pub delivery: Delivery,
+    /// What may distinguish it from the other reports of its alert. It needs ledger rules 18.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub news: Option<News>,
+}
+
+/// The facts from which the outbox decides whether a report adds anything to its alert.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct News {
+    /// See [`crate::Incident::cause_ids`].
+    pub causes: BTreeSet<String>,
+    /// When the harm began.
+    pub began_at: Timestamp,
+    /// The number of hosts that run the service. It is 0 unless the service fails its clients.
+    pub replicas: usize,
+    /// Whether the service now fails on all of them. The outbox sets it.
+    pub is_total: bool,
+    /// Whether only timing links it to its root.
+    pub is_link_guessed: bool,
+    /// Whether its incident has paged.
+    pub has_paged: bool,
 }
 
 /// The state of a notice on its way to a receiver.
@@ -73,6 +94,9 @@ pub struct AlertDetail {
     pub was_split: bool,
     /// The receivers that got a message with the urgency `page`.
     pub woken: BTreeSet<Receiver>,
+    /// The causes and the dependent services that its messages have named.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub named: BTreeSet<String>,
     /// The latest rises, oldest first.
     pub rises: Vec<Rise>,
     /// The IDs of the rises that opened a further alert in PagerDuty.

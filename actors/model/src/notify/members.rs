@@ -112,7 +112,7 @@ impl Alert {
 
     /// Returns whether its requests are best answered by its ID. The other hosts of a shared fault
     /// may ask a moment after the first, and send no message of their own.
-    pub fn is_answered_together(&self, requests: usize) -> bool {
+    fn is_answered_together(&self, requests: usize) -> bool {
         let members = self.detail.members.iter();
         let failing = members.filter(|m| m.is_open() && !m.is_dependent);
         requests > 1 || requests == 1 && failing.count() > 1

@@ -202,6 +202,13 @@ impl AlertSymptom {
 }
 
 impl Event {
+    /// Returns whether it is an outside alert whose severity asks for no action.
+    pub fn is_informational(&self) -> bool {
+        self.labels()
+            .into_iter()
+            .any(|(name, value)| name == "severity" && value == "info")
+    }
+
     /// Returns the symptom of an alert, if the table of alerts names one.
     pub fn alert_symptom(&self) -> Option<&'static AlertSymptom> {
         let name = self.fields.get("symptom")?.as_str()?;

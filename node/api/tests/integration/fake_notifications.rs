@@ -58,7 +58,7 @@ fn silence() -> Silence {
 
 #[async_trait]
 impl Notifications for Fake {
-    fn notifiers(&self) -> Vec<NotifierView> {
+    async fn notifiers(&self) -> Vec<NotifierView> {
         vec![NotifierView {
             name: "slack.ops".into(),
             queued: 1,

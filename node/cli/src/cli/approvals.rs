@@ -61,7 +61,7 @@ struct ResponseArgs {
         default_value = ""
     )]
     reason: String,
-    /// Digest of the plan that you reviewed; repeat it for an alert [default: the plans shown]
+    /// Digest of the plan that you reviewed, or from a page; repeat it for an alert [default: the plans shown]
     #[arg(long, value_name = "DIGEST")]
     plan: Vec<Digest>,
 }

@@ -23,7 +23,8 @@ Examples:
   hale why-not db-01 --series system.disk_percent --at 2026-02-12T11:26:00Z
   hale why-not db-01 --at 10m                             10 minutes ago
 
-If an incident was open at that time, explains it like `hale why`. Otherwise shows the most
+If an incident was open at that time, explains it like `hale why`, with the stage that held its
+page: window, dependency, wait, silence, route or group. Otherwise shows the most
 anomalous series and the detection gates (conditions) that the first one failed. Then lists what
 would have to change for Hale to act. --verbose adds the gates that passed.")]
 pub(crate) struct WhyNotArgs {

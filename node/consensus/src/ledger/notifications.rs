@@ -103,7 +103,7 @@ impl Ledger {
         match change {
             OutboxChange::Receivers(receivers) => self.register_receivers(node, receivers)?,
             OutboxChange::Submit(notice) | OutboxChange::SubmitDetailed(notice) => {
-                self.submit_notice(*notice)?;
+                self.submit_notice(node, *notice)?;
             }
             OutboxChange::Adopt(alert) | OutboxChange::AdoptDetailed(alert) => {
                 check_size("the alert", &alert, limits::MAX_ADOPTED_BYTES)?;
@@ -118,8 +118,16 @@ impl Ledger {
         Ok(self.outbox_changed())
     }
 
-    fn submit_notice(&mut self, notice: Notice) -> Result<(), Refusal> {
+    fn submit_notice(&mut self, node: NodeId, mut notice: Notice) -> Result<(), Refusal> {
         check_receivers(notice.receivers.iter())?;
+        // The notice may have been routed just before the rules changed.
+        for own in self.receivers.get(&node).into_iter().flatten() {
+            notice
+                .receivers
+                .iter_mut()
+                .filter(|to| to.0 == own.name())
+                .for_each(|to| to.clone_from(own));
+        }
         check::text("the key", &notice.key, limits::MAX_TEXT_BYTES)?;
         check_size("the notification", &notice, limits::MAX_NOTICE_BYTES)?;
         let silences = self.silences(notice.at);
@@ -130,18 +138,21 @@ impl Ledger {
     fn register_receivers(&mut self, node: NodeId, all: BTreeSet<Receiver>) -> Result<(), Refusal> {
         check_receivers(all.iter())?;
         self.touched.insert(Row::Receivers(node));
-        let new = all.iter().find(|r| r.is_text_webhook()).cloned();
+        let bound = Vec::from_iter(all.iter().filter(|r| r.is_bound()).cloned());
         let before = match all.is_empty() {
             true => self.receivers.remove(&node),
             false => self.receivers.insert(node, all),
         };
-        // A corrected `webhook_url` is another receiver, which takes over from the unused one.
-        let old = before.into_iter().flatten().find(Receiver::is_text_webhook);
-        let old = old.filter(|old| self.senders(old).next().is_none());
-        if let Some((old, new)) = old.zip(new)
-            && self.rules() >= RULES_WITH_URGENCY
-        {
-            self.outbox.redirect(&old, &new);
+        // A corrected destination is another receiver, which takes over from the unused one.
+        for new in bound {
+            let unused = before
+                .iter()
+                .flatten()
+                .find(|old| old.name() == new.name() && self.senders(old).next().is_none());
+            if let Some(old) = unused.filter(|_| self.rules() >= RULES_WITH_URGENCY) {
+                self.outbox.redirect(old, &new);
+            }
+            self.outbox.redirect(&Receiver(new.name().into()), &new);
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ mod dependents;
 mod grouping;
 mod handover;
 mod members;
+mod news;
 mod rises;
 mod sweep;
 #[cfg(test)]

@@ -87,15 +87,20 @@ fn page(v: &Visit, alert: &AlertView, account: &Postmortem) -> Page {
     let mut requests = v.approvals.clone();
     requests.retain(|request| alert.requests().any(|id| *id == request.id));
     let (path, headline) = (alerts::path(alert), &account.briefing.headline);
+    // On a phone, the cause and the buttons must fit the first screen.
+    let mut rest = account.briefing.clone();
+    let cause = std::mem::take(&mut rest.cause);
     let body = html! {
         p.crumb { a href="/ui/alerts" { "Alerts" } " / " (alert.id) }
         h1.long { (headline) }
         (alerts::meta(v, alert))
         div #summary .card {
-            dl { (changes::briefing(&account.briefing, &analysis, v.now)) }
-            (alerts::acknowledge_button(v, alert))
+            @if !cause.is_empty() { dl { dt { "Cause" } dd { @for line in &cause { p { (line) } } } } }
+            (alerts::buttons(v, alert))
+            dl { (changes::briefing(&rest, &analysis, v.now)) }
         }
         div #plans { @if !requests.is_empty() { (approval::of_alert(v, alert, &requests)) } }
+        (view::harm::chart(alert, account, v.now))
         (section("Timeline (UTC)", &timeline(account)))
         (section("Incidents", &html! {
             (alerts::members(v, forms::page_of(&v.params, &alert.members)))

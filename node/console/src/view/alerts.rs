@@ -42,6 +42,44 @@ pub(crate) fn meta(v: &Visit, alert: &AlertView) -> Markup {
     }
 }
 
+/// Shows all that the visitor can do about an open alert.
+pub(crate) fn buttons(v: &Visit, alert: &AlertView) -> Markup {
+    let causes = Vec::from_iter(
+        alert
+            .members
+            .iter()
+            .filter(|m| !m.is_dependent && m.ended_at.is_none()),
+    );
+    let host = causes
+        .first()
+        .map(|first| &first.host)
+        .filter(|host| causes.iter().all(|m| m.host == **host));
+    let scope = match (&alert.service, host) {
+        (Some(service), Some(host)) => Some(format!("{service} on {host}")),
+        (Some(service), None) => Some(format!("{service} everywhere")),
+        (None, host) => host.map(ToString::to_string),
+    };
+    html! {
+        @if alert.resolved_at.is_none() {
+            div.actions.wrap {
+                @if alert.requests().next().is_some() { a.button.primary href="#plans" { "Review the plan" } }
+                (acknowledge_button(v, alert))
+                @if v.may("acknowledge") {
+                    form method="post" action={ (path(alert)) "/resolve" } { (v.form_fields()) button { "Resolve" } }
+                }
+                @if let Some(scope) = scope.filter(|_| v.may("add_silence")) {
+                    form method="post" action={ (path(alert)) "/silence" } {
+                        (v.form_fields())
+                        @if let Some(host) = host { input type="hidden" name="host" value=(host); }
+                        @if let Some(service) = &alert.service { input type="hidden" name="service" value=(service); }
+                        button { "Silence " (scope) " for 1 h" }
+                    }
+                }
+            }
+        }
+    }
+}
+
 pub(crate) fn acknowledge_button(v: &Visit, alert: &AlertView) -> Markup {
     html! {
         @if alert.acknowledged.is_none() && alert.resolved_at.is_none() && v.may("acknowledge") {

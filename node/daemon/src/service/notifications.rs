@@ -10,6 +10,7 @@ use hale_api::{
     IncidentFilter, Notifications, NotifierTest, NotifierView, NotifyTestRequest, Problem, Reply,
     SilenceRequest,
 };
+use hale_cluster::remote::Request;
 use hale_consensus::Ledger;
 use hale_model::access::Caller;
 use hale_model::history::{DailyDigest, HostHistory};
@@ -20,9 +21,15 @@ use hale_support::now;
 use serde_json::json;
 use std::time::Duration;
 
+/// Another node's list.
+#[derive(serde::Deserialize)]
+struct Listed {
+    notifiers: Vec<NotifierView>,
+}
+
 #[async_trait]
 impl Notifications for NodeBackend {
-    fn notifiers(&self) -> Vec<NotifierView> {
+    async fn notifiers(&self) -> Vec<NotifierView> {
         let status = self.node.notifier.status();
         let (receivers, every_anomaly) = (status.receivers.into_iter(), status.every_anomaly);
         let view = |(name, status): (String, hale_notify::ReceiverStatus)| NotifierView {
@@ -33,7 +40,31 @@ impl Notifications for NodeBackend {
             error: status.error,
             every_anomaly,
         };
-        receivers.map(view).collect()
+        let mut all = Vec::from_iter(receivers.map(view));
+        let is_unexplained = |own: &NotifierView| own.queued > 0 && own.error.is_none();
+        if self.check_direct().is_ok() && all.iter().any(is_unexplained) {
+            // Only the node that sends knows why it fails.
+            let (others, _) = self
+                .node
+                .query_hosts_with(
+                    Request::get("/v1/notifiers"),
+                    |_| true,
+                    |_, response| response.read::<Listed>(),
+                )
+                .await;
+            for own in all.iter_mut().filter(|own| is_unexplained(own)) {
+                own.error = others.iter().find_map(|(host, list)| {
+                    let error = list
+                        .notifiers
+                        .iter()
+                        .find(|n| n.name == own.name)?
+                        .error
+                        .as_ref()?;
+                    Some(format!("on {host}: {error}"))
+                });
+            }
+        }
+        all
     }
 
     async fn test_notifiers(&self, request: NotifyTestRequest) -> Reply<Vec<NotifierTest>> {

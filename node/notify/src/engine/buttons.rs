@@ -84,7 +84,7 @@ impl<C: Cluster> Engine<C> {
 
     /// Returns a receiver's settings if it has buttons.
     fn slack(&self, receiver: &Receiver) -> Option<Slack> {
-        match self.settings().notifiers.get(receiver)? {
+        match self.settings().notifier(receiver)? {
             Notifier::Slack(slack) if slack.has_buttons() => Some(slack.clone()),
             _ => None,
         }

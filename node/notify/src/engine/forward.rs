@@ -104,7 +104,7 @@ impl<C: Cluster> Engine<C> {
 
     /// Moves the oldest new notice to the local outbox. Returns false if there was none.
     fn keep_next(&self) -> bool {
-        let (settings, is_shared) = (self.settings(), self.has_shared_outbox());
+        let (own, is_shared) = (self.receivers(), self.has_shared_outbox());
         let local = &mut lock(&self.state).local;
         self.cluster
             .read(|ledger| local.skip_paged(ledger.outbox()));
@@ -114,7 +114,7 @@ impl<C: Cluster> Engine<C> {
         let (silences, mut known) =
             (self.cluster).read(|l| (l.silences(notice.at), l.outbox().excerpt(notice)));
         if let Some(alert) = &mut known {
-            (alert.sent).retain(|sent| settings.notifiers.contains_key(&sent.receiver));
+            (alert.sent).retain(|sent| own.contains(&sent.receiver));
         }
         local.keep_next(&silences, is_shared, known);
         true

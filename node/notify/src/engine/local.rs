@@ -123,9 +123,9 @@ impl Local {
         }
     }
 
-    /// Gives what was meant for an earlier `webhook_url` to the current one.
-    pub(super) fn redirect_text_webhook(&mut self, new: &Receiver) {
-        let is_old = |receiver: &Receiver| receiver.is_text_webhook() && receiver != new;
+    /// Gives what was meant for a notifier's earlier destination to the current one.
+    pub(super) fn redirect(&mut self, new: &Receiver) {
+        let is_old = |receiver: &Receiver| receiver.name() == new.name() && receiver != new;
         let paged = self.outbox.alerts().flat_map(Alert::paged);
         let old: BTreeSet<_> = paged.chain(self.queued().cloned()).filter(is_old).collect();
         for old in &old {

@@ -2,7 +2,6 @@
 
 use super::{Cluster, Engine, Finished, POLL_INTERVAL, State, lock};
 use hale_model::notify::{Delivered, OutboxChange};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,7 +12,7 @@ impl<C: Cluster> Engine<C> {
         let mut maintained: Option<Instant> = None;
         loop {
             self.report_finished().await;
-            let own: BTreeSet<_> = self.settings().notifiers.keys().cloned().collect();
+            let own = self.receivers();
             let known = self.cluster.read(|ledger| ledger.receivers(&me).cloned());
             let is_registered = known.unwrap_or_default() == own;
             // This node's copy can lag behind its proposals, so these are repeated only slowly.

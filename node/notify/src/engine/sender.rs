@@ -40,7 +40,7 @@ impl<C: Cluster> Engine<C> {
         tokio::join!(pages, rest);
     }
 
-    async fn run_lane(&self, receiver: &Receiver, lane: Lane) {
+    async fn run_lane(&self, name: &Receiver, lane: Lane) {
         let (mut changes, mut reloads) = (self.changed.subscribe(), self.settings.subscribe());
         let mut memory = Memory::new(lane, self.cluster.topology().me, self.paged.subscribe());
         loop {
@@ -48,6 +48,9 @@ impl<C: Cluster> Engine<C> {
                 memory.local.retry_now();
                 memory.shared.retry_now();
             }
+            // It changes with the ledger's rules.
+            let receiver = &self.bound(name);
+            lock(&self.state).local.redirect(receiver);
             let Some(due) = self.next_due(receiver, &mut memory).await else {
                 self.wait(&mut changes, self.poll_interval()).await;
                 continue;
@@ -72,7 +75,7 @@ impl<C: Cluster> Engine<C> {
         if self.cluster.intercept(message) {
             return Ok(None);
         }
-        let notifier = settings.notifiers.get(&message.receiver);
+        let notifier = settings.notifier(&message.receiver);
         let notifier = notifier.ok_or(Failure::temporary("the notifier was removed"))?;
         let attempt = Attempt {
             equal_requests: &self.equal_requests(message).unwrap_or_default(),
@@ -169,7 +172,7 @@ impl<C: Cluster> Engine<C> {
     /// Counts an attempt, and logs a failure unless it repeats the previous one.
     fn count(&self, receiver: &Receiver, failure: Option<&Failure>) {
         let mut state = lock(&self.state);
-        let status = state.receivers.entry(receiver.clone()).or_default();
+        let status = state.receivers.entry(receiver.name().into()).or_default();
         let previous = std::mem::replace(&mut status.error, failure.map(|f| f.why.clone()));
         let notifier = receiver.name();
         status.sent += u64::from(failure.is_none());

@@ -82,25 +82,42 @@ impl Due {
     }
 }
 
-/// Adds the dependents and the requests that a message's alert has by now.
+/// Adds the dependents that a message's alert has by now, and a command for all hosts with its plan.
 fn completed(mut message: Message, alert: Option<&Alert>, ledger: &Ledger) -> Message {
     let notice = &mut message.notice;
-    let is_request = matches!(notice.kind, NoticeKind::Approval { .. });
-    if let Some((alert, briefing)) = alert.zip(notice.detail.briefing.as_mut()) {
-        let members = &alert.detail.members;
-        let waiting = ledger
-            .approvals()
-            .filter(|a| members.iter().any(|m| m.awaits(a)));
-        let requests = if is_request || message.is_first_page {
-            waiting.count()
-        } else {
-            0
-        };
-        if alert.is_answered_together(requests) || alert.detail.root.is_some() {
-            *briefing = alert.complete(briefing.clone(), requests);
-            notice.text = briefing.text();
-            notice.next = Vec::from_iter(briefing.next.iter().map(NextStep::quoted)).join("\n");
+    let Some((alert, briefing)) = alert.zip(notice.detail.briefing.as_mut()) else {
+        return message;
+    };
+    let members = &alert.detail.members;
+    let shown = match &notice.kind {
+        NoticeKind::Approval { id, .. } => ledger.approval(id),
+        _ => None,
+    };
+    let shared = shown.filter(|shown| {
+        members
+            .iter()
+            .any(|m| m.is_open() && m.service == notice.service && m.host != shown.host)
+    });
+    if shared.is_some() || alert.detail.root.is_some() {
+        *briefing = alert.complete(briefing.clone(), 0);
+        if let Some(shown) = shared {
+            let (id, plan) = (
+                &alert.id,
+                hale_model::review::Review::of(shown).outline(&shown.playbook),
+            );
+            briefing.next = vec![
+                NextStep::new(
+                    format!("hale approve {id} --plan {plan}"),
+                    "approves this plan on every host that requests it",
+                ),
+                NextStep::new(
+                    format!("hale deny {id}"),
+                    "denies all requests of this alert",
+                ),
+            ];
         }
+        notice.text = briefing.text();
+        notice.next = Vec::from_iter(briefing.next.iter().map(NextStep::quoted)).join("\n");
     }
     message
 }

@@ -14,7 +14,7 @@ const DEFAULT_API_URL: &str = "https://events.pagerduty.com";
 const MAX_SUMMARY_BYTES: usize = 1024;
 
 pub(crate) struct PagerDuty {
-    api_url: String,
+    pub(super) api_url: String,
     pub(super) routing_key: Secret,
 }
 

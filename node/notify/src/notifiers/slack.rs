@@ -36,10 +36,10 @@ const MAX_WORD_BYTES: usize = 64;
 
 #[derive(Clone, PartialEq)]
 pub(crate) struct Slack {
-    api_url: String,
-    bot_token: Secret,
+    pub(super) api_url: String,
+    pub(super) bot_token: Secret,
     app_token: Option<Secret>,
-    channel: String,
+    pub(super) channel: String,
     users: BTreeMap<String, SlackUser>,
 }
 

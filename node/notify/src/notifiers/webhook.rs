@@ -14,7 +14,7 @@ use reqwest::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 
 pub(crate) struct Webhook {
-    url: reqwest::Url,
+    pub(super) url: reqwest::Url,
     key: Vec<u8>,
 }
 
@@ -59,7 +59,10 @@ impl Webhook {
 
 /// Returns an ID that is the same for every attempt, on any node.
 fn id(message: &Message) -> String {
-    let parts = [message.notice.id.as_bytes(), message.receiver.0.as_bytes()];
+    let parts = [
+        message.notice.id.as_bytes(),
+        message.receiver.name().as_bytes(),
+    ];
     let hash = Digest::of_parts(&parts);
     let bytes = hash.as_bytes().iter().take(16);
     bytes.fold("msg_".to_owned(), |id, byte| format!("{id}{byte:02x}"))

@@ -114,6 +114,7 @@ impl Alert {
             detail: Detail {
                 urgency: self.urgency,
                 briefing: Some(briefing),
+                news: Some(Default::default()),
                 ..Detail::default()
             },
         }

@@ -1,6 +1,7 @@
 //! The whole path on a virtual clock: signals, the scheduler, the policy, the outboxes and delivery.
 //! The executor and the engine's choice of outbox are modeled. A failure names its seed.
 
+mod fleet;
 mod hosts;
 mod node;
 

@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 const OUTAGE_DELAY: Duration = Duration::from_secs(15);
 /// The same for a host that has just been admitted. Its node has yet to start.
 const FIRST_START_DELAY: Duration = Duration::from_secs(90);
+/// The same for a host that announced its stop, as before a reboot.
+const RETURN_DELAY: Duration = Duration::from_secs(600);
 /// Time for which any other fault must last. A playbook frees a full disk within it.
 const FAULT_DELAY: Duration = Duration::from_secs(30);
 /// Time for which a recovery must last.
@@ -63,6 +65,8 @@ pub(super) struct Member {
     pub(super) is_voter: bool,
     /// It was stopped on purpose, or a maintenance window covers its host.
     pub(super) is_excused: bool,
+    /// Its only excuse is the stop, so it has [`RETURN_DELAY`] to come back.
+    pub(super) is_away: bool,
     pub(super) is_ephemeral: bool,
 }
 
@@ -119,6 +123,7 @@ pub(super) struct Policy {
     absent_since: BTreeMap<IncidentId, Instant>,
     /// The members, except those that joined under this node's watch and were never seen alive.
     established: BTreeSet<HostName>,
+    away: BTreeSet<HostName>,
 }
 
 impl Policy {
@@ -129,6 +134,7 @@ impl Policy {
             present_since: BTreeMap::new(),
             absent_since: BTreeMap::new(),
             established: BTreeSet::new(),
+            away: BTreeSet::new(),
         }
     }
 
@@ -140,6 +146,17 @@ impl Policy {
             |m: &&Member| is_first || m.is_alive || self.established.contains(&m.host);
         let established = view.members.iter().filter(is_established);
         self.established = established.map(|member| member.host.clone()).collect();
+        let away = view
+            .members
+            .iter()
+            .filter(|m| m.is_away)
+            .map(|m| m.host.clone())
+            .collect();
+        // The ledger may learn of a return before gossip does.
+        for host in std::mem::replace(&mut self.away, away).difference(&self.away) {
+            self.present_since
+                .remove(&FleetFault::HostDown(host.clone()));
+        }
         let findings = findings(view, now - self.started);
         let mut effects = self.advance(now, at, view, &findings);
         effects.extend(self.open(now, at, view, findings));
@@ -203,6 +220,9 @@ impl Policy {
             let signal = (view.undelivered.iter()).find(|s| fault == FleetFault::Undelivered(s.id));
             let is_due = match &fault {
                 FleetFault::Undelivered(_) if signal.is_some_and(|s| !s.is_for_member) => true,
+                FleetFault::HostDown(host) if self.away.contains(host) => {
+                    lasted >= RETURN_DELAY && is_settled
+                }
                 FleetFault::HostDown(host) if !self.established.contains(host) => {
                     lasted >= FIRST_START_DELAY && is_settled
                 }
@@ -297,11 +317,16 @@ fn stall(view: &View, host: &HostName) -> Finding {
 }
 
 fn host_down(member: &Member) -> Finding {
-    if !member.is_expected() {
-        return Finding::Undecided;
-    }
+    let state = match member.is_expected() {
+        true => "The host does not respond and did not announce a stop".to_owned(),
+        false if member.is_away && !member.is_ephemeral => format!(
+            "Its node stopped cleanly and has not returned within {}",
+            hale_model::human::span(RETURN_DELAY)
+        ),
+        false => return Finding::Undecided,
+    };
     Finding::Present(format!(
-        "The host does not respond and did not announce a stop, so nothing on it is monitored or \
+        "{state}, so nothing on it is monitored or \
          remediated. Next: `hale members`; if it is gone for good, `hale remove {}`",
         member.host
     ))
@@ -317,6 +342,14 @@ fn quorum(view: &View) -> Option<Finding> {
         return Some(Finding::Undecided);
     }
     let names: Vec<&str> = missing.iter().map(|voter| voter.host.as_str()).collect();
+    // The voters that did not announce a stop may be working behind a partition.
+    if missing.iter().filter(|voter| !voter.is_away).count() > voters().count() / 2 {
+        return Some(Finding::Present(format!(
+            "{}, or the others are down; these voters do not respond: {}. No playbook can run here. Next: `hale members` on another host",
+            super::wording::CUT_OFF,
+            names.join(", ")
+        )));
+    }
     let cause = match names.is_empty() {
         true => "all voters respond, but none leads".to_owned(),
         false => format!("these voters do not respond: {}", names.join(", ")),

@@ -129,6 +129,7 @@ fn members(
         is_alive: alive.contains(node),
         is_voter: metrics.voters.iter().any(|voter| voter.node == *node),
         is_excused: ledger.is_stopped(node) || windows.iter().any(|w| w.covers(host, None)),
+        is_away: ledger.is_stopped(node) && !windows.iter().any(|w| w.covers(host, None)),
         is_ephemeral: ledger.participation(node).is_ephemeral(),
     });
     members.collect()

@@ -9,6 +9,8 @@ use hale_model::ledger::{FleetFault, FleetIncident};
 const ADVICE: &str = ". Next: ";
 /// Follows the sender's text in the detail of an undelivered report.
 pub(super) const CANNOT_ACT: &str = ". Hale cannot act on ";
+/// Starts the detail of a lost quorum that the other voters may still have.
+pub(super) const CUT_OFF: &str = "This host is cut off";
 /// The number of dead hosts that a page names.
 const MAX_NAMED_HOSTS: usize = 5;
 
@@ -73,6 +75,10 @@ fn next(stored: &FleetIncident) -> Vec<NextStep> {
                 NextStep::new(format!("hale remove {host}"), effect),
             ]
         }
+        FleetFault::QuorumLost if stored.detail.starts_with(CUT_OFF) => vec![NextStep::new(
+            "hale members",
+            "on another host, shows whether the rest of the cluster works",
+        )],
         FleetFault::QuorumLost => {
             let effect = "explains how to go on if the voters are gone for good";
             vec![members, NextStep::new("hale recover --help", effect)]

@@ -67,7 +67,10 @@ pub(in crate::incident) fn of_event(event: &Event, observed: &Observed) -> Sign 
         K::QueryTooLong => of_database("query", Report, Notice),
         K::RequestsFailing => requests(event, observed),
         K::Alert | K::Kubernetes | K::Aws => {
-            let urgency = page_if(event.level >= Level::Critical || is_node_failing(event));
+            let urgency = match page_if(event.level >= Level::Critical || is_node_failing(event)) {
+                Notice if event.is_informational() => hale_model::Urgency::None,
+                urgency => urgency,
+            };
             match field(event, "id").filter(|_| event.source.is_resolved_upstream()) {
                 Some(id) => {
                     let object = format!("{}#{id}", event.template);

@@ -22,6 +22,7 @@ fn failure(n: i64, lasted: u64) -> Failure {
         is_paged: false,
         resources: vec![],
         is_in_cycle: false,
+        is_guess: false,
     }
 }
 
@@ -46,6 +47,7 @@ fn down(kind: RootKind, key: &str, lasted: u64) -> Upstream {
 fn link_of(n: i64, blame: &Blame, link: Option<&Link>, upstreams: &Upstreams) -> Option<Link> {
     let own = failure(n, 5);
     let dependent = Dependent {
+        is_proxy: false,
         id: &own.path[0],
         own: &own,
         blame,
@@ -56,6 +58,7 @@ fn link_of(n: i64, blame: &Blame, link: Option<&Link>, upstreams: &Upstreams) ->
 
 fn find(own: &Failure, blame: &Blame, link: Option<&Link>, other: Failure) -> Option<Link> {
     let dependent = Dependent {
+        is_proxy: false,
         id: &own.path[0],
         own,
         blame,

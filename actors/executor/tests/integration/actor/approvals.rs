@@ -441,6 +441,7 @@ async fn the_end_of_harm_withdraws_its_request_but_not_that_for_an_alert() {
         let world = World::start(vec![dir.playbook("fix", "", DELETE_LOGS)]).await;
         let mut incident = incident(1);
         incident.symptoms.push(Symptom {
+            first_at: None,
             key: "shop".into(),
             kind,
             urgency: Urgency::Page,

@@ -17,7 +17,7 @@ use std::ops::RangeInclusive;
 const SIGABRT: u64 = 6;
 const SIGKILL: u64 = 9;
 /// The statuses with which systemd reports that it could not set up the process (systemd.exec(5)).
-pub(crate) const SETUP_FAILURES: RangeInclusive<u64> = 200..=245;
+const SETUP_FAILURES: RangeInclusive<u64> = 200..=245;
 /// Programs that listen on a port on behalf of a service.
 const PORT_FORWARDERS: [&str; 5] = ["systemd", "docker-proxy", "rootlessport", "conmon", "pasta"];
 

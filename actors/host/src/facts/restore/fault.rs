@@ -160,8 +160,6 @@ pub(super) async fn observe(
         pids: service.pids,
         is_running,
         has_moved,
-        fails_in_setup: unit
-            .is_some_and(|unit| crate::facts::cause::SETUP_FAILURES.contains(&unit.exit_status)),
         left_at,
         manager_unit,
         has_lost_peer: has_lost_peer

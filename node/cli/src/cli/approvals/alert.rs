@@ -26,7 +26,16 @@ pub(super) async fn answer(
     let alert: AlertView = client.get(&path).await?;
     let (mut shown, reviewed) = (waiting(client).await?, response.plan);
     shown.retain(|a| alert.requests().any(|id| *id == a.id));
-    shown.retain(|a| reviewed.is_empty() || reviewed.contains(&a.plan_digest));
+    let digests = |a: &ApprovalView| [a.plan_digest, a.review.outline(&a.playbook)];
+    let is_other = |a: &mut ApprovalView| {
+        !reviewed.is_empty() && !digests(a).iter().any(|plan| reviewed.contains(plan))
+    };
+    for left in shown.extract_if(.., is_other) {
+        out.warn(&format!(
+            "{} requests another plan, which stays pending: `hale why {}`",
+            left.host, left.incident
+        ));
+    }
     // A proposal may have arrived after the message that the operator read.
     if word == "approve" && reviewed.is_empty() {
         for left in shown.extract_if(.., |a| a.review.proposal.is_some()) {
@@ -39,7 +48,7 @@ pub(super) async fn answer(
     shown.sort_by(|a, b| a.host.cmp(&b.host));
     let missing = reviewed
         .iter()
-        .find(|plan| shown.iter().all(|a| a.plan_digest != **plan));
+        .find(|plan| shown.iter().all(|a| !digests(a).contains(plan)));
     if shown.is_empty() || missing.is_some() {
         let which = missing.map_or("in your scope".into(), |plan| {
             format!("with the plan {plan}")

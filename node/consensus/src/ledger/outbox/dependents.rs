@@ -4,7 +4,7 @@
 //! and neither a silence nor a route of the cause hides the dependent.
 
 use super::grouping::{add_host, message, new};
-use super::{Outbox, members, rises};
+use super::{Outbox, members, news, rises};
 use hale_model::notify::{Alert, AlertRoot, Notice, NoticeKind, Receiver};
 use hale_model::{OutcomeStatus, Urgency};
 
@@ -73,12 +73,15 @@ impl Outbox {
         rises::upgrade(&mut alert);
         alert.detail.root.get_or_insert_with(|| root.clone());
         let rise = rises::of(&alert, notice);
+        let is_news = news::name_dependent(&mut alert, notice);
         let about_cause = about_cause(notice, &alert);
         for receiver in notice.receivers.iter().filter(|_| !notice.detail.is_quiet) {
             let is_new = !alert.paged().contains(receiver);
             if is_new || rises::wakes(&alert, notice, rise.as_ref(), receiver) {
                 self.wake(&mut alert, &about_cause, rise.as_ref(), receiver);
-            } else if needs_own_message(&alert, notice, receiver) {
+            } else if is_news && news::goes_to(notice, receiver)
+                || needs_own_message(&alert, notice, receiver)
+            {
                 let mut own = message(&alert, notice, receiver);
                 own.notice.detail.urgency = Urgency::Notice;
                 self.send(&mut alert, own);

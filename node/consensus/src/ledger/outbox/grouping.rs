@@ -2,7 +2,7 @@
 
 use super::{
     GROUP_WINDOW, MAX_ALERT_HOSTS, MAX_NAMED_HOSTS, MAX_SENT, MAX_WITHHELD, Outbox, OutboxRow,
-    dependents, members, rank, rises, withheld_key,
+    dependents, members, news, rank, rises, withheld_key,
 };
 use hale_model::notify::{
     Alert, AlertDetail, AlertHost, Delivery, Detail, HostDetail, Message, Notice, NoticeKind,
@@ -59,7 +59,8 @@ impl Outbox {
     }
 
     /// Adds a notice to the alert of its own fault.
-    fn report(&mut self, notice: Notice) {
+    fn report(&mut self, mut notice: Notice) {
+        self.mark_total(&mut notice);
         let mut alert = self.find(&notice).cloned().unwrap_or_else(|| new(&notice));
         if is_repeated(&alert, &notice) {
             return;
@@ -105,6 +106,7 @@ impl Outbox {
         add_host(&mut alert, &notice);
         rises::record(&mut alert, &notice, rise);
         members::record(&mut alert, &notice);
+        news::record(&mut alert, &notice);
         if notice.detail.is_due {
             self.hasten(&alert.id);
         }
@@ -199,8 +201,8 @@ impl Outbox {
         self.push_message(message);
     }
 
-    /// Adds a host to the undelivered message with the same outcome. If there is none, only a
-    /// receiver with threads is notified.
+    /// Adds a host to the undelivered message with the same outcome. If there is none, a new
+    /// target starts an update, which further ones join. A thread gets every notice.
     fn group(&mut self, alert: &Alert, notice: &Notice, receiver: &Receiver) {
         let same = self.messages.values_mut().rev().find(|m| {
             m.alert == alert.id
@@ -208,6 +210,7 @@ impl Outbox {
                 && m.notice.kind.outcome() == notice.kind.outcome()
                 && m.notice.closes() == notice.closes()
                 && m.notice.detail.root.is_none()
+                && news::covers(&m.notice, notice)
         });
         match same {
             Some(m) if m.notice.host == notice.host || m.other_hosts.contains(&notice.host) => {}
@@ -219,6 +222,11 @@ impl Outbox {
                 self.touched.insert(OutboxRow::Message(m.seq));
             }
             None if receiver.has_threads() => self.push_message(message(alert, notice, receiver)),
+            None if news::is_target(alert, notice) && news::goes_to(notice, receiver) => {
+                let mut update = message(alert, notice, receiver);
+                update.notice.detail.urgency = Urgency::Notice;
+                self.push_message(update);
+            }
             None => {}
         }
     }
@@ -235,6 +243,10 @@ fn verdict_for(
         || receiver.is_pager() && triggers_again(alert, notice)
     {
         return Verdict::Wake;
+    }
+    let is_news = news::cause(alert, notice).is_some() || news::is_offer(alert, notice, receiver);
+    if is_news && news::goes_to(notice, receiver) {
+        return Verdict::Send;
     }
     let is_triggered =
         receiver.is_pager() && notice.kind.opens() && alert.paged().contains(receiver);

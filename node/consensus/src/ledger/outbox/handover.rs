@@ -65,6 +65,9 @@ impl Outbox {
         for (id, alert) in &mut self.alerts {
             for sent in alert.sent.iter_mut().filter(|sent| sent.receiver == *old) {
                 sent.receiver = new.clone();
+                if let Some(thread) = alert.threads.remove(old) {
+                    alert.threads.entry(new.clone()).or_insert(thread);
+                }
                 if alert.detail.woken.remove(old) {
                     alert.detail.woken.insert(new.clone());
                 }

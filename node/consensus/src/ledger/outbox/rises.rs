@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The length of a rise's ID.
-const ID_BYTES: usize = 8;
+pub(super) const ID_BYTES: usize = 8;
 /// A dependent that fails this long after its cause is more harm.
 const LATE_DEPENDENT_DELAY: Duration = Duration::from_secs(300);
 /// The same once the alert is acknowledged.
@@ -63,7 +63,8 @@ fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
         }
         None if is_first || notice.detail.delivery.every_anomaly => None,
         None if !is_recent || alert.acknowledged.is_some() => Some("spread"),
-        _ => None,
+        None => super::news::harm(alert, notice),
+        Some(_) => None,
     }
 }
 
@@ -217,6 +218,7 @@ pub(super) fn merge(alert: &mut Alert, other: &Alert) {
         put(alert, rise.clone());
     }
     extend(&mut alert.detail.woken, &other.detail.woken, MAX_SENT);
+    extend(&mut alert.detail.named, &other.detail.named, MAX_SENT);
     add_pager_keys(alert, &other.detail.pager_keys);
 }
 
@@ -238,7 +240,7 @@ fn put(alert: &mut Alert, rise: Rise) {
     rises.push(rise);
 }
 
-fn extend<'a, T: Ord + Clone + 'a>(
+pub(super) fn extend<'a, T: Ord + Clone + 'a>(
     set: &mut BTreeSet<T>,
     items: impl IntoIterator<Item = &'a T>,
     limit: usize,

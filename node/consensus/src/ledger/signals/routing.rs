@@ -11,8 +11,13 @@ type Rule<'a> = &'a dyn Fn(&NodeId, &str) -> bool;
 impl Ledger {
     /// Returns the member that a claim denotes.
     pub fn member(&self, claim: &Claim<'_>) -> Option<(&NodeId, &HostName)> {
-        let members = self.roster();
-        claim.among(members.map(|(node, host)| ((node, host), host, self.aliases(node))))
+        let members = self
+            .roster()
+            .map(|(node, host)| ((node, host), host, self.aliases(node)));
+        match self.rules() >= crate::ledger::RULES_WITH_NEWS {
+            true => claim.among_rivals(&Vec::from_iter(members)),
+            false => claim.among(members),
+        }
     }
 
     /// Returns the member that the first recognized name denotes.

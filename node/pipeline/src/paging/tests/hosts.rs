@@ -7,7 +7,12 @@ use hale_decision::paging::{Upstream, Upstreams};
 use hale_model::Digest;
 use std::ops::Range;
 
-fn story(service: &'static str, fault: Fault, response: Response, during: Range<u64>) -> Story {
+pub(super) fn story(
+    service: &'static str,
+    fault: Fault,
+    response: Response,
+    during: Range<u64>,
+) -> Story {
     Story {
         service,
         fault,

@@ -24,7 +24,12 @@ const SETTINGS: Settings = Settings {
 
 pub(super) struct Node {
     pub(super) stories: Vec<Story>,
-    host: &'static str,
+    pub(super) host: &'static str,
+    /// What a measurement finds while a service fails.
+    pub(super) finding: Option<(hale_model::cause::Kind, Blame)>,
+    /// The host that is in maintenance.
+    pub(super) window: Option<&'static str>,
+    pub(super) replicas: usize,
     pub(super) has_quorum: bool,
     pub(super) delivered: Vec<(u64, Notice)>,
     origin: Instant,
@@ -45,6 +50,9 @@ impl Node {
         let mut node = Self {
             stories,
             host,
+            finding: None,
+            window: None,
+            replicas: 0,
             has_quorum: true,
             delivered: vec![],
             origin,
@@ -82,9 +90,16 @@ impl Node {
             self.schedule(Event::Timer(id, timer));
         }
         self.pager.set_quorum(self.at(), self.has_quorum);
-        for effect in self.pager.poll(self.at(), &SETTINGS, |_| false) {
+        let window = self.window.and_then(|host| host.parse().ok());
+        let covers = |i: &Incident| {
+            window.as_ref().is_some_and(|host| {
+                i.host == *host || i.root.iter().any(|root| root.host == window)
+            })
+        };
+        for effect in self.pager.poll(self.at(), &SETTINGS, covers) {
             match effect {
-                paging::Effect::Send(message) => {
+                paging::Effect::Send(mut message) => {
+                    message.news.replicas = self.replicas;
                     self.submit(notice(*message, None, self.has_quorum, self.at()))
                 }
                 paging::Effect::Measure(incident) => drop(self.measure(&incident)),
@@ -188,7 +203,7 @@ impl Node {
             }
             _ => (Condition::Failing, None),
         };
-        let found = Box::new(Diagnosis {
+        let mut found = Box::new(Diagnosis {
             condition,
             explanation,
             blame: if story.fault == Fault::Dependent {
@@ -198,6 +213,10 @@ impl Node {
             },
             ..Diagnosis::default()
         });
+        if let Some((kind, blame)) = self.finding.clone().filter(|_| found.is_failing()) {
+            (found.cause, found.kind, found.blame) =
+                (Some(kind.description().into()), Some(kind), blame);
+        }
         let event = paging::Event::Measured(found.clone());
         self.pager.on(self.at(), &incident.id, event);
         Some(found)
@@ -290,7 +309,13 @@ impl Node {
 
     fn deliver(&mut self) {
         for outbox in [&mut self.local, &mut self.ledger] {
-            for message in Vec::from_iter(outbox.messages().cloned()) {
+            for mut message in Vec::from_iter(outbox.messages().cloned()) {
+                if let Some((alert, briefing)) = outbox
+                    .alert(&message.alert)
+                    .zip(message.notice.detail.briefing.clone())
+                {
+                    message.notice.text = alert.complete(briefing, 0).text();
+                }
                 outbox.finish(message.seq, Delivered::Accepted(None));
                 self.delivered.push((self.second, message.notice));
             }

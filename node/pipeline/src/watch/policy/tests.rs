@@ -37,6 +37,7 @@ impl Cluster {
             is_alive: true,
             is_voter: n < 3,
             is_excused: false,
+            is_away: false,
             is_ephemeral: false,
         };
         let members: Vec<Member> = (0..count).map(member).collect();
@@ -216,6 +217,7 @@ fn a_new_host_has_longer_to_start() {
             is_alive: false,
             is_voter: false,
             is_excused: false,
+            is_away: false,
             is_ephemeral: false,
         });
     }
@@ -326,5 +328,40 @@ fn a_stalled_archive_is_not_resolved_by_a_restart() {
     assert_eq!(
         with(&mut cluster, None),
         r#"a resolves BucketStalled("b")@156"#
+    );
+}
+
+#[test]
+fn a_clean_stop_excuses_a_lasting_host_for_ten_minutes() {
+    for (is_ephemeral, expected) in [(false, "a raises down:c@600"), (true, "")] {
+        let mut cluster = Cluster::of(3);
+        let host = &mut cluster.members[2];
+        (
+            host.is_alive,
+            host.is_excused,
+            host.is_away,
+            host.is_ephemeral,
+        ) = (false, true, true, is_ephemeral);
+        assert_eq!(cluster.run(700), expected);
+    }
+}
+
+#[test]
+fn a_host_that_is_cut_off_does_not_suggest_a_recovery() {
+    let mut cluster = Cluster::of(3);
+    (
+        cluster.leader,
+        cluster.members[0].is_alive,
+        cluster.members[1].is_alive,
+    ) = (None, false, false);
+    cluster.run(30);
+    let notice = &cluster.notices[0];
+    assert!(
+        notice.title.contains("cannot reach the others"),
+        "{notice:?}"
+    );
+    assert!(
+        !format!("{notice:?}").contains("hale recover"),
+        "{notice:?}"
     );
 }
