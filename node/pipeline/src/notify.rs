@@ -254,6 +254,7 @@ impl Notifier {
             briefing,
             changes: vec![],
             plan: String::new(),
+            is_counted: false,
         }
     }
 

@@ -13,7 +13,7 @@ use std::time::Instant;
 use tokio::task::JoinSet;
 
 /// A server's schema, why it cannot be read, or `None` for any other service.
-type Response = Option<Result<Schema, String>>;
+type Response = Option<Result<Schema, data::Unreadable>>;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {
@@ -65,7 +65,10 @@ impl Context {
         });
     }
 
-    async fn schema_behind(&self, address: String) -> Option<(String, Result<Schema, String>)> {
+    async fn schema_behind(
+        &self,
+        address: String,
+    ) -> Option<(String, Result<Schema, data::Unreadable>)> {
         if let Target::Service(server) = self.map.resolve(&address).await {
             match self.ask_schema(&server).await {
                 Some(Some(schema)) => return Some((server.to_string(), schema)),

@@ -341,6 +341,21 @@ fn alert(stored: &FleetIncident, incident: &Incident, view: &View) -> Alert {
     if matches!(stored.fault, FleetFault::HostDown(_)) && stored.is_open() {
         let cause = &mut alert.briefing.cause;
         cause.splice(..0, wording::dead_hosts(&view.members));
+        let is_dead = |host| {
+            view.members
+                .iter()
+                .any(|m| m.host == host && m.is_expected())
+        };
+        let mut earlier = view
+            .incidents
+            .iter()
+            .take_while(|other| other.id != stored.id);
+        alert.is_counted = is_dead(stored.host.clone())
+            && earlier.any(|other| {
+                other.is_open()
+                    && matches!(other.fault, FleetFault::HostDown(_))
+                    && other.opened_at == stored.opened_at
+            });
     }
     // An outside signal is grouped by its own name, as on a member.
     if !matches!(stored.fault, FleetFault::Undelivered(_)) {

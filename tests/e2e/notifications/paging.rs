@@ -288,3 +288,66 @@ fn a_quiet_log_does_not_withdraw_a_request_or_count_as_a_recovery() {
     assert_eq!(listed["incidents"][0]["outcome"], "expired", "{listed:#}");
     assert_eq!(webhook.with("Recovered"), [""; 0]);
 }
+
+/// Posts an alert as Alertmanager does.
+fn fire(member: &Member, name: &str, severity: &str, instance: &str) {
+    let labels = json!({"alertname": name, "severity": severity, "instance": instance});
+    member.post(
+        "/v1/alerts/alertmanager",
+        &json!({"alerts": [{"status": "firing", "labels": labels}]}),
+    );
+}
+
+#[test]
+fn every_target_and_destination_is_notified_except_of_information() {
+    let (webhook, named) = (Webhook::start(), Webhook::start());
+    let fleet = cluster(&webhook, |n, member| {
+        member.sections += &format!(
+            "[notify.webhook.team]\nurl = '{}/team-{n}'\nsecret = 'unverified'\n",
+            named.url
+        );
+    });
+    let first = &fleet.members[0];
+    fire(first, "MostlyIdle", "info", &first.host);
+    fire(first, "MostlyIdle", "none", "printer.example");
+    for site in ["blog.example", "checkout.example"] {
+        fire(first, "ProbeFailed", "critical", site);
+        webhook.nth(1, site, PAGE_TIMEOUT);
+    }
+    assert_eq!(webhook.with("Urgency page").len(), 1);
+    for n in [1, 2] {
+        fire(first, "LedgerMismatch", "critical", &fleet.members[n].host);
+        wait_until("its own destination is paged", PAGE_TIMEOUT, || {
+            named
+                .with(&format!("/team-{n}"))
+                .iter()
+                .any(|text| text.contains("LedgerMismatch") && text.contains(r#""urgency":"page""#))
+        });
+    }
+    assert_eq!(webhook.with("MostlyIdle"), [""; 0]);
+    assert!(
+        first
+            .cli(&["notify", "digest"])
+            .stdout
+            .contains("MostlyIdle")
+    );
+}
+
+#[test]
+fn every_node_shows_the_error_of_the_sender() {
+    let webhook = Webhook::start();
+    let fleet = cluster(&webhook, |_, member| {
+        // The server does not speak TLS.
+        let url = webhook.url.replace("http:", "https:");
+        member.sections +=
+            &format!("[notify.webhook.broken]\nurl = '{url}'\nsecret = 'unverified'\n");
+    });
+    fire(&fleet.members[0], "ProbeFailed", "critical", "blog.example");
+    for member in &fleet.members {
+        wait_until("the error is listed", PAGE_TIMEOUT, || {
+            let listed: Value =
+                serde_json::from_str(&member.cli(&["notify", "ls", "--json"]).stdout).unwrap();
+            listed[0]["name"] == "webhook.broken" && listed[0]["error"].is_string()
+        });
+    }
+}

@@ -64,6 +64,8 @@ pub struct Upstreams {
     pub named: Vec<Upstream>,
     /// All others.
     pub others: Vec<Upstream>,
+    /// The dependencies of which some instance works.
+    pub working: Vec<ServiceName>,
 }
 
 impl Upstreams {
@@ -141,12 +143,12 @@ impl Dependent<'_> {
         let named = upstreams
             .named
             .iter()
-            .filter_map(|one| self.link_to(one, true));
+            .filter_map(|one| self.link_to(one, true, &[]));
         let links = named.chain(
             upstreams
                 .others
                 .iter()
-                .filter_map(|one| self.link_to(one, false)),
+                .filter_map(|one| self.link_to(one, false, &upstreams.working)),
         );
         // Of two faults, it stays with the one that it has. The other has an alert of its own.
         links.min_by_key(|link| {
@@ -178,7 +180,12 @@ impl Dependent<'_> {
     }
 
     /// `is_named` says whether it was measured to miss this dependency's address.
-    fn link_to(&self, upstream: &Upstream, is_named: bool) -> Option<Link> {
+    fn link_to(
+        &self,
+        upstream: &Upstream,
+        is_named: bool,
+        working: &[ServiceName],
+    ) -> Option<Link> {
         let mut link = match upstream {
             Upstream::Failing(other)
                 if other.path.first() != Some(self.id)
@@ -206,8 +213,17 @@ impl Dependent<'_> {
         let was_measured = self
             .link
             .is_some_and(|old| !old.is_guess && old.root == link.root);
+        let lost = match upstream {
+            Upstream::Failing(other) if other.is_down => other.service.as_ref(),
+            Upstream::Down(root, _) => root.service.as_ref(),
+            _ => None,
+        };
+        // It has reported a lost dependency ever since every address of this one began to fail.
+        let is_cut_off = *self.blame == Blame::Dependency(None)
+            && lost.is_some_and(|name| !working.contains(name));
         let names_another = matches!(self.blame, Blame::Dependency(Some(_)));
-        link.is_guess |= !is_named && (names_another || !self.is_proxy && !was_measured);
+        link.is_guess |=
+            !is_named && (names_another || !self.is_proxy && !was_measured && !is_cut_off);
         Some(link)
     }
 

@@ -39,7 +39,18 @@ static SQL_SETTING: Pattern = Pattern::new(
 static SQL_LIBRARY: Pattern = Pattern::new(r"/(libpq|libmysqlclient|libmariadb)[.-]");
 
 /// The schemas of a service's databases by their places, or why one cannot be read.
-pub type Schemas = BTreeMap<String, Result<Schema, String>>;
+pub type Schemas = BTreeMap<String, Result<Schema, Unreadable>>;
+
+/// Why a database cannot be read. It can be sent to another node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{0}")]
+pub struct Unreadable(String);
+
+impl<T: Into<String>> From<T> for Unreadable {
+    fn from(why: T) -> Self {
+        Self(why.into())
+    }
+}
 
 /// How the node finds and reads the SQL servers that a service uses.
 pub struct Servers {
@@ -59,13 +70,13 @@ pub struct Schema {
 }
 
 impl Schema {
-    fn has_room(&self) -> Result<(), String> {
+    fn has_room(&self) -> Result<(), Unreadable> {
         (self.tables.len() + self.migrations.len() < MAX_ITEMS)
             .then_some(())
             .ok_or_else(|| "it has more than 10,000 tables and migrations".into())
     }
 
-    fn add_table(&mut self, name: &str, definition: &str) -> Result<(), String> {
+    fn add_table(&mut self, name: &str, definition: &str) -> Result<(), Unreadable> {
         self.tables.insert(
             format!("{name:.150}"),
             Digest::of(definition.as_bytes()).short(),
@@ -73,7 +84,7 @@ impl Schema {
         self.has_room()
     }
 
-    fn add_migration(&mut self, table: &str, row: &[(&str, String)]) -> Result<(), String> {
+    fn add_migration(&mut self, table: &str, row: &[(&str, String)]) -> Result<(), Unreadable> {
         let value = |wanted: &str| {
             row.iter().find(|(column, value)| {
                 column.eq_ignore_ascii_case(wanted) && value.contains(char::is_numeric)
@@ -111,7 +122,7 @@ impl Schema {
 }
 
 /// Returns the schema of a service that is a PostgreSQL or MySQL server.
-pub async fn of_server(facts: &Facts) -> Option<Result<Schema, String>> {
+pub async fn of_server(facts: &Facts) -> Option<Result<Schema, Unreadable>> {
     let read = async {
         if is_server(facts.target(), "postgresql") {
             Some(Box::pin(postgres::read(facts)).await)
@@ -235,7 +246,8 @@ impl Snapshot {
                 "its SQL database".into(),
                 Err(format!(
                     "{sign} suggests one, but Hale has not found it; name it in `depends_on`"
-                )),
+                )
+                .into()),
             );
         }
         let own = std::sync::Arc::clone(self);
@@ -248,7 +260,7 @@ impl Snapshot {
         &self,
         store: &Store,
         now: &Schemas,
-    ) -> Vec<Result<String, String>> {
+    ) -> Vec<Result<String, Unreadable>> {
         let compare = |place: &String| {
             let known = self
                 .databases
@@ -261,13 +273,14 @@ impl Snapshot {
                         .change_since(&old)
                         .map(|change| Ok(format!("{change} in {place}")));
                 }
-                (_, Some(Err(why))) => why,
+                (_, Some(Err(why))) => why.0.as_str(),
                 (None, _) => "the snapshot lacks its schema",
                 (_, None) => "Hale no longer finds it",
             };
             Some(Err(format!(
                 "Hale cannot read whether a migration has run in {place}: {why}"
-            )))
+            )
+            .into()))
         };
         BTreeSet::from_iter(now.keys().chain(self.databases.schemas.keys()))
             .into_iter()

@@ -38,6 +38,8 @@ pub(crate) struct Alert {
     pub changes: Vec<Change>,
     /// The plan of an approval request, which follows the diffs.
     pub plan: String,
+    /// Whether another host's message has counted this one, so that it is no news.
+    pub(crate) is_counted: bool,
 }
 
 impl Alert {
@@ -58,6 +60,7 @@ impl Alert {
             briefing: Briefing::of(incident, activity),
             changes: Analysis::of(incident, None).changes,
             plan: String::new(),
+            is_counted: false,
         }
     }
 
@@ -114,7 +117,7 @@ impl Alert {
             detail: Detail {
                 urgency: self.urgency,
                 briefing: Some(briefing),
-                news: Some(Default::default()),
+                news: (!self.is_counted).then(Default::default),
                 ..Detail::default()
             },
         }

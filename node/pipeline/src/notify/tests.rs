@@ -29,6 +29,7 @@ fn alert(text: &str) -> Alert {
         },
         changes: vec![],
         plan: String::new(),
+        is_counted: false,
     }
 }
 
@@ -100,4 +101,21 @@ fn a_long_analysis_displaces_neither_the_outcome_nor_the_plan() {
         assert!(notice.text.contains(part), "{part}: {}", notice.text);
     }
     assert!(notice.details.ends_with(&plan) && notice.details.contains("shortened"));
+}
+
+#[test]
+fn a_page_binds_the_steps_and_warnings_but_not_the_time_of_a_snapshot() {
+    let outline = |file: &str, second: u8, warning: &str| {
+        let does = format!("restore {file} as of 2026-03-01T10:00:{second}.986Z");
+        let mut review: hale_model::review::Review = serde_json::from_value(
+            serde_json::json!({"steps": [{"name": "restore", "does": does}]}),
+        )
+        .unwrap();
+        review.reasons.clauses.push(warning.into());
+        review.outline(&"config_restore".parse().unwrap())
+    };
+    let shown = outline("/etc/pool1.conf", 10, "");
+    assert_eq!(shown, outline("/etc/pool1.conf", 42, ""));
+    assert_ne!(shown, outline("/etc/pool2.conf", 10, ""));
+    assert_ne!(shown, outline("/etc/pool1.conf", 10, "a migration has run"));
 }

@@ -187,10 +187,25 @@ impl Context {
         }
         let examine = |(address, target)| Arc::clone(&self).examine(address, target);
         let named_task = JoinSet::from_iter(named_edge.map(examine));
-        let other_tasks = JoinSet::from_iter(edges.into_iter().map(examine));
+        let other_tasks = JoinSet::from_iter(edges.into_iter().map(|edge| {
+            let service = match &edge.1 {
+                Target::Service(at) => Some(at.service.clone()),
+                _ => None,
+            };
+            let faults = examine(edge);
+            async { (service, faults.await) }
+        }));
         named.extend(named_task.join_all().await.concat());
-        let others = other_tasks.join_all().await.concat();
-        let upstreams = Upstreams { named, others };
+        let mut upstreams = Upstreams {
+            named,
+            ..Upstreams::default()
+        };
+        for (service, faults) in other_tasks.join_all().await {
+            upstreams
+                .working
+                .extend(service.filter(|_| faults.is_empty()));
+            upstreams.others.extend(faults);
+        }
         lock(&self.paging.pager).link(now(), &inquiry.incident, &upstreams);
         // A root that is further away must learn of the deadline too.
         let root = inquiry

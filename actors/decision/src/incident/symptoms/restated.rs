@@ -80,6 +80,22 @@ mod tests {
     }
 
     #[test]
+    fn an_outage_keeps_its_start_and_title_through_a_pause_and_its_repair() {
+        let mut correlator = Correlator::new(Settings::default());
+        for second in (0..=150).step_by(5) {
+            let observed = match second {
+                60 | 150 => passing(second, &[]),
+                ..110 => cycle(second, &[], &[failing().with("status", 500)]),
+                _ => cycle(second, &[], &[failing()]),
+            };
+            correlator.on(observed.at, &observed);
+        }
+        let incident = correlator.open().next().unwrap();
+        assert!(incident.title.contains("HTTP 500"), "{}", incident.title);
+        assert_eq!(incident.began_at(), cycle(0, &[], &[]).at);
+    }
+
+    #[test]
     fn an_alert_is_urgent_unless_hale_measures_the_same_harm() {
         let down = alert(Some("shop"), "service_down");
         for (second, alert, expected) in [

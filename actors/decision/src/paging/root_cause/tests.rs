@@ -28,6 +28,7 @@ fn failure(n: i64, lasted: u64) -> Failure {
 
 fn unnamed(others: impl IntoIterator<Item = Upstream>) -> Upstreams {
     Upstreams {
+        working: vec![],
         named: vec![],
         others: others.into_iter().collect(),
     }
@@ -132,12 +133,14 @@ fn a_cycle_settles_on_its_oldest_incident() {
 }
 
 #[test]
-fn a_dependency_that_the_service_has_worked_without_explains_only_errors_about_it() {
+fn a_dependency_that_the_service_has_worked_without_does_not_explain_its_failure() {
     for (lasted, blame, expected) in [
-        (60, Blame::Unknown, true),
+        (15, Blame::Unknown, true),
+        (60, Blame::Unknown, false),
         (200, Blame::Unknown, false),
         (200, Blame::Dependency(Some("pay:443".into())), false),
-        (7200, Blame::Dependency(None), true),
+        (60, Blame::Dependency(None), true),
+        (200, Blame::Dependency(None), false),
     ] {
         let failing = Upstream::Failing(failure(1, lasted));
         for upstream in [failing, down(RootKind::HostDown, "host", lasted)] {
@@ -156,6 +159,7 @@ fn the_address_that_was_measured_outranks_a_dependency_that_still_serves() {
     });
     let key_for = |named: Upstream| {
         let upstreams = Upstreams {
+            working: vec![],
             named: vec![named],
             others: vec![near_limit.clone()],
         };
@@ -194,4 +198,17 @@ fn a_cycle_gives_way_to_a_failure_behind_it() {
         states[n] = (link, upstreams.lead_back_to(&failure(n as i64, 5).path[0]));
     }
     assert_eq!(states.map(|(link, _)| link.unwrap().root.key), ["2", "2"]);
+}
+
+#[test]
+fn an_error_without_an_address_is_a_guess_while_a_replica_works() {
+    let lost = failure(1, 15);
+    for working in [vec![], Vec::from_iter(lost.service.clone())] {
+        let upstreams = Upstreams {
+            working,
+            ..unnamed([Upstream::Failing(lost.clone())])
+        };
+        let link = link_of(0, &Blame::Dependency(None), None, &upstreams).unwrap();
+        assert_eq!(link.is_guess, !upstreams.working.is_empty());
+    }
 }

@@ -116,7 +116,7 @@ impl Planner<'_> {
         {
             match found {
                 Ok(change) => safety.objects(Question::Data, Some(change)),
-                Err(why) => safety.unknown(Question::Data, &why),
+                Err(why) => safety.unknown(Question::Data, &why.to_string()),
             }
         }
         let deploys = self.deploys(chosen, &mut safety);

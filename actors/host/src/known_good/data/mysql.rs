@@ -14,7 +14,7 @@ fn text(value: &Value) -> String {
         .map_or_else(|| value.to_string(), str::to_owned)
 }
 
-pub(super) async fn read(facts: &Facts) -> Result<Schema, String> {
+pub(super) async fn read(facts: &Facts) -> Result<Schema, super::Unreadable> {
     let server = facts
         .clients
         .mysql(facts.target())

@@ -14,7 +14,7 @@ const SETTINGS: &str = "SET default_transaction_read_only = on; SET lock_timeout
 const DATABASES: &str = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate";
 const TABLES: &str = include_str!("tables.sql");
 
-pub(super) async fn read(facts: &Facts) -> Result<Schema, String> {
+pub(super) async fn read(facts: &Facts) -> Result<Schema, super::Unreadable> {
     let (main, _) = role::processes(facts, &["postgres", "postmaster"])
         .await
         .map_err(|_| "it has no server process")?;
@@ -23,7 +23,7 @@ pub(super) async fn read(facts: &Facts) -> Result<Schema, String> {
         Box::pin(of_process(main.pid)),
     )
     .await
-    .map_err(|error| error.to_string())
+    .map_err(|error| error.to_string().into())
 }
 
 async fn of_process(pid: i32) -> Result<Schema, Error> {
@@ -48,7 +48,9 @@ async fn of_process(pid: i32) -> Result<Schema, Error> {
                 "{database}.{}",
                 quoted.trim_start_matches("public.").replace('"', "")
             );
-            schema.add_table(&name, definition).map_err(Error::Failed)?;
+            schema
+                .add_table(&name, definition)
+                .map_err(|why| Error::Failed(why.0))?;
             if kind == "r" && MIGRATION_TABLE.matches(&name) {
                 // Unlike a query, this evaluates no view, cast or index expression of the table's owner.
                 let copy = client
@@ -60,7 +62,9 @@ async fn of_process(pid: i32) -> Result<Schema, Error> {
                     let row = Vec::from_iter(
                         columns.split('\t').zip(line.split('\t').map(str::to_owned)),
                     );
-                    schema.add_migration(&name, &row).map_err(Error::Failed)?;
+                    schema
+                        .add_migration(&name, &row)
+                        .map_err(|why| Error::Failed(why.0))?;
                 }
             }
         }

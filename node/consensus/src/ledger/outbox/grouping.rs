@@ -107,7 +107,12 @@ impl Outbox {
         rises::record(&mut alert, &notice, rise);
         members::record(&mut alert, &notice);
         news::record(&mut alert, &notice);
-        if notice.detail.is_due {
+        // An update must wait for the other hosts, whose deadlines are near too.
+        let has_page = || {
+            self.messages()
+                .any(|m| m.alert == alert.id && m.notice.is_page())
+        };
+        if notice.detail.is_due && (notice.detail.news.is_none() || has_page()) {
             self.hasten(&alert.id);
         }
         self.put_alert(alert);
@@ -224,7 +229,8 @@ impl Outbox {
             None if receiver.has_threads() => self.push_message(message(alert, notice, receiver)),
             None if news::is_target(alert, notice) && news::goes_to(notice, receiver) => {
                 let mut update = message(alert, notice, receiver);
-                update.notice.detail.urgency = Urgency::Notice;
+                let detail = &mut update.notice.detail;
+                (detail.urgency, detail.is_due) = (Urgency::Notice, false);
                 self.push_message(update);
             }
             None => {}

@@ -52,7 +52,21 @@ impl Ledger {
                 let first = members.next()?;
                 Some(members.next().is_none().then_some(first))
             });
-            found.flatten()
+            // The proposing node has resolved every alias that no other member contests.
+            let is_contested = |(node, host): &(&NodeId, &HostName)| {
+                self.rules() >= crate::ledger::RULES_WITH_NEWS
+                    && !is_it(host.as_str())
+                    && self.roster().any(|(other, name_of_other)| {
+                        other != *node
+                            && (is_short_form(name, name_of_other.as_str())
+                                || is_short_form(name_of_other.as_str(), name)
+                                || self
+                                    .aliases(other)
+                                    .iter()
+                                    .any(|alias| is_it(alias.trim_start_matches('~'))))
+                    })
+            };
+            found.flatten().filter(|member| !is_contested(member))
         })
     }
 }

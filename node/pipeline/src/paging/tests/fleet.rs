@@ -75,8 +75,15 @@ fn run(nodes: &mut [Node]) {
                     .iter()
                     .cloned()
                     .partition(|_| inquiry.peer.is_some());
-                node.pager
-                    .link(at, &inquiry.incident, &Upstreams { named, others });
+                node.pager.link(
+                    at,
+                    &inquiry.incident,
+                    &Upstreams {
+                        working: vec![],
+                        named,
+                        others,
+                    },
+                );
             }
         }
     }

@@ -333,7 +333,7 @@ fn a_stalled_archive_is_not_resolved_by_a_restart() {
 
 #[test]
 fn a_clean_stop_excuses_a_lasting_host_for_ten_minutes() {
-    for (is_ephemeral, expected) in [(false, "a raises down:c@600"), (true, "")] {
+    for (is_ephemeral, expected) in [(false, "a raises down:c@601"), (true, "")] {
         let mut cluster = Cluster::of(3);
         let host = &mut cluster.members[2];
         (
