@@ -163,8 +163,10 @@ class Lab(contextlib.ExitStack):
         wait_for(f"{names} ask", lambda: names <= {r["host"] for r in desk.hale("approve")})
         hooks = self.receivers.hooks
         page = wait_for("a page", lambda: [h for h in hooks() if h.body["urgency"] == "page"])[0]
-        offers = [h.body["next"].split("`")[1] for h in hooks() if "--plan" in h.body["next"]]
-        command = offers[-1] if offers else f"hale approve {page.body['alert']}"
+        command = f"hale approve {page.body['alert']}"
+        if len(hosts) > 1:
+            offers = wait_for("a plan", lambda: [h for h in hooks() if "--plan" in h.body["next"]])
+            command = offers[-1].body["next"].split("`")[1]
         self.step(command)
         say(desk.name, desk.run(command))
 

@@ -332,7 +332,8 @@ impl Found {
     fn add_program(&mut self, program: &Path, by: &Control) {
         self.sources.add(program, Role::Program, by);
         let directory = program.parent().unwrap_or(program);
-        if !is_in("bin sbin", layout::name(directory)) {
+        let is_hale = std::env::current_exe().is_ok_and(|own| own == program);
+        if !is_hale && !is_in("bin sbin", layout::name(directory)) {
             self.sources.add(directory, Role::CodeDirectory, by);
         }
     }

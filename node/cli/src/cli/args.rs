@@ -22,7 +22,7 @@ Exit codes:
   4  the node refused the request
 
 Getting started:
-  hale demo                 watch Hale fix real faults on this machine, in under a minute
+  hale demo                 watch Hale fix real faults on this machine, in about a minute
   hale doctor               check this host
   hale node                 run a node on this host
   hale init --admin NAME    create a cluster and its first admin

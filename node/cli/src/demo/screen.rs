@@ -114,7 +114,7 @@ impl Screen {
         let nodes = hale_model::human::many(nodes as u64, "node", "nodes");
         let title = format!("Hale demo: real faults, remediated by {nodes} on this machine");
         self.message("", BOLD, &title);
-        self.note("Takes under a minute and leaves nothing behind");
+        self.note("Takes about a minute and leaves nothing behind");
     }
 
     pub(super) fn note(&mut self, text: &str) {

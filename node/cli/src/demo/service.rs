@@ -68,6 +68,7 @@ pub(super) fn deploy(dir: &Path, port: u16) -> Result<(), DemoError> {
 
 /// Serves `200 ok` on loopback, and deadlocks on SIGUSR1. Implements `hale demo-service run`.
 pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
+    write(&pid_file(dir), &std::process::id().to_string())?;
     let timeout = read_config(&config_file(dir))?;
     let loaded = std::process::Command::new("/bin/sh")
         .arg(script(dir))
@@ -82,7 +83,6 @@ pub(crate) async fn run(dir: &Path, port: u16) -> Result<(), DemoError> {
         .await
         .map_err(cannot(&format!("listen on 127.0.0.1:{port}")))?;
     let mut hang = signal(SignalKind::user_defined1()).map_err(cannot("handle SIGUSR1"))?;
-    write(&pid_file(dir), &std::process::id().to_string())?;
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
