@@ -301,6 +301,7 @@ fn locked_out(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
 /// The service runs, but its clients have failed ever since it loaded the change.
 fn fails_clients(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
     (fault.has_failing_client
+        && fault.cause != Cause::DependencyDown
         && fault.is_running
         && !fault.is_isolated
         && !fault.has_lost_peer
