@@ -530,10 +530,7 @@ fn the_demo_repairs_every_fault_survives_a_leader_kill_and_cleans_up() {
     assert_eq!(report["chain"]["valid"], true, "{report:#}");
     let faults = report["faults"].as_array().unwrap();
     assert!(faults.len() >= 3, "{report:#}");
-    assert_eq!(
-        faults[0]["changes"][0]["part"], "configuration",
-        "{report:#}"
-    );
+    assert_eq!(faults[0]["changes"][0]["part"], "release", "{report:#}");
     for fault in faults {
         assert_eq!(fault["healed"], true, "{fault:#}");
         let stages: Vec<&str> = fault["story"]
