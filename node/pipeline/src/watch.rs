@@ -341,27 +341,31 @@ fn alert(stored: &FleetIncident, incident: &Incident, view: &View) -> Alert {
     if matches!(stored.fault, FleetFault::HostDown(_)) && stored.is_open() {
         let cause = &mut alert.briefing.cause;
         cause.splice(..0, wording::dead_hosts(&view.members));
-        let is_dead = |host| {
-            view.members
-                .iter()
-                .any(|m| m.host == host && m.is_expected())
-        };
-        let mut earlier = view
-            .incidents
-            .iter()
-            .take_while(|other| other.id != stored.id);
-        alert.is_counted = is_dead(stored.host.clone())
-            && earlier.any(|other| {
-                other.is_open()
-                    && matches!(other.fault, FleetFault::HostDown(_))
-                    && other.opened_at == stored.opened_at
-            });
+        alert.is_counted = is_counted(stored, view);
     }
     // An outside signal is grouped by its own name, as on a member.
     if !matches!(stored.fault, FleetFault::Undelivered(_)) {
         alert.key = key(&stored.fault).to_owned();
     }
     alert
+}
+
+/// Returns whether a dead host was already missing when the message about another one was written.
+fn is_counted(stored: &FleetIncident, view: &View) -> bool {
+    let is_dead = |incident: &&FleetIncident| {
+        incident.is_open()
+            && matches!(incident.fault, FleetFault::HostDown(_))
+            && view
+                .members
+                .iter()
+                .any(|m| m.host == incident.host && m.is_expected())
+    };
+    let mut dead = Vec::from_iter(view.incidents.iter().filter(is_dead));
+    dead.sort_by_key(|incident| incident.opened_at);
+    dead.dedup_by(|later, announced| {
+        later.opened_at.since(announced.opened_at) < policy::OUTAGE_DELAY
+    });
+    is_dead(&stored) && dead.iter().all(|announced| announced.id != stored.id)
 }
 
 /// Returns the notification key, which joins the same fault on several hosts into one page.

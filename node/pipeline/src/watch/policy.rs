@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Time for which a host or the quorum must be missing. A crashed node restarts within it.
-const OUTAGE_DELAY: Duration = Duration::from_secs(15);
+pub(super) const OUTAGE_DELAY: Duration = Duration::from_secs(15);
 /// The same for a host that has just been admitted. Its node has yet to start.
 const FIRST_START_DELAY: Duration = Duration::from_secs(90);
 /// The same for a host that announced its stop, as before a reboot.
