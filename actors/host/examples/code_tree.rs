@@ -44,14 +44,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
         Facts::new(target.clone(), Arc::clone(&clients))
     });
     let cpu = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
+    let started_ms = std::time::UNIX_EPOCH.elapsed()?.as_millis() as i64;
     // A new time of recovery causes a reading.
-    let mut step = async |recovered| {
+    let mut step = async |recovered: i64| {
         let (before, passed_at) = (cpu(), Some(Timestamp::from_secs(1 << 33)));
         recorder
             .step(Verdict {
                 is_failing: false,
                 passed_at,
-                recovered_at: Some(Timestamp::from_secs(recovered)),
+                recovered_at: Some(Timestamp::from_millis(started_ms + recovered)),
             })
             .await;
         cpu().saturating_sub(before).as_secs_f64() * 1000.0

@@ -281,7 +281,7 @@ fn eliminated(suspect: &Suspect, all: &[Suspect], fault: &Fault) -> Option<Tie> 
     )
 }
 
-/// The failing service has lost access to a place that it uses, and has logged nothing about that.
+/// The running service has lost access to a place that it uses, and has logged nothing about that.
 fn locked_out(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
     let is_unexplained = matches!(
         fault.cause,
@@ -292,10 +292,12 @@ fn locked_out(suspect: &Suspect, _: &[Suspect], fault: &Fault) -> Option<Tie> {
             | Cause::Crashed
     );
     let is_own = fault.is_failing && is_unexplained && !fault.is_isolated && !fault.has_lost_peer;
-    (is_own && suspect.locks_out && suspect.change.state != State::Good).then(|| {
-        Tie::new("the service's account has lost access to it")
-            .doubted_if(true, "no error names the path")
-    })
+    (is_own && fault.is_running && suspect.locks_out && suspect.change.state != State::Good).then(
+        || {
+            Tie::new("the service's account has lost access to it")
+                .doubted_if(true, "no error names the path")
+        },
+    )
 }
 
 /// The service runs, but its clients have failed ever since it loaded the change.
