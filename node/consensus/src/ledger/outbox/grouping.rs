@@ -110,7 +110,7 @@ impl Outbox {
         // An update must wait for the other hosts, whose deadlines are near too.
         let has_page = || {
             self.messages()
-                .any(|m| m.alert == alert.id && m.notice.is_page())
+                .any(|m| m.alert == alert.id && m.notice.is_page() && !m.notice.detail.is_due)
         };
         if notice.detail.is_due && (notice.detail.news.is_none() || has_page()) {
             self.hasten(&alert.id);
@@ -216,6 +216,8 @@ impl Outbox {
                 && m.notice.closes() == notice.closes()
                 && m.notice.detail.root.is_none()
                 && news::covers(&m.notice, notice)
+                // A page that is due may be on its way already.
+                && !(m.notice.is_page() && m.notice.detail.is_due && news::is_target(alert, notice) && news::goes_to(notice, receiver))
         });
         match same {
             Some(m) if m.notice.host == notice.host || m.other_hosts.contains(&notice.host) => {}
