@@ -30,6 +30,7 @@ hale_config:
     directories: [{path: /srv}, {path: /opt}]
   node:
     log_level: "{{ log_level }}"
+    log_format: "{{ log_format }}"
     listen: "{{ listen }}"
     tags:
       template: !unsafe "{{ not a template }}"
@@ -81,6 +82,7 @@ def check_mode_changes_no_blank_host(fleet: Fleet) -> None:
         "hale_package": "{{ build }}/hale.deb",
         "hale_users": USERS,
         "log_level": "info",
+        "log_format": "text",
         "listen": "127.0.0.1:7117",
     }
     (fleet.directory / "group_vars/hale.yml").write_text(
@@ -160,8 +162,18 @@ def a_failed_restart_stops_the_rollout(fleet: Fleet) -> None:
     require_one_cluster(fleet)
 
 
-def a_new_configuration_restarts_one_host_at_a_time(fleet: Fleet) -> None:
+def a_setting_that_a_reload_applies_restarts_no_host(fleet: Fleet) -> None:
+    before = fleet.invocations()
     fleet.variables["log_level"] = "warn"
+    fleet.apply()
+    require(fleet.invocations() == before, "a node was restarted")
+    for host in fleet.hosts.values():
+        host.sh("(hale status --json || true) | jq --exit-status '.config.reloads == 1'")
+    require(not fleet.apply().changed, "a second run changed a host")
+
+
+def a_new_configuration_restarts_one_host_at_a_time(fleet: Fleet) -> None:
+    fleet.variables["log_format"] = "json"
     fleet.apply_in_turn()
     require_one_cluster(fleet)
 
@@ -263,6 +275,7 @@ STEPS = [
     bad_input_is_explained,
     an_invalid_configuration_is_not_installed,
     a_failed_restart_stops_the_rollout,
+    a_setting_that_a_reload_applies_restarts_no_host,
     a_new_configuration_restarts_one_host_at_a_time,
     a_new_build_restarts_one_host_at_a_time,
     a_node_with_other_data_is_refused,
