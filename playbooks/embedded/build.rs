@@ -54,6 +54,8 @@ fn main() -> io::Result<()> {
         let root = var("CARGO_MANIFEST_DIR")?.with_file_name(directory);
         collect(table, &root, &root, &mut files)?;
     }
+    let root = var("CARGO_MANIFEST_DIR")?.with_file_name("");
+    collect("LIBRARY", &root, &root.join("legacy"), &mut files)?;
     // Files that others refer to come first, so that reading one unpacks only a short prefix.
     let bases = files.iter().filter_map(|file| file.metadata("alias_of"));
     let bases: Vec<String> = bases.map(str::to_owned).collect();
@@ -64,16 +66,42 @@ fn main() -> io::Result<()> {
             f.path.clone(),
         )
     });
-    let bundle = pack(files.leak())?;
+    let bundle = Bundle {
+        proven: proven(&root)?.leak(),
+        ..pack(files.leak())?
+    };
     TEXTS.get_or_init(|| bundle);
     let out = var("OUT_DIR")?;
     fs::write(out.join("playbooks.rs"), format!("{:?}", bundle.playbooks))?;
     fs::write(out.join("shared.rs"), format!("{:?}", bundle.shared))?;
     fs::write(out.join("remedies.rs"), format!("{:?}", bundle.remedies))?;
+    fs::write(out.join("proven.rs"), format!("{:?}", bundle.proven))?;
     fs::write(out.join("library.deflate"), bundle.stream)?;
     fs::write(out.join("headers.deflate"), headers()?)?;
     println!("cargo::rerun-if-changed=build.rs");
     Ok(())
+}
+
+/// Returns the playbooks that fixed a case in the committed results, and those that no container can test.
+fn proven(root: &Path) -> io::Result<Vec<&'static str>> {
+    let lines = |path| {
+        println!("cargo::rerun-if-changed={}", root.join(path).display());
+        fs::read_to_string(root.join(path)).map(|text| text.leak().lines())
+    };
+    let rows = lines("../tests/gallery/result.tsv")?.chain(lines("../tests/core/result.tsv")?);
+    let fixed = rows.filter_map(|row| match Vec::from_iter(row.split('\t'))[..] {
+        [
+            _,
+            _,
+            _,
+            "resolved",
+            "passed" | "passed when repeated",
+            playbook,
+        ] => Some(playbook),
+        _ => None,
+    });
+    let others = lines("tests/other-suites.txt")?.filter(|line| !line.starts_with('#'));
+    Ok(fixed.chain(others).collect())
 }
 
 fn pack(files: &'static [File]) -> io::Result<Bundle> {

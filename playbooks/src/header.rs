@@ -42,6 +42,8 @@ pub struct Header {
     pub proof: Proof,
     /// See [`Playbook::is_experimental`].
     pub is_experimental: bool,
+    /// See [`Playbook::group`].
+    pub group: crate::Group,
     /// Whether it is a general restart with the checks of certain products.
     pub is_product_restart: bool,
     /// See [`Playbook::service_keys`].
@@ -67,6 +69,11 @@ pub struct Header {
 }
 
 impl Header {
+    /// Returns whether a node ranks it without a setting.
+    pub fn is_ranked_by_default(&self) -> bool {
+        self.is_ranked && !self.is_experimental && self.group.replacement().is_none()
+    }
+
     /// Compresses headers. The format is private to one build.
     ///
     /// # Errors
@@ -109,6 +116,7 @@ impl From<&Playbook> for Header {
             max_route: p.max_route,
             proof: p.proof,
             is_experimental: p.is_experimental,
+            group: p.group.clone(),
             is_product_restart: !p.services.is_empty() && base_remedy == Some("generic_restart"),
             service_keys: p.service_keys(),
             impact: p.effective_impact(),

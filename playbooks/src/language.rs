@@ -50,6 +50,9 @@ pub struct Playbook {
     /// Whether it is a built-in playbook that acts and that no test has run. Not part of the digest.
     #[serde(skip)]
     pub is_experimental: bool,
+    /// Its group in the built-in library. Not part of the digest.
+    #[serde(skip)]
+    pub group: crate::Group,
     /// How much its steps can change. Like `reverses` and `measures`, this decides who may start a
     /// run and not what the run does, so it is not part of the digest.
     #[serde(skip)]

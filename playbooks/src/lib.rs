@@ -17,6 +17,7 @@ mod finding;
 pub mod flow;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod group;
 mod header;
 pub mod language;
 mod lazy;
@@ -42,6 +43,7 @@ pub use events::EventPattern;
 pub use expr::{Env, EvalError, Expr, Prepared, Template};
 pub use facts::target_settings;
 pub use finding::{Finding, FindingSeverity, Place, nearest};
+pub use group::Group;
 pub use header::Header;
 pub use language::{
     Action, FailAction, Impact, Parameter, ParameterType, Playbook, Probe, Proof, Remedy,

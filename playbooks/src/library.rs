@@ -1,6 +1,6 @@
 //! Reads the built-in playbooks and shared steps, which the crate `hale-library` links into a program.
 
-use crate::{Header, Playbook, Proof, parse_linted};
+use crate::{Group, Header, Playbook, Proof, parse_linted};
 use flate2::bufread::DeflateDecoder;
 use hale_model::sync::lock;
 use std::io::Read;
@@ -13,12 +13,14 @@ pub type Packed = (&'static str, Range<usize>);
 /// The built-in library as a binary stores it.
 #[derive(Clone, Copy, Default)]
 pub struct Bundle {
-    /// The files of `library/`.
+    /// The files of `library/` and `legacy/`.
     pub playbooks: &'static [Packed],
     /// The files of `shared/`.
     pub shared: &'static [Packed],
     /// The name and `remedy` of each playbook that has one.
     pub remedies: &'static [(&'static str, &'static str)],
+    /// The playbooks that a recorded test run saw fix their fault.
+    pub proven: &'static [&'static str],
     /// The text of all files, compressed as one stream.
     pub stream: &'static [u8],
     /// The result of [`Header::pack`].
@@ -38,6 +40,7 @@ inventory::submit!(Provider(|| Bundle {
     playbooks: hale_library::BUNDLE.playbooks,
     shared: hale_library::BUNDLE.shared,
     remedies: hale_library::BUNDLE.remedies,
+    proven: hale_library::BUNDLE.proven,
     stream: hale_library::BUNDLE.stream,
     ..Bundle::default()
 }));
@@ -67,7 +70,8 @@ pub(crate) fn remedy_of(name: &str) -> Option<&'static str> {
     found.map(|(_, remedy)| *remedy)
 }
 
-/// Returns the path below `library/` and the text of every built-in playbook, sorted by path.
+/// Returns the path below `library/` and the text of every built-in playbook, sorted by path. A
+/// retired playbook's path starts with `legacy/`.
 pub fn library() -> Vec<(String, String)> {
     unpack(bundle().playbooks)
 }
@@ -128,6 +132,15 @@ pub fn built_in_playbooks() -> impl Iterator<Item = Playbook> {
 pub(crate) fn parse_built_in(text: &str) -> Option<Playbook> {
     let mut playbook = parse_linted(text)?;
     playbook.is_experimental = playbook.proof == Proof::Linted && !playbook.steps.is_empty();
+    let name = playbook.name.as_str();
+    let file = bundle().playbooks.iter().find(|f| name_of(f.0) == name)?;
+    playbook.group = Group::of(file.0);
+    // The declaration stays in the file, because it is part of the digest. A retired playbook no longer
+    // changes, and keeps the proof that it had.
+    let has_proof = bundle().proven.contains(&name) || playbook.group.replacement().is_some();
+    if playbook.proof == Proof::Proven && !has_proof {
+        playbook.proof = Proof::Tested;
+    }
     Some(playbook)
 }
 

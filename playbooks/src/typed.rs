@@ -72,6 +72,7 @@ pub(crate) fn playbook(root: &Node) -> Result<Playbook, String> {
         max_duration: meta.duration("max_duration").unwrap_or(DEFAULT_RUN),
         proof: meta.field("proof").unwrap_or_default(),
         is_experimental: false,
+        group: Default::default(),
         impact: impact(meta).unwrap_or_default(),
         remedy: remedy(meta),
         treats: meta

@@ -4,7 +4,8 @@
     tests/bench/ranking_labels.py < labelled.jsonl > incidents.jsonl
 
 The ranker's training texts have both kinds of names. A class stands for the playbook of its own
-name, and for each playbook that every training text of that class accepts too.
+name, and for each playbook that every training text of that class accepts too. The replacement
+of a retired playbook counts as well.
 """
 
 import json
@@ -16,13 +17,15 @@ ROOT = Path(__file__).resolve().parents[2]
 
 def equivalents() -> dict[str, set[str]]:
     built_in = {path.stem for path in ROOT.glob("playbooks/library/*/*.yaml")}
+    replaced = {path.stem: path.parent.name for path in ROOT.glob("playbooks/legacy/*/*.yaml")}
+    built_in |= replaced.keys()
     found: dict[str, set[str]] = {}
     with (ROOT / "actors/decision/model/incidents.jsonl").open() as lines:
         for line in lines:
             accepted = set(json.loads(line)["accept"])
             for name in accepted:
                 found[name] = found.get(name, built_in) & accepted
-    return found
+    return {name: own | {replaced.get(p, p) for p in own} for name, own in found.items()}
 
 
 def main() -> None:

@@ -39,6 +39,18 @@ def an_edit_is_shown_as_inert_text_without_its_secret(s):
     s.look("changes", s.admin)
 
 
+def a_file_that_is_gone_is_a_risk_within_the_scope(s):
+    aside = s.world.config.rename(s.world.config.with_suffix(".bak"))
+    s.admin.open("/ui/risks")
+    s.admin.sees("#results", f"{CONFIG_NAME} is gone")
+    require(not s.admin.page.query_selector("main img, main script"), "a path became markup")
+    s.look("risks", s.admin)
+    bill = s.visitor().log_in("bill")
+    bill.open("/ui/risks")
+    expect(bill.page.locator("main")).not_to_contain_text("shop")
+    aside.rename(s.world.config)
+
+
 def filters_and_scopes_apply(s):
     for query, text in {
         "service=shop&since=1h": "shop.conf",

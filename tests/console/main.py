@@ -28,6 +28,7 @@ TESTS = [
     journey.a_quiet_cluster_is_healthy,
     changes.the_empty_page_lists_snapshots_and_skipped_files,
     changes.an_edit_is_shown_as_inert_text_without_its_secret,
+    changes.a_file_that_is_gone_is_a_risk_within_the_scope,
     changes.filters_and_scopes_apply,
     journey.another_hosts_incident_arrives_without_a_reload,
     journey.a_notification_leads_through_the_login_to_the_alert,

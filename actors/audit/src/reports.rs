@@ -7,6 +7,7 @@ mod evidence;
 mod gaps;
 mod html;
 mod oscal;
+pub mod outages;
 mod summary;
 
 pub use controls::Framework;

@@ -1,15 +1,16 @@
 //! Computes statistics from records, approval entries and the hosts' histories.
 
 mod history;
+mod outages;
 
 use hale_model::chain::Entry;
 use hale_model::ledger::EntryKind;
 use hale_model::record::Record;
-use hale_model::stats::{Distribution, Figures, Period, Stats};
+use hale_model::stats::{Distribution, Figures, Outages, Period, Stats, Suggestion};
 use hale_model::{IncidentId, OutcomeStatus, Timestamp};
 use jiff::ToSpan as _;
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The kinds of entries that [`Collector::add`] uses.
 pub const KINDS: [EntryKind; 2] = [EntryKind::Record, EntryKind::Approval];
@@ -70,6 +71,12 @@ pub struct Collector {
     requests: HashMap<String, Groups>,
     /// The host-weeks in each period.
     observed: BTreeMap<String, f64>,
+    /// For each incident in `observe` mode, whether a run would have started unattended.
+    rehearsed: HashMap<IncidentId, bool>,
+    /// The playbook and service of each denied request and failed run.
+    doubted: BTreeSet<(String, String)>,
+    outages: Outages,
+    suggestions: Vec<Suggestion>,
     total: Tally,
     /// The tallies by period, by service and by playbook.
     groups: [BTreeMap<String, Tally>; 3],
@@ -125,6 +132,15 @@ impl Collector {
             tally.figures.failures += u64::from(has_lease && has_failed);
             tally.figures.rollbacks += u64::from(outcome.rollback_triggered);
         });
+        if has_failed || outcome.status == S::Denied {
+            self.doubted
+                .insert((groups.playbook.clone(), groups.service.clone()));
+        } else if outcome.status == S::WouldHaveRun {
+            *self
+                .rehearsed
+                .entry(record.incident_id.clone())
+                .or_default() |= outcome.reason.ends_with("` unattended");
+        }
         if !is_incident(record) {
             return;
         }
@@ -180,11 +196,14 @@ impl Collector {
         });
     }
 
-    fn count(&mut self, groups: &Groups, add: impl Fn(&mut Tally)) {
+    fn selects(&self, groups: &Groups) -> bool {
         let (service, playbook) = &self.only;
-        if service.as_ref().is_some_and(|s| *s != groups.service)
-            || playbook.as_ref().is_some_and(|p| *p != groups.playbook)
-        {
+        service.as_ref().is_none_or(|s| *s == groups.service)
+            && playbook.as_ref().is_none_or(|p| *p == groups.playbook)
+    }
+
+    fn count(&mut self, groups: &Groups, add: impl Fn(&mut Tally)) {
+        if !self.selects(groups) {
             return;
         }
         add(&mut self.total);
@@ -231,6 +250,8 @@ impl Collector {
             by_service,
             by_playbook,
             silent: vec![],
+            outages: Some(self.outages),
+            suggestions: self.suggestions,
         }
     }
 }

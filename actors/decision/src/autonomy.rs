@@ -115,6 +115,24 @@ pub fn ruled(rules: &[Rule], place: &Place<'_>) -> Rule {
     merged
 }
 
+/// Returns the settings that apply to a retired playbook, and not already to its replacement.
+pub fn inherited(rules: &[Rule], retired: &str, replacement: &Place<'_>) -> Rule {
+    let place = Place {
+        playbook: retired,
+        ..*replacement
+    };
+    let last = |has: fn(&Rule) -> bool| {
+        let rule = rules.iter().rfind(|rule| has(rule) && rule.fits(&place));
+        rule.filter(|rule| !rule.fits(replacement))
+    };
+    Rule {
+        level: last(|r| r.level.is_some()).and_then(|r| r.level),
+        execute_at: last(|r| r.execute_at.is_some()).and_then(|r| r.execute_at),
+        ask_at: last(|r| r.ask_at.is_some()).and_then(|r| r.ask_at),
+        ..Rule::default()
+    }
+}
+
 /// Returns the level that a history earns, and the reason.
 pub fn level(autonomy: &Autonomy, origin: Origin, history: History) -> (Level, String) {
     let earned = by_evidence(autonomy, origin, history);

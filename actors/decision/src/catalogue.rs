@@ -3,9 +3,10 @@
 
 pub mod log_pattern;
 
+use crate::text::products::{self, Products};
 use hale_model::change::Part;
 use hale_model::{Direction, PlaybookName, Route};
-use hale_playbooks::{EventPattern, Header, Playbook, Remedy, SeriesPattern};
+use hale_playbooks::{EventPattern, Group, Header, Playbook, Remedy, SeriesPattern};
 use log_pattern::LogPattern;
 use serde::Deserialize;
 
@@ -24,6 +25,8 @@ pub struct Entry {
     pub services: Vec<String>,
     /// Other products that it matches, but only with approval.
     pub aliases: Vec<String>,
+    /// The products of which one must be present. It is empty if the playbook applies on every host.
+    pub needs: Products,
     /// Phrases of similar faults that it must not treat.
     pub not_when: Vec<String>,
     /// The series of its signature.
@@ -89,6 +92,7 @@ impl From<Header> for Entry {
     fn from(header: Header) -> Self {
         let logs = header.signature.logs.iter();
         Self {
+            needs: needed_products(&header),
             logs: logs.map(|text| LogPattern::new(text)).collect(),
             series: header.signature.series,
             events: header.signature.events,
@@ -118,7 +122,35 @@ impl From<Header> for Entry {
     }
 }
 
+fn needed_products(header: &Header) -> Products {
+    let of = |names: &[String]| {
+        Products::from_iter(names.iter().filter_map(|name| products::of_service(name)))
+    };
+    let own = match &header.group {
+        Group::Custom | Group::Core => Products::default(),
+        Group::Product(name) if header.services.is_empty() => of(std::slice::from_ref(name)),
+        _ => of(&header.services),
+    };
+    let aliases = of(&header.aliases).iter().filter(|_| !own.is_empty());
+    own.iter().chain(aliases).collect()
+}
+
 impl Entry {
+    /// Returns whether it was written for this software, or for any.
+    pub fn is_for(&self, software: &str) -> bool {
+        let product = products::of_service(software);
+        let is_same = |s: &String| {
+            s.eq_ignore_ascii_case(software)
+                || product.is_some() && products::of_service(s) == product
+        };
+        self.services.is_empty() || self.services.iter().any(is_same)
+    }
+
+    /// Returns whether it applies on a host with these products.
+    pub fn applies_among(&self, found: Products) -> bool {
+        self.needs.is_empty() || self.needs.shares(found)
+    }
+
     /// Converts a line of a catalogue file. Returns `None` if the playbook name is invalid.
     pub fn of_line(line: CatalogueLine) -> Option<Self> {
         let series = line.metrics.into_iter();
@@ -147,6 +179,7 @@ impl Entry {
             tags: vec![],
             services: vec![],
             aliases: vec![],
+            needs: Products::default(),
             not_when: vec![],
             series: vec![],
             events: vec![],

@@ -19,7 +19,7 @@ use decide::{Choice, Situation, Tier, decide};
 use hale_model::decision::{Grounds, ORDER};
 use hale_model::diagnosis::{Diagnosis, Prospect};
 use hale_model::ledger::History;
-use hale_model::{Decision, EarlyStop, Incident, PlaybookName, Route, ServiceName, products};
+use hale_model::{Decision, EarlyStop, Incident, PlaybookName, Route, ServiceName};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -60,26 +60,6 @@ pub(crate) trait Observer {
     ) -> Result<(Ranking, Option<String>), Self::Error>;
 }
 
-/// Returns whether an application's incident matches a playbook for a kind of server that the host
-/// does not have. An alert may be about a server that Hale does not watch.
-fn lacks_server(entry: &Entry, query: &Query, software: &BTreeMap<ServiceName, String>) -> bool {
-    let is_absent = |name: &String| {
-        products::of_service(name).is_some_and(|wanted| {
-            wanted.is_backend()
-                && software
-                    .values()
-                    .all(|own| products::of_service(own) != Some(wanted))
-        })
-    };
-    let is_application = query.is_own_service
-        && query
-            .service
-            .as_deref()
-            .and_then(products::of_service)
-            .is_none();
-    is_application && !query.is_alerted && entry.services.iter().all(is_absent)
-}
-
 /// The state of one evaluation.
 pub(crate) struct Chooser<'a, O> {
     pub(crate) incident: Incident,
@@ -96,15 +76,6 @@ impl<'a, O: Observer> Chooser<'a, O> {
     ) -> Result<(Decided, RecheckState), O::Error> {
         let query = focus::query(&self.incident, software, self.ranker.entries());
         let (mut measurement, mut choice) = Box::pin(self.choose(&query)).await?;
-        if choice.decision.route == Route::Ask
-            && choice.is_foreign(&query)
-            && choice
-                .entry
-                .is_some_and(|entry| lacks_server(entry, &query, software))
-        {
-            confidence::withhold(&mut choice.decision, "this host does not run its product");
-            choice.entry = None;
-        }
         let mut offer = Box::pin(self.last_resort(&query, &measurement, &choice)).await;
         if offer.is_some()
             && let Some(found) = Box::pin(self.late_restore(&query)).await

@@ -195,6 +195,10 @@ impl<'a> Guards<'a> {
         for (effect, subject) in &affected {
             Box::pin(self.disruption(effect, subject, is_first)).await?;
         }
+        // An earlier step may repair what blocks the start, so only the step that is due counts.
+        if let Point::FirstChange(at) | Point::Step(Phase::Steps, at) = guard.point {
+            Box::pin(self.require_possible_start(at, &affected)).await?;
+        }
         for subject in &interrupted {
             self.await_listener(subject).await?;
         }

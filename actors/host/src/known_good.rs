@@ -17,6 +17,7 @@ mod recorder;
 mod relocation;
 mod reopening;
 mod revert;
+pub mod risks;
 pub mod role;
 mod running;
 mod scan;

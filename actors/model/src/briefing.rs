@@ -2,6 +2,7 @@
 //! what to do. Notifications, the command line and the console all render a [`Briefing`].
 
 mod activity;
+pub mod advice;
 mod fault;
 pub mod reasons;
 #[cfg(test)]
@@ -133,6 +134,11 @@ impl Briefing {
             ];
         }
         if briefing.next.is_empty() {
+            if is_current && matches!(activity, Activity::Declined(_) | Activity::Ended(_)) {
+                briefing
+                    .next
+                    .extend(advice::next(&briefing.action, incident.cause_kind));
+            }
             briefing.next.push(NextStep::why(&incident.id));
             briefing
                 .next

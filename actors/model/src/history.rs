@@ -1,9 +1,13 @@
 //! A node's compact history of incidents and of how they were announced. Unlike the audit log, it
 //! also has the incidents about which nothing was decided.
 
+mod approved;
 mod digest;
+mod harm;
 
+pub use approved::{Approved, FORCED_REVERT};
 pub use digest::{DailyDigest, DigestGroup};
+pub use harm::{Downtime, Harm, MIN_OUTAGE};
 
 use crate::{HostName, IncidentId, ServiceName, Timestamp, Urgency};
 use schemars::JsonSchema;
@@ -22,6 +26,9 @@ pub struct HostHistory {
     pub incidents: Vec<IncidentSummary>,
     /// The end of the period of the last digest that this node compiled.
     pub digest_until: Option<Timestamp>,
+    /// The risks that it has now.
+    #[serde(default)]
+    pub risks: Vec<crate::risk::WatchedRisk>,
 }
 
 /// A period in which a node observed its host.
@@ -61,6 +68,12 @@ pub struct IncidentSummary {
     pub is_fixed: bool,
     /// The pages among those notifications.
     pub pages: Vec<AnnouncedPage>,
+    /// When its clients were not served, and why. Nodes up to 0.11.0 did not record this.
+    #[serde(default)]
+    pub harm: Harm,
+    /// The approved run that fixed it.
+    #[serde(default)]
+    pub approved: Option<Approved>,
 }
 
 /// A page that was queued for a receiver.
@@ -83,7 +96,9 @@ pub fn incidents(histories: &[HostHistory]) -> Vec<IncidentSummary> {
             }
             Entry::Occupied(entry) => {
                 let known = entry.into_mut();
-                known.ended_at = known.ended_at.max(incident.ended_at);
+                if incident.ended_at > known.ended_at {
+                    (known.ended_at, known.harm) = (incident.ended_at, incident.harm.clone());
+                }
                 known.is_announced |= incident.is_announced;
                 if known.pages.is_empty() {
                     known.pages.clone_from(&incident.pages);

@@ -46,6 +46,7 @@ pub mod reading;
 pub mod record;
 pub mod redact;
 pub mod review;
+pub mod risk;
 pub mod schema;
 pub mod sender;
 pub mod series;

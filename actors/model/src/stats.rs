@@ -40,6 +40,62 @@ pub struct Stats {
     /// The hosts that did not respond. Only their incidents with an audit record are counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<HostName>,
+    /// The outages. Nodes up to 0.11.0 omit them.
+    #[serde(default)]
+    pub outages: Option<Outages>,
+    /// The requests that were always approved, the most frequent first.
+    #[serde(default)]
+    pub suggestions: Vec<Suggestion>,
+}
+
+/// The times at which clients were not served. Incidents with one cause are one outage.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Outages {
+    /// All outages. The next 5 fields add up to this.
+    pub total: OutageCount,
+    /// Those that Hale fixed alone.
+    pub fixed_alone: OutageCount,
+    /// Those that a run fixed which a person approved or started.
+    pub fixed_with_approval: OutageCount,
+    /// Those that ended after an edit or a restart that Hale did not make.
+    pub fixed_by_a_person: OutageCount,
+    /// Those that ended without a fix that Hale saw.
+    pub ended_otherwise: OutageCount,
+    /// Those that still last.
+    pub ongoing: OutageCount,
+    /// In `observe` mode, those for which a run would have started unattended.
+    pub would_run_unattended: OutageCount,
+    /// In `observe` mode, those for which Hale would only have requested approval.
+    pub would_ask: OutageCount,
+    /// The outages by their cause.
+    pub by_cause: BTreeMap<String, OutageCount>,
+    /// The outages by the service in which they began.
+    pub by_service: BTreeMap<String, OutageCount>,
+}
+
+/// A number of outages, and their duration.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct OutageCount {
+    /// The number.
+    pub count: u64,
+    /// The sum of their durations.
+    pub minutes: f64,
+}
+
+/// A request that was never denied, and whose runs never failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AutonomySuggestion")]
+pub struct Suggestion {
+    /// The playbook.
+    pub playbook: String,
+    /// The service, or `(host)`.
+    pub service: String,
+    /// How often it was approved and fixed the incident.
+    pub approved: u64,
+    /// How many of those requests the setting would have spared.
+    pub spared: u64,
+    /// The TOML to add. It is empty if only guards asked that have no setting.
+    pub setting: String,
 }
 
 /// Counts and durations of one group.

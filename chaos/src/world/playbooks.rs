@@ -64,6 +64,7 @@ pub(super) fn playbook(idempotent: bool) -> Playbook {
         remedy: hale_playbooks::Remedy::default(),
         is_ranked: true,
         is_experimental: false,
+        group: Default::default(),
         idempotent,
         services: vec![],
         aliases: vec![],

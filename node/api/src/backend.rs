@@ -84,6 +84,16 @@ pub trait HostBackend {
     /// Reads the facts about a service of a host, or about the host alone.
     async fn facts(&self, host: HostName, service: Option<ServiceName>) -> Reply<crate::FactsView>;
 
+    /// Reads a service's recent log.
+    async fn service_log(&self, host: HostName, service: ServiceName) -> Reply<crate::ServiceLog>;
+
+    /// Looks for the risks in the caller's scope.
+    async fn risks(
+        &self,
+        host: Option<HostName>,
+        service: Option<ServiceName>,
+    ) -> Reply<crate::RiskList>;
+
     /// Lists the changes of the services in the caller's scope.
     async fn changes(&self, query: crate::ChangeQuery) -> Reply<crate::ChangeList>;
 

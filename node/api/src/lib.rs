@@ -61,7 +61,10 @@ pub use response::{
     ServiceLevel, SharedLeaseView, StartedWindow, StateView, States, Status, TokenState, TokenView,
     TrustView, Verification, VoterView, VotersView, WaitView, Why,
 };
-pub use response::{ChangeList, HostChange, SnapshotView};
+pub use response::{
+    ChangeList, HostChange, HostRisk, RiskList, ServiceLog, ServiceLogLine, SnapshotView,
+    UnattendedUse, Unexamined,
+};
 pub use response::{ClusterSummary, ConfigStatus, Incidents, RecordedDetails, UnhealthyHost};
 pub use response::{Dropped, Fleet, FleetHost, HostHealth, IncidentMatches, LoginLink};
 pub use response::{PlaybookVersions, Progress, Published, PublishedStatus, RequirementView};

@@ -13,6 +13,7 @@ mod fleet;
 mod notifications;
 mod progress;
 mod publish;
+mod risks;
 mod series;
 pub(crate) mod untyped;
 
@@ -27,6 +28,7 @@ pub use fleet::*;
 pub use notifications::*;
 pub use progress::*;
 pub use publish::*;
+pub use risks::*;
 pub use series::*;
 
 use hale_model::chain::Entry;
@@ -404,6 +406,15 @@ pub struct PlaybookRow {
     /// The steps that need approval even in an unattended run.
     #[serde(default)]
     pub steps_needing_approval: Vec<String>,
+    /// Where this node may choose and run it by itself. Nodes up to 0.11.0 omit it.
+    #[serde(default)]
+    pub unattended_for: Option<Vec<UnattendedUse>>,
+    /// `core`, `product`, `legacy` or `custom`. Nodes up to 0.11.0 omit it.
+    #[serde(default)]
+    pub group: Option<String>,
+    /// The core playbook that replaces it, if it is retired.
+    #[serde(default)]
+    pub replaced_by: Option<String>,
     /// `proven` if a test saw it resolve the real fault, otherwise `linted`.
     #[schemars(extend("enum" = ["linted", "proven"]))]
     pub proof: String,
@@ -428,6 +439,15 @@ pub struct PlaybookRow {
     /// The level for each service on which the playbook has a track record.
     #[serde(default)]
     pub levels: Vec<ServiceLevel>,
+}
+
+/// A service on which a playbook may run without approval.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UnattendedUse {
+    /// The service. Null means the host itself, or a service that is not watched yet.
+    pub service: Option<ServiceName>,
+    /// The steps that need approval even so.
+    pub steps_needing_approval: Vec<String>,
 }
 
 /// A playbook's autonomy level for one service in this node's environment.

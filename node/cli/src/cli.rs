@@ -41,6 +41,7 @@ mod policy;
 mod publish;
 mod recover;
 mod restore;
+mod risks;
 mod saved_login;
 mod scope;
 mod silence;
@@ -96,6 +97,7 @@ async fn dispatch(command: ClientCommand, globals: &Globals, out: &Out) -> Exit 
         ClientCommand::WhyNot(args) => why_not::run(args, &client()?, out).await,
         ClientCommand::Changes(args) => changes::run(args, &client()?, out).await,
         ClientCommand::Map(args) => map::run(args, &client()?, out).await,
+        ClientCommand::Risks(args) => risks::run(args, &client()?, out).await,
         ClientCommand::Facts(args) => facts::run(args, &client()?, out).await,
         ClientCommand::Approve(args) => approvals::approve(args, &client()?, out).await,
         ClientCommand::Deny(args) => approvals::deny(args, &client()?, out).await,

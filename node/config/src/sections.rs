@@ -217,9 +217,19 @@ impl PlaybooksConfig {
     /// Returns whether an experimental playbook is ranked. A rule or a parameter for exactly this
     /// playbook shows that the operator relies on it.
     pub fn opts_in(&self, playbook: &str) -> bool {
+        matches!(self.experimental, Some(Experimental::All(true))) || self.names(playbook)
+    }
+
+    /// Returns whether a rule's pattern covers a retired playbook, but not its replacement.
+    pub fn distinguishes(&self, retired: &str, replacement: &str) -> bool {
+        let mut patterns = self.ruled.iter();
+        patterns.any(|pattern| is_match(pattern, retired) && !is_match(pattern, replacement))
+    }
+
+    /// Returns whether a setting names a playbook.
+    pub fn names(&self, playbook: &str) -> bool {
         let mut patterns = self.experimental_patterns().iter();
-        matches!(self.experimental, Some(Experimental::All(true)))
-            || patterns.any(|pattern| is_match(pattern, playbook))
+        patterns.any(|pattern| is_match(pattern, playbook))
             || self.ruled.iter().any(|name| name == playbook)
             || self.params.contains_key(playbook)
     }

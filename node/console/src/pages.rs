@@ -15,6 +15,7 @@ pub(crate) mod map;
 pub(crate) mod overview;
 pub(crate) mod playbook;
 pub(crate) mod playbooks;
+pub(crate) mod risks;
 
 use crate::client::Client;
 use crate::params::Params;

@@ -48,7 +48,7 @@ macro_rules! action {
     };
 }
 
-const PAGES: [(&str, Handler); 21] = [
+const PAGES: [(&str, Handler); 22] = [
     ("/ui/", page!(pages::overview::page)),
     ("/ui/alerts", page!(pages::alerts::all)),
     ("/ui/alerts/{id}", action!(pages::alerts::one)),
@@ -56,6 +56,7 @@ const PAGES: [(&str, Handler); 21] = [
     ("/ui/incidents/{id}", page!(pages::incident::page)),
     ("/ui/incidents/{id}/proof", action!(actions::proof)),
     ("/ui/approvals", page!(pages::approvals::page)),
+    ("/ui/risks", page!(pages::risks::page)),
     ("/ui/changes", page!(pages::changes::page)),
     ("/ui/map", page!(pages::map::page)),
     ("/ui/hosts", page!(pages::hosts::page)),

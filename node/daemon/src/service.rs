@@ -31,6 +31,7 @@ mod operator_metrics;
 pub(crate) mod peer_baselines;
 mod playbooks;
 mod publish;
+mod risks;
 mod run_permission;
 mod sources;
 mod status;

@@ -26,6 +26,8 @@ pub struct NotifyConfig {
     pub deadline: ConfigDuration,
     /// Whether every anomaly is sent, to PagerDuty too. If unset, the data directory decides.
     pub every_anomaly: Option<bool>,
+    /// The risks that are accepted, each as `SERVICE:KIND:SUBJECT` or the first parts of that.
+    pub silence_risks: Vec<String>,
     /// When the daily digest is sent.
     pub digest: DigestTime,
     /// A Slack-compatible webhook.
@@ -73,6 +75,7 @@ impl Default for NotifyConfig {
         Self {
             deadline: ConfigDuration::secs(60),
             every_anomaly: None,
+            silence_risks: vec![],
             digest: DigestTime::default(),
             webhook_url: None,
             webhook_url_env: None,

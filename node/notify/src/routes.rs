@@ -62,6 +62,7 @@ pub(crate) fn route<'a>(
 ) -> Vec<Receiver> {
     let selected = receivers.into_iter().filter(|receiver| {
         let is_wanted = match notice.kind.opens() {
+            _ if notice.key.starts_with(hale_model::risk::KEY_PREFIX) => !receiver.is_pager(),
             _ if !receiver.is_pager() || notice.detail.delivery.every_anomaly => true,
             true => notice.is_page(),
             false => names_outcome(routes, receiver, notice),

@@ -32,6 +32,7 @@ impl Context {
     }
 
     pub(super) async fn on_changing(self: Arc<Self>, id: IncidentId) {
+        self.deps.history.acting(&id);
         self.schedule(Scheduled::Changes(id, Changes::Pending));
     }
 
@@ -100,6 +101,7 @@ impl Context {
 
     /// Reports an outcome before it is recorded, which needs a quorum.
     pub(super) async fn page_outcome(&self, report: &ExecutionReport) {
+        self.deps.history.ended(report);
         let (status, content) = (report.outcome.status, Activity::of_report(report));
         let (incident, has_acted) = (&report.incident, !report.execution_log.is_empty());
         let kind = match status {

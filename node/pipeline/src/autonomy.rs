@@ -3,3 +3,4 @@
 pub mod levels;
 pub(super) mod promotion;
 pub(super) mod shadow;
+pub mod unattended;

@@ -191,6 +191,23 @@ impl Cache {
         all
     }
 
+    /// Returns the mount points whose space or inodes were last used to at least this percentage.
+    pub(crate) fn mounts(&self, min_percent: f64) -> std::collections::BTreeSet<String> {
+        let latest = lock(&self.latest);
+        let full = latest
+            .samples
+            .values()
+            .map(|known| &known.sample)
+            .filter(|sample| {
+                matches!(
+                    sample.series.metric.as_str(),
+                    "system.disk_usage_percent" | "system.disk_inodes_percent"
+                ) && sample.value >= min_percent
+            });
+        full.filter_map(|sample| sample.series.labels.get("mount").map(ToString::to_string))
+            .collect()
+    }
+
     /// Returns the totals of the collection cycles.
     pub fn collection(&self) -> Collection {
         lock(&self.latest).collection

@@ -1,9 +1,15 @@
 //! Keeps this node's history of incidents and announcements in the local store.
 
-use hale_model::history::{AnnouncedPage, HostHistory, IncidentSummary, ObservedPeriod};
+use hale_model::execution::Mode;
+use hale_model::history::{
+    AnnouncedPage, Approved, HostHistory, IncidentSummary, MIN_OUTAGE, ObservedPeriod,
+};
 use hale_model::notify::Notice;
+use hale_model::risk::WatchedRisk;
 use hale_model::sync::lock;
-use hale_model::{HostName, Incident, IncidentId, Timestamp, human, redact};
+use hale_model::{
+    ExecutionReport, HostName, Incident, IncidentId, OutcomeStatus, Timestamp, human, redact,
+};
 use hale_storage::store::{Change, HostStore, Part};
 use hale_support::{next_tick, now};
 use serde::{Deserialize, Serialize};
@@ -39,6 +45,10 @@ struct State {
     header: Header,
     incidents: BTreeMap<IncidentId, IncidentSummary>,
     unsaved: BTreeSet<IncidentId>,
+    /// The incidents with a run that has begun to change the host, and has not failed.
+    acting: BTreeSet<IncidentId>,
+    /// When a run last began to do so.
+    acted_at: Timestamp,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -48,6 +58,8 @@ struct Header {
     /// Earlier incidents were removed, so earlier time does not count either.
     complete_since: Timestamp,
     digest_until: Option<Timestamp>,
+    /// The risks of each service that has been examined. Those of the host are under an empty name.
+    risks: BTreeMap<String, Vec<WatchedRisk>>,
 }
 
 impl History {
@@ -74,8 +86,8 @@ impl History {
         })
     }
 
-    /// Notes an incident's current state.
-    pub(super) fn observe(&self, incident: &Incident) {
+    /// Notes an incident's current state. Returns whether an outage has just ended that no run has fixed.
+    pub(super) fn observe(&self, incident: &Incident) -> bool {
         let text = |text: &str| human::truncate(&redact::text(text), MAX_TEXT_BYTES);
         let worst = incident
             .symptoms
@@ -84,7 +96,17 @@ impl History {
             .max_by_key(|symptom| symptom.urgency);
         let mut state = lock(&self.state);
         let known = state.incidents.get(&incident.id);
+        let mut harm = known.map(|known| known.harm.clone()).unwrap_or_default();
+        let was_failing = harm.lasts();
+        harm.observe(incident);
+        let is_failing = harm.lasts();
+        let is_outage = harm
+            .span(now())
+            .is_some_and(|(from, until)| until.since(from) >= MIN_OUTAGE)
+            || known.is_some_and(|known| known.is_announced);
         let summary = IncidentSummary {
+            harm,
+            approved: known.and_then(|known| known.approved.clone()),
             id: incident.id.clone(),
             host: incident.host.clone(),
             service: incident.service.clone(),
@@ -99,11 +121,81 @@ impl History {
             pages: known.map(|known| known.pages.clone()).unwrap_or_default(),
         };
         // A title can change in every cycle, and waits for the next write.
-        if known.is_none_or(|known| known.ended_at != summary.ended_at) {
+        if was_failing != is_failing || known.is_none_or(|known| known.ended_at != summary.ended_at)
+        {
             self.changed.notify_one();
         }
         state.unsaved.insert(summary.id.clone());
         state.incidents.insert(summary.id.clone(), summary);
+        // The run may belong to another incident, such as that of a proxy.
+        let has_run = !is_failing && state.acting.remove(&incident.id)
+            || now().since(state.acted_at) < MIN_OUTAGE;
+        was_failing && !is_failing && is_outage && !has_run
+    }
+
+    /// Notes that a run begins to change the host.
+    pub(super) fn acting(&self, id: &IncidentId) {
+        let mut state = lock(&self.state);
+        state.acted_at = now();
+        if state
+            .incidents
+            .get(id)
+            .is_some_and(|known| known.harm.lasts())
+        {
+            state.acting.insert(id.clone());
+        }
+    }
+
+    /// Notes the outcome of a run or a request.
+    pub(super) fn ended(&self, report: &ExecutionReport) {
+        let (incident, is_success) = (
+            &report.incident,
+            report.outcome.status == OutcomeStatus::Success,
+        );
+        if !is_success {
+            lock(&self.state).acting.remove(&incident.id);
+        } else if let (Mode::Approved { .. }, Some(decision)) = (&report.mode, &report.decision) {
+            self.change(&incident.id, |summary| {
+                summary.approved = Approved::of(decision, incident.service.as_ref())
+            });
+        }
+    }
+
+    /// Notes the cause, which is measured between the changes of an incident.
+    pub(super) fn note_cause(&self, incident: &Incident) {
+        self.change(&incident.id, |summary| summary.harm.note_cause(incident));
+    }
+
+    /// Says how a person last ended an outage of this service with the same cause.
+    pub(super) fn earlier_fix(&self, id: &IncidentId) -> Option<String> {
+        let state = lock(&self.state);
+        let own = state.incidents.get(id)?;
+        let mut alike = state
+            .incidents
+            .values()
+            .rev()
+            .filter(|i| i.service == own.service && i.harm.cause == own.harm.cause);
+        alike.find_map(|i| {
+            Some(format!(
+                "on {}, a person fixed this: {}",
+                human::utc(i.opened_at),
+                i.harm.manual_fix.as_ref()?
+            ))
+        })
+    }
+
+    /// Returns the risks of each service that has been examined.
+    pub fn risks(&self) -> BTreeMap<String, Vec<WatchedRisk>> {
+        lock(&self.state).header.risks.clone()
+    }
+
+    /// Replaces or, with `None`, forgets the risks of a service.
+    pub(super) fn set_risks(&self, service: &str, risks: Option<Vec<WatchedRisk>>) {
+        let all = &mut lock(&self.state).header.risks;
+        if all.remove(service) != risks {
+            self.changed.notify_one();
+        }
+        all.extend(risks.map(|risks| (service.to_owned(), risks)));
     }
 
     /// Notes the time to detect an incident that has just opened. `passed_at` is when the service's
@@ -176,6 +268,7 @@ impl History {
             observed: header.observed,
             incidents: incidents.cloned().collect(),
             digest_until: header.digest_until,
+            risks: header.risks.into_values().flatten().collect(),
         }
     }
 
@@ -231,7 +324,7 @@ impl History {
         header
     }
 
-    fn change(&self, id: &IncidentId, change: impl FnOnce(&mut IncidentSummary)) {
+    pub(super) fn change(&self, id: &IncidentId, change: impl FnOnce(&mut IncidentSummary)) {
         let mut state = lock(&self.state);
         if let Some(summary) = state.incidents.get_mut(id) {
             change(summary);

@@ -48,7 +48,7 @@ impl KnownGood {
     }
 
     /// Returns new facts with clients of their own, so that no database connection stays open.
-    pub(super) fn facts(&self, service: &ServiceName) -> Facts {
+    pub fn facts(&self, service: &ServiceName) -> Facts {
         let (config, mut target) = (self.config.current(), Target::default());
         let own = config.executor.services.get(service);
         target.settings.extend(own.cloned().unwrap_or_default());
@@ -170,7 +170,9 @@ impl Context {
             while tasks.try_join_next().is_some() {}
             for (name, settings) in services {
                 running.entry(name.clone()).or_insert_with(|| {
-                    let task = Arc::clone(&self).record_service(name.clone());
+                    let recording = Arc::clone(&self).record_service(name.clone());
+                    let watching = Arc::clone(&self).watch_risks(name.clone());
+                    let task = async { tokio::join!(recording, watching).0 };
                     (settings.clone(), tasks.spawn(task))
                 });
             }

@@ -17,6 +17,7 @@ mod ledger_events;
 pub mod library;
 mod liveness;
 mod maintenance;
+mod manual_fix;
 pub mod map;
 mod notes;
 mod notify;
@@ -30,6 +31,7 @@ mod relapses;
 pub mod relay;
 mod reload;
 mod resolving;
+mod risks;
 mod rollout;
 mod routing;
 mod safety;
@@ -225,6 +227,7 @@ impl Pipeline {
         background.spawn(Arc::clone(&context).register_services());
         background.spawn(Arc::clone(&context).report_pending_forever());
         background.spawn(Arc::clone(&context).record_known_good());
+        background.spawn(Arc::clone(&context).watch_disks());
         background.spawn(Arc::clone(&context).sample_connections());
         background.spawn(Arc::clone(&context.map).maintain());
         let (supervisor, _) = Supervisor::spawn(None, Supervisor, children)

@@ -2,9 +2,9 @@
 //! one replaces a published one, which replaces a built-in one.
 
 mod directory;
-mod experimental;
 mod published;
 mod scripts;
+mod selection;
 mod service_keys;
 #[cfg(test)]
 mod tests;
@@ -20,7 +20,7 @@ use hale_decision::autonomy::Origin;
 use hale_decision::catalogue::Entry;
 use hale_model::ledger::Publication;
 use hale_model::{Digest, PlaybookName, sync};
-use hale_playbooks::{Finding, Header, Impact, LazyPlaybook, Playbook, Proof};
+use hale_playbooks::{Finding, Group, Header, Impact, LazyPlaybook, Playbook, Proof};
 use published::PUBLISHED_SOURCE;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,9 @@ pub struct LoadedPlaybook {
     pub impact: Impact,
     /// Whether it is built in, acts and was never tested.
     pub is_experimental: bool,
-    /// Whether it is experimental and the configuration does not opt in, so that it is not ranked.
+    /// Its group in the built-in library.
+    pub group: Group,
+    /// Whether it is experimental or retired and nothing opts in, so that it is not ranked.
     is_set_aside: bool,
     is_product_restart: bool,
     service_keys: Arc<BTreeSet<String>>,
@@ -77,7 +79,12 @@ impl LoadedPlaybook {
 
     /// Returns whether it can be chosen for an incident by its own signature.
     pub fn is_ranked(&self) -> bool {
-        self.entry.is_ranked && !self.is_set_aside
+        (self.entry.is_ranked || self.group.replacement().is_some()) && !self.is_set_aside
+    }
+
+    /// Returns what ranking knows about it.
+    pub fn entry(&self) -> &Entry {
+        &self.entry
     }
 
     fn is_local(&self) -> bool {
@@ -97,7 +104,11 @@ impl LoadedPlaybook {
             source: BUILT_IN_SOURCE.to_owned(),
             version: header.version.clone(),
             impact: header.impact,
-            is_experimental: header.is_experimental,
+            // `experimental = true` must rank every playbook that is listed as experimental.
+            is_experimental: header.is_experimental
+                && header.is_ranked
+                && header.group.replacement().is_none(),
+            group: header.group.clone(),
             is_set_aside: false,
             is_product_restart: header.is_product_restart,
             service_keys: Arc::new(std::mem::take(&mut header.service_keys)),
@@ -202,6 +213,8 @@ pub struct Library {
     overridden: Vec<PlaybookName>,
     /// Why published playbooks are not loaded on this host.
     problems: Vec<String>,
+    /// The retired playbooks that have earned autonomy.
+    earned: BTreeSet<PlaybookName>,
 }
 
 impl Library {
@@ -235,6 +248,7 @@ impl Library {
             built_in: self.built_in.clone(),
             listing: directory.map(Listing::of).unwrap_or_default(),
             published,
+            earned: self.earned.clone(),
             ..Self::default()
         };
         let custom = self.custom(&mut next.listing, &mut report.findings);
@@ -270,7 +284,7 @@ impl Library {
                 next.active.extend(loaded.map(|loaded| (name, loaded)));
             }
         }
-        next.set_aside_experimental(config, &mut report);
+        next.select(config, &mut report);
         report.findings.extend(next.unread_keys(config));
         (next, report)
     }

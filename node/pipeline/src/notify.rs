@@ -25,6 +25,7 @@ use hale_model::ledger::{Approval, Note};
 use hale_model::notify::{Notice, NoticeKind, Receiver, Stage};
 use hale_model::record::Record;
 use hale_model::review::Review;
+use hale_model::risk::{self, Risk};
 use hale_model::{HostName, OutcomeStatus, PlaybookName, ServiceName, Severity, Urgency};
 use hale_notify::Engine;
 use hale_support::now;
@@ -168,6 +169,25 @@ impl Notifier {
         let briefing = wording::rollout_stopped(run, fix, hosts);
         let alert = self.own_alert(run.service.clone(), &format!("rollout/{fix}"), briefing);
         self.submit(self.notice(NoticeKind::Update, alert)).await;
+    }
+
+    /// Notifies of a risk, or of its end.
+    pub(crate) async fn risk(&self, risk: &Risk, is_over: bool) {
+        let briefing = wording::risk(risk, &self.0.host, is_over);
+        let alert = Alert {
+            is_counted: true,
+            ..self.own_alert(risk.service.clone(), &risk.id(), briefing)
+        };
+        let mut notice = self.notice(
+            if is_over {
+                NoticeKind::Recovered
+            } else {
+                NoticeKind::Raised
+            },
+            alert,
+        );
+        notice.key.insert_str(0, risk::KEY_PREFIX);
+        self.submit(notice).await;
     }
 
     /// Notifies that a problem record was opened.

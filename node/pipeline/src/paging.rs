@@ -224,6 +224,7 @@ impl Context {
                     let incident = message.incident.clone();
                     message.news.replicas = self.replicas(&incident);
                     let mut notice = notice(*message, approval.as_ref(), has_quorum, now());
+                    self.recall_manual_fix(&incident, &mut notice);
                     if notice.is_page() && !notice.detail.is_quiet {
                         if let Some(stage) = self.notifier.held_by(&notice) {
                             self.publish(timeline::withheld(

@@ -2,11 +2,12 @@
 //! is built, and a run in progress keeps the revision that it started with.
 
 use super::Context;
+use crate::autonomy::levels::Levels;
 use crate::library::{Library, PublishedFiles};
 use hale_model::{PlaybookName, Timestamp};
 use hale_support::now;
 use hale_support::{next_tick, next_tick_after};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -31,7 +32,9 @@ impl Context {
             }
             change = self.deps.consensus.next_change();
             let loaded = self.deps.library.snapshot();
-            if self.read_stale(|l| l.publication() != loaded.publication()) {
+            if self.read_stale(|l| l.publication() != loaded.publication())
+                || self.earned(&loaded) != *loaded.earned()
+            {
                 self.reload_playbooks().await;
             }
             drop(loaded);
@@ -49,14 +52,28 @@ impl Context {
         }
     }
 
+    fn earned(&self, library: &Library) -> BTreeSet<PlaybookName> {
+        let config = &*self.deps.config.current();
+        self.read_stale(|ledger| {
+            Levels {
+                config,
+                library,
+                ledger,
+            }
+            .retired_with_autonomy()
+        })
+    }
+
     pub(super) async fn reload_playbooks(&self) {
         let _rebuilding = self.rebuilding.lock().await;
         let previous = self.deps.library.snapshot();
         let config = self.deps.config.current().playbooks.clone();
         let published = Arc::new(self.read_stale(PublishedFiles::of));
         let data_dir = self.deps.data_dir.clone();
+        let earned = self.earned(&previous);
         let rebuilt = spawn_blocking(move || {
-            let (library, report) = previous.with_published(Arc::clone(&published), &config);
+            let (mut library, report) = previous.with_published(Arc::clone(&published), &config);
+            library.set_earned(earned, &config);
             if library.publication() != previous.publication() {
                 published.write_copy(&data_dir);
                 let version = library.published_status().version;

@@ -87,12 +87,18 @@ impl Context {
             Change::Opened(i) | Change::Updated(i) => (i, Some(series(i))),
             Change::Closed(i, _) | Change::Resolved(i) => (i, None),
         };
-        self.deps.history.observe(incident);
+        if self.deps.history.observe(incident) && !matches!(change, Change::Closed(..)) {
+            tokio::spawn(Arc::clone(&self).note_manual_fix(incident.clone()));
+        }
         (self.slots.baseline).send(hale_baseline::actor::Message::Outage(outage(&change)));
         if let Change::Opened(_) = &change {
             let checks = incident.service.as_ref().and_then(|s| self.checks.get(s));
             let passed_at = checks.and_then(|checks| checks.failing_at.and(checks.passed_at));
             self.deps.history.detected(incident, passed_at);
+            let is_planned = self.is_in_maintenance(incident.service.as_ref());
+            self.deps
+                .history
+                .change(&incident.id, |summary| summary.harm.is_planned = is_planned);
             if let Some(service) = &incident.service {
                 self.relapses.opened(service, now());
             }
@@ -145,6 +151,7 @@ impl Context {
             mut incident,
             mut decision,
         } = decided;
+        self.deps.history.note_cause(&incident);
         self.known_good.peers.annotate(&mut incident);
         let changed_at = self.changed_at.lock().await;
         self.limit_to_level(&incident, &mut decision, &changed_at);

@@ -93,6 +93,11 @@ pub(super) fn withheld(incident: &Incident, reason: &Withheld, at: Timestamp) ->
     Subject::of(incident).event(at, Stage::Understood, reason.to_string(), detail)
 }
 
+/// Returns the event for what a person did. Like [`withheld`], it has no stage of its own.
+pub(super) fn manual_fix(incident: &Incident, text: String, at: Timestamp) -> TimelineEvent {
+    Subject::of(incident).event(at, Stage::Understood, text, json!({"manual_fix": true}))
+}
+
 /// Returns the events of a decision that a maintenance window holds. The last one names the window
 /// instead of a route.
 pub(super) fn held(incident: &Incident, decision: &Decision) -> [TimelineEvent; 3] {

@@ -10,6 +10,7 @@ pub static BUNDLE: Bundle = Bundle {
     playbooks: &include!(concat!(env!("OUT_DIR"), "/playbooks.rs")),
     shared: &include!(concat!(env!("OUT_DIR"), "/shared.rs")),
     remedies: &include!(concat!(env!("OUT_DIR"), "/remedies.rs")),
+    proven: &include!(concat!(env!("OUT_DIR"), "/proven.rs")),
     stream: include_bytes!(concat!(env!("OUT_DIR"), "/library.deflate")),
     headers: include_bytes!(concat!(env!("OUT_DIR"), "/headers.deflate")),
     vectors: include_bytes!("../vectors.bin"),

@@ -87,9 +87,9 @@ pre_execution_checks:
   - name: clients_are_not_waiting_for_work
     type: condition
     when: checks.server.is_full
-    condition: double(checks.?blocked_clients.?value.orValue(0.0)) * 2.0 <= double(facts.process.clients)
+    condition: double(checks.?blocked_clients.?value.orValue(0.0)) == 0.0
     fail_action: escalate
-    reason: Workers that wait for a job are silent, but have not leaked.
+    reason: Workers that wait for a job are silent, but have not leaked, and would be disconnected too.
 
 steps:
   - name: close_all_connections

@@ -18,4 +18,4 @@ metadata:
   proof: linted
 
 diagnose:
-  - { name: unit_is_masked, type: condition, condition: "facts.unit.load_state == 'masked'" }
+  - { name: unit_is_masked, type: condition, condition: "facts.unit.load_state == 'masked'", measures: true }

@@ -236,7 +236,9 @@ fn root_runs_no_file_utility_on_a_computed_path() {
 #[test]
 fn the_digests_of_the_built_in_playbooks_are_pinned() {
     let line = |playbook: Playbook| format!("{} {}\n", playbook.name, playbook.digest);
-    let lines: String = hale_playbooks::built_in_playbooks().map(line).collect();
+    let lines = String::from_iter(BTreeSet::from_iter(
+        hale_playbooks::built_in_playbooks().map(line),
+    ));
     expect_test::expect_file!["../digests.txt"].assert_eq(&lines);
 }
 

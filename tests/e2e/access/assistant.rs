@@ -68,6 +68,9 @@ fn an_assistant_reads_an_alert_and_its_proposal_runs_once_a_person_approves() {
     fleet.found();
     let n = fleet.add(fleet.joining());
     fleet.members[n].sections += &format!("[services.shop]\nhealth_url = '{}'\n", shop.url());
+    let log = fleet.scratch.text_path("shop.log");
+    std::fs::write(&log, "").unwrap();
+    fleet.members[n].sections += &format!("log_path = '{log}'\n");
     fleet.members[n].run();
     fleet.grow(1);
     fleet.settle();
@@ -86,6 +89,7 @@ fn an_assistant_reads_an_alert_and_its_proposal_runs_once_a_person_approves() {
     wait_until("the check has passed", WAIT_TIMEOUT, || {
         shop.requests() >= 5
     });
+    std::fs::write(&log, "login with password=hunter2\n").unwrap();
     shop.break_it();
     let own_request = wait_for("an alert has a request", 2 * WAIT_TIMEOUT, || {
         let open = desk.get("/v1/alerts");
@@ -95,6 +99,28 @@ fn an_assistant_reads_an_alert_and_its_proposal_runs_once_a_person_approves() {
                 .to_owned(),
         )
     });
+
+    let subject = || json!({"host": "host-2", "service": "shop"});
+    let [facts, logs, risks] =
+        assistant.call(["facts", "logs", "risks"].map(|tool| (tool, subject())));
+    assert_eq!(facts["facts"]["health"]["is_up"], false, "{facts}");
+    assert_eq!(
+        logs["lines"][0]["text"], "login with password=***",
+        "{logs}"
+    );
+    assert_eq!(risks["services"], json!(["shop"]), "{risks}");
+    let outsider = Assistant {
+        python: assistant.python.clone(),
+        address: assistant.address.clone(),
+        token: token("eve --role viewer --service billing"),
+    };
+    let session = outsider.session(&json!(
+        ["facts", "logs", "risks"].map(|tool| (tool, subject()))
+    ));
+    assert!(
+        (0..3).all(|n| session["replies"][n]["is_error"] == true),
+        "{session}"
+    );
 
     let [alerts] = assistant.call([("alerts", json!({}))]);
     let alert = &alerts["alerts"][0];

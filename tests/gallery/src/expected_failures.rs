@@ -22,16 +22,12 @@ pub(crate) enum Failure {
 pub(crate) struct ExpectedFailures(pub(crate) BTreeMap<String, Failure>);
 
 impl ExpectedFailures {
-    /// Reads the list. It is empty for the peer, and for cases or playbooks from elsewhere.
+    /// Reads the list beside the cases. It is empty for the peer, and for playbooks from elsewhere.
     pub(crate) fn read(options: &Options) -> Result<Self, String> {
-        if options.peer
-            || options.on_call
-            || options.library.is_some()
-            || options.cases != super::layout::default_cases()
-        {
+        let path = options.cases.with_file_name("expected-failures.toml");
+        if options.peer || options.on_call || options.library.is_some() || !path.exists() {
             return Ok(Self::default());
         }
-        let path = options.cases.with_file_name("expected-failures.toml");
         let error = |e: &dyn std::fmt::Display| format!("cannot read {}: {e}", path.display());
         let text = std::fs::read_to_string(&path).map_err(|e| error(&e))?;
         toml::from_str(&text).map(Self).map_err(|e| error(&e))

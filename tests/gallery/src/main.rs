@@ -26,6 +26,7 @@ mod recordings;
 mod report;
 mod rollback;
 mod runner;
+mod saved;
 mod score;
 mod stop;
 #[cfg(test)]

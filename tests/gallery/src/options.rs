@@ -29,6 +29,7 @@ Usage: tests/gallery/run [NAME…] [OPTIONS]
   --on-call           Use default settings, approve every request, also in traps, and only score
                       the result, as the scoreboard does
   --record DIR        Save what each decision saw in DIR, such as tests/decisions/gallery
+  --save              Write the outcomes to result.tsv, from which the next build derives `proven`
   --jobs N            Run N hosts at a time (default: 3)
   --json FILE         Write the results as JSON, updated after each case
   --messages FILE     Write the notifications with their time and urgency, as each case ends
@@ -58,6 +59,7 @@ pub(crate) struct Options {
     pub(crate) messages: Option<PathBuf>,
     pub(crate) record: Option<PathBuf>,
     pub(crate) on_call: bool,
+    pub(crate) save: bool,
     pub(crate) keep: bool,
     pub(crate) stories: bool,
     pub(crate) smoke: bool,
@@ -85,6 +87,7 @@ impl Options {
             messages: None,
             record: None,
             on_call: false,
+            save: false,
             keep: false,
             stories: false,
             smoke: false,
@@ -111,6 +114,7 @@ impl Options {
                 "--messages" => this.messages = Some(value()?.into()),
                 "--record" => this.record = Some(value()?.into()),
                 "--on-call" => this.on_call = true,
+                "--save" => this.save = true,
                 "--keep" => this.keep = true,
                 "--stories" => this.stories = true,
                 "--smoke" => this.smoke = true,
@@ -154,6 +158,9 @@ impl Options {
                 "--record needs the built-in playbooks; omit --library, --peer and --rollback"
                     .into(),
             );
+        }
+        if this.save && (this.peer || this.rollback || this.on_call || this.library.is_some()) {
+            return Err("--save needs the built-in playbooks; omit --library, --on-call, --peer and --rollback".into());
         }
         this.sample = size.map(|size| Sample {
             size,

@@ -236,6 +236,11 @@ impl<'a> Results<'a> {
     pub(crate) fn add(&self, report: Report) {
         let mut reports = self.reports.lock().unwrap();
         self.append_messages(&report);
+        if self.options.save
+            && let Err(why) = super::saved::add(self.options, &report)
+        {
+            say(&why);
+        }
         reports.push(report);
         reports.sort_by(|a, b| (&a.name, a.mode).cmp(&(&b.name, b.mode)));
         self.write_json(&reports, false);

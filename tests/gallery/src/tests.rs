@@ -566,15 +566,6 @@ fn too_many_cases_are_rejected() {
 }
 
 #[test]
-fn a_proven_playbook_needs_a_resolved_case() {
-    let playbooks = [("restart".into(), true), ("purge".into(), false)].into();
-    assert!(validate::unproven(&[case("a", RESOLVED)], &playbooks).is_empty());
-    let approved = case("a", &format!("{ASKED}\napprove = true"));
-    assert!(validate::unproven(&[approved], &playbooks).is_empty());
-    assert_eq!(validate::unproven(&[case("a", ASKED)], &playbooks).len(), 1);
-}
-
-#[test]
 fn results_are_written_after_each_run() {
     let scratch = Scratch::new();
     let path = scratch.path("results.json").display().to_string();
@@ -619,12 +610,6 @@ fn all_cases_and_fixtures_are_valid() {
             .keys()
             .map(|name| format!("the expected failure {name} is not a case")),
     );
-    // These playbooks need a Kubernetes cluster, which has a suite of its own.
-    let scenarios = hale_harness::repository().join("tests/kubernetes/scenarios.py");
-    let scenarios = std::fs::read_to_string(scenarios).unwrap();
-    let mut playbooks = playbooks;
-    playbooks.retain(|name, _| !scenarios.contains(&format!("\ndef prove_{name}(")));
-    problems.extend(validate::unproven(&cases, &playbooks));
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 

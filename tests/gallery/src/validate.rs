@@ -15,15 +15,16 @@ use std::path::Path;
 /// Keeps a whole run short enough to be repeated.
 pub(crate) const MAX_CASES: usize = 450;
 
-/// Maps the name of each playbook to whether it declares `proof: proven`.
-pub(crate) type Playbooks = BTreeMap<String, bool>;
+/// The names of the playbooks.
+pub(crate) type Playbooks = BTreeSet<String>;
 
 /// Reads the playbooks below a directory. A playbook is named after its file.
 pub(crate) fn playbooks(library: &Path) -> Result<Playbooks, String> {
     let describe = |path: &Path| {
-        let name = path.file_stem().unwrap_or_default().to_string_lossy();
-        let text = fs::read_to_string(path).unwrap_or_default();
-        (name.into_owned(), text.contains("\n  proof: proven\n"))
+        path.file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
     };
     let files = layout::files(library)?;
     Ok(files.values().map(|path| describe(path)).collect())
@@ -63,7 +64,7 @@ pub(crate) fn case(case: &Case, playbooks: &Playbooks) -> Vec<String> {
         problems.extend(rollback::playbook(case).err());
     }
     for name in spec.playbook.iter().chain(&spec.also).chain(&spec.tries) {
-        if name != ANY && !playbooks.contains_key(name) {
+        if name != ANY && !playbooks.contains(name) {
             problems.push(format!("case.toml: the library has no playbook `{name}`"));
         }
     }
@@ -100,20 +101,6 @@ fn ineffective_negations(case: &Case) -> Vec<String> {
 pub(crate) fn size(cases: usize) -> Vec<String> {
     let problem = format!("the gallery has {cases} cases; the limit is {MAX_CASES}");
     (cases > MAX_CASES).then_some(problem).into_iter().collect()
-}
-
-/// Reports each proven playbook that no case expects to resolve a fault, alone or with approval.
-pub(crate) fn unproven(cases: &[Case], playbooks: &Playbooks) -> Vec<String> {
-    let specs = cases.iter().map(|case| &case.spec);
-    let covered: BTreeSet<&String> = specs
-        .filter(|spec| spec.expect == Expect::Resolved || spec.approve == Some(true))
-        .flat_map(|spec| spec.playbook.iter().chain(&spec.also))
-        .collect();
-    playbooks
-        .iter()
-        .filter(|(name, is_proven)| **is_proven && !covered.contains(name))
-        .map(|(name, _)| format!("{name} declares `proof: proven`, but no case resolves with it"))
-        .collect()
 }
 
 /// Reports each fixture file that reaches no case's `/case`.

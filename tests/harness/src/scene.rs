@@ -135,7 +135,9 @@ impl Scene {
 /// Returns the names of the library's playbooks, taken from their file names.
 pub fn library_names() -> Vec<String> {
     let mut names = vec![];
-    let mut pending = vec![crate::repository().join("playbooks/library")];
+    let mut pending = Vec::from(
+        ["playbooks/library", "playbooks/legacy"].map(|dir| crate::repository().join(dir)),
+    );
     while let Some(dir) = pending.pop() {
         for entry in std::fs::read_dir(dir).unwrap().flatten() {
             let path = entry.path();

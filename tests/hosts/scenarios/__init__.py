@@ -22,11 +22,15 @@ from .news import (
     second_cause_with_the_same_symptom,
 )
 from .quorum import outage_without_quorum, scale_in
+from .report import reported_day
+from .risks import risks
 from .runbook import own_script
 from .watchdog import node_hangs
 
 ALL = [
     ordinary_day,
+    reported_day,
+    risks,
     outage_without_quorum,
     scale_in,
     node_hangs,

@@ -1,8 +1,11 @@
 //! A report as one self-contained page without scripts, laid out for paper too.
 
+use super::outages;
 use super::{Control, Reference, Report, counted, pretty};
 use base64::Engine as _;
 use hale_model::Timestamp;
+use hale_model::human;
+use hale_model::stats::{Outages, Stats};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 /// Formats a time to the second.
@@ -176,6 +179,70 @@ fn proofs(report: &Report) -> Markup {
             p {
                 "The counts and summaries are not signed. To confirm that no entry is missing, verify a full \
                  export or the archive."
+            }
+        }
+    }
+}
+
+/// Renders the outages as one page for a manager. `filters` are the labels and values of the selection.
+pub fn outage_page(
+    stats: &Stats,
+    all: &Outages,
+    filters: &[(&str, String)],
+    now: hale_model::Timestamp,
+) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { "Outage report" }
+                style { (PreEscaped(include_str!("report.css"))) (PreEscaped(include_str!("outages.css"))) }
+            }
+            body { main {
+                p.kicker { "Hale outage report" }
+                h1 { @for part in outages::headline(all).split("; ") { div { (part.replace(" %", "\u{a0}%")) } } }
+                dl {
+                    dt { "From" } dd { (stats.from.map_or("the start of the records".into(), human::utc)) }
+                    dt { "Until" } dd { (human::utc(stats.until.unwrap_or(now))) }
+                    @for (label, name) in filters { dt { (label) } dd { (name) } }
+                    dt { "Pages sent" } dd { (human::count(stats.total.pages)) }
+                }
+                @if !stats.silent.is_empty() {
+                    p.notice { (human::many(stats.silent.len() as u64, "host", "hosts")) " did not respond, so outages may be missing." }
+                }
+                @for (_, title, rows) in outages::tables(all) { (outage_table(title, &rows, all.total.count)) }
+                @if !stats.suggestions.is_empty() { h2 { "Requests that were always approved" } }
+                @for suggestion in stats.suggestions.iter().take(outages::MAX_ROWS) {
+                    p { (outages::advice(suggestion)) }
+                    @if suggestion.spared > 0 { pre { (suggestion.setting) } }
+                }
+                h2 { "How this is counted" }
+                p.references {
+                    "An outage lasts from its detection until its services work again on every host. Failures with one cause count once. "
+                    "Maintenance does not count, nor does a failure that ends within 15 s without a fix."
+                }
+            } }
+        }
+    };
+    page.into_string()
+}
+
+fn outage_table(title: &str, rows: &outages::Rows<'_>, total: u64) -> Markup {
+    html! {
+        section {
+            h2 { (title) }
+            table {
+                tr { td {} th.number { "Outages" } th.share { "Share" } th.number { "Down" } }
+                @for (name, tally) in rows {
+                    tr {
+                        td { (name) }
+                        td.number { (human::count(tally.count)) }
+                        td.share { div style={ "width: " (100 * tally.count / total.max(1)) "%" } {} }
+                        td.number { (outages::down(*tally)) }
+                    }
+                }
             }
         }
     }

@@ -49,6 +49,13 @@ impl Collector {
                 self.incidents.insert(summary.id.clone(), incident);
             }
         }
+        let seen = histories
+            .iter()
+            .flat_map(|h| &h.observed)
+            .map(|period| period.until)
+            .max();
+        self.outages = self.outages_of(&incidents, from..until.min(seen.unwrap_or(until)));
+        self.suggestions = self.suggestions_of(&incidents);
         for (at, summary) in distinct_pages(&incidents) {
             if (from..until).contains(&at) {
                 self.count(&self.groups_of(summary, at), |tally| {
@@ -58,7 +65,7 @@ impl Collector {
         }
     }
 
-    fn groups_of(&self, summary: &IncidentSummary, at: Timestamp) -> Groups {
+    pub(super) fn groups_of(&self, summary: &IncidentSummary, at: Timestamp) -> Groups {
         let playbook = self
             .incidents
             .get(&summary.id)
@@ -142,6 +149,8 @@ mod tests {
             detect_ms: Some(1500),
             is_announced: has_paged,
             is_fixed: false,
+            harm: Default::default(),
+            approved: None,
             pages: Vec::from_iter(has_paged.then(|| AnnouncedPage {
                 at: day(n),
                 key: "down".into(),
@@ -155,6 +164,7 @@ mod tests {
             }],
             incidents: incidents.iter().map(incident).collect(),
             digest_until: None,
+            risks: vec![],
         }
     }
 

@@ -521,10 +521,7 @@ fn level(g: &GateInput<'_>) -> Gate {
         );
     };
     let reason = match entry.max_route {
-        Route::Escalate => format!(
-            "this kind of fault needs a person (see `hale playbook show {}`)",
-            entry.name
-        ),
+        Route::Escalate => hale_model::briefing::advice::reason(entry.name.as_str()),
         _ => "this fix never runs unattended".into(),
     };
     level_gate(

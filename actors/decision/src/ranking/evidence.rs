@@ -4,7 +4,6 @@
 use super::query::{Moved, Query};
 use crate::catalogue::Entry;
 use crate::catalogue::log_pattern::Lines;
-use crate::text::products;
 use crate::text::words;
 use hale_model::{Finding, SeriesKey, Severity};
 use hale_playbooks::SeriesPattern;
@@ -166,11 +165,7 @@ pub(super) fn is_for_service(query: &Query, entry: &Entry) -> bool {
     let Some(service) = query.service.as_deref().filter(|_| query.is_own_service) else {
         return false;
     };
-    let product = products::of_service(service);
-    let is_same = |s: &String| {
-        s.eq_ignore_ascii_case(service) || (product.is_some() && products::of_service(s) == product)
-    };
-    entry.services.is_empty() || entry.services.iter().any(is_same)
+    entry.is_for(service)
 }
 
 /// Terms in a consumer's text that do not identify it, such as units and common directories.

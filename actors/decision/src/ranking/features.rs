@@ -39,6 +39,8 @@ pub struct PreparedQuery {
     products: Products,
     /// The products with which the mentioned ones are compatible.
     compatible: Products,
+    /// The products that the host has or an alert names, if there is a host.
+    present: Option<Products>,
     service: Option<Product>,
     service_is_generic: bool,
     has_moved: bool,
@@ -60,6 +62,18 @@ impl PreparedQuery {
         let named = std::iter::once(&words).chain(&moved);
         let named = named.map(|words| products::named_among(words.iter()));
         let products: Products = named.flat_map(Products::iter).collect();
+        let measured = moved
+            .iter()
+            .flat_map(|words| products::named_among(words.iter()).iter());
+        let reported = products
+            .iter()
+            .filter(|p| query.is_alerted || !p.may_be_remote());
+        let own = query.service.as_deref().and_then(products::of_service);
+        let present = query.found.map(|found| {
+            let all = found.iter().chain(own).chain(measured).chain(reported);
+            all.flat_map(|p| p.compatible().into_iter().chain([p]))
+                .collect()
+        });
         let search_terms = if search_text == query.text {
             words.terms()
         } else {
@@ -75,6 +89,7 @@ impl PreparedQuery {
         Self {
             compatible: named.filter_map(Product::compatible).collect(),
             products,
+            present,
             service,
             service_is_generic: name.is_none_or(products::is_generic),
             has_moved: !query.moved.is_empty(),
@@ -87,6 +102,11 @@ impl PreparedQuery {
             search_terms,
             words,
         }
+    }
+
+    /// Returns whether the entry with this index is for something that is present.
+    pub(super) fn admits(&self, at: usize, entry: &crate::catalogue::Entry) -> bool {
+        self.shared[at].is_for_service || self.present.is_none_or(|all| entry.applies_among(all))
     }
 
     /// Returns the terms of the search text.

@@ -4,6 +4,7 @@
 use super::query::Query;
 use crate::catalogue::Entry;
 use crate::incident::describe;
+use crate::text::products::Products;
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
 use hale_model::{Event, EventSource, Incident, Level, ServiceName, products};
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ pub(crate) fn query(
         focused.events.retain(|event| is_related(event, entries));
     }
     let mut query = Query::from(&*describe::by_software(&focused, software));
+    query.found = Some(Products::of(software.values()));
     // A signature may name the service or its product.
     let by_product = Vec::from_iter(query.events.iter().filter_map(|event| {
         let (name, product) = software.get_key_value(event.service.as_ref()?)?;

@@ -6,6 +6,7 @@ use super::query::Query;
 use crate::catalogue::Entry;
 use crate::catalogue::log_pattern::Lines;
 use crate::text::words;
+use hale_model::cause::Kind;
 use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::log_meaning::{Meaning, is_any, is_os_error};
 use hale_model::{Event, EventKind, Finding, Incident, Level, Route};
@@ -82,7 +83,10 @@ pub(crate) fn nominees(
 
 /// Returns whether a playbook is for the incident's product, or for any.
 pub(crate) fn applies(entry: &Entry, query: &Query) -> bool {
-    entry.services.is_empty() || is_for_service(query, entry)
+    match entry.services.is_empty() {
+        true => query.found.is_none_or(|found| entry.applies_among(found)),
+        false => is_for_service(query, entry),
+    }
 }
 
 /// Returns whether a playbook is a repair, not a restart, for an error that the service logged.
@@ -134,7 +138,9 @@ fn basis_of(entry: &Entry, incident: &Incident, diagnosis: &Diagnosis) -> Option
             )
         });
     }
-    let kind = diagnosis.calls_for_restart()?;
+    // Whether a stop was deliberate is for the guard on withdrawals to say.
+    let stopped = diagnosis.confirmed().filter(|kind| *kind == Kind::Stopped);
+    let kind = diagnosis.calls_for_restart().or(stopped)?;
     let is_container = incident
         .events
         .iter()

@@ -46,6 +46,8 @@ pub struct Query {
     pub is_live: bool,
     /// Whether an alerting rule fires for it.
     pub is_alerted: bool,
+    /// The products of the host's services, if there is a host.
+    pub found: Option<crate::text::products::Products>,
 }
 
 impl From<&Incident> for Query {
@@ -113,6 +115,7 @@ impl From<&Incident> for Query {
                 .map(|c| c.text.clone())
                 .collect(),
             is_live: true,
+            found: None,
             is_alerted: incident
                 .events
                 .iter()

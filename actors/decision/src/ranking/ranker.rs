@@ -326,6 +326,7 @@ impl Ranker {
         chosen.retain(|entry| self.entries[*entry].is_ranked_by_text());
         let scores = chosen.iter().map(|entry| lexical[*entry]);
         let best = scores.fold(f64::MIN_POSITIVE, f64::max);
+        chosen.retain(|at| prepared.admits(*at, &self.entries[*at]));
         let learned: Vec<f64> = match stage {
             Stage::Fast => self.projections.scores(&chosen, vector),
             Stage::Embedding => {

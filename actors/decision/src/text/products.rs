@@ -86,6 +86,12 @@ impl Product {
         self.0.name()
     }
 
+    /// Returns whether it is a server that clients on other hosts name in their errors. A host that
+    /// names NFS or Kubernetes has a part of it.
+    pub(crate) fn may_be_remote(self) -> bool {
+        self.0.is_backend() && !["nfs", "kubernetes"].contains(&self.name())
+    }
+
     fn bit(self) -> u128 {
         1 << self.0.index()
     }
@@ -98,6 +104,11 @@ const _: () = assert!(PRODUCTS.len() <= u128::BITS as usize);
 pub struct Products(u128);
 
 impl Products {
+    /// Returns the known products among some software.
+    pub fn of<'a>(software: impl Iterator<Item = &'a String>) -> Self {
+        software.filter_map(|name| of_service(name)).collect()
+    }
+
     /// Returns whether the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0

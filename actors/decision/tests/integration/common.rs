@@ -338,6 +338,7 @@ pub(crate) fn library() -> Vec<Entry> {
         changes: vec![],
         holders: vec![],
         is_ranked: true,
+        needs: Default::default(),
         remedy: match s.name {
             "service_restart" => Remedy::GenericRestart,
             _ => Remedy::Other,

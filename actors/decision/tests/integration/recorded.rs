@@ -42,7 +42,7 @@ fn ranker(custom: &[PathBuf]) -> Arc<Ranker> {
     headers.extend(custom.iter().map(|path| Header::from(&parse(path))));
     headers.sort_by(|a, b| a.name.cmp(&b.name));
     let entries = headers.into_iter().map(|header| Entry {
-        is_ranked: header.is_ranked && !header.is_experimental,
+        is_ranked: header.is_ranked_by_default(),
         ..header.into()
     });
     Arc::new(Ranker::build(

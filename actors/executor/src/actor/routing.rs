@@ -8,6 +8,7 @@ use crate::actions::targets::NewMatches;
 use crate::guards::{Permit, WITHDRAWAL};
 use crate::journal::{Intent, without_run};
 use crate::plan;
+use crate::run::Verdict;
 use crate::run::{Event, Setup};
 use hale_model::briefing::Reasons;
 use hale_model::decision::Withheld;
@@ -279,11 +280,21 @@ async fn plan_for(
         None,
     );
     let mut setup = setup.await.map_err(|e| e.to_string());
-    let mut proposal = None;
+    let (mut proposal, mut refusal) = (None, None);
     match &mut setup {
         Ok(setup) if permit.mode == NodeMode::Observe => {
+            let (_running, stop) = Stop::channel();
+            Box::pin(
+                shared
+                    .guards(&setup.intent, &setup.playbook, &setup.env, stop)
+                    .await_rest(),
+            )
+            .await;
             shared.preview_facts(setup).await;
             foresee_gates(shared, setup, &setup.env, permit, &mut decision).await;
+            if route.min(decision.route) == Route::Execute {
+                refusal = Box::pin(rehearse(shared, setup, &mut decision)).await;
+            }
             route = route.min(decision.route);
         }
         Ok(setup) if route == Route::Ask => {
@@ -296,6 +307,7 @@ async fn plan_for(
     }
     let objection = match &proposal {
         Some(proposal) => Box::pin(objection_to(shared, proposal, &decision)).await,
+        None if permit.mode == NodeMode::Observe && route == Route::Execute => refusal,
         None if decision.is_last_resort() => {
             let why = setup.as_ref().err().cloned();
             Some((
@@ -330,6 +342,29 @@ async fn plan_for(
         setup,
         proposal,
     })
+}
+
+/// Evaluates the checks and guards of an unattended run without starting it. Returns why it would
+/// not run, and whether that calls for an operator.
+async fn rehearse(
+    shared: &Shared,
+    setup: &Setup,
+    decision: &mut Decision,
+) -> Option<(String, bool)> {
+    let proposal = Proposal::new(shared, setup.clone(), Depth::Request, None).await;
+    if let Some(objection) = objection_to(shared, &proposal, decision).await {
+        return Some(objection);
+    }
+    let (_running, stop) = Stop::channel();
+    let guards = shared.guards(&setup.intent, &setup.playbook, &proposal.env, stop);
+    match guards.foreseen_objection().await.err()? {
+        Verdict::NeedsApproval(gate) => decision.require_approval(gate),
+        Verdict::Refused(why) | Verdict::Maintenance(why) => return Some((why, true)),
+        Verdict::Outdated(why) => return Some((why, false)),
+        Verdict::Recovered => return Some(("the service has recovered".into(), false)),
+        Verdict::Clear => {}
+    }
+    None
 }
 
 /// Returns why a plan must not be offered, and whether that calls for an operator. An approver can

@@ -48,6 +48,50 @@ impl Guards<'_> {
         Ok(())
     }
 
+    /// Requires approval of a step that restarts a running service which would not come back.
+    pub(super) async fn require_possible_start(
+        &self,
+        step: usize,
+        affected: &[(Effect, Subject)],
+    ) -> Result<(), Verdict> {
+        let step = self
+            .playbook
+            .steps
+            .get(step)
+            .filter(|_| self.is_unattended());
+        let due = step.map(|step| step.effects(self.env)).unwrap_or_default();
+        for (effect, subject) in affected {
+            let facts = self.facts_about(subject);
+            if matches!(effect, Effect::Restart(_))
+                && due.contains(effect)
+                && subject.has_crashed().await == Ok(false)
+                && let Ok(risks) = Box::pin(hale_host::known_good::risks::of_start(&facts)).await
+                && let Some(risk) = risks.iter().find(|risk| risk.blocks_start)
+            {
+                let why = format!("{} would not start again: {}", subject.name, risk.problem);
+                return Err(approval(
+                    "start_would_fail",
+                    why,
+                    "a service that can start",
+                    "correct what `hale risks` lists",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the objection that these guards would raise against a run, for `observe` mode.
+    pub(crate) async fn foreseen_objection(&self) -> Result<(), Verdict> {
+        let affected = self
+            .affected(&self.steps_from(0).certain, &[])
+            .await
+            .unwrap_or_default();
+        for (effect, subject) in &affected {
+            Box::pin(self.disruption(effect, subject, true)).await?;
+        }
+        Box::pin(self.require_possible_start(0, &affected)).await
+    }
+
     /// Returns the work that a restart of the incident's service would disrupt now.
     pub(crate) async fn foreseen_disruption(&self) -> Option<String> {
         let own = self.own();

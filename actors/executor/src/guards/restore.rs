@@ -54,7 +54,7 @@ impl Guards<'_> {
     }
 
     /// Gives the author of a change time to finish or correct it, unless approval is needed anyway.
-    pub(super) async fn await_rest(&self) {
+    pub(crate) async fn await_rest(&self) {
         let restores = |step: &Step| matches!(step.action.subject(), Subject::Snapshot(_));
         if !self.is_unattended() || !self.playbook.steps.iter().any(restores) {
             return;
@@ -200,13 +200,27 @@ fn objection(fact: &Value, version: &str, permit: Permit) -> Option<Gate> {
         }
         Question::Cause | Question::Work | Question::Undo => true,
     };
+    let is_waivable = rows
+        .iter()
+        .filter(|row| counts(row) && !row.reasons.is_empty())
+        .all(|row| {
+            matches!(
+                row.question,
+                Question::Loss | Question::Data | Question::OtherData
+            )
+        });
     let mut reasons = Vec::from_iter(rows.into_iter().filter(counts).flat_map(|row| row.reasons));
     let withdrawal = withdrawal
         .filter(|_| !permit.may_reverse)
         .map(str::to_owned);
     if !reasons.is_empty() {
+        let is_waivable = is_waivable && withdrawal.is_none();
         reasons.extend(withdrawal.filter(|act| !reasons.contains(act)));
-        return Some(hazard_gate(&reasons.join("; ")));
+        let mut gate = hazard_gate(&reasons.join("; "));
+        if is_waivable {
+            gate.flip += &format!("; `{}` waives this", hale_model::history::FORCED_REVERT);
+        }
+        return Some(gate);
     } else if let Some(act) = withdrawal {
         return Some(Gate {
             flip: "a rule that names the playbook".into(),

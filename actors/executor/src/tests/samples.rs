@@ -112,6 +112,7 @@ pub(crate) fn playbook() -> Playbook {
         remedy: hale_playbooks::Remedy::default(),
         is_ranked: true,
         is_experimental: false,
+        group: Default::default(),
         idempotent: true,
         services: vec![],
         aliases: vec![],

@@ -465,6 +465,7 @@ pub(crate) fn playbook(name: &str, file: &Path) -> Playbook {
         remedy: hale_playbooks::Remedy::default(),
         is_ranked: true,
         is_experimental: false,
+        group: Default::default(),
         idempotent: true,
         services: vec!["shop".into()],
         aliases: vec![],

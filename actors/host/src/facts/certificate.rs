@@ -165,6 +165,12 @@ fn starttls<'a>(target: &'a Target, address: &str) -> &'a str {
     target.text("starttls").unwrap_or(usual)
 }
 
+/// Returns the public half of the private key in a PEM file.
+pub(crate) fn public_key(pem: &[u8]) -> Option<Vec<u8>> {
+    let key = sign::any_supported_type(&PrivateKeyDer::from_pem_slice(pem).ok()?).ok()?;
+    Some(key.public_key()?.to_vec())
+}
+
 fn days_until(time: Timestamp) -> i64 {
     (time.as_millis() / 1000 - UnixTime::now().as_secs() as i64).div_euclid(86_400)
 }
@@ -249,11 +255,8 @@ impl PemFile {
         let entries = directories
             .iter()
             .flat_map(|d| Scan::of(d, 1).entries.into_iter().take(MAX_CANDIDATES));
-        let public = |entry: files::Entry| {
-            let pem = files::read_at(&entry.path, 0, MAX_PEM_BYTES)?;
-            let key = sign::any_supported_type(&PrivateKeyDer::from_pem_slice(&pem).ok()?).ok()?;
-            Some(key.public_key()?.to_vec())
-        };
+        let public =
+            |entry: files::Entry| public_key(&files::read_at(&entry.path, 0, MAX_PEM_BYTES)?);
         entries.filter_map(public).collect()
     }
 

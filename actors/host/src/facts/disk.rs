@@ -106,7 +106,7 @@ fn percent(part: u64, whole: u64) -> f64 {
 }
 
 /// Returns the mount points of a table in the format of fstab(5), except those with `noauto`.
-fn mount_points(table: &str) -> impl Iterator<Item = PathBuf> {
+pub(crate) fn mount_points(table: &str) -> impl Iterator<Item = PathBuf> {
     table.lines().filter_map(|line| {
         let mut fields = line.split_whitespace();
         let (point, options) = (fields.nth(1)?, fields.nth(1).unwrap_or_default());

@@ -89,6 +89,32 @@ pub(super) async fn read(facts: &Facts) -> Read<Log> {
     since_fault(facts).await.map(Some)
 }
 
+/// Returns the last lines of the longest period that the fact covers, masked and oldest first. Lines
+/// that repeat a client's request are left out.
+///
+/// # Errors
+/// If the log cannot be read.
+pub async fn recent(facts: &Facts, limit: usize) -> Result<Vec<(Timestamp, String)>, ReadError> {
+    let facts = facts.about(Target {
+        settings: facts.target().settings.clone(),
+        incident: serde_json::json!({ "opened_at": timestamp(SystemTime::now()).minus(MAX_PERIOD) }),
+    });
+    let (mut lines, mask) = (
+        Box::pin(since_fault(&facts)).await?.all,
+        crate::known_good::mask(&facts).await,
+    );
+    lines.retain(|line| line.author != Author::Client);
+    let last = lines.iter().skip(lines.len().saturating_sub(limit));
+    Ok(last
+        .map(|line| {
+            (
+                line.at,
+                hale_model::redact::text(&mask.apply(&line.text)).into_owned(),
+            )
+        })
+        .collect())
+}
+
 /// Returns the log as it was after the health check, which may cause new lines.
 pub(super) async fn after_check(facts: &Facts) -> Result<Log, ReadError> {
     facts.health().await?;

@@ -78,7 +78,7 @@ impl Tool {
 }
 
 /// Returns whether the service's configuration test passes, with its output, if it can run.
-pub(super) async fn config_test(target: &super::Target) -> Option<(bool, String)> {
+pub(crate) async fn config_test(target: &super::Target) -> Option<(bool, String)> {
     let given = target.settings.get("config_test").cloned();
     let given = given.and_then(|argv| serde_json::from_value::<Vec<String>>(argv).ok());
     let runner = runner().timeout(CONFIG_TEST_TIMEOUT);

@@ -38,6 +38,15 @@ impl Attributes {
         has_new_owner || (to_group | self.mode & !other.mode) & READ_WRITE != 0
     }
 
+    /// Returns the 3 permission bits that apply to an account.
+    pub(super) fn rights_of(self, account: &crate::path::Account) -> u32 {
+        let shift = match account.uid == Some(self.uid) {
+            true => 6,
+            false => 3 * u32::from(account.groups.contains(&self.gid)),
+        };
+        0o7 & (self.mode >> shift)
+    }
+
     pub(super) fn rights_of_group(self, gid: u32) -> u32 {
         0o7 & if gid == self.gid {
             self.mode >> 3

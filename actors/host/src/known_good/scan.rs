@@ -33,6 +33,8 @@ pub(super) struct Scan {
     pub(super) contents: Contents,
     /// The other paths that the configuration mentions.
     pub(super) mentioned: Vec<Candidate>,
+    /// The programs and configuration files that are named, but do not exist.
+    pub(super) missing: Vec<PathBuf>,
     pub(super) watch: Watch,
     queue: VecDeque<Visit>,
     tried: usize,
@@ -182,7 +184,12 @@ impl Scan {
         match found.metadata() {
             Ok(metadata) if metadata.is_dir() => self.add_directory(&visit, &real),
             Ok(_) => self.add_file(&found, visit),
-            Err(_) => self.watch.add(&real),
+            Err(_) => {
+                self.watch.add(&real);
+                if matches!(visit.source.role, Role::Program | Role::Configuration) {
+                    self.missing.extend([real, path]);
+                }
+            }
         }
     }
 

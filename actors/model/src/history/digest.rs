@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const MAX_GROUPS: usize = 10;
+const MAX_RISKS: usize = 3;
 const MAX_NAMED_HOSTS: usize = 3;
 /// With this, the text fits one message of every receiver.
 const MAX_LINE_BYTES: usize = 220;
@@ -27,6 +28,9 @@ pub struct DailyDigest {
     pub groups: Vec<DigestGroup>,
     /// The hosts that did not respond, and whose incidents are missing.
     pub silent: Vec<HostName>,
+    /// Up to 3 risks that had no notice, newest first, and a line for the rest.
+    #[serde(default)]
+    pub risks: Vec<String>,
 }
 
 /// The incidents of one service with the same symptom.
@@ -81,11 +85,50 @@ impl DailyDigest {
                 .filter_map(|group| DigestGroup::of(group, until))
                 .collect(),
             silent,
+            risks: vec![],
         }
+    }
+
+    /// Adds the risks that had no notice. Returns whether one of them is new in this period.
+    pub fn add_risks(&mut self, histories: &[super::HostHistory]) -> bool {
+        let mut groups = BTreeMap::new();
+        for history in histories {
+            for watched in history
+                .risks
+                .iter()
+                .filter(|watched| !watched.is_announced && watched.since < self.until)
+            {
+                let (since, hosts, _) = groups.entry(watched.risk.id()).or_insert((
+                    watched.since,
+                    vec![],
+                    &watched.risk,
+                ));
+                *since = watched.since.max(*since);
+                hosts.push(history.host.clone());
+            }
+        }
+        let mut groups = Vec::from_iter(groups.into_values());
+        groups.sort_by_key(|(since, ..)| Reverse(*since));
+        let first = groups.iter().take(MAX_RISKS);
+        self.risks = first
+            .map(|(_, hosts, risk)| format!("- Risk on {}: {}", names(hosts), risk.problem))
+            .collect();
+        if !groups.is_empty() {
+            self.risks.push(format!(
+                "`hale risks` has the remedies for {}.",
+                many(groups.len() as u64, "risk", "risks")
+            ));
+        }
+        groups
+            .first()
+            .is_some_and(|(since, ..)| *since >= self.from)
     }
 
     /// Returns the headline.
     pub fn title(&self) -> String {
+        if self.incidents == 0 && !self.risks.is_empty() {
+            return "Risks without a notification".into();
+        }
         let incidents = many(self.incidents, "incident", "incidents");
         format!(
             "{incidents} without a notification since {}",
@@ -100,6 +143,7 @@ impl DailyDigest {
         if self.incidents > shown {
             lines.push(format!("and {} more", self.incidents - shown));
         }
+        lines.extend(self.risks.iter().cloned());
         if !self.silent.is_empty() {
             lines.push(format!("No response from {}.", names(&self.silent)));
         }
@@ -177,6 +221,8 @@ mod tests {
             detect_ms: None,
             is_announced: n == 2,
             is_fixed: false,
+            harm: Default::default(),
+            approved: None,
             pages: vec![],
         };
         let all: Vec<_> = (0..40).map(incident).collect();

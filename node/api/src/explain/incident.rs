@@ -172,6 +172,7 @@ pub fn timeline_row(event: &TimelineEvent) -> Option<(&'static str, String)> {
     let label = match event.stage {
         Stage::Detected => "detected",
         Stage::Understood if event.detail["withheld"] == true => "not sent",
+        Stage::Understood if event.detail["manual_fix"] == true => "by hand",
         Stage::Confident => "decided",
         Stage::Checked => "pre-check",
         Stage::Acted => "step",

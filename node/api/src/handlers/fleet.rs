@@ -5,6 +5,7 @@ use crate::backend::Reply;
 use crate::call::Call;
 use crate::request::{ChangeQuery, IncidentFilter, IncidentQuery};
 use crate::response::{ChangeList, ClusterSummary, Incidents};
+use hale_model::{HostName, ServiceName};
 
 /// The number of incidents from which those in a limited scope are selected.
 const MAX_INCIDENTS: usize = 1000;
@@ -42,12 +43,28 @@ pub(crate) async fn changes(c: Call) -> Reply<ChangeList> {
         since: c.parsed("since")?,
         limit: size(&c, 50),
     };
-    match (&query.host, &query.service) {
-        (Some(host), Some(service)) => c.check_scope(host, Some(service))?,
-        (Some(host), None) => c.check_host(host)?,
-        (None, _) => {}
-    }
+    check_filters(&c, query.host.as_ref(), query.service.as_ref())?;
     c.backend().changes(query).await
+}
+
+pub(crate) async fn risks(c: Call) -> Reply<crate::RiskList> {
+    let (host, service) = (c.resolve(c.parsed("host")?), c.parsed("service")?);
+    check_filters(&c, host.as_ref(), service.as_ref())?;
+    c.backend().risks(host, service).await
+}
+
+pub(crate) async fn service_log(c: Call) -> Reply<crate::ServiceLog> {
+    let (host, service) = (c.part("host")?, c.part("name")?);
+    c.check_scope(&host, Some(&service))?;
+    c.backend().service_log(host, service).await
+}
+
+fn check_filters(c: &Call, host: Option<&HostName>, service: Option<&ServiceName>) -> Reply<()> {
+    match (host, service) {
+        (Some(host), Some(service)) => c.check_scope(host, Some(service)),
+        (Some(host), None) => c.check_host(host),
+        (None, _) => Ok(()),
+    }
 }
 
 pub(crate) async fn recorded_incidents(c: Call) -> Reply<Incidents> {

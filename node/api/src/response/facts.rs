@@ -19,3 +19,20 @@ pub struct FactsView {
     /// Why a fact could not be read, by name.
     pub errors: BTreeMap<String, String>,
 }
+
+/// A service's recent log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceLog {
+    /// Up to 100 lines of the last 10 min, or of the end of its last run, newest first. Lines that
+    /// repeat a client's request are left out.
+    pub lines: Vec<ServiceLogLine>,
+}
+
+/// A line of a service's log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceLogLine {
+    /// Its time.
+    pub at: hale_model::Timestamp,
+    /// Its redacted text.
+    pub text: String,
+}

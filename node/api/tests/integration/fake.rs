@@ -164,6 +164,22 @@ impl HostBackend for Fake {
         Ok(serde_json::from_value(view).unwrap())
     }
 
+    async fn service_log(
+        &self,
+        _: HostName,
+        _: hale_model::ServiceName,
+    ) -> Reply<hale_api::ServiceLog> {
+        Ok(Default::default())
+    }
+
+    async fn risks(
+        &self,
+        _: Option<HostName>,
+        _: Option<hale_model::ServiceName>,
+    ) -> Reply<hale_api::RiskList> {
+        Ok(Default::default())
+    }
+
     async fn changes(&self, query: ChangeQuery) -> Reply<ChangeList> {
         self.record_call(query.path());
         Ok(crate::fake_changes::list("db-01", "shop", &[1]))

@@ -81,6 +81,7 @@ impl Notifications for Fake {
             observed: vec![],
             incidents: vec![],
             digest_until: Some(at()),
+            risks: vec![],
         }
     }
     async fn digest(&self) -> Reply<DailyDigest> {

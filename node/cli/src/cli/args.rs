@@ -159,6 +159,8 @@ pub(crate) enum ClientCommand {
     WhyNot(why_not::WhyNotArgs),
     /// List what changed on the services, with redacted diffs
     Changes(super::changes::ChangesArgs),
+    /// Check whether the services would survive a restart, a reboot and the next 2 weeks
+    Risks(super::risks::RisksArgs),
     /// Show which services depend on which, across hosts
     Map(super::map::MapArgs),
     /// Print the facts that playbooks read about this host or a service

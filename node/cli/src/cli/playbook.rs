@@ -5,6 +5,7 @@ mod new;
 mod run;
 mod show;
 mod test;
+mod unattended;
 mod wait;
 
 use super::args::Globals;
@@ -29,7 +30,8 @@ pub(crate) enum PlaybookCommand {
         after_help = "\
 Examples:
   hale playbook ls
-  hale playbook ls --json | jq -r '.[] | select(.unattended) | .name'
+  hale playbook ls --unattended
+  hale playbook ls --json | jq -r '.[] | select(.group == \"core\") | .name'
 
 Columns:
   PROOF       proven: a test saw it resolve the real fault; linted: not proven; never tested:
@@ -43,7 +45,11 @@ Columns:
 The line below a playbook has its summary and, for an alias, the playbook that it inherits from.
 --verbose adds each playbook's version, source and description."
     )]
-    Ls,
+    Ls {
+        /// List only what may run by itself on this host, with its settings, for each service
+        #[arg(long)]
+        unattended: bool,
+    },
     /// Print a playbook's source and history
     #[command(after_help = "\
 Examples:
@@ -100,7 +106,8 @@ pub(super) async fn run(command: PlaybookCommand, globals: &Globals, out: &Out) 
             Out::new(true, false).value(&hale_playbooks::schema())?;
             Ok(ExitCode::SUCCESS)
         }
-        PlaybookCommand::Ls => list(&client()?, out).await,
+        PlaybookCommand::Ls { unattended: true } => unattended::list(&client()?, out).await,
+        PlaybookCommand::Ls { .. } => list(&client()?, out).await,
         PlaybookCommand::Show { name, expanded } => {
             show::run(&name, expanded, &client()?, out).await
         }
@@ -157,7 +164,8 @@ async fn list(client: &Client, out: &Out) -> Exit {
 /// Returns the summary, and the playbook that an alias inherits from.
 fn purpose(row: &PlaybookRow) -> Option<String> {
     let alias = (row.alias_of.as_ref()).map(|base| format!("Alias of {base}."));
-    let sentences = alias.into_iter().chain(row.summary.clone());
+    let retired = (row.replaced_by.as_ref()).map(|core| format!("Retired in favor of {core}."));
+    let sentences = retired.into_iter().chain(alias).chain(row.summary.clone());
     sentences.reduce(|alias, summary| format!("{alias} {summary}"))
 }
 

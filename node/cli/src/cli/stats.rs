@@ -1,4 +1,6 @@
-//! `hale stats`: how incidents ended, and how often they paged.
+//! `hale stats`: how outages and incidents ended, and how often they paged.
+
+mod outages;
 
 use super::out::{Out, Table, count, many, maybe, plain, span};
 use super::period::PeriodArgs;
@@ -19,6 +21,10 @@ Examples:
   hale stats --from 30d
   hale stats --from 2026-01-01 --by month
   hale stats --by playbook --service postgresql
+  hale stats --from 30d --html report.html
+
+An outage is a time in which a service did not serve its clients. Incidents with one cause are one
+outage. Maintenance does not count, nor does a failure that ends within 15 s without a fix.
 
 Every incident counts, with or without an audit record. DETECT is the median time from the last
 passing check, or else the first abnormal signal, to the incident. RESOLVE is the median time from
@@ -38,6 +44,9 @@ pub(crate) struct StatsArgs {
     /// Count only this playbook
     #[arg(long)]
     playbook: Option<PlaybookName>,
+    /// Also write the outages as one web page
+    #[arg(long, value_name = "FILE")]
+    html: Option<std::path::PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -83,6 +92,10 @@ pub(super) async fn run(mut args: StatsArgs, client: &Client, out: &Out) -> Exit
         playbook: args.playbook,
     };
     let stats: Stats = client.get(&query.path()).await?;
+    if let Some(path) = &args.html {
+        let page = outages::page(&stats, &query)?;
+        std::fs::write(path, page).map_err(|e| CliError::file("write", path, e))?;
+    }
     out.value(&stats)?;
     if !stats.silent.is_empty() {
         let hosts = many(stats.silent.len() as u64, "host", "hosts");
@@ -95,6 +108,7 @@ pub(super) async fn run(mut args: StatsArgs, client: &Client, out: &Out) -> Exit
         print_pages(&stats.total, out)?;
         return Ok(ExitCode::SUCCESS);
     }
+    outages::print(&stats, out)?;
     print_total(&stats.total, out)?;
     for by in args.by {
         let (title, groups) = match by {

@@ -10,11 +10,12 @@ use hale_api::Problem;
 use maud::{DOCTYPE, Markup, html};
 
 /// The path and label of each entry of the menu.
-const MENU: [(&str, &str); 9] = [
+const MENU: [(&str, &str); 10] = [
     ("/ui/", "Overview"),
     ("/ui/incidents", "Incidents"),
     ("/ui/approvals", "Approvals"),
     ("/ui/changes", "Changes"),
+    ("/ui/risks", "Risks"),
     ("/ui/map", "Map"),
     ("/ui/hosts", "Hosts"),
     ("/ui/playbooks", "Playbooks"),

@@ -20,18 +20,20 @@ struct Collector {
     list: Mutex<ChangeList>,
 }
 
-impl Collector {
+impl NodeBackend {
     /// Returns whether the caller's scope includes a service, or without one any service, of a host.
-    fn sees(&self, host: &HostName, service: Option<&ServiceName>) -> bool {
-        self.backend.caller.as_ref().is_none_or(|caller| {
+    pub(super) fn sees(&self, host: &HostName, service: Option<&ServiceName>) -> bool {
+        self.caller.as_ref().is_none_or(|caller| {
             let service = service.or(caller.scope.services.first());
-            self.backend.covers(&caller.scope, Some(host), service)
+            self.covers(&caller.scope, Some(host), service)
         })
     }
+}
 
+impl Collector {
     fn add(&self, sender: &HostName, list: ChangeList) {
         lock(&self.list).merge(list, self.limit, |host, service| {
-            host == sender && self.sees(host, Some(service))
+            host == sender && self.backend.sees(host, Some(service))
         });
     }
 
@@ -58,7 +60,7 @@ pub(super) async fn list(backend: &NodeBackend, query: ChangeQuery) -> Reply<Cha
     });
     let is_selected = |host: &HostName| {
         query.host.as_ref().is_none_or(|only| only == host)
-            && collector.sees(host, query.service.as_ref())
+            && backend.sees(host, query.service.as_ref())
     };
     if is_selected(&node.host) {
         let since = query.since.unwrap_or_default();

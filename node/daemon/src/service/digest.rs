@@ -54,7 +54,9 @@ impl NodeState {
     pub(super) async fn current_digest(&self) -> DailyDigest {
         let from = now().minus(DAY);
         let (histories, silent) = self.histories(from).await;
-        DailyDigest::of(&history::incidents(&histories), from, now(), silent)
+        let mut digest = DailyDigest::of(&history::incidents(&histories), from, now(), silent);
+        digest.add_risks(&histories);
+        digest
     }
 
     /// The leader sends the digest. If it has no receiver for it, the first live node with one does.
@@ -77,8 +79,8 @@ impl NodeState {
         let earlier = histories.iter().filter_map(|history| history.digest_until);
         let last = earlier.filter(|until| *until <= now()).max();
         let from = last.unwrap_or(due.minus(DAY)).max(earliest);
-        let digest = DailyDigest::of(&history::incidents(&histories), from, due, silent);
-        if digest.incidents > 0 {
+        let mut digest = DailyDigest::of(&history::incidents(&histories), from, due, silent);
+        if digest.add_risks(&histories) || digest.incidents > 0 {
             self.notifier.digest(&digest).await;
         }
         self.history.set_digest_until(due);

@@ -2,7 +2,7 @@
 
 use super::cluster::standalone_error;
 use super::{NodeState, timed_out};
-use hale_api::{Code, FactsView, Problem, Reply};
+use hale_api::{Code, FactsView, Problem, Reply, ServiceLog, ServiceLogLine};
 use hale_cluster::remote::Request;
 use hale_executor::actor::Message;
 use hale_model::{NodeId, ServiceName};
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 /// Longer than the executor takes to give up on a fact.
 const TIMEOUT: Duration = Duration::from_secs(18);
+const MAX_LOG_LINES: usize = 100;
 
 pub(crate) async fn read(n: &NodeState, service: Option<ServiceName>) -> Reply<FactsView> {
     let message = |reply| Message::Inspect(service.clone(), reply);
@@ -32,6 +33,31 @@ pub(crate) async fn read(n: &NodeState, service: Option<ServiceName>) -> Reply<F
         }
         None => Err(timed_out("executor")),
     }
+}
+
+pub(super) async fn log(n: &NodeState, service: &ServiceName) -> Reply<ServiceLog> {
+    if !n.config.current().executor.services.contains_key(service) {
+        return Err(Problem::not_found("service", service, "hale map"));
+    }
+    let facts = n.known_good.facts(service);
+    let read = tokio::time::timeout(
+        TIMEOUT,
+        hale_host::facts::log::recent(&facts, MAX_LOG_LINES),
+    );
+    let lines = read.await.map_err(|_| timed_out("log"))?;
+    let lines = lines.map_err(|e| {
+        Problem::unavailable(
+            format!("cannot read the log of {service}: {e}"),
+            "run `hale doctor` on its host",
+        )
+    })?;
+    Ok(ServiceLog {
+        lines: lines
+            .into_iter()
+            .rev()
+            .map(|(at, text)| ServiceLogLine { at, text })
+            .collect(),
+    })
 }
 
 pub(crate) async fn read_remote(

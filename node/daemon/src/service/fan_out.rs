@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// Timeout for each host.
-const HOST_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const HOST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of requests that are younger than [`SLOT_TIMEOUT`].
 const MAX_NEW_REQUESTS: usize = 32;
 /// A request that takes longer continues without its slot, so that hung hosts do not delay others.
@@ -49,6 +49,18 @@ impl NodeState {
         is_selected: impl Fn(&HostName) -> bool,
         read: impl Fn(&HostName, Response) -> Reply<T> + Clone + Send + Sync + 'static,
     ) -> Responses<T> {
+        self.query_hosts_within(HOST_TIMEOUT, request, is_selected, read)
+            .await
+    }
+
+    /// Does the same with another timeout for each host.
+    pub(super) async fn query_hosts_within<T: Send + 'static>(
+        &self,
+        limit: Duration,
+        request: Request,
+        is_selected: impl Fn(&HostName) -> bool,
+        read: impl Fn(&HostName, Response) -> Reply<T> + Clone + Send + Sync + 'static,
+    ) -> Responses<T> {
         let Some(cluster) = &self.cluster else {
             return (Vec::new(), Vec::new());
         };
@@ -65,7 +77,7 @@ impl NodeState {
             let response = async move { read(&sender, cluster.forward(node, &request).await?) };
             (host, response)
         });
-        let (responses, mut silent) = gather(requests.collect()).await;
+        let (responses, mut silent) = gather(requests.collect(), limit).await;
         silent.extend(down.into_iter().map(|(_, host)| host));
         silent.sort();
         (responses, silent)
@@ -79,7 +91,7 @@ impl NodeState {
 }
 
 /// Runs one request per host, with limits on their number and duration.
-pub(super) async fn gather<T, F>(requests: Vec<(HostName, F)>) -> Responses<T>
+pub(super) async fn gather<T, F>(requests: Vec<(HostName, F)>, limit: Duration) -> Responses<T>
 where
     T: Send + 'static,
     F: Future<Output = Reply<T>> + Send + 'static,
@@ -89,7 +101,7 @@ where
     for (host, request) in requests {
         let slot = Arc::clone(&slots).acquire_owned().await;
         running.spawn(async move {
-            let mut request = pin!(timeout(HOST_TIMEOUT, request));
+            let mut request = pin!(timeout(limit, request));
             let early = timeout(SLOT_TIMEOUT, &mut request).await;
             drop(slot);
             match early {
@@ -131,7 +143,7 @@ mod tests {
             (HostName::new(format!("host-{n}")).unwrap(), request)
         });
         let started = Instant::now();
-        let (responses, silent) = gather(requests.collect()).await;
+        let (responses, silent) = gather(requests.collect(), HOST_TIMEOUT).await;
         assert_eq!((responses.len(), silent.len()), (250, 250));
         assert!(responses.iter().all(|(_, n)| *n >= 250));
         assert!(started.elapsed() < Duration::from_secs(5));

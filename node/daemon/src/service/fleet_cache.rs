@@ -218,7 +218,11 @@ impl NodeState {
         let poll = |(node, host): (NodeId, HostName)| {
             (host.clone(), Arc::clone(&self).poll_host(node, host))
         };
-        let (_, silent) = gather(live.into_iter().map(poll).collect()).await;
+        let (_, silent) = gather(
+            live.into_iter().map(poll).collect(),
+            super::fan_out::HOST_TIMEOUT,
+        )
+        .await;
         self.fleet_cache.with(|polled| {
             let down = down.into_iter().map(|(_, host)| host);
             polled.silent = silent.into_iter().chain(down).collect();

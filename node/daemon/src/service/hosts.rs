@@ -40,6 +40,30 @@ impl HostBackend for NodeBackend {
         super::changes::list(self, query).await
     }
 
+    async fn service_log(
+        &self,
+        host: HostName,
+        service: ServiceName,
+    ) -> Reply<hale_api::ServiceLog> {
+        let Some(node) = self.remote(&host)? else {
+            return Box::pin(super::facts::log(&self.node, &service)).await;
+        };
+        self.node
+            .call_node(
+                node,
+                Request::get(format!("/v1/hosts/{host}/logs/{service}")),
+            )
+            .await
+    }
+
+    async fn risks(
+        &self,
+        host: Option<HostName>,
+        service: Option<ServiceName>,
+    ) -> Reply<hale_api::RiskList> {
+        super::risks::list(self, host, service).await
+    }
+
     async fn fleet(&self) -> Reply<Fleet> {
         self.check_direct()?;
         Ok(self.node.cached_fleet().await)

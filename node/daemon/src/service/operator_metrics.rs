@@ -7,7 +7,7 @@ use hale_model::ledger::ApprovalState;
 use hale_model::{Severity, Timestamp};
 use hale_support::now;
 
-/// Adds the metrics. Apart from readiness and the mode, every node reports the same values.
+/// Adds the metrics. Apart from readiness, the mode and the risks, every node reports the same values.
 pub(super) fn families(n: &NodeState, out: &mut Vec<Family>) {
     let mode = n.config.current().decision.mode();
     out.extend([
@@ -23,6 +23,7 @@ pub(super) fn families(n: &NodeState, out: &mut Vec<Family>) {
         )
         .point([("mode", mode.as_str())], 1.0),
     ]);
+    out.push(risks(n));
     let at = now();
     n.consensus.read_stale(|ledger| {
         out.extend(approvals(ledger, at));
@@ -30,6 +31,25 @@ pub(super) fn families(n: &NodeState, out: &mut Vec<Family>) {
         out.extend(budgets(ledger));
         out.extend([alerts(ledger), signals(ledger, at), notes(ledger)]);
     });
+}
+
+fn risks(n: &NodeState) -> Family {
+    let all = n.history.risks();
+    let family = Family::new(
+        Kind::Gauge,
+        "hale_risks",
+        "The risks of this host that are not silenced.",
+    );
+    hale_model::risk::Kind::ALL
+        .into_iter()
+        .fold(family, |family, kind| {
+            let count = all
+                .values()
+                .flatten()
+                .filter(|watched| watched.risk.kind == kind)
+                .count();
+            family.point([("kind", kind.name().as_str())], count as f64)
+        })
 }
 
 fn approvals(ledger: &Ledger, at: Timestamp) -> [Family; 2] {

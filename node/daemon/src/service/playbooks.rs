@@ -11,12 +11,11 @@ use hale_api::{
 use hale_cluster::remote::Request;
 use hale_consensus::ledger::RULES_WITH_PROPOSALS;
 use hale_executor::actions::requirements::Checker;
+use hale_model::PlaybookName;
 use hale_model::ledger::History;
-use hale_model::{NodeMode, PlaybookName, Route};
 use hale_pipeline::autonomy::levels::Levels;
 use hale_pipeline::library::LoadedPlaybook;
-use hale_playbooks::effects::Effect;
-use hale_playbooks::{Env, Playbook, Step};
+use hale_playbooks::{Env, Playbook};
 use std::time::Duration;
 
 /// Timeout for another host's plan, which includes its checks. The API's own limit is 30 s.
@@ -29,7 +28,8 @@ impl PlaybookBackend for NodeBackend {
         let all = self.node.library.snapshot().playbooks();
         let parse = move || all.iter().for_each(|playbook| drop(playbook.get()));
         let _ = tokio::task::spawn_blocking(parse).await;
-        self.node
+        let mut rows: Vec<PlaybookRow> = self
+            .node
             .levels(consistency, |levels| {
                 levels
                     .library
@@ -37,7 +37,20 @@ impl PlaybookBackend for NodeBackend {
                     .filter_map(|loaded| Some(row(levels, loaded, &*loaded.playbook.get()?)))
                     .collect()
             })
-            .await
+            .await?;
+        let library = self.node.library.snapshot();
+        for row in &mut rows {
+            if let Some(uses) = row.unattended_for.as_mut().filter(|uses| !uses.is_empty())
+                && let Some(playbook) = library.get(&row.name).and_then(|k| k.playbook.get())
+                && requirements(&playbook)
+                    .await
+                    .iter()
+                    .any(|needed| needed.problem.is_some())
+            {
+                uses.clear();
+            }
+        }
+        Ok(rows)
     }
 
     async fn playbook(&self, name: PlaybookName, consistency: Consistency) -> Reply<PlaybookView> {
@@ -155,18 +168,8 @@ fn row(levels: Levels<'_>, loaded: &LoadedPlaybook, p: &Playbook) -> PlaybookRow
         }
     };
     let service = lowest.copied().flatten();
-    let (lowest, permit) = (on(service), levels.permit(&p.name, service));
-    let unattended = lowest.level == "auto"
-        && permit.mode >= NodeMode::Safe
-        && p.idempotent
-        && p.max_route == Route::Execute
-        && (permit.may_reverse || !p.always_reverses());
-    let needs_approval = |step: &&Step| {
-        let (env, is_reversal) = (Env::new(), |e: &Effect| matches!(e, Effect::Reverse(_)));
-        !permit.may_change && step.is_change(&env)
-            || !permit.may_reverse && step.effects(&env).iter().any(is_reversal)
-    };
-    let held = p.steps.iter().filter(|_| unattended).filter(needs_approval);
+    let (lowest, held) = (on(service), levels.unattended(p, service));
+    let unattended_for = Some(levels.unattended_uses(loaded, p));
     let levels: Vec<ServiceLevel> = services.into_iter().map(on).collect();
     PlaybookRow {
         name: p.name.clone(),
@@ -179,8 +182,11 @@ fn row(levels: Levels<'_>, loaded: &LoadedPlaybook, p: &Playbook) -> PlaybookRow
         idempotent: p.idempotent,
         max_route: p.max_route,
         impact: p.effective_impact().as_str().into(),
-        unattended,
-        steps_needing_approval: held.map(|step| step.name.clone()).collect(),
+        unattended: held.is_some(),
+        unattended_for,
+        group: Some(loaded.group.as_str().into()),
+        replaced_by: loaded.group.replacement().map(str::to_owned),
+        steps_needing_approval: held.unwrap_or_default(),
         proof: loaded.proof().as_str().into(),
         experimental: loaded.is_experimental,
         ranked: Some(loaded.is_ranked()),

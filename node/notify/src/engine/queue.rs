@@ -1,7 +1,7 @@
 //! Decides which messages of one receiver may be sent now. It performs no I/O.
 
 use hale_model::notify::{Message, NoticeKind};
-use hale_model::{NodeId, Urgency};
+use hale_model::{NodeId, Urgency, risk};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -84,6 +84,12 @@ impl Queue {
                 // A refused message is dropped without delay once its alert is resolved.
                 let is_moot =
                     seen.is_refused && all.iter().any(|m| m.seq > message.seq && m.notice.closes());
+                let is_risk =
+                    message.notice.kind.opens() && message.notice.key.starts_with(risk::KEY_PREFIX);
+                let group_wait = match is_risk && !group_wait.is_zero() {
+                    true => group_wait + risk::POLL_INTERVAL,
+                    false => group_wait,
+                };
                 if (is_due || now >= seen.at + group_wait) && (is_moot || now >= seen.retry_at) {
                     let urgency = match self.lane {
                         Lane::Pages => Urgency::Page,

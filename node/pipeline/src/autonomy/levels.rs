@@ -14,6 +14,7 @@ use hale_model::change::RESTORES;
 use hale_model::ledger::{History, LEVEL_SCHEMA, LevelChange};
 use hale_model::{NodeMode, PlaybookName, ServiceName, Timestamp};
 use hale_playbooks::Impact;
+use std::collections::BTreeSet;
 
 /// A snapshot of the inputs that determine autonomy levels.
 #[derive(Clone, Copy)]
@@ -49,7 +50,7 @@ impl Levels<'_> {
         let decision = &self.config.decision;
         let ruled = autonomy::ruled(&decision.rules, &self.place(playbook, service));
         let asks = |why: &str| (Level::Ask, why.to_owned(), why.to_owned());
-        let configured = match ruled.level {
+        let mut configured = match ruled.level {
             Some(level) => (
                 level,
                 "set in `[[decision.rules]]`".into(),
@@ -69,15 +70,24 @@ impl Levels<'_> {
                 earned => earned,
             },
         };
+        let mut execute = ruled.execute_at.unwrap_or(decision.execute_at);
+        let mut ask = ruled.ask_at.unwrap_or(decision.ask_at);
+        for (retired, rule) in self.inherited(playbook, service) {
+            if let Some(level) = rule.level.filter(|level| *level < configured.0) {
+                let why = format!("a rule restricts {retired}, which {playbook} replaces");
+                configured = (level, why.clone(), why);
+            }
+            execute = execute.max(rule.execute_at.unwrap_or_default());
+            ask = ask.max(rule.ask_at.unwrap_or_default());
+        }
         let (level, why, restriction) = match decision.mode() {
             NodeMode::Ask if configured.0 > Level::Ask => asks("the node is in `ask` mode"),
             _ => configured,
         };
-        let execute = ruled.execute_at.unwrap_or(decision.execute_at);
         let frozen = self.ledger.frozen();
         let policy = Policy {
             execute,
-            ask: ruled.ask_at.unwrap_or(decision.ask_at).min(execute),
+            ask: ask.min(execute),
             max_route: level.max_route(),
             level: format!("{}, {why}", level.as_str()),
             restriction: Some(restriction),
@@ -91,6 +101,49 @@ impl Levels<'_> {
             ..Policy::default()
         };
         (level, policy)
+    }
+
+    /// Returns the rules of the retired playbooks that a playbook replaces on a service.
+    fn inherited(
+        &self,
+        playbook: &PlaybookName,
+        service: Option<&ServiceName>,
+    ) -> Vec<(&str, Rule)> {
+        let (rules, place) = (&self.config.decision.rules, self.place(playbook, service));
+        let retired = self
+            .library
+            .retired()
+            .filter(|(_, by)| *by == playbook.as_str());
+        let found = retired.filter_map(|(loaded, _)| {
+            let name = loaded.playbook.name.as_str();
+            let rule = autonomy::inherited(rules, name, &place);
+            (rule != Rule::default() && loaded.entry().is_for(&self.software(service)))
+                .then_some((name, rule))
+        });
+        found.collect()
+    }
+
+    /// Returns the retired playbooks whose runs on some service have earned autonomy.
+    pub(crate) fn retired_with_autonomy(&self) -> BTreeSet<PlaybookName> {
+        let names = self
+            .library
+            .retired()
+            .map(|(loaded, _)| &loaded.playbook.name);
+        let has_earned = |name: &&PlaybookName| {
+            let mut services = self.ledger.services_of(name).into_iter();
+            services.any(|service| self.earned_from_ask(name, service).0 == Level::Auto)
+        };
+        names.filter(has_earned).cloned().collect()
+    }
+
+    fn software(&self, service: Option<&ServiceName>) -> String {
+        let of = |name: &ServiceName| {
+            self.config
+                .software()
+                .remove(name)
+                .unwrap_or_else(|| name.to_string())
+        };
+        service.map(of).unwrap_or_default()
     }
 
     /// Returns what the guards allow a playbook to do without approval.
@@ -130,11 +183,8 @@ impl Levels<'_> {
 
     /// Returns whether a general restart replaces an experimental one of the service's product.
     fn stands_in(&self, playbook: &PlaybookName, service: Option<&ServiceName>) -> bool {
-        service.is_some_and(|service| {
-            let software = self.config.software().remove(service);
-            let software = software.as_deref().unwrap_or(service.as_str());
-            self.library.stands_in(playbook, software)
-        })
+        self.library.is_general_restart(playbook)
+            && self.library.stands_in(playbook, &self.software(service))
     }
 
     fn is_change(&self, playbook: &PlaybookName) -> bool {

@@ -23,8 +23,8 @@ impl Library {
         if service_keys::is_read_by_hale(key) || readers().any(|k| !k.is_set_aside) {
             return None;
         }
-        // Opting in does not help with a playbook that only runs manually.
-        if readers().any(|k| !k.entry.is_ranked) {
+        // A retired playbook still reads it when it is run by name.
+        if readers().any(|k| !k.is_experimental) {
             return None;
         }
         if let Some(name) = readers().map(|k| &k.playbook.name).next() {

@@ -321,3 +321,41 @@ fn a_change_of_only_the_script_reloads_its_playbook_and_a_bad_one_keeps_the_last
     let listing = fixture.library.listing();
     assert_eq!(&listing.renewed(fixture.dir.path()), listing);
 }
+
+#[test]
+fn every_opt_in_ranks_its_playbook() {
+    let config = |toml: &str| {
+        hale_config::Config::parse("hale.toml".as_ref(), toml)
+            .unwrap()
+            .playbooks
+    };
+    let all = Library::load(&config("playbooks.experimental = true")).0;
+    for loaded in all.all() {
+        let name = &loaded.playbook.name;
+        assert!(loaded.is_ranked() || !loaded.is_experimental, "{name}");
+        if let Some(replacement) = loaded.group.replacement() {
+            assert_eq!(
+                all.get(&replacement.parse().unwrap()).unwrap().group,
+                Group::Core
+            );
+            let named = all
+                .reload(&config(&format!("playbooks.experimental = ['{name}']")))
+                .0;
+            assert!(
+                !loaded.is_ranked() && named.get(name).unwrap().is_ranked(),
+                "{name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_retired_playbook_that_has_earned_autonomy_stays_ranked_after_a_reload() {
+    let (config, name) = (
+        PlaybooksConfig::default(),
+        PlaybookName::new("nginx_service_restart").unwrap(),
+    );
+    let mut library = Library::load(&config).0;
+    library.set_earned([name.clone()].into(), &config);
+    assert!(library.reload(&config).0.get(&name).unwrap().is_ranked());
+}

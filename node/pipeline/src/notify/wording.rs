@@ -70,6 +70,30 @@ pub(super) fn recurring(note: &Note, host: &HostName) -> Briefing {
     }
 }
 
+/// Describes a risk, or its end.
+pub(super) fn risk(risk: &hale_model::risk::Risk, host: &HostName, is_over: bool) -> Briefing {
+    let headline = format!("Risk: {}", risk.headline(host));
+    if is_over {
+        let action = format!("no longer reports this risk of {}", risk.subject);
+        return Briefing {
+            headline: headline + " (ended)",
+            action,
+            is_over,
+            ..Briefing::default()
+        };
+    }
+    Briefing {
+        headline,
+        cause: vec![risk.problem.clone()],
+        action: format!("changes nothing for a risk. To end it, {}", risk.remedy),
+        next: vec![NextStep::new(
+            "hale risks",
+            "lists every host that has it, and how to silence it",
+        )],
+        ..Briefing::default()
+    }
+}
+
 /// Describes a test notification.
 pub(super) fn test(by: &str, host: &HostName) -> Briefing {
     Briefing {

@@ -269,7 +269,7 @@ fn without_request(line: &str) -> Option<String> {
 /// Returns when the run that was going on at a time ended, if it failed.
 fn crash_after(unit: &Unit, since: Timestamp) -> Option<Timestamp> {
     let (at, has_failed) = unit.history.ends.iter().find(|(at, _)| *at > since)?;
-    has_failed.then_some(*at)
+    (*has_failed && !unit.history.requested_ends.contains(at)).then_some(*at)
 }
 
 /// Returns whether a peer on this host is not known to listen.

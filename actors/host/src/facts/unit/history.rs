@@ -17,6 +17,8 @@ const LOOP_PERIOD: Duration = Duration::from_secs(120);
 pub(crate) struct History {
     /// When each run ended, oldest first, and whether it failed.
     pub(crate) ends: Vec<(Timestamp, bool)>,
+    /// The ends that a stop job requested. Many programs, such as a JVM, then exit with an error status.
+    pub(crate) requested_ends: Vec<Timestamp>,
     /// When the latest run ended that had outlasted its start.
     pub(crate) good_until: Option<Timestamp>,
     /// When it was stopped, if that was its latest job.
@@ -61,6 +63,9 @@ impl History {
                 history.hit_start_limit = std::mem::take(&mut is_refused);
                 if !history.hit_start_limit {
                     history.ends.push((at, has_failed));
+                    if history.stopped_at.is_some() && message.ends_with("'exit-code'.") {
+                        history.requested_ends.push(at);
+                    }
                     if started_at
                         .take()
                         .is_some_and(|start| at.since(start) >= STARTUP_PERIOD)
@@ -142,6 +147,17 @@ mod tests {
             (101, FAILED, None),
         ]);
         assert_eq!((found.good_until, found.stopped_at), (None, None));
+    }
+
+    #[test]
+    fn an_error_status_during_a_stop_was_requested() {
+        let found = history(&[
+            (1, "Stopping shop.service - shop...", Some("stop")),
+            (2, FAILED, None),
+            (3, "Started shop.service - shop.", Some("start")),
+            (4, FAILED, None),
+        ]);
+        assert_eq!(found.requested_ends, [Timestamp::from_secs(2)]);
     }
 
     #[test]

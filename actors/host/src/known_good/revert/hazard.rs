@@ -288,16 +288,8 @@ impl Revert {
         else {
             return false;
         };
-        let groups = path::Account::of(path::Principal::User(user)).groups;
-        let rights = |of: &Attributes| {
-            0o7 & of.mode
-                >> if of.uid == user {
-                    6
-                } else {
-                    3 * u32::from(groups.contains(&of.gid))
-                }
-        };
-        rights(was) & !rights(is) != 0
+        let account = path::Account::of(path::Principal::User(user));
+        was.rights_of(&account) & !is.rights_of(&account) != 0
     }
 }
 

@@ -67,6 +67,15 @@ pub(super) fn routes() -> Vec<Route> {
             .needs(Role::Viewer, Reach::Any)
             .query(CHANGES)
             .json(h::changes),
+        get("/v1/risks", "risks")
+            .about("Examines whether each service would survive a restart, a reboot and the next 2 weeks")
+            .needs(Role::Viewer, Reach::Any)
+            .query(&CHANGES[..2])
+            .json(h::risks),
+        get("/v1/hosts/{host}/logs/{name}", "service_log")
+            .about("Reads the recent lines that a service has logged, redacted")
+            .needs(Role::Viewer, Reach::Any)
+            .json(h::service_log),
         get("/v1/incidents", "incidents")
             .about("Lists incidents, newest first")
             .needs(Role::Viewer, Reach::Any)

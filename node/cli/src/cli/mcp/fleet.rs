@@ -5,7 +5,7 @@ use crate::cli::Client;
 use crate::cli::client::part;
 use hale_api::SeriesView;
 use hale_model::map::{ServiceHealth, ServiceMap};
-use hale_model::{HostName, Reading};
+use hale_model::{HostName, Reading, ServiceName};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -117,4 +117,67 @@ pub(super) async fn series(client: Client, args: SeriesArgs) -> Data {
     };
     let rows = Vec::from_iter(readings.iter().take(limit).map(row));
     Ok(json!({"matches": readings.len(), "series": rows}))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FactsArgs {
+    /// The host. Default: that of the node.
+    host: Option<HostName>,
+    /// The service. Default: only the host.
+    service: Option<ServiceName>,
+}
+
+pub(super) async fn facts(client: Client, args: FactsArgs) -> Data {
+    let host = part(&client.host(args.host.map(String::from)).await?);
+    client
+        .get(&path(
+            &format!("/v1/hosts/{host}/facts"),
+            &[("service", args.service.map(String::from))],
+        ))
+        .await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LogsArgs {
+    /// The host. Default: that of the node.
+    host: Option<HostName>,
+    /// The service.
+    service: ServiceName,
+    #[serde(default)]
+    limit: Limit,
+}
+
+pub(super) async fn logs(client: Client, args: LogsArgs) -> Data {
+    let (limit, host) = (
+        args.limit.get()?,
+        part(&client.host(args.host.map(String::from)).await?),
+    );
+    let mut log: hale_api::ServiceLog = client
+        .get(&format!(
+            "/v1/hosts/{host}/logs/{}",
+            part(args.service.as_str())
+        ))
+        .await?;
+    log.lines.truncate(limit);
+    Ok(json!(log))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RisksArgs {
+    /// Only this host.
+    host: Option<HostName>,
+    /// Only this service.
+    service: Option<ServiceName>,
+}
+
+pub(super) async fn risks(client: Client, args: RisksArgs) -> Data {
+    client
+        .get(&hale_api::RiskList::path(
+            args.host.as_ref(),
+            args.service.as_ref(),
+        ))
+        .await
 }

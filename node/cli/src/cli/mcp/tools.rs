@@ -45,6 +45,21 @@ pub(super) fn all() -> Vec<Tool> {
             fleet::changes,
         ),
         Tool::new(
+            "facts",
+            "Reads a service's state now: its unit, health, cause, ports, disk and database activity.",
+            fleet::facts,
+        ),
+        Tool::new(
+            "logs",
+            "Returns the lines that a service has logged in the last 10 min, newest first.",
+            fleet::logs,
+        ),
+        Tool::new(
+            "risks",
+            "Lists why services would not survive a restart, a reboot or the next 2 weeks.",
+            fleet::risks,
+        ),
+        Tool::new(
             "map",
             "Returns the services with their health and dependencies.",
             fleet::map,

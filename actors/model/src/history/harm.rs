@@ -1,0 +1,115 @@
+//! The part of an incident's history that outages are counted from.
+
+use crate::cause::Kind;
+use crate::{Incident, IncidentId, SymptomKind, Timestamp};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// A shorter failure that ends without a fix or a page is an ordinary restart.
+pub const MIN_OUTAGE: Duration = Duration::from_secs(15);
+const MAX_PERIODS: usize = 32;
+
+/// When an incident's service did not serve its clients.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(rename = "IncidentHarm")]
+pub struct Harm {
+    /// The periods, which may overlap.
+    pub periods: Vec<Downtime>,
+    /// The cause, as a clause.
+    pub cause: Option<String>,
+    /// The incident of the dependency that caused it.
+    pub root: Option<IncidentId>,
+    /// Whether it began in a maintenance window.
+    pub is_planned: bool,
+    /// What was done to end it, if that was not a run.
+    pub manual_fix: Option<String>,
+}
+
+/// The period of one symptom.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Downtime {
+    /// What showed it.
+    pub kind: SymptomKind,
+    /// Its start.
+    pub from: Timestamp,
+    /// Its end. Null while it lasts.
+    pub until: Option<Timestamp>,
+}
+
+impl Harm {
+    /// Adds an incident's current state. It has only the latest period of each symptom.
+    pub fn observe(&mut self, incident: &Incident) {
+        use SymptomKind::{Check, Down, Requests};
+        let failures = incident
+            .symptoms
+            .iter()
+            .filter(|s| s.is_measured_harm() && matches!(s.kind, Down | Check | Requests));
+        let mut current = Vec::from_iter(failures.map(|s| Downtime {
+            kind: s.kind,
+            from: s.since,
+            until: s.ended_at.or(incident.resolved_at),
+        }));
+        if incident.events.iter().any(|e| {
+            e.fields
+                .get("fault")
+                .is_some_and(|fault| fault == "host_down")
+        }) {
+            self.cause = Some("the host is down".into());
+            current.push(Downtime {
+                kind: Down,
+                from: incident.opened_at,
+                until: incident.resolved_at,
+            });
+        }
+        self.periods.retain(|old| {
+            !current
+                .iter()
+                .any(|new| (new.kind, new.from) == (old.kind, old.from))
+        });
+        for old in &mut self.periods {
+            old.until.get_or_insert(incident.updated_at);
+        }
+        self.periods.append(&mut current);
+        while self.periods.len() > MAX_PERIODS {
+            // A service that flaps this often counts as down in between.
+            let first = self.periods.remove(0);
+            self.periods[0].from = self.periods[0].from.min(first.from);
+        }
+        self.note_cause(incident);
+    }
+
+    /// Notes the cause. What a repair looks like, such as a stop and a start, replaces none.
+    pub fn note_cause(&mut self, incident: &Incident) {
+        let is_informative = |kind: &Kind| match kind {
+            Kind::None | Kind::Starting | Kind::Unknown => false,
+            Kind::Stopped => self.cause.is_none(),
+            _ => true,
+        };
+        if let Some(kind) = incident.cause_kind.filter(is_informative) {
+            self.cause = Some(kind.description().into());
+        }
+        if let Some(root) = incident
+            .root
+            .as_ref()
+            .and_then(|root| root.incident.clone())
+        {
+            self.root = Some(root);
+        }
+    }
+
+    /// Returns whether the service fails now.
+    pub fn lasts(&self) -> bool {
+        self.periods.iter().any(|period| period.until.is_none())
+    }
+
+    /// Returns the start of the first period and the end of the last.
+    pub fn span(&self, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
+        let all = || self.periods.iter();
+        all()
+            .map(|p| p.from)
+            .min()
+            .zip(all().map(|p| p.until.unwrap_or(now)).max())
+    }
+}

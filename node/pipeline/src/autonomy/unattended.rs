@@ -1,0 +1,172 @@
+//! Lists where a playbook may run by itself on this host, for a person who audits the settings.
+
+use super::levels::Levels;
+use crate::library::LoadedPlaybook;
+use hale_api::UnattendedUse;
+use hale_decision::autonomy::Level;
+use hale_decision::text::products::Products;
+use hale_executor::guards::AutoRevert;
+use hale_model::change::RESTORES;
+use hale_model::{NodeMode, Route, ServiceName};
+use hale_playbooks::effects::Effect;
+use hale_playbooks::{Env, Playbook, Step};
+
+/// It is chosen without being ranked, within the levels of the service's other restarts.
+const LAST_RESORT: &str = "service_restart_last_resort";
+
+impl Levels<'_> {
+    /// Returns the steps that need approval even so, if a playbook may run unattended on a service.
+    pub fn unattended(&self, p: &Playbook, service: Option<&ServiceName>) -> Option<Vec<String>> {
+        let permit = self.permit(&p.name, service);
+        let may_run = permit.mode >= NodeMode::Safe
+            && p.idempotent
+            && p.max_route == Route::Execute
+            && self.of(&p.name, service).0 == Level::Auto
+            && !(RESTORES.contains(&p.name.as_str())
+                && permit.auto_revert == Some(AutoRevert::Never))
+            && (permit.may_reverse || !p.always_reverses() || self.keeps_running(service));
+        let needs_approval = |step: &&Step| {
+            let (env, is_reversal) = (Env::new(), |e: &Effect| matches!(e, Effect::Reverse(_)));
+            !permit.may_change && step.is_change(&env)
+                || !permit.may_reverse && step.effects(&env).iter().any(is_reversal)
+        };
+        may_run.then(|| {
+            p.steps
+                .iter()
+                .filter(needs_approval)
+                .map(|step| step.name.clone())
+                .collect()
+        })
+    }
+
+    /// Returns the services for which Hale may choose and run a playbook by itself.
+    pub fn unattended_uses(&self, loaded: &LoadedPlaybook, p: &Playbook) -> Vec<UnattendedUse> {
+        let (entry, software) = (loaded.entry(), self.config.software());
+        let is_last_resort = p.name.as_str() == LAST_RESORT;
+        let is_present = entry.applies_among(Products::of(software.values()));
+        let watched = self
+            .config
+            .telemetry
+            .services
+            .iter()
+            .map(|service| &service.name);
+        let names = self
+            .config
+            .executor
+            .services
+            .keys()
+            .chain(software.keys())
+            .chain(watched);
+        let services = std::collections::BTreeSet::from_iter(names.map(Some).chain([None]));
+        let usable = |service: Option<&ServiceName>| {
+            let own = service.map(|name| software.get(name).map_or(name.as_str(), String::as_str));
+            let applies = match own.filter(|_| !entry.services.is_empty()) {
+                Some(own) => entry.is_for(own),
+                None => is_present,
+            };
+            let is_chosen = loaded.is_ranked()
+                || is_last_resort && self.may_restart(service, own.unwrap_or_default());
+            (applies && is_chosen).then_some(())?;
+            Some(UnattendedUse {
+                service: service.cloned(),
+                steps_needing_approval: self.unattended(p, service)?,
+            })
+        };
+        services.into_iter().filter_map(usable).collect()
+    }
+
+    fn may_restart(&self, service: Option<&ServiceName>, software: &str) -> bool {
+        let entries = self.library.all().map(LoadedPlaybook::entry);
+        let mut restarts = entries.filter(|e| {
+            e.name.as_str() == "service_restart" || e.is_product_restart && e.is_for(software)
+        });
+        restarts.all(|entry| self.of(&entry.name, service).0 == Level::Auto)
+    }
+
+    fn keeps_running(&self, service: Option<&ServiceName>) -> bool {
+        let settings = service.and_then(|name| self.config.executor.services.get(name));
+        settings.and_then(|all| all.get("keep_running")?.as_bool()) == Some(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::library::Library;
+    use hale_config::Config;
+    use hale_consensus::Ledger;
+
+    const SERVICES: &str =
+        "[services.front]\nunit = 'nginx.service'\n[services.shop]\nunit = 'shop.service'";
+
+    /// Returns the services on which a playbook runs alone. `-` is the host.
+    fn uses(settings: &str, playbook: &str) -> String {
+        let config = &Config::parse("hale.toml".as_ref(), &format!("{settings}\n{SERVICES}"))
+            .unwrap()
+            .settled("web-1")
+            .unwrap();
+        let (library, ledger) = (&Library::load(&config.playbooks).0, &Ledger::default());
+        let loaded = library.get(&playbook.parse().unwrap()).unwrap();
+        let uses = Levels {
+            config,
+            library,
+            ledger,
+        }
+        .unattended_uses(loaded, &loaded.playbook.get().unwrap());
+        Vec::from_iter(
+            uses.iter()
+                .map(|u| u.service.as_ref().map_or("-", ServiceName::as_str)),
+        )
+        .join(" ")
+    }
+
+    #[test]
+    fn the_list_follows_the_mode_and_the_products() {
+        assert_eq!(uses("", "service_restart"), "- front shop");
+        assert_eq!(uses("decision.mode = 'ask'", "service_restart"), "");
+        assert_eq!(uses("", "nginx_reload"), "- front");
+        assert_eq!(uses("", "redis_service_restart"), "");
+        assert_eq!(
+            uses("playbooks.experimental = true", "nginx_service_restart"),
+            ""
+        );
+        assert_eq!(
+            uses(
+                "playbooks.params.nginx_service_restart = {}",
+                "nginx_service_restart"
+            ),
+            "- front"
+        );
+    }
+
+    #[test]
+    fn a_rule_for_a_retired_playbook_restricts_its_replacement_and_grants_it_nothing() {
+        for (rules, expected) in [
+            ("{playbook = 'nginx_*', level = 'ask'}", "- shop"),
+            (
+                "{playbook = 'systemd_unit_restart', service = 'shop', level = 'shadow'}",
+                "- front",
+            ),
+            (
+                "{playbook = 'nginx_*', level = 'ask'}, {playbook = 'service_*', level = 'auto'}",
+                "- shop",
+            ),
+            (
+                "{playbook = 'nginx_*', level = 'ask'}, {service = 'front', level = 'auto'}",
+                "- front shop",
+            ),
+            (
+                "{level = 'ask'}, {playbook = 'nginx_service_restart', level = 'auto'}",
+                "",
+            ),
+        ] {
+            for playbook in ["service_restart", LAST_RESORT] {
+                assert_eq!(
+                    uses(&format!("decision.rules = [{rules}]"), playbook),
+                    expected,
+                    "{rules}"
+                );
+            }
+        }
+    }
+}
