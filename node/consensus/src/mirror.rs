@@ -41,6 +41,8 @@ const MAX_SOURCE_AGE: Duration = Duration::from_secs(3);
 /// Other nodes are queried for the membership after this long without a fresh update, or if no
 /// known member is alive.
 const QUERY_DELAY: Duration = Duration::from_secs(5);
+/// The interval at which a node that follows the leader tries the other members again.
+const OTHER_SOURCE_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_QUERIED_NODES: usize = 8;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum interval between warnings about an unconfirmed group.
@@ -72,8 +74,8 @@ struct GroupView {
     /// The arrival time of the last update, and its age at that time.
     last_update: Option<(Instant, Duration)>,
     source: Option<NodeId>,
-    /// The last term in which this node looked for another source than the leader.
-    left_leader_in: Option<u64>,
+    /// When this node last looked for another source than the leader, with the term and the group's size.
+    left_leader: Option<(Instant, (u64, usize))>,
     saved: Option<(Instant, u64)>,
     roster: usize,
     /// How often the time for a response is doubled.
@@ -183,13 +185,16 @@ impl Mirror {
         }
     }
 
-    /// Returns the member that sent the last fresh update, if it is still known. Once per term it
+    /// Returns the member that sent the last fresh update, if it is still known. At times it
     /// passes over the leader: a poll that waits at a dead leader would not learn of its successor.
     fn source(&self) -> Option<Peer> {
         let mut known = lock(&self.known);
-        let term = known.group.term;
+        let group = (known.group.term, known.group.members().count());
         let is_leader = known.group.leader == Some(known.source?);
-        if is_leader && known.left_leader_in.replace(term) != Some(term) {
+        let has_looked =
+            |(at, then): (Instant, _)| then == group && at.elapsed() < OTHER_SOURCE_INTERVAL;
+        if is_leader && !known.left_leader.is_some_and(has_looked) {
+            known.left_leader = Some((Instant::now(), group));
             return None;
         }
         let mut trusted = known.trusted();

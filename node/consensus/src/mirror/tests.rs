@@ -348,3 +348,15 @@ fn a_node_without_a_copy_uses_its_own_log() {
     assert!(!update(1) && !update(9) && mirror.ledger.applied() == 0);
     assert!(update(4) && mirror.ledger.applied() == 1);
 }
+
+#[test]
+fn a_node_that_knew_only_the_leader_leaves_it_when_the_group_grows() {
+    let dir = tempfile::tempdir().unwrap();
+    let mirror = Mirror::open(dir.path()).unwrap();
+    lock(&mirror.known).source = Some(node(1));
+    for voters in [&[1][..], &[1, 2, 3]] {
+        mirror.learn(group(4, voters));
+        assert_eq!(mirror.source(), None, "{voters:?}");
+        assert_eq!(mirror.source().map(|peer| peer.node), Some(node(1)));
+    }
+}
