@@ -20,6 +20,7 @@ pub mod file_locks;
 pub(crate) mod fuzz;
 pub mod kernel_log;
 pub mod links;
+pub(crate) mod lookup;
 pub mod mounts;
 pub mod net;
 mod process;

@@ -3,7 +3,7 @@
 use crate::{Error, Output, ReadError, Runner};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// The directory in which systemd keeps a link for each unit that runs.
 pub const RUNNING_UNITS: &str = "/run/systemd/units";
@@ -17,12 +17,23 @@ pub fn is_booted() -> bool {
     Path::new("/run/systemd/system").exists()
 }
 
+/// Returns the invocation ID of a running unit. This starts no program.
+pub fn invocation(unit: &str) -> Option<String> {
+    let link = Path::new(RUNNING_UNITS).join(format!("invocation:{unit}"));
+    Some(link.read_link().ok()?.to_string_lossy().into_owned())
+}
+
+/// Returns when any unit with a process last started or ended.
+pub fn last_start_or_end() -> Option<SystemTime> {
+    crate::path::identify(RUNNING_UNITS).ok()?.modified().ok()
+}
+
 /// Returns the invocation ID of each running unit that is not transient. This starts no program.
 pub fn invocations() -> Result<BTreeMap<String, String>, ReadError> {
     let links = crate::path::list(RUNNING_UNITS).map_err(|e| ReadError::io(RUNNING_UNITS, &e))?;
     let invocations = links.filter_map(|link| {
         let unit = link.file_name()?.to_str()?.strip_prefix("invocation:")?;
-        let id = link.read_link().ok()?.to_string_lossy().into_owned();
+        let id = invocation(unit)?;
         (!Path::new(TRANSIENT_UNITS).join(unit).exists()).then(|| (unit.to_owned(), id))
     });
     Ok(invocations.collect())

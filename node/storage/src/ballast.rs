@@ -19,10 +19,9 @@ pub const RELEASE_BELOW_BYTES: u64 = 40 << 20;
 /// Ballast is created only above this much free space, so that it does not starve the host's
 /// services.
 pub const RESERVE_ABOVE_BYTES: u64 = 256 << 20;
-/// Interval between checks of the free space, below and above [`AMPLE_MIB`].
+/// The shortest interval between checks of the free space, and what a fast writer adds in it.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-const AMPLE_CHECK_INTERVAL: Duration = hale_support::IDLE_INTERVAL;
-const AMPLE_MIB: u64 = 2048;
+const MIB_PER_CHECK: u64 = 128;
 /// Delay before the next check when the ballast cannot be created.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Minimum delay between releasing the first file and the second.
@@ -39,8 +38,7 @@ impl Ballast {
         Self(tokio::spawn(async move {
             loop {
                 match last.free {
-                    Some(AMPLE_MIB..) => hale_support::next_tick(AMPLE_CHECK_INTERVAL).await,
-                    Some(_) => tokio::time::sleep(CHECK_INTERVAL).await,
+                    Some(free) => hale_support::next_tick(check_interval(free)).await,
                     None => tokio::time::sleep(RETRY_DELAY).await,
                 }
                 last = adjust(&dir, last);
@@ -53,6 +51,12 @@ impl Drop for Ballast {
     fn drop(&mut self) {
         self.0.abort();
     }
+}
+
+/// Returns an interval in which the disk cannot fill. A power of 2 shares the wake-ups of other tasks.
+fn check_interval(free_mib: u64) -> Duration {
+    let intervals = u32::try_from(free_mib / MIB_PER_CHECK).unwrap_or(u32::MAX);
+    (CHECK_INTERVAL * (1 << intervals.max(1).ilog2())).min(hale_support::IDLE_INTERVAL)
 }
 
 /// The result of the last check.

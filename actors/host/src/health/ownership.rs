@@ -24,6 +24,10 @@ struct Known {
     /// Where the service has moved together with its clients.
     moved_to: Option<SocketAddr>,
     reported: Option<SocketAddr>,
+    /// The socket that last seemed to be another program's.
+    suspect: Option<u64>,
+    /// Another program's socket and process. Finding that reads the descriptors of all processes.
+    stray: Option<(u64, proc::Process)>,
 }
 
 /// Returns, once, the address to which a service has moved together with its clients.
@@ -33,6 +37,13 @@ pub fn take_move(address: SocketAddr) -> Option<SocketAddr> {
     known
         .moved_to
         .filter(|new| known.reported.replace(*new) != Some(*new))
+}
+
+/// Returns whether this socket has already been accepted as the service's.
+pub(super) fn is_known(address: SocketAddr, inode: u64) -> bool {
+    lock(&KNOWN)
+        .get(&address)
+        .is_some_and(|known| known.inode == inode)
 }
 
 /// Returns the address to check: the given one, or the one to which the clients have followed.
@@ -48,6 +59,14 @@ pub(super) async fn verify(address: SocketAddr, owner: &Managed) -> Result<Socke
         (None, Some(moved)) => return Ok(moved),
         _ => {}
     }
+    if let Some((socket, stray)) = &known.stray
+        && inode == Some(*socket)
+        && proc::of(stray.pid)
+            .stat()
+            .is_ok_and(|now| now.is_running() && now.started_ticks == stray.started_ticks)
+    {
+        return Err(taken_by(stray, address));
+    }
     let pids = owner
         .status()
         .await
@@ -55,6 +74,9 @@ pub(super) async fn verify(address: SocketAddr, owner: &Managed) -> Result<Socke
         .map_err(unreadable)?
         .unwrap_or_default()
         .pids;
+    if inode.is_none() && pids.is_empty() {
+        return Ok(address);
+    }
     let examine = move || {
         let result = known.examine(address, inode, &pids)?;
         lock(&KNOWN).insert(address, known);
@@ -63,6 +85,14 @@ pub(super) async fn verify(address: SocketAddr, owner: &Managed) -> Result<Socke
     work::scan("the TCP sockets", examine)
         .await
         .map_err(unreadable)?
+}
+
+fn taken_by(stray: &proc::Process, address: SocketAddr) -> Failure {
+    let (name, pid, port) = (&stray.name, stray.pid, address.port());
+    Failure::new(
+        FailureKind::PortTaken,
+        format!("{name} (process {pid}) listens on port {port}"),
+    )
 }
 
 impl Known {
@@ -98,13 +128,11 @@ impl Known {
         let holders = Some(net::holders(&others)?)
             .filter(|all| !all.iter().any(|pid| *pid == 1 || pids.contains(pid)));
         if let Some(stray) = proc::existing(&holders.unwrap_or_default())?.first() {
-            let why = format!(
-                "{} (process {}) listens on port {}",
-                stray.name,
-                stray.pid,
-                address.port()
-            );
-            return Ok(Err(Failure::new(FailureKind::PortTaken, why)));
+            // The service may have started it after its processes were listed, so ask twice.
+            if self.suspect.replace(inode) == Some(inode) {
+                self.stray = Some((inode, stray.clone()));
+            }
+            return Ok(Err(taken_by(stray, address)));
         }
         (self.inode, self.moved_to) = (inode, None);
         if held.contains(&inode) {

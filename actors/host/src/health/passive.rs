@@ -4,6 +4,7 @@
 use super::{Attempt, Failure, FailureKind, learned, ownership};
 use crate::ReadError;
 use crate::manager::Managed;
+use crate::proc::lookup;
 use crate::proc::net::{self, TcpState};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -26,11 +27,17 @@ pub struct Server {
 }
 
 pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failure> {
-    let address = match &server.owner {
-        Some(owner) => Box::pin(ownership::verify(server.address, owner)).await?,
-        None => server.address,
-    };
-    drained(address).await?;
+    let mut address = server.address;
+    // The usual case needs no other thread.
+    let is_idle = lookup::listener(address).is_some_and(|found| {
+        found.backlog == 0 && (server.owner.is_none() || ownership::is_known(address, found.inode))
+    });
+    if !is_idle {
+        if let Some(owner) = &server.owner {
+            address = Box::pin(ownership::verify(address, owner)).await?;
+        }
+        drained(address).await?;
+    }
     if server.learns && address == server.address {
         learned::request(address, attempt).await?;
     }

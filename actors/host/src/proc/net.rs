@@ -83,8 +83,11 @@ pub struct Listener {
 }
 
 /// Returns the socket that receives the connections to an address.
-/// This reads only the listeners, with which each table begins.
+/// At most, this reads the listeners with which each table begins.
 pub fn listener(address: SocketAddr) -> Result<Option<Listener>, ReadError> {
+    if let Some(found) = super::lookup::listener(address) {
+        return Ok(Some(found));
+    }
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter();
     for path in tables.skip(address.is_ipv6().into()) {
         let failed = |e| ReadError::io(path, &e);

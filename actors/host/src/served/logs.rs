@@ -87,6 +87,9 @@ impl Tail {
     /// Returns the newest of the complete lines since the last read, and how many times more there were.
     pub(super) fn read(&mut self, log: &Path) -> std::io::Result<(String, f64)> {
         let known = *self.position.get_or_insert_default();
+        if path::identify(log).is_ok_and(|m| (m.ino(), m.len()) == known) {
+            return Ok((String::new(), 1.0));
+        }
         let file = path::open(log)?;
         let (inode, length) = file.metadata().map(|m| (m.ino(), m.len()))?;
         let offset = if known.0 == inode && known.1 <= length {

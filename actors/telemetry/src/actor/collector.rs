@@ -493,8 +493,11 @@ impl Collector {
             into.events.extend(found.events);
             into.slots.push(i);
         }
-        let sources = self.slots.iter().flat_map(|slot| slot.status.clone());
-        lock(&self.shared.stats).sources = sources.collect();
+        let sources = self.slots.iter().flat_map(|slot| &slot.status);
+        let mut stats = lock(&self.shared.stats);
+        if !sources.clone().eq(&stats.sources) {
+            stats.sources = sources.cloned().collect();
+        }
         Some(i)
     }
 

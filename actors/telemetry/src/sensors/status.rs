@@ -7,6 +7,8 @@ use hale_model::SourceStatus;
 pub(crate) struct Status {
     name: &'static str,
     target: String,
+    /// The usual status. Building one redacts its text, which is too costly for every poll.
+    working: SourceStatus,
     failure: Option<String>,
     warning: Option<String>,
 }
@@ -16,6 +18,7 @@ impl Status {
         Self {
             name,
             target: target.to_owned(),
+            working: SourceStatus::working(name, target),
             failure: None,
             warning: None,
         }
@@ -46,10 +49,10 @@ impl Status {
     }
 
     pub(crate) fn get(&self) -> SourceStatus {
-        match &self.failure {
-            Some(cause) => SourceStatus::failing(self.name, &self.target, cause),
-            None => SourceStatus::working(self.name, &self.target)
-                .with_detail(self.warning.as_deref().unwrap_or_default()),
+        match (&self.failure, &self.warning) {
+            (Some(cause), _) => SourceStatus::failing(self.name, &self.target, cause),
+            (None, Some(warning)) => self.working.clone().with_detail(warning),
+            (None, None) => self.working.clone(),
         }
     }
 }

@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use hale_model::Timestamp;
 use hale_model::log_meaning::{Meaning, is_any};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -84,8 +85,27 @@ pub(super) async fn examine(facts: &Facts, evidence: &mut Evidence) {
         .map(|snapshot| snapshot.peers.clone());
     let known: Vec<String> = known.into_iter().flatten().take(MAX_PEERS).collect();
     let peers: Vec<_> = known.iter().map(|peer| accepts(peer)).collect();
-    let others = other_services(facts);
-    let neighbors: Vec<_> = others.iter().map(neighbor).collect();
+    // If the log blames no server, only a peer or a newly started backend can change the result.
+    let blames_one = evidence.findings.iter().any(is_about_server);
+    let down_for = evidence.failed_at().map(|at| evidence.checked_at.since(at));
+    let matters =
+        |n: &Neighbor| blames_one || n.age < down_for || known.iter().any(|peer| n.may_serve(peer));
+    let mut others = other_services(facts);
+    others.retain(|other| {
+        blames_one
+            || !known.is_empty()
+            || crate::facts::service::identify(other.target()).is_backend
+    });
+    let listeners: Arc<[_]> = blocking(net::listeners)
+        .await
+        .flatten()
+        .unwrap_or_default()
+        .into();
+    let neighbors = Vec::from_iter(
+        others
+            .iter()
+            .map(|other| neighbor(other, Arc::clone(&listeners), &matters)),
+    );
     let (accepting, neighbors) = tokio::join!(join_all(peers), join_all(neighbors));
     let mut servers = Servers {
         peers: known.into_iter().zip(accepting).collect(),
@@ -157,10 +177,15 @@ fn other_services(facts: &Facts) -> Vec<Facts> {
         .collect()
 }
 
-async fn neighbor(facts: &Facts) -> Option<Neighbor> {
+/// Tests its readiness only if it `matters`, because that sends it requests.
+async fn neighbor(
+    facts: &Facts,
+    listeners: Arc<[net::TcpSocket]>,
+    matters: &(dyn Fn(&Neighbor) -> bool + Sync),
+) -> Option<Neighbor> {
     let service = facts.service().await.ok()??;
     let pids = service.pids.clone();
-    let ports = blocking(move || ports_of(&pids)).await.ok()?;
+    let ports = blocking(move || ports_of(&pids, &listeners)).await.ok()?;
     let is_ready = async {
         let is_active = facts.unit().await.ok()?.is_none_or(|unit| unit.is_active);
         // A proxy's check may lead to the service that is failing.
@@ -177,20 +202,23 @@ async fn neighbor(facts: &Facts) -> Option<Neighbor> {
     let snapshot = facts.known_good().ok().flatten();
     let is_dns = |local: &String| address::split(local).is_some_and(|(_, port)| port == DNS_PORT);
     let is_lost = !runs && snapshot.is_some_and(|known| known.listens.iter().any(is_dns));
-    Some(Neighbor {
+    let mut found = Neighbor {
         lost_resolver: facts
             .target()
             .text("name")
             .filter(|_| is_lost)
             .map(str::to_owned),
         is_backend: service.is_backend,
-        is_ready: runs && matches!(timeout(READY_TIMEOUT, is_ready).await, Ok(Some(true))),
+        is_ready: false,
         ports,
         age: service.age,
-    })
+    };
+    found.is_ready =
+        runs && matters(&found) && matches!(timeout(READY_TIMEOUT, is_ready).await, Ok(Some(true)));
+    Some(found)
 }
 
-fn ports_of(pids: &[i32]) -> BTreeSet<u16> {
+fn ports_of(pids: &[i32], listeners: &[net::TcpSocket]) -> BTreeSet<u16> {
     let descriptors = pids
         .iter()
         .filter_map(|pid| crate::proc::of(*pid).descriptors().ok());
@@ -198,8 +226,8 @@ fn ports_of(pids: &[i32]) -> BTreeSet<u16> {
         .flatten()
         .filter_map(|fd| fd.socket_inode())
         .collect();
-    let listeners = net::listeners().into_iter().flatten();
     listeners
+        .iter()
         .filter(|s| inodes.contains(&s.inode))
         .map(|s| s.local_address.port())
         .collect()

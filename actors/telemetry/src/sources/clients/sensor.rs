@@ -18,6 +18,8 @@ pub(super) struct Clients {
     /// The services that have had a finding. Only they need a series that shows its end.
     reported: BTreeSet<ServiceName>,
     due: Instant,
+    /// Each service's coverage, until the next inspection or regular cycle.
+    statuses: Vec<SourceStatus>,
 }
 
 impl Clients {
@@ -27,6 +29,7 @@ impl Clients {
             watches: BTreeMap::new(),
             reported: BTreeSet::new(),
             due: Instant::now(),
+            statuses: vec![],
         }
     }
 
@@ -40,6 +43,9 @@ impl Clients {
             }
             watch.upstream = config.upstream.as_ref().map(ToString::to_string);
             let status = Box::pin(watch.prepare()).await;
+            if status.is_some() {
+                self.statuses.clear();
+            }
             prepared.push((config.service.clone(), watch, status));
         }
         let poll = |(service, mut watch, status): (_, Watch, _)| {
@@ -68,6 +74,7 @@ impl Clients {
 #[async_trait::async_trait]
 impl Sensor for Clients {
     async fn read(&mut self, at: Timestamp) -> Found {
+        self.statuses.clear();
         let mut found = self.read_quick(at, Hint::Unknown).await;
         for (service, rates) in self
             .watches
@@ -94,14 +101,16 @@ impl Sensor for Clients {
         if Instant::now() >= self.due {
             self.poll().await;
         }
-        let mut found = Found::default();
+        if self.statuses.is_empty() {
+            let status = |c: &ClientsConfig| Some(self.status(c, self.watches.get(&c.service)?));
+            self.statuses = self.services.iter().filter_map(status).collect();
+        }
+        let mut found = Found {
+            status: self.statuses.clone(),
+            ..Found::default()
+        };
         for config in &self.services {
             let service = &config.service;
-            found.status.extend(
-                self.watches
-                    .get(service)
-                    .map(|watch| self.status(config, watch)),
-            );
             let (label, failure) = (
                 format!("{service}{CHECK_SUFFIX}"),
                 served::failure(service.as_str()),

@@ -3,18 +3,20 @@
 mod endings;
 mod history;
 mod open_files;
+mod readings;
 mod state;
 
 use crate::config::ServiceConfig;
 use crate::sensors::{Found, Hint, Sensor, event};
 use hale_host::journal::Query;
-use hale_host::{Journal, Runner, Systemd, proc};
+use hale_host::{Journal, Runner, proc};
 use hale_model::error::with_causes;
 use hale_model::{
     Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, SourceStatus, Timestamp,
 };
 use history::History;
 use open_files::OpenFiles;
+use readings::Readings;
 use state::{Down, Unit};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,8 +34,6 @@ const STABLE_POLLS: u32 = 10;
 const HIGH_OPEN_FILES_PERCENT: f64 = 75.0;
 /// Polls between two counts of open files, which is the most expensive part of a poll.
 const OPEN_FILES_POLLS: u32 = 3;
-/// Limit on the failed units that are reported individually.
-const MAX_FAILED: usize = 50;
 
 /// The systemd sensor.
 #[derive(Debug)]
@@ -50,6 +50,7 @@ pub(crate) struct Units {
     /// The units whose main process was suspended at the last poll.
     suspended: BTreeSet<String>,
     histories: BTreeMap<String, History>,
+    readings: Readings,
     polls: u32,
     /// The main processes at the last poll. systemd does not notice when one is suspended.
     main_pids: Vec<i32>,
@@ -79,6 +80,7 @@ impl Units {
             is_unreachable: false,
             suspended: BTreeSet::new(),
             histories: BTreeMap::new(),
+            readings: Readings::default(),
             polls: 0,
             main_pids: vec![],
             is_unsettled: true,
@@ -87,18 +89,12 @@ impl Units {
     }
 
     /// Returns the names of the failed units, and the state of the failed and the monitored units.
-    async fn query(&self) -> Result<(Vec<String>, Vec<Unit>), hale_host::Error> {
-        let systemd = Systemd::new(runner());
-        let mut failed = systemd.list_units("failed").await?;
-        failed.retain(|unit| !hale_host::container::is_health_check_unit(unit));
-        failed.truncate(MAX_FAILED);
+    async fn query(&mut self, is_due: bool) -> Result<(Vec<String>, Vec<Unit>), hale_host::Error> {
         let monitored = self.services.iter().filter_map(|s| s.unit.clone());
-        let all = monitored.chain(failed.iter().chain(self.triggers.keys()).cloned());
-        let all: BTreeSet<String> = all.collect();
-        let properties = systemd
-            .show(&Vec::from_iter(all), state::PROPERTIES)
-            .await?;
-        Ok((failed, state::parse(&properties)))
+        let monitored = monitored.chain(self.triggers.keys().cloned()).collect();
+        let units = self.readings.read(monitored, is_due).await?;
+        let failed = units.iter().filter(|unit| unit.active == "failed");
+        Ok((failed.map(|unit| unit.id.clone()).collect(), units))
     }
 
     /// Marks a service as down if it was started manually, was never enabled, and exited on its
@@ -271,7 +267,7 @@ impl Sensor for Units {
             self.due = now + self.poll_interval;
         }
         self.is_unsettled = true;
-        match self.query().await {
+        match self.query(is_due).await {
             Ok((failed, mut units)) => {
                 self.is_unreachable = false;
                 self.detect_disabled_exits(&mut units).await;

@@ -7,7 +7,7 @@ use hale_model::{Event, EventKind, Harm, Level, Sample, SeriesKey, ServiceName, 
 /// The properties that [`parse`] reads.
 pub(super) const PROPERTIES: &str = "Id,ActiveState,Result,NRestarts,ExecMainStatus,Type,UnitFileState,TriggeredBy,\
                      ExecMainExitTimestampMonotonic,ActiveExitTimestampMonotonic,MainPID,ControlGroup,\
-                     LoadState,SubState,RemainAfterExit";
+                     LoadState,SubState,RemainAfterExit,InvocationID";
 
 /// The reason why a unit that should run is down, although systemd does not list it as failed.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -37,6 +37,7 @@ pub(super) struct Unit {
     pub(super) triggers: Vec<String>,
     pub(super) main_pid: i32,
     pub(super) group: String,
+    pub(super) invocation: String,
     /// Whether it runs to completion, unlike a daemon.
     pub(super) is_oneshot: bool,
     /// Whether it has a process, if it is a unit that stays active without one.
@@ -148,6 +149,7 @@ pub(super) fn parse(blocks: &[Properties]) -> Vec<Unit> {
                 "Result" => unit.result = value.to_owned(),
                 "ExecMainStatus" => unit.status = value.to_owned(),
                 "ControlGroup" => unit.group = value.to_owned(),
+                "InvocationID" => unit.invocation = value.to_owned(),
                 "LoadState" => unit.is_missing = value == "not-found",
                 "MainPID" => unit.main_pid = value.parse().unwrap_or(0),
                 "NRestarts" => unit.restarts = value.parse().unwrap_or(0.0),

@@ -1,0 +1,82 @@
+//! Queries systemd only about the units that may have changed. It computes every property of a unit
+//! for `systemctl show`, which costs both sides several milliseconds.
+
+use super::runner;
+use super::state::{self, Unit};
+use hale_host::{Systemd, container, proc, systemd};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant, SystemTime};
+
+/// Limit on the failed units that are reported individually.
+const MAX_FAILED: usize = 50;
+/// A running unit can gain a trigger without any sign.
+const MAX_AGE: Duration = Duration::from_secs(300);
+
+/// The units of the last query.
+#[derive(Debug, Default)]
+pub(super) struct Readings {
+    units: BTreeMap<String, (Instant, Unit)>,
+    /// When a unit had last started or ended, before that query.
+    changed_at: Option<SystemTime>,
+}
+
+/// Returns whether a unit that was active is still in the same run.
+fn still_runs(unit: &Unit) -> bool {
+    let has_process = || match unit.main_pid {
+        0 => proc::cgroup::members(&unit.group).is_ok_and(|pids| !pids.is_empty()),
+        pid => proc::of(pid).stat().is_ok_and(|main| main.is_running()),
+    };
+    unit.active == "active"
+        && !unit.group.is_empty()
+        && systemd::invocation(&unit.id).is_some_and(|id| id == unit.invocation)
+        && has_process()
+}
+
+impl Readings {
+    /// Returns the `monitored` and the failed units. Between the polls that are due, it starts a
+    /// program only after a sign of a change.
+    pub(super) async fn read(
+        &mut self,
+        monitored: BTreeSet<String>,
+        is_due: bool,
+    ) -> Result<Vec<Unit>, hale_host::Error> {
+        let changed_at = systemd::last_start_or_end();
+        let is_steady = |(_, unit): &(Instant, Unit)| match unit.active.as_str() {
+            // Only a service leaves a sign when it starts.
+            "failed" | "inactive" => unit.id.ends_with(".service"),
+            "active" if unit.main_pid == 0 && unit.has_daemon != Some(true) => true,
+            _ => still_runs(unit),
+        };
+        let is_unchanged = changed_at.is_some() && self.changed_at.take() == changed_at;
+        if is_due || !is_unchanged || !self.units.values().all(is_steady) {
+            self.query(monitored).await?;
+        }
+        self.changed_at = changed_at;
+        Ok(self.units.values().map(|(_, unit)| unit.clone()).collect())
+    }
+
+    async fn query(&mut self, monitored: BTreeSet<String>) -> Result<(), hale_host::Error> {
+        let systemd = Systemd::new(runner());
+        let mut listed = systemd.list_units("failed,deactivating").await?;
+        listed.retain(|unit| !container::is_health_check_unit(unit));
+        self.units.retain(|id, (at, unit)| {
+            monitored.contains(id)
+                && !listed.contains(id)
+                && at.elapsed() < MAX_AGE
+                && still_runs(unit)
+        });
+        listed.truncate(MAX_FAILED);
+        let unknown = monitored
+            .iter()
+            .chain(&listed)
+            .filter(|id| !self.units.contains_key(*id));
+        let unknown = Vec::from_iter(BTreeSet::from_iter(unknown));
+        for unit in state::parse(&systemd.show(&unknown, state::PROPERTIES).await?) {
+            if unit.active == "failed" || monitored.contains(&unit.id) || !listed.contains(&unit.id)
+            {
+                self.units.insert(unit.id.clone(), (Instant::now(), unit));
+            }
+        }
+        Ok(())
+    }
+}
