@@ -42,10 +42,12 @@ impl Relation {
 
     /// Returns `W·p` for a playbook, which can be reused for many incidents.
     pub fn to(&self, playbook: &Embedding) -> Projection {
+        let mut weights = [0.0; DIMENSIONS];
         let row = |(row, scale): (usize, &f32)| {
-            let weights = self.0.row(row).iter().map(|w| f32::from(w.cast_signed()));
-            let sum: f32 = weights.zip(playbook.values()).map(|(w, v)| w * v).sum();
-            scale * sum
+            for (weight, stored) in weights.iter_mut().zip(self.0.row(row)) {
+                *weight = f32::from(stored.cast_signed());
+            }
+            scale * maths::dot(&weights, playbook.values())
         };
         Projection(self.0.scales.iter().enumerate().map(row).collect())
     }

@@ -24,9 +24,8 @@ pub(super) fn find(text: &str) -> Option<Embedding> {
 
 fn find_in(file: &[u8], text: &str) -> Option<Embedding> {
     let (records, _) = file.strip_prefix(MAGIC)?.as_chunks::<RECORD>();
-    let at = records
-        .binary_search_by(|r| r[..KEY].cmp(&key(text)))
-        .ok()?;
+    let wanted = key(text);
+    let at = records.binary_search_by(|r| r[..KEY].cmp(&wanted)).ok()?;
     let (scale, components) = records[at][KEY..].split_first_chunk::<4>()?;
     let scale = f32::from_le_bytes(*scale);
     let value = |c: &u8| f32::from(c.cast_signed()) * scale;

@@ -1,17 +1,13 @@
 //! Repairs in order: a service waits while its dependency fails, and then gets time to recover.
 
+use super::delays::{MAX_SILENCE, RECONNECT_PERIOD};
 use super::remeasure::Difference;
 use super::{RecheckState, Scheduler};
 use hale_model::decision::{DEPENDENCY_GATE, Limit, SUPPORT_GATE};
 use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::map::RootKind;
 use hale_model::{Decision, Gate, IncidentId, Route};
-use std::time::{Duration, Instant};
-
-/// Time for a service to reconnect. Proxies and pools commonly retry after 10 s.
-const RECONNECT_PERIOD: Duration = Duration::from_secs(15);
-/// Limit on waiting for a dependency's node that is neither responding nor known to be dead.
-const MAX_SILENCE: Duration = Duration::from_secs(30);
+use std::time::Instant;
 
 impl Scheduler {
     /// Returns why a service must wait, as a clause about Hale.

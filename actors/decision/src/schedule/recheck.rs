@@ -104,6 +104,9 @@ pub(super) struct Recheck {
     timed_out: BTreeSet<PlaybookName>,
     /// Number of evaluations in which a probe timed out.
     timeouts: u32,
+    /// Probes confirm the chosen playbook, and only unlikely ones are pending. Each interval is then
+    /// as long as all before it.
+    is_unpromising: bool,
 }
 
 impl Recheck {
@@ -114,6 +117,7 @@ impl Recheck {
             pending: BTreeSet::new(),
             timed_out: BTreeSet::new(),
             timeouts: 0,
+            is_unpromising: false,
         }
     }
 
@@ -126,6 +130,12 @@ impl Recheck {
             true => probes.timed_out.clone(),
             false => BTreeSet::new(),
         };
+        self.is_unpromising = probes
+            .confirmed
+            .as_ref()
+            .is_some_and(|chosen| !probes.pending.contains(chosen))
+            && !probes.is_top_candidate_pending
+            && self.timed_out.is_empty();
         self.last_probe = now;
         self.pending = &(&self.pending - &probes.refuted) | &probes.pending;
         is_met || has_responded
@@ -142,7 +152,12 @@ impl Recheck {
 
     /// Returns whether the probes are due, and starts the next interval if so.
     pub(super) fn take_turn(&mut self, now: Instant) -> bool {
-        let interval = (self.last_probe - self.first_probe) / BACKOFF_DIVISOR;
+        let divisor = if self.is_unpromising {
+            1
+        } else {
+            BACKOFF_DIVISOR
+        };
+        let interval = (self.last_probe - self.first_probe) / divisor;
         let interval = interval.clamp(MIN_LOOK_INTERVAL, OBSERVATION_PERIOD);
         let is_due = now - self.last_probe >= interval;
         if is_due {
@@ -192,6 +207,30 @@ mod tests {
             counts
         };
         assert_eq!([0, 1, 3, 4].map(counts_after), [false, true, true, false]);
+    }
+
+    #[test]
+    fn only_unlikely_playbooks_beside_a_confirmed_one_are_rechecked_rarely() {
+        let [chosen, other] = ["free_port", "end_sessions"].map(|n| PlaybookName::new(n).unwrap());
+        let turns = |confirmed: Option<&PlaybookName>, is_top_candidate_pending| {
+            let (start, pending) = (Instant::now(), [other.clone()].into());
+            let mut recheck = Recheck::new(start);
+            recheck.record(
+                start,
+                &RecheckState {
+                    confirmed: confirmed.cloned(),
+                    pending,
+                    is_top_candidate_pending,
+                    ..RecheckState::default()
+                },
+            );
+            Vec::from_iter((0..100).filter(|s| recheck.take_turn(start + Duration::from_secs(*s))))
+        };
+        assert_eq!(turns(Some(&chosen), false), [2, 4, 8, 16, 32, 64]);
+        let usual = turns(None, false);
+        assert!(usual.len() > 12, "{usual:?}");
+        assert_eq!(turns(Some(&chosen), true), usual);
+        assert_eq!(turns(Some(&other), false), usual);
     }
 
     #[test]
