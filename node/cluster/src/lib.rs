@@ -119,6 +119,9 @@ pub struct Shared {
     pub left: watch::Sender<bool>,
 }
 
+/// Lets heartbeats go before diagnosis when the node gets little processor time.
+const NETWORK_NICENESS: i32 = -10;
+
 /// The runtime for the port, gossip and Raft. Long computations and the API run elsewhere. Dropping
 /// it does not wait for its threads, because a runtime must not block in an async context.
 pub struct NetworkRuntime {
@@ -131,6 +134,8 @@ impl NetworkRuntime {
         let runtime = Builder::new_multi_thread()
             .worker_threads(hale_consensus::threads())
             .thread_name("hale-net")
+            // On Linux this sets the priority of one thread. Without privileges it stays as it is.
+            .on_thread_start(|| _ = rustix::process::setpriority_process(None, NETWORK_NICENESS))
             .enable_all()
             .build()
             .map_err(ClusterError::Runtime)?;

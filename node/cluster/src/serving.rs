@@ -51,10 +51,17 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
                 respond(&mut stream, &frame).await;
             }
         }
-        failures::FAILURES => {
-            if let Some(frame) = shared.failures_frame(frame.payload()) {
-                respond(&mut stream, &frame).await;
-            }
+        // These read the host and take the pipeline's locks, which must not delay a heartbeat.
+        kind @ (failures::FAILURES | profiles::PROFILE) => {
+            shared.api_runtime.clone().spawn(async move {
+                let response = match kind {
+                    failures::FAILURES => shared.failures_frame(frame.payload()),
+                    _ => shared.profile_frame(from, frame.payload()).await,
+                };
+                if let Some(response) = response {
+                    respond(&mut stream, &response).await;
+                }
+            });
         }
         remote::API | remote::API_DELEGATED => {
             let runtime = shared.api_runtime.clone();
@@ -63,11 +70,6 @@ async fn serve(shared: Arc<Shared>, mut stream: Stream) {
                     remote::serve(&shared, internal, stream, frame.kind(), frame.payload()).await;
                 }
             });
-        }
-        profiles::PROFILE => {
-            if let Some(frame) = shared.profile_frame(from, frame.payload()).await {
-                respond(&mut stream, &frame).await;
-            }
         }
         hale_gateway::FRAME_KIND => {
             if let Some(gateway) = shared.gateway.get() {

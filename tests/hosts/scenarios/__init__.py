@@ -21,6 +21,7 @@ from .news import (
     host_never_returns,
     second_cause_with_the_same_symptom,
 )
+from .overload import overload, overload_without_weights
 from .quorum import outage_without_quorum, scale_in
 from .report import reported_day
 from .risks import risks
@@ -34,6 +35,8 @@ ALL = [
     outage_without_quorum,
     scale_in,
     node_hangs,
+    overload,
+    overload_without_weights,
     database_stopped,
     database_host_dies,
     database_disk_full,
