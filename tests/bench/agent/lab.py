@@ -12,7 +12,6 @@ import time
 import urllib.request
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 NOBODY = 65534
 HERE = Path(__file__).resolve().parent
@@ -84,7 +83,7 @@ def fetch(url: str, token: str = "", body: object = None) -> bytes | None:
 
 
 class Shop:
-    """A service with a control script, which Hale and Monit both call."""
+    """A service with a control script."""
 
     def __init__(self, name: str) -> None:
         self.name, self.home, self.port = name, directory(name), next(PORTS)
@@ -125,26 +124,12 @@ class Node:
         wait(f"{self.name} is ready", lambda: fetch(f"http://127.0.0.1:{self.port}/readyz"))
         return self
 
-    def call(self, path: str, body: object = None) -> Any:
-        token = (self.data / "api.token").read_text().strip()
-        return json.loads(fetch(f"http://127.0.0.1:{self.port}{path}", token, body) or "null")
-
-    def records(self) -> list[Any]:
-        page = self.call("/v1/audit/entries?kind=record")
-        return list(page["entries"]) if page else []
-
 
 def family(pid: int) -> list[int]:
     """Returns a process and its living descendants."""
     lists = Path(f"/proc/{pid}/task").glob("*/children")
     children = [int(child) for path in lists for child in path.read_text().split()]
     return [pid, *(member for child in children for member in family(child))]
-
-
-def cpu_ms(pid: int) -> float:
-    """Returns the CPU time of a process and of its children, living or not."""
-    stats = (Path(f"/proc/{p}/stat").read_text().rsplit(")", 1)[1].split() for p in family(pid))
-    return sum(int(n) for stat in stats for n in stat[11:15]) * 1000 / os.sysconf("SC_CLK_TCK")
 
 
 def memory_mb(pid: int, field: str) -> float:

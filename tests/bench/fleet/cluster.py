@@ -17,6 +17,8 @@ POLL_INTERVAL = 0.2
 ROOM_CHECK_INTERVAL = 2
 PROGRESS_INTERVAL = 30
 REJOIN_DELAY = 2
+MIN_IDLE_SHARE = 0.1
+MAX_PAUSE = 20
 # A node is assumed to need this much, or what the running nodes need with a margin for growth.
 MIN_COST = Cost(memory_mb=20, disk_mb=5, threads=10)
 COST_MARGIN = 1.5
@@ -34,6 +36,7 @@ class Cluster:
         # The subject of each report that a live node is dead.
         self.false_deaths: list[str] = []
         self.failed_joins = 0
+        self.least_free_mb = math.inf
         self.numbers, self.ports = itertools.count(), machine.free_ports()
         self.room_checked = self.progress_shown = time.monotonic()
 
@@ -85,6 +88,7 @@ class Cluster:
                 node.process, node.started = self.system.start(node, self.nodes[0]), now
         if now - self.room_checked > ROOM_CHECK_INTERVAL:
             self.room_checked = now
+            self.least_free_mb = min(self.least_free_mb, machine.free_memory_mb())
             machine.require_room(self.top, 0, MIN_COST, self.reserve_mb)
         if now - self.progress_shown > PROGRESS_INTERVAL:
             self.say(self.progress())
@@ -111,7 +115,7 @@ class Cluster:
         for node in self.nodes[:: len(self.nodes) // COST_SAMPLE + 1]:
             # The next call of `watch` reports a node that has exited.
             with suppress(OSError):
-                costs.append(machine.cost(node.process.pid, node.home))
+                costs.append(machine.cost(node.pid, node.home))
         means = [COST_MARGIN * statistics.mean(values) for values in zip(*costs)]
         return Cost(*map(max, means or MIN_COST, MIN_COST))
 
@@ -119,23 +123,28 @@ class Cluster:
         machine.require_room(self.top, count, self.cost_of_a_node(), self.reserve_mb)
         for _ in range(count):
             home = machine.directory(self.top / f"host-{next(self.numbers)}")
-            node = Node(home, next(self.ports), next(self.ports))
+            node = Node(home, *itertools.islice(self.ports, 3))
             node.process = self.system.start(node, self.nodes[0] if self.nodes else None)
             node.started = time.monotonic()
             self.nodes.append(node)
             self.live |= {node.name: node, node.address: node}
 
     def grow(self, size: int, deadline: float) -> None:
-        """Starts each wave once the previous one has joined, then waits until all see all."""
+        """Starts each wave once all nodes see each other and their core has time again."""
         if not self.nodes:
             self.start(1)
         seed, missing = self.nodes[0], size - len(self.nodes)
         self.require("the seed admits nodes", lambda: self.system.admit(seed, missing), deadline)
         while (count := len(self.nodes)) < size:
             self.start(min(self.wave - count % self.wave, size - count))
-            self.require("a wave joins", lambda: all(n.has_joined for n in self.nodes), deadline)
+            self.require("all see all", lambda: self.converged() == len(self.nodes), deadline)
             self.say(self.progress())
-        self.require("all nodes see all", lambda: self.converged() == size, deadline)
+            self.wait(self.has_spare_time, min(deadline, time.monotonic() + MAX_PAUSE))
+
+    def has_spare_time(self) -> bool:
+        before = machine.idle_seconds()
+        self.rest(1)
+        return machine.idle_seconds() - before >= MIN_IDLE_SHARE
 
     def kill(self, node: Node) -> float:
         """Kills a node and returns the time. Later reports of its death are not false."""

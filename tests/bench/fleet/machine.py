@@ -15,6 +15,9 @@ NOBODY = 65534
 FIRST_PORT = 10000
 RESERVED_DISK_MB = 1000
 RESERVED_THREADS = 500
+# Real voters have hosts of their own, so the other nodes must not starve them.
+CORES = sorted(os.sched_getaffinity(0))
+VOTER_CORES, MEMBER_CORES = CORES[:1], CORES[1:] or CORES
 
 
 class Stopped(Exception):
@@ -34,22 +37,26 @@ class Cost(NamedTuple):
 def directory(path: Path) -> Path:
     """Creates a directory for the user who runs the nodes."""
     path.mkdir(mode=0o700)
-    if os.geteuid() == 0:
-        os.chown(path, NOBODY, NOBODY)
+    os.chown(path, NOBODY, NOBODY)
     return path
 
 
-def start(home: Path, log: Path, argv: list[str], env: dict[str, str]) -> "subprocess.Popen[bytes]":
-    """Starts an unprivileged process, which the kernel ends even if the benchmark is killed."""
-    user = NOBODY if os.geteuid() == 0 else None
+def start(
+    home: Path, log: Path, argv: list[str], env: dict[str, str], cores: list[int] = VOTER_CORES
+) -> "subprocess.Popen[bytes]":
+    """Starts an unprivileged process, which the kernel ends even if the benchmark is killed.
+
+    As on a host of its own, it does not see the processes of other nodes.
+    """
+    pin = ["taskset", "--cpu-list", ",".join(map(str, cores))]
+    tie = ["setpriv", "--pdeathsig", "KILL"]
+    alone = ["unshare", "--pid", "--mount-proc", "--kill-child"]
+    user = [f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
     with open(log, "ab") as output:
         return subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", *argv],
+            [*pin, *tie, *alone, *tie, *user, *argv],
             cwd=home,
             env=env | {"HOME": str(home), "PATH": "/usr/sbin:/usr/bin:/bin"},
-            user=user,
-            group=user,
-            extra_groups=[] if user else None,
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
@@ -82,6 +89,13 @@ def field(path: Path | str, name: str) -> int:
 def cpu_seconds(pid: int) -> float:
     """Reads the clock of clock_getcpuclockid(3). /proc counts in 10 ms, too coarse when idle."""
     return time.clock_gettime((~pid << 3) | 2)
+
+
+def idle_seconds() -> float:
+    """Returns how long the cores of the ordinary members have been idle, on average."""
+    rows = {row.split()[0]: row.split() for row in Path("/proc/stat").read_text().splitlines()}
+    ticks = sum(int(n) for core in MEMBER_CORES for n in rows[f"cpu{core}"][4:6])
+    return ticks / os.sysconf("SC_CLK_TCK") / len(MEMBER_CORES)
 
 
 def memory_mb(pid: int, kind: str) -> float:

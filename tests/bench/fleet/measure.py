@@ -51,8 +51,8 @@ def memory(cluster: Cluster) -> Figures:
     for node in cluster.nodes:
         # After a failure, some processes may be gone.
         with suppress(OSError):
-            pss.append(machine.memory_mb(node.process.pid, "Pss"))
-            rss.append(machine.memory_mb(node.process.pid, "Rss"))
+            pss.append(machine.memory_mb(node.pid, "Pss"))
+            rss.append(machine.memory_mb(node.pid, "Rss"))
     return spread("pss_mb", pss) | spread("rss_mb", rss)
 
 
@@ -70,7 +70,7 @@ def idle(cluster: Cluster, seconds: int) -> tuple[Figures, Metrics]:
     """Measures an idle period. The requests for metrics lie outside it."""
 
     def cpu() -> list[float]:
-        return [machine.cpu_seconds(node.process.pid) for node in cluster.nodes]
+        return [machine.cpu_seconds(node.pid) for node in cluster.nodes]
 
     before = scrape(cluster)
     cluster.watch()

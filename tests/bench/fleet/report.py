@@ -32,6 +32,15 @@ ROWS = {
     "death_known_half_seconds": "node killed: half of the others know (s)",
     "death_known_seconds": "node killed: all others know (s)",
     "unaware_of_death": "node killed: others that never knew",
+    "broken": "outage: hosts",
+    "pages": "outage: pages",
+    "page_seconds": "outage: until the page (s)",
+    "restarts": "outage: restarts",
+    "records": "outage: audit records",
+    "first_restart_seconds": "outage: until the first restart (s)",
+    "second_restart_seconds": "outage: until the second (s)",
+    "last_restart_seconds": "outage: until the last (s)",
+    "least_free_mb": "least free memory of the machine (MB)",
 }
 
 

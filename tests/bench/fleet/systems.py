@@ -3,6 +3,7 @@
 import http.client
 import json
 import re
+import shutil
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
@@ -14,18 +15,45 @@ import machine
 REQUEST_TIMEOUT = 10
 # The nodes share a kernel, so each would diagnose the load of all others as its own incident.
 HALE_CONFIG = '[[baseline.overrides]]\nseries = "*"\nignore = true\n'
+# The first nodes form the Raft group: 5 voters and 2 learners.
+GROUP_SIZE = 7
+SHOP = Path(__file__).resolve().parents[1] / "agent/shop.py"
+RESTART = """#!/bin/sh
+cd "$(dirname "$0")"
+date +%s.%N >>starts
+[ ! -e pid ] || kill -KILL "$(cat pid)"
+setsid /usr/bin/python3 -S shop.py {} pid >/dev/null 2>&1 &
+"""
+# The shell stays as process 1, and reaps the service.
+WITH_SERVICE = 'rm -f pid starts; ./restart; until [ -e pid ]; do sleep 0.5; done; "$@"; exit'
 
 
 class Node:
-    def __init__(self, home: Path, port: int, api_port: int) -> None:
+    def __init__(self, home: Path, port: int, api_port: int, service_port: int) -> None:
+        self.service_port = service_port
         self.name, self.home, self.log = home.name, home, home.with_suffix(".log")
         self.address, self.api = f"127.0.0.1:{port}", f"127.0.0.1:{api_port}"
+        self.number = int(self.name.rpartition("-")[2])
+        self.cores = machine.VOTER_CORES if self.number < GROUP_SIZE else machine.MEMBER_CORES
         self.process: subprocess.Popen[bytes]
         self.started = 0.0
         self.log_offset = 0
         self.has_joined = False
         # The names of the other live nodes that this node considers alive.
         self.sees: set[str] = set()
+
+    @property
+    def pid(self) -> int:
+        return self.find("hale", "serf")
+
+    def find(self, *names: str) -> int:
+        """Returns the first process of this host that has one of these names."""
+        pids = [self.process.pid]
+        for pid in pids:
+            if Path(f"/proc/{pid}/comm").read_text().strip() in names:
+                return pid
+            pids += map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
+        raise ProcessLookupError(f"{self.name} does not run {names[0]}")
 
     def new_lines(self) -> Iterator[str]:
         """Yields the complete lines that the node has logged since the last call."""
@@ -90,7 +118,7 @@ class Serf(System):
     def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
         argv = [self.binary, "agent", f"-node={node.name}", f"-bind={node.address}"]
         argv += [f"-rpc-addr={node.api}", *([f"-join={seed.address}"] if seed else [])]
-        return machine.start(node.home, node.log, argv, {})
+        return machine.start(node.home, node.log, argv, {}, node.cores)
 
     def admit(self, seed: Node, count: int) -> bool:
         return self.command(seed, "info", f"-rpc-addr={seed.api}")
@@ -107,6 +135,24 @@ class Hale(System):
     settle_seconds = 80
     has_leader = True
     join_token = ""
+    # The numbers of the hosts that have a service, and the server that stands in for PagerDuty.
+    with_service = range(0)
+    stand_in = ""
+
+    def set_up(self, node: Node) -> str:
+        """Installs the host's service, if it has one, and returns the configuration."""
+        lines = [
+            f'cluster.voter = "{"prefer" if node.number < GROUP_SIZE else "never"}"',
+            f'notify.pagerduty.oncall.api_url = "{self.stand_in}"',
+            f'notify.pagerduty.oncall.routing_key = "{"0" * 32}"',
+        ]
+        if node.number in self.with_service:
+            shutil.copy(SHOP, node.home)
+            (script := node.home / "restart").write_text(RESTART.format(node.service_port))
+            script.chmod(0o755)
+            lines.append(f'services.shop.health_url = "http://127.0.0.1:{node.service_port}/"')
+            lines.append(f'services.shop.restart_command = ["{script}"]')
+        return "\n".join([*lines, HALE_CONFIG])
 
     def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
         if not (data := node.home / "data").exists():
@@ -114,9 +160,9 @@ class Hale(System):
             machine.directory(data)
             (data / "ballast").touch()
             (data / "ballast.last").touch()
-            (node.home / "hale.toml").write_text(HALE_CONFIG)
+            (node.home / "hale.toml").write_text(self.set_up(node))
         flags = ["--data-dir", str(data), "--host", node.name, "--bind", node.address]
-        flags += ["--listen", node.api, "--mode", "observe", "--config", "hale.toml"]
+        flags += ["--listen", node.api, "--config", "hale.toml"]
         env = {"HALE_DISCOVER": "false"}
         if seed:
             env["HALE_JOIN_TOKEN"] = self.join_token
@@ -124,7 +170,9 @@ class Hale(System):
             output = (node.home.parent / "commands.log").read_text().strip()
             raise machine.Stopped(f"`hale init` failed: {output}")
         words = ["join", seed.address] if seed else ["node"]
-        return machine.start(node.home, node.log, [self.binary, *words, *flags], env)
+        init = ["sh", "-c", WITH_SERVICE, "sh"] if node.number in self.with_service else []
+        argv = [*init, self.binary, *words, *flags]
+        return machine.start(node.home, node.log, argv, env, node.cores)
 
     def admit(self, seed: Node, count: int) -> bool:
         response = request(seed, "/v1/tokens", {"uses": count})

@@ -1,12 +1,5 @@
-//! Runs each scenario of the detection benchmark with 3 seeds.
+//! Runs each synthetic monitoring scenario with 3 seeds.
 
-#[path = "../../../../tests/bench/detection/src/stories.rs"]
-#[allow(
-    dead_code,
-    missing_docs,
-    unreachable_pub,
-    reason = "the bench uses all of it"
-)]
 mod stories;
 
 use hale_baseline::replay::replay;

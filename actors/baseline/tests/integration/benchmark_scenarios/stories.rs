@@ -3,16 +3,16 @@
 use hale_model::{Harm, Sample, SeriesKey, SeriesKind, Severity};
 use std::f64::consts::TAU;
 
-pub const MIN: i64 = 60;
-pub const HOUR: i64 = 3600;
-pub const DAY: i64 = 86_400;
+pub(super) const MIN: i64 = 60;
+pub(super) const HOUR: i64 = 3600;
+pub(super) const DAY: i64 = 86_400;
 /// Monday 2026-02-02, midnight UTC.
-pub const MONDAY: i64 = 1_769_990_400;
+pub(super) const MONDAY: i64 = 1_769_990_400;
 const STEP: i64 = 30;
 
 /// An expectation about alerts. Times are Unix seconds.
 #[derive(Debug, Clone, Copy)]
-pub enum Check {
+pub(super) enum Check {
     /// At most `most` alerts in this period.
     Quiet { from: i64, until: i64, most: usize },
     /// An alert of severity `least` or higher in this period.
@@ -25,20 +25,20 @@ pub enum Check {
 
 /// A series and its expected alerts.
 #[derive(Debug)]
-pub struct Story {
-    pub name: &'static str,
-    pub sample: Sample,
-    pub zone: &'static str,
-    pub rows: Vec<(i64, f64)>,
-    pub checks: Vec<Check>,
+pub(super) struct Story {
+    pub(super) name: &'static str,
+    pub(super) sample: Sample,
+    pub(super) zone: &'static str,
+    pub(super) rows: Vec<(i64, f64)>,
+    pub(super) checks: Vec<Check>,
 }
 
 /// The time and severity of an alert.
-pub type Alert = (i64, Severity);
+pub(super) type Alert = (i64, Severity);
 
 impl Story {
     /// Returns the expectations that these alerts violate.
-    pub fn grade(&self, alerts: &[Alert]) -> Vec<String> {
+    pub(super) fn grade(&self, alerts: &[Alert]) -> Vec<String> {
         let mut wrong = vec![];
         for check in &self.checks {
             match *check {
@@ -74,11 +74,11 @@ impl Story {
 
 /// A deterministic pseudorandom generator (xorshift64*).
 #[derive(Debug)]
-pub struct Rng(u64);
+pub(super) struct Rng(u64);
 
 impl Rng {
     /// Seeds the generator from a scenario's name and a number.
-    pub fn of(name: &str, seed: u64) -> Self {
+    pub(super) fn of(name: &str, seed: u64) -> Self {
         let hash = |h: u64, b: u8| (h ^ u64::from(b)).wrapping_mul(0x100_0000_01B3);
         let start = name.bytes().fold(0xCBF2_9CE4_8422_2325, hash);
         let mut rng = Self(start ^ seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
@@ -88,19 +88,19 @@ impl Rng {
         rng
     }
 
-    pub fn uniform(&mut self) -> f64 {
+    pub(super) fn uniform(&mut self) -> f64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
         self.0 ^= self.0 >> 27;
         (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 11) as f64 / (1u64 << 53) as f64
     }
 
-    pub fn between(&mut self, a: f64, b: f64) -> f64 {
+    pub(super) fn between(&mut self, a: f64, b: f64) -> f64 {
         a + (b - a) * self.uniform()
     }
 
     /// Samples the standard normal distribution (Box-Muller transform).
-    pub fn normal(&mut self) -> f64 {
+    pub(super) fn normal(&mut self) -> f64 {
         let (u, v) = (self.uniform().max(1e-12), self.uniform());
         (-2.0 * u.ln()).sqrt() * (TAU * v).cos()
     }
@@ -288,7 +288,7 @@ fn filling(
 }
 
 /// Returns all scenarios for a seed.
-pub fn all(seed: u64) -> Vec<Story> {
+pub(super) fn all(seed: u64) -> Vec<Story> {
     STORIES
         .iter()
         .map(|(name, write)| write(name, &mut Rng::of(name, seed)).story)

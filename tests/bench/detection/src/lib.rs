@@ -1,3 +1,0 @@
-//! Measures the accuracy and the cost of anomaly detection.
-
-pub mod stories;
