@@ -40,16 +40,18 @@ impl Relation {
         projection
     }
 
-    /// Returns `W·p` for a playbook, which can be reused for many incidents.
-    pub fn to(&self, playbook: &Embedding) -> Projection {
-        let mut weights = [0.0; DIMENSIONS];
-        let row = |(row, scale): (usize, &f32)| {
-            for (weight, stored) in weights.iter_mut().zip(self.0.row(row)) {
-                *weight = f32::from(stored.cast_signed());
+    /// Returns `W·p` for each playbook, which can be reused for many incidents.
+    pub fn to(&self, playbooks: &[Embedding]) -> Vec<Projection> {
+        let mut all = vec![Projection(vec![0.0; DIMENSIONS]); playbooks.len()];
+        // Converting a row costs more than a product with it, so each is converted once.
+        for (row, scale) in self.0.scales.iter().enumerate() {
+            let weights =
+                Vec::from_iter(self.0.row(row).iter().map(|w| f32::from(w.cast_signed())));
+            for (projection, playbook) in all.iter_mut().zip(playbooks) {
+                projection.0[row] = scale * maths::dot(&weights, playbook.values());
             }
-            scale * maths::dot(&weights, playbook.values())
-        };
-        Projection(self.0.scales.iter().enumerate().map(row).collect())
+        }
+        all
     }
 }
 
@@ -134,7 +136,7 @@ mod tests {
         let relation = embedder.relation();
         let (one, other) = (
             relation.of(&incident).to(&playbook),
-            relation.to(&playbook).to(&incident),
+            relation.to(&[playbook])[0].to(&incident),
         );
         assert!((one - other).abs() < 1e-3, "{one} {other}");
     }
@@ -144,7 +146,11 @@ mod tests {
         let embedder = Embedder::embedded().unwrap();
         let relation = embedder.fast_relation();
         let playbooks = ["restarts redis", "frees the disk", "renews a certificate"];
-        let exact = || playbooks.iter().map(|t| relation.to(&embedder.embed(t)));
+        let exact = || {
+            relation
+                .to(&playbooks.map(|t| embedder.embed(t)))
+                .into_iter()
+        };
         let incident = embedder.word_sum(&crate::text::words::split("the disk is full"));
         let rounded = exact().collect::<super::Projections>();
         for (exact, found) in exact().zip(rounded.scores(&[0, 1, 2], &incident)) {

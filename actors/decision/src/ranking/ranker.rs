@@ -71,7 +71,7 @@ impl Ranker {
         let relation = embedder.fast_relation();
         Self {
             embedder,
-            projections: vectors.iter().map(|v| relation.to(v)).collect(),
+            projections: relation.to(&vectors).into_iter().collect(),
             entries,
             products: profiles.products(),
             profiles,

@@ -35,8 +35,6 @@ pub(super) const OBSERVATION_PERIOD: Duration = secs(300);
 pub(super) const MIN_LOOK_INTERVAL: Duration = secs(2);
 /// Longest interval of [`Timer::Look`].
 pub(super) const MAX_LOOK_INTERVAL: Duration = secs(60);
-/// Pause after a measurement that found the same cause again. Each one starts about 10 programs.
-pub(super) const STEADY_CAUSE_DELAY: Duration = secs(5);
 /// Time for a service to reconnect to a dependency. Proxies and pools commonly retry after 10 s.
 pub(super) const RECONNECT_PERIOD: Duration = secs(15);
 /// Limit on waiting for a dependency's node that is neither responding nor known to be dead.

@@ -1,7 +1,7 @@
 //! Measures the cause of a failing service for as long as its incident is open, and decides again
 //! when it differs. A blocker can go away without any new signal of the service that it stopped.
 
-use super::delays::{MIN_LOOK_INTERVAL, STEADY_CAUSE_DELAY};
+use super::delays::MIN_LOOK_INTERVAL;
 use super::phase::Phase;
 use super::transient::shows_failure;
 use super::{Effect, Scheduler};
@@ -131,14 +131,7 @@ impl Scheduler {
 
     pub(super) fn on_measured(&mut self, now: Instant, id: &IncidentId, measurement: &Diagnosis) {
         if let Some(look) = &mut self.state(id).look {
-            let is_steady = look.measured.is_some() && look.measured == fingerprint(measurement);
-            look.measure_at = Some(
-                now + if is_steady {
-                    STEADY_CAUSE_DELAY
-                } else {
-                    MIN_LOOK_INTERVAL
-                },
-            );
+            look.measure_at = Some(now + MIN_LOOK_INTERVAL);
         }
         if !self.is_waiting(now, id) {
             return;
