@@ -18,7 +18,7 @@ ROOM_CHECK_INTERVAL = 2
 PROGRESS_INTERVAL = 30
 REJOIN_DELAY = 2
 MIN_IDLE_SHARE = 0.1
-MAX_PAUSE = 20
+MAX_PAUSE = 90
 # A node is assumed to need this much, or what the running nodes need with a margin for growth.
 MIN_COST = Cost(memory_mb=20, disk_mb=5, threads=10)
 COST_MARGIN = 1.5
@@ -130,16 +130,17 @@ class Cluster:
             self.live |= {node.name: node, node.address: node}
 
     def grow(self, size: int, deadline: float) -> None:
-        """Starts each wave once all nodes see each other and their core has time again."""
+        """Starts each wave once the previous one has joined and its core has time again."""
         if not self.nodes:
             self.start(1)
         seed, missing = self.nodes[0], size - len(self.nodes)
         self.require("the seed admits nodes", lambda: self.system.admit(seed, missing), deadline)
         while (count := len(self.nodes)) < size:
             self.start(min(self.wave - count % self.wave, size - count))
-            self.require("all see all", lambda: self.converged() == len(self.nodes), deadline)
+            self.require("a wave joins", lambda: all(n.has_joined for n in self.nodes), deadline)
             self.say(self.progress())
             self.wait(self.has_spare_time, min(deadline, time.monotonic() + MAX_PAUSE))
+        self.require("all nodes see all", lambda: self.converged() == size, deadline)
 
     def has_spare_time(self) -> bool:
         before = machine.idle_seconds()

@@ -1,5 +1,6 @@
 """Starts and measures processes, and checks that this machine has room for more of them."""
 
+import ctypes
 import os
 import resource
 import shutil
@@ -12,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 NOBODY = 65534
+CLONE_NEWNET = 0x40000000
 FIRST_PORT = 10000
 RESERVED_DISK_MB = 1000
 RESERVED_THREADS = 500
@@ -32,6 +34,17 @@ class Cost(NamedTuple):
     memory_mb: float
     disk_mb: float
     threads: float
+
+
+def enter_own_network() -> None:
+    """Keeps the table of TCP sockets small. The nodes share it, while real hosts would not."""
+    # The first setting applies to the namespaces that are created from this one, since Linux 6.1.
+    for setting, value in (("tcp_child_ehash_entries", 1024), ("tcp_max_tw_buckets", 0)):
+        if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), "cannot create a network namespace")
+        if (path := Path("/proc/sys/net/ipv4", setting)).exists():
+            path.write_text(str(value))
+    subprocess.check_call(["ip", "link", "set", "lo", "up"])
 
 
 def directory(path: Path) -> Path:
