@@ -146,7 +146,7 @@ fn section(directory: &str, playbooks: &[Playbook]) -> String {
         let mut list = |label, entry| lists.entry(label).or_default().push(entry);
         match &playbook.alias_of {
             _ if playbook.steps.is_empty() => {}
-            _ if playbook.is_experimental => list("Experimental", name),
+            _ if playbook.is_experimental && playbook.is_ranked => list("Experimental", name),
             Some(base) if playbook.proof == Proof::Proven => {
                 list("Aliases", format!("{name} (`{base}`)"));
             }
