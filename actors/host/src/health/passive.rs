@@ -4,8 +4,8 @@
 use super::{Attempt, Failure, FailureKind, learned, ownership};
 use crate::ReadError;
 use crate::manager::Managed;
-use crate::proc::lookup;
 use crate::proc::net::{self, TcpState};
+use crate::proc::sock_diag;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -29,8 +29,8 @@ pub struct Server {
 pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failure> {
     let mut address = server.address;
     // The usual case needs no other thread.
-    let is_idle = lookup::listener(address).is_some_and(|found| {
-        found.backlog == 0 && (server.owner.is_none() || ownership::is_known(address, found.inode))
+    let is_idle = sock_diag::listener(address).is_some_and(|found| {
+        found.rx_queue == 0 && (server.owner.is_none() || ownership::is_known(address, found.inode))
     });
     if !is_idle {
         if let Some(owner) = &server.owner {
@@ -51,7 +51,7 @@ async fn drained(address: SocketAddr) -> Result<(), Failure> {
     loop {
         match read(move || net::listener(address))
             .await?
-            .map(|found| found.backlog)
+            .map(|found| found.rx_queue)
         {
             None => return Err(io::Error::from(ErrorKind::ConnectionRefused).into()),
             Some(0) => return Ok(()),

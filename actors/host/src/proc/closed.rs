@@ -3,22 +3,19 @@
 //! A response and the end of its connection usually fall between two lists of sockets. `ss --events`
 //! reads the same messages, but it buffers its output and never exits.
 
+use super::sock_diag::{addresses, field};
 use crate::ReadError;
 use rustix::io::Errno;
 use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 
 /// The bits of `SKNLGRP_INET_TCP_DESTROY` and `SKNLGRP_INET6_TCP_DESTROY`.
 const GROUPS: u32 = 0b101;
 const BUFFER_BYTES: usize = 4 << 20;
 const MAX_MESSAGES: usize = 8192;
-/// Offsets in a message: `struct nlmsghdr`, then `struct inet_diag_msg`, then attributes.
-const FAMILY: usize = 16;
-const LOCAL_PORT: usize = 20;
-const PEER_PORT: usize = 22;
-const PEER_ADDRESS: usize = 40;
+/// The attributes of a message follow `struct nlmsghdr` and `struct inet_diag_msg`.
 const ATTRIBUTES: usize = 88;
 const INET_DIAG_INFO: u16 = 2;
 /// Offsets in `struct tcp_info`.
@@ -73,21 +70,13 @@ impl Subscription {
     }
 }
 
-fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
-    bytes.get(at..)?.first_chunk().copied()
-}
-
 pub(super) fn parse(message: &[u8]) -> Option<Closed> {
-    let ip = match u16::from(*message.get(FAMILY)?) == AddressFamily::INET.as_raw() {
-        true => IpAddr::from(field::<4>(message, PEER_ADDRESS)?),
-        false => IpAddr::from(field::<16>(message, PEER_ADDRESS)?),
-    };
+    let (local, peer) = addresses(message)?;
     let info = tcp_info(message.get(ATTRIBUTES..)?)?;
-    let port = |at| field(message, at).map(u16::from_be_bytes);
     let counter = |at| field(info, at).map(u64::from_ne_bytes);
     Some(Closed {
-        port: port(LOCAL_PORT)?,
-        peer: SocketAddr::new(ip.to_canonical(), port(PEER_PORT)?).to_string(),
+        port: local.port(),
+        peer: SocketAddr::new(peer.ip().to_canonical(), peer.port()).to_string(),
         bytes_sent: counter(BYTES_SENT)?,
         bytes_acked: counter(BYTES_ACKED)?,
         bytes_received: counter(BYTES_RECEIVED)?,

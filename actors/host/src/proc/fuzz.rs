@@ -1,6 +1,6 @@
 //! The fuzz target for the kernel's tables and socket events, and the output of `ss`.
 
-use super::{closed, descriptor, links, mounts, net, sockets};
+use super::{closed, descriptor, links, mounts, net, sock_diag, sockets};
 use hale_hostile::Parser;
 use std::os::unix::ffi::OsStrExt;
 
@@ -16,7 +16,6 @@ fn seeds() -> Vec<Vec<u8>> {
         "pos:\t12\nflags:\t0102001\nlock:\t1: FLOCK  ADVISORY  WRITE 7 08:01:4711 0 EOF\n",
         "Iface\tDestination\tGateway\tFlags\tRefCnt\tUse\tMetric\tMask\tMTU\tWindow\tIRTT\n\
          eth0\t00000000\t0100000A\t0003\t0\t0\t100\t00000000\t0\t0\t0\n",
-        "   0: 0100007F:1F90 00000000:0000 0A 00000000:00000003 00:00000000 00000000 33 0 4711",
         "  |-- 10.0.0.5\n     /32 host LOCAL\nfe800000000000000000000000000001 02 40 20 80 eth0\n",
         "1:name=systemd:/system.slice/system-db.slice/db@1.service/x\n0::/init.scope\n",
         "tcp ESTAB 3 9 [::ffff:10.0.0.1]:40000 10.0.0.2:80 users:((\"a b\",pid=7,fd=3)) \
@@ -24,9 +23,11 @@ fn seeds() -> Vec<Vec<u8>> {
     ];
     // An `inet_diag_msg` of the family `AF_INET`, followed by an `INET_DIAG_INFO` attribute.
     let mut event = vec![0; 300];
-    event[16] = 2;
+    event[..4].copy_from_slice(&300_u32.to_ne_bytes());
+    event[4..6].copy_from_slice(&20_u16.to_ne_bytes());
+    (event[16], event[17]) = (2, 1);
     event[88..92].copy_from_slice(&[212_u16, 2].map(u16::to_ne_bytes).concat());
-    assert!(closed::parse(&event).is_some());
+    assert!(closed::parse(&event).is_some() && sock_diag::append(&event, &mut vec![]).is_some());
     tables.map(Vec::from).into_iter().chain([event]).collect()
 }
 
@@ -40,7 +41,10 @@ fn feed(bytes: &[u8]) {
     if let Some(connection) = sockets::parse(&text) {
         assert!(connection.moved() >= connection.bytes_acked);
     }
-    let _ = (net::parse_listener(&text), descriptor::parse_info(&text));
+    let _ = (
+        sock_diag::append(bytes, &mut vec![]),
+        descriptor::parse_info(&text),
+    );
     let _ = (links::parse_routes(bytes), mounts::parse(bytes));
     crate::belonging::fuzzed(&text);
     mount_point(bytes);

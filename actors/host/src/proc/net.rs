@@ -1,27 +1,53 @@
 //! Reads the kernel's tables of sockets, addresses and neighbors (proc_net(5)).
 
-pub use procfs::net::{TcpNetEntry as TcpSocket, TcpState};
+pub use procfs::net::TcpState;
 
-use super::{Descriptor, file};
+use super::{Descriptor, file, sock_diag};
 use crate::{Optional, ReadError};
 use std::collections::HashMap;
-use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// The flags of a listening UNIX socket.
 const ACCEPTS: &str = "00010000";
-/// Less than a row of the TCP table. The kernel searches its connections until a read is full.
-const ROW_BUFFER_BYTES: usize = 128;
+
+/// One TCP socket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TcpSocket {
+    /// Its own end.
+    pub local_address: SocketAddr,
+    /// The peer's end.
+    pub remote_address: SocketAddr,
+    /// Its state.
+    pub state: TcpState,
+    /// The unread bytes or, for a listener, the clients that wait to be accepted.
+    pub rx_queue: u32,
+    /// The account that opened it.
+    pub uid: u32,
+    /// Its identity. It is 0 if no process has the socket open.
+    pub inode: u64,
+}
 
 /// Returns the TCP sockets in every state.
 pub fn tcp() -> Result<Vec<TcpSocket>, ReadError> {
+    sock_diag::list(sock_diag::ALL).map_or_else(tcp_table, Ok)
+}
+
+/// Reads the same from `/proc`, for a kernel or a sandbox without sock_diag(7).
+pub(super) fn tcp_table() -> Result<Vec<TcpSocket>, ReadError> {
     let failed = |e| ReadError::procfs("the TCP sockets", e);
-    let mut all = procfs::net::tcp().map_err(failed)?;
+    let v4 = procfs::net::tcp().map_err(failed)?;
     // The table is absent if IPv6 is disabled.
     let v6 = procfs::net::tcp6().map_err(failed).optional()?;
-    all.extend(v6.unwrap_or_default());
-    Ok(all)
+    let rows = v4.into_iter().chain(v6.unwrap_or_default());
+    Ok(Vec::from_iter(rows.map(|row| TcpSocket {
+        local_address: row.local_address,
+        remote_address: row.remote_address,
+        state: row.state,
+        rx_queue: row.rx_queue,
+        uid: row.uid,
+        inode: row.inode,
+    })))
 }
 
 /// Returns the number of open TCP sockets. This costs far less than listing them.
@@ -45,9 +71,9 @@ pub fn stack_id() -> Result<String, ReadError> {
     Ok(hale_model::Digest::of(format!("{boot} {namespace:?}").as_bytes()).to_string())
 }
 
-/// Returns the listening TCP sockets. The `rx_queue` of each is its backlog.
+/// Returns the listening TCP sockets.
 pub fn listeners() -> Result<Vec<TcpSocket>, ReadError> {
-    let mut all = tcp()?;
+    let mut all = sock_diag::list(sock_diag::LISTENING).map_or_else(tcp_table, Ok)?;
     all.retain(|socket| socket.state == TcpState::Listen);
     Ok(all)
 }
@@ -73,64 +99,16 @@ pub fn has_clients(listener: SocketAddr) -> Result<bool, ReadError> {
     }))
 }
 
-/// A socket that listens.
-#[derive(Debug, Clone, Copy)]
-pub struct Listener {
-    /// How many clients wait to be accepted.
-    pub backlog: u32,
-    /// The socket's identity.
-    pub inode: u64,
-}
-
 /// Returns the socket that receives the connections to an address.
-/// At most, this reads the listeners with which each table begins.
-pub fn listener(address: SocketAddr) -> Result<Option<Listener>, ReadError> {
-    if let Some(found) = super::lookup::listener(address) {
+pub fn listener(address: SocketAddr) -> Result<Option<TcpSocket>, ReadError> {
+    if let Some(found) = sock_diag::listener(address) {
         return Ok(Some(found));
     }
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter();
-    for path in tables.skip(address.is_ipv6().into()) {
-        let failed = |e| ReadError::io(path, &e);
-        let Some(table) = std::fs::File::open(path).map_err(failed).optional()? else {
-            continue;
-        };
-        for row in BufReader::with_capacity(ROW_BUFFER_BYTES, table)
-            .lines()
-            .skip(1)
-        {
-            let Some((ip, port, found)) = parse_listener(&row.map_err(failed)?) else {
-                break;
-            };
-            if port == address.port() && (ip.is_unspecified() || ip == address.ip().to_canonical())
-            {
-                return Ok(Some(found));
-            }
-        }
-    }
-    Ok(None)
-}
-
-/// Parses the address, port and backlog in `0: 0100007F:1F90 00000000:0000 0A 00000000:00000002 …`.
-pub(super) fn parse_listener(row: &str) -> Option<(IpAddr, u16, Listener)> {
-    let hex = |digits: &str| u32::from_str_radix(digits, 16).ok();
-    let mut fields = row.split_ascii_whitespace();
-    let (ip, port) = fields.nth(1)?.split_once(':')?;
-    fields.nth(1).filter(|state| *state == "0A")?;
-    let backlog = hex(fields.next()?.split_once(':')?.1)?;
-    let inode = fields.nth(4)?.parse().ok()?;
-    let mut bytes: Vec<u8> = vec![];
-    for at in (0..ip.len()).step_by(8) {
-        bytes.extend(hex(ip.get(at..at + 8)?)?.to_ne_bytes());
-    }
-    let ip = match <[u8; 4]>::try_from(bytes) {
-        Ok(v4) => IpAddr::from(v4),
-        Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
-    };
-    Some((
-        ip.to_canonical(),
-        hex(port)?.try_into().ok()?,
-        Listener { backlog, inode },
-    ))
+    Ok(listeners_on(address.port())?.into_iter().find(|socket| {
+        let ip = socket.local_address.ip();
+        (ip.is_ipv6() || address.is_ipv4())
+            && (ip.is_unspecified() || ip.to_canonical() == address.ip().to_canonical())
+    }))
 }
 
 /// Returns the number of datagrams that the kernel has discarded for the socket that is bound to
