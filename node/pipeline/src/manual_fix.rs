@@ -1,11 +1,15 @@
 //! Records what a person did to end an outage, and recalls it on the next page for that cause.
 
 use super::{Context, timeline};
+use hale_host::facts::Facts;
+use hale_host::manager::Managed;
+use hale_host::proc::{self, Process};
 use hale_model::change::{Change, State};
 use hale_model::notify::Notice;
 use hale_model::{Incident, ServiceName};
 use hale_support::now;
 use std::sync::Arc;
+use std::time::Duration;
 
 const MAX_NAMED_CHANGES: usize = 3;
 
@@ -18,14 +22,7 @@ impl Context {
             .await
             .ok()?;
         let mut acts = edits(&incident, &current);
-        // systemd counts only its own restarts.
-        if let Ok(Some(unit)) = facts.unit().await
-            && unit.is_active
-            && unit.restarts == 0
-            && unit.uptime_seconds < now().since(began_at).as_secs() / 2
-        {
-            acts.push(format!("{} was restarted", unit.name));
-        }
+        acts.extend(Box::pin(restart(&facts, now().since(began_at))).await);
         let text = Some(acts.join("; ")).filter(|text| !text.is_empty())?;
         self.publish(timeline::manual_fix(&incident, text.clone(), now()));
         self.deps
@@ -54,6 +51,26 @@ impl Context {
     }
 }
 
+/// Describes a start in the second half of an outage. An earlier one may have been its cause.
+async fn restart(facts: &Facts, outage: Duration) -> Option<String> {
+    let (name, age) = match Managed::of(facts.target()) {
+        Some(Managed::Unit(_)) => {
+            // systemd counts only its own restarts. A server may serve before its unit is active.
+            let unit = facts.unit().await.ok()??;
+            (!unit.is_down() && unit.restarts == 0).then_some(())?;
+            (unit.name.as_str(), Duration::from_secs(unit.uptime_seconds))
+        }
+        // It may have been restarted by its manager.
+        Some(_) => return None,
+        None => {
+            let processes = proc::existing(&facts.service().await.ok()??.pids).ok()?;
+            let oldest = processes.iter().map(Process::elapsed).max()?;
+            (facts.target().text("name")?, oldest)
+        }
+    };
+    (age < outage / 2).then(|| format!("{name} was restarted"))
+}
+
 /// Returns the changes since the outage began, and the earlier ones that are gone.
 fn edits(incident: &Incident, current: &[Change]) -> Vec<String> {
     let made = current
@@ -75,4 +92,34 @@ fn edits(incident: &Incident, current: &[Change]) -> Vec<String> {
         .chain(made.map(|change| change.summary.clone()))
         .take(MAX_NAMED_CHANGES)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hale_host::facts::Target;
+
+    #[tokio::test]
+    async fn a_service_without_a_manager_was_restarted_only_if_its_process_is_new() {
+        let mut server = std::process::Command::new("sleep")
+            .arg("600")
+            .spawn()
+            .unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let pid_file = directory.path().join("pid");
+        std::fs::write(&pid_file, server.id().to_string()).unwrap();
+        let mut target = Target::default();
+        for (key, value) in [("name", "shop"), ("pid_file", pid_file.to_str().unwrap())] {
+            target.settings.insert(key.into(), value.into());
+        }
+        let after = async |seconds| {
+            let facts = Facts::new(target.clone(), Arc::default());
+            restart(&facts, Duration::from_secs(seconds)).await
+        };
+        let running = [after(3600).await, after(0).await];
+        server.kill().unwrap();
+        server.wait().unwrap();
+        assert_eq!(running, [Some("shop was restarted".into()), None]);
+        assert_eq!(after(3600).await, None);
+    }
 }
