@@ -64,8 +64,8 @@ pub struct Ports {
     pub finished: Port<Finished, Result<(), String>>,
     /// Reports that a run for this incident has acquired its lease.
     pub started: Port<IncidentId>,
-    /// Reports that a run for this incident is about to make changes that it may roll back.
-    pub changing: Port<IncidentId>,
+    /// Reports that a run for this incident is about to make changes, and whether it may roll them back.
+    pub changing: Port<(IncidentId, bool)>,
     /// Reports that no approval was requested for a decision. The receiver must decide again.
     pub withheld: Port<(IncidentId, Withheld)>,
     /// Returns a run of another node that has held a scope since this node lost its lease.

@@ -31,9 +31,11 @@ impl Context {
         self.schedule(message);
     }
 
-    pub(super) async fn on_changing(self: Arc<Self>, id: IncidentId) {
+    pub(super) async fn on_changing(self: Arc<Self>, (id, has_rollback): (IncidentId, bool)) {
         self.deps.history.acting(&id);
-        self.schedule(Scheduled::Changes(id, Changes::Pending));
+        if has_rollback {
+            self.schedule(Scheduled::Changes(id, Changes::Pending));
+        }
     }
 
     /// Reports what became of the changes of a run that did not succeed.

@@ -1,5 +1,7 @@
 //! Keeps this node's history of incidents and announcements in the local store.
 
+mod runs;
+
 use hale_model::execution::Mode;
 use hale_model::history::{
     AnnouncedPage, Approved, HostHistory, IncidentSummary, MIN_OUTAGE, ObservedPeriod,
@@ -12,6 +14,7 @@ use hale_model::{
 };
 use hale_storage::store::{Change, HostStore, Part};
 use hale_support::{next_tick, now};
+use runs::Runs;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -45,10 +48,7 @@ struct State {
     header: Header,
     incidents: BTreeMap<IncidentId, IncidentSummary>,
     unsaved: BTreeSet<IncidentId>,
-    /// The incidents with a run that has begun to change the host, and has not failed.
-    acting: BTreeSet<IncidentId>,
-    /// When a run last began to do so.
-    acted_at: Timestamp,
+    runs: Runs,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -104,6 +104,14 @@ impl History {
             .span(now())
             .is_some_and(|(from, until)| until.since(from) >= MIN_OUTAGE)
             || known.is_some_and(|known| known.is_announced);
+        let has_ended = was_failing && !is_failing;
+        let run = state.runs.behind(&incident.id, now()).filter(|_| has_ended);
+        if let Some(other) = run.and_then(|id| state.incidents.get(id))
+            && other.harm.periods.is_empty()
+        {
+            harm.fixed_with = Some(other.id.clone());
+        }
+        let is_unexplained = has_ended && is_outage && run.is_none();
         let summary = IncidentSummary {
             harm,
             approved: known.and_then(|known| known.approved.clone()),
@@ -127,22 +135,15 @@ impl History {
         }
         state.unsaved.insert(summary.id.clone());
         state.incidents.insert(summary.id.clone(), summary);
-        // The run may belong to another incident, such as that of a proxy.
-        let has_run = !is_failing && state.acting.remove(&incident.id)
-            || now().since(state.acted_at) < MIN_OUTAGE;
-        was_failing && !is_failing && is_outage && !has_run
+        is_unexplained
     }
 
     /// Notes that a run begins to change the host.
     pub(super) fn acting(&self, id: &IncidentId) {
         let mut state = lock(&self.state);
-        state.acted_at = now();
-        if state
-            .incidents
-            .get(id)
-            .is_some_and(|known| known.harm.lasts())
-        {
-            state.acting.insert(id.clone());
+        // A manual run has no incident, and counts as a person's work.
+        if state.incidents.contains_key(id) {
+            state.runs.begin(id, now());
         }
     }
 
@@ -152,9 +153,10 @@ impl History {
             &report.incident,
             report.outcome.status == OutcomeStatus::Success,
         );
-        if !is_success {
-            lock(&self.state).acting.remove(&incident.id);
-        } else if let (Mode::Approved { .. }, Some(decision)) = (&report.mode, &report.decision) {
+        lock(&self.state).runs.end(&incident.id, is_success, now());
+        if let (true, Mode::Approved { .. }, Some(decision)) =
+            (is_success, &report.mode, &report.decision)
+        {
             self.change(&incident.id, |summary| {
                 summary.approved = Approved::of(decision, incident.service.as_ref())
             });

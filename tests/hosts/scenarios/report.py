@@ -30,6 +30,11 @@ class Stopwatch(threading.Thread):
             last = time.time()
 
 
+def restarts(host):
+    """Returns the requests to start the shop. An open incident of nginx may make another."""
+    return [request for request in host.hale("approve") if request["playbook"] == "service_restart"]
+
+
 def reported_day(lab):
     """The report counts a day's outages and minutes as the customers measured them."""
     lab.start()
@@ -47,10 +52,12 @@ def reported_day(lab):
     recover()
     for host in lab.web:
         host.run("systemctl stop shop")
-        request = wait_for("a request", lambda: first.hale("approve"))[0]
+        request = wait_for("a request", lambda: restarts(first))[0]
         time.sleep(20)
         first.run(f"hale approve {request['id']}")
         recover()
+        story = first.run(f"hale why {request['incident']}")
+        lab.expect("by hand" not in story, "Hale's own restart is ascribed to a person")
     lab.db.run("printf '[decision]\\nmode = \"observe\"' >> /etc/hale/hale.toml")
     lab.db.run("systemctl reload hale")
     for has_precedent in (False, True):

@@ -115,11 +115,9 @@ impl Collector {
                 continue;
             };
             let has = |ending| {
-                members().any(|i| {
-                    self.incidents
-                        .get(&i.id)
-                        .is_some_and(|known| known.ending == ending)
-                })
+                let ids = members().flat_map(|i| i.harm.fixed_with.iter().chain([&i.id]));
+                ids.filter_map(|id| self.incidents.get(id))
+                    .any(|known| known.ending == ending)
             };
             let has_paged = members().any(|i| !i.pages.is_empty());
             let counts = has_paged

@@ -315,9 +315,8 @@ impl Driver {
         if is_change && !std::mem::replace(&mut self.is_changing, true) {
             let incident = self.run.intent().plan.incident.clone();
             let _ = self.executor.cast(Message::Acting(incident.clone()));
-            if !self.run.playbook().rollback.is_empty() {
-                (self.shared.ports.changing)(incident).await;
-            }
+            let has_rollback = !self.run.playbook().rollback.is_empty();
+            (self.shared.ports.changing)((incident, has_rollback)).await;
         }
     }
 

@@ -25,6 +25,8 @@ pub struct Harm {
     pub is_planned: bool,
     /// What was done to end it, if that was not a run.
     pub manual_fix: Option<String>,
+    /// The incident whose run ended it, if that is no outage itself, such as one about a proxy's log.
+    pub fixed_with: Option<IncidentId>,
 }
 
 /// The period of one symptom.
