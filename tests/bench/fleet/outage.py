@@ -1,4 +1,4 @@
-"""Breaks one service on many hosts at once, and checks what the cluster does about it."""
+"""Breaks one service on many hosts, and checks what the cluster does about it."""
 
 import json
 import os
@@ -39,8 +39,9 @@ def restarts(home: Path) -> list[float]:
 class Outage(ThreadingHTTPServer):
     """Stands in for PagerDuty."""
 
-    def __init__(self) -> None:
+    def __init__(self, spread_seconds: int) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
+        self.spread_seconds = spread_seconds
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.events: list[dict[str, Any]] = []
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -59,8 +60,10 @@ class Outage(ThreadingHTTPServer):
         def open_pages() -> list[dict[str, Any]]:
             return [page for page in pages() if page["dedup_key"] not in self.alerts("resolve")]
 
-        cluster.say(f"breaking the service on {len(hosts)} hosts")
-        for node in hosts:
+        cluster.say(f"breaking the service on {len(hosts)} hosts in {self.spread_seconds} s")
+        for position, node in enumerate(hosts):
+            if (left := began + self.spread_seconds * position / len(hosts) - time.time()) > 0:
+                cluster.rest(left)
             os.kill(node.find("python3"), signal.SIGUSR1)
         cluster.wait(lambda: all(restarts(node.home) for node in hosts), deadline)
         while time.monotonic() < deadline and (len(recorded(desk)) < len(hosts) or open_pages()):
@@ -68,7 +71,7 @@ class Outage(ThreadingHTTPServer):
         done = sorted((at - began, node.name) for node in hosts for at in restarts(node.home))
         names, records = sorted(name for _, name in done), recorded(desk)
         figures |= {"broken": len(hosts), "restarts": len(done), "records": len(records)}
-        figures["pages"] = len(pages())
+        figures |= {"pages": len(pages()), "spread_seconds": self.spread_seconds}
         for page in pages():
             figures["page_seconds"] = page["at"] - began
             cluster.say(f"page after {page['at'] - began:.0f} s: {page['payload']['summary']}")

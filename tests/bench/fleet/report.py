@@ -33,6 +33,7 @@ ROWS = {
     "death_known_seconds": "node killed: all others know (s)",
     "unaware_of_death": "node killed: others that never knew",
     "broken": "outage: hosts",
+    "spread_seconds": "outage: time over which they fail (s)",
     "pages": "outage: pages",
     "page_seconds": "outage: until the page (s)",
     "restarts": "outage: restarts",
