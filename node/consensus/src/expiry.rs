@@ -4,7 +4,7 @@
 
 pub(crate) mod driver;
 
-use crate::ledger::{Ledger, LedgerEvent, RULES, is_open, limits};
+use crate::ledger::{Ledger, LedgerEvent, RULES, is_open, limits, rollout};
 use hale_model::ledger::{Command, Lease, SharedLease, Waiting};
 use hale_model::{ApprovalId, ExecutionId, Fence, TokenId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -187,9 +187,13 @@ impl Watch {
     }
 
     fn wait(w: &Waiting) -> Self {
+        let ttl = match rollout::is_paced(w) {
+            true => limits::TURN_TTL,
+            false => limits::WAIT_TTL,
+        };
         Self {
             generation: w.generation,
-            ..Self::new(Subject::Wait(w.execution.clone()), limits::WAIT_TTL)
+            ..Self::new(Subject::Wait(w.execution.clone()), ttl)
         }
     }
 

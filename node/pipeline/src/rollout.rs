@@ -1,13 +1,14 @@
 //! Reports whether this host's runs have helped, and passes on what a rollout means for the others.
 
 use super::Context;
+use hale_consensus::ledger::limits::TURN_TTL;
 use hale_consensus::ledger::rollout::{Health, Observer};
 use hale_decision::paging::Event;
 use hale_model::briefing::Activity;
-use hale_model::ledger::{Acquire, Answer, Refusal};
+use hale_model::ledger::{Acquire, Answer, Command, LedgerError, Refusal};
 use hale_model::sync::lock;
 use hale_model::{ExecutionId, Incident, Plan, ServiceName};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -20,8 +21,9 @@ const MAX_WAITING: usize = 64;
 pub(super) struct Rollouts {
     /// Signals that the ledger may have a new trial to watch.
     pub(super) changed: Notify,
-    /// The runs that wait for their turn.
-    waiting: Mutex<BTreeSet<ExecutionId>>,
+    /// The runs that wait for their turn, each with the time at which the ledger said so. The time is
+    /// absent after any later request, which may have been granted.
+    waiting: Mutex<BTreeMap<ExecutionId, Option<Instant>>>,
 }
 
 /// Returns the service of an open incident, and its state.
@@ -61,14 +63,30 @@ impl Context {
         }
     }
 
+    /// Requests a lease. A run that awaits its turn is answered from this node's copy of the ledger,
+    /// because it asks every second, and every node of the cluster would have to apply each request.
+    pub(super) async fn request_lease(&self, request: &Acquire) -> Result<Answer, LedgerError> {
+        // A run that waits must notice if the host ahead of it is lost.
+        self.rollouts.changed.notify_one();
+        let awaits_turn = self.read_stale(|ledger| ledger.awaits_turn(request));
+        if let Some(refused_at) = lock(&self.rollouts.waiting).get_mut(&request.execution) {
+            *refused_at = refused_at.filter(|at| awaits_turn && at.elapsed() < TURN_TTL * 2 / 3);
+            if refused_at.is_some() {
+                return Ok(Answer::Refused(Refusal::AwaitsTurn));
+            }
+        }
+        let command = Command::Acquire(request.clone());
+        let answer = self.deps.consensus.propose(command).await?;
+        self.on_lease_response(request, &answer).await;
+        Ok(answer)
+    }
+
     /// Keeps a page true while its run waits, and announces a rollout that has stopped.
-    pub(super) async fn on_lease_response(&self, request: &Acquire, answer: &Answer) {
+    async fn on_lease_response(&self, request: &Acquire, answer: &Answer) {
         #[derive(serde::Deserialize)]
         struct Intent {
             plan: Plan,
         }
-        // A run that waits must notice if the host ahead of it is lost.
-        self.rollouts.changed.notify_one();
         let (run, playbook) = (&request.execution, request.playbook.clone());
         let activity = match answer {
             Answer::Refused(Refusal::RolloutStopped {
@@ -84,12 +102,13 @@ impl Context {
                     waiting.pop_first();
                 }
                 waiting
-                    .insert(run.clone())
+                    .insert(run.clone(), Some(Instant::now()))
+                    .is_none()
                     .then_some(Activity::AwaitingTurn(playbook))
             }
             Answer::Granted { .. } => lock(&self.rollouts.waiting)
                 .remove(run)
-                .then_some(Activity::Running(playbook)),
+                .map(|_| Activity::Running(playbook)),
             _ => None,
         };
         if let Some(activity) = activity

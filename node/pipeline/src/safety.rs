@@ -121,23 +121,20 @@ impl Context {
         self: Arc<Self>,
         command: Command,
     ) -> Result<Answer, LedgerError> {
-        let run = match &command {
-            Command::Acquire(request) => Some(request.clone()),
-            _ => None,
+        let Command::Acquire(request) = command else {
+            return self.deps.consensus.propose(command).await;
         };
-        let answer = self.deps.consensus.propose(command).await?;
-        if let Some(request) = &run {
-            self.on_lease_response(request, &answer).await;
-        }
+        let answer = self.request_lease(&request).await?;
+        let Acquire {
+            execution,
+            playbook,
+            service,
+            ..
+        } = request;
         if let Answer::Refused(Refusal::BudgetSpent {
             budget, limit_text, ..
         }) = &answer
-            && let Some(Acquire {
-                execution,
-                playbook,
-                service,
-                ..
-            }) = run.filter(|_| budget == HOST_SHARE_BREAKER)
+            && budget == HOST_SHARE_BREAKER
         {
             let is_new = {
                 let mut notified = lock(&self.safety.notified);

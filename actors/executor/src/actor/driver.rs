@@ -8,7 +8,7 @@ use crate::journal::{self, JournalWrite, Progressed};
 use crate::plan;
 use crate::run::{ActionResult, Effect, Event, Guard, Perform, Point, Run, Running, Setup};
 use hale_model::execution::Mode;
-use hale_model::ledger::{Acquire, Answer, Command, EntryKind, Lease, LedgerError, Refusal, Scope};
+use hale_model::ledger::{Acquire, Answer, Command, EntryKind, Lease, Refusal, Scope};
 use hale_model::{ExecutionId, IncidentId, IncidentState, Stage};
 use hale_playbooks::language::Action;
 use ractor::ActorRef;
@@ -128,6 +128,7 @@ pub(super) fn start(
         tasks: JoinSet::new(),
         action: None,
         guard: None,
+        request: None,
         journaled: vec![],
         has_closed: false,
         is_changing: false,
@@ -169,6 +170,8 @@ struct Driver {
     action: Option<(u64, watch::Sender<Level>)>,
     /// The guards' latest examination. The next one or the run's end cancels it.
     guard: Option<AbortHandle>,
+    /// The request for the lease, which a waiting run repeats.
+    request: Option<Acquire>,
     journaled: Vec<String>,
     /// Whether the run's report closed a grant.
     has_closed: bool,
@@ -360,48 +363,51 @@ impl Driver {
 
     fn acquire(&mut self, ask: u64) {
         let shared = Arc::clone(&self.shared);
-        let intent = self.run.intent().clone();
-        let playbook = self.run.playbook().clone();
-        let rollout = self.run.rollout_claim();
+        let request = self.request.take().map_or_else(|| self.sign_request(), Ok);
+        self.request = request.clone().ok();
         self.spawn(async move {
-            let plan = &intent.plan;
-            let decision = intent.decision.as_ref();
-            // Every retry for the same run must produce identical bytes.
-            let max_hosts_percent = shared
-                .config
-                .max_hosts_percent
-                .filter(|_| intent.mode == Mode::Autonomous);
-            let body = plan::intent(
-                plan,
-                &playbook,
-                decision,
-                &intent.mode,
-                intent.started_at,
-                Some(plan::Pacing {
-                    max_hosts_percent,
-                    rollout,
-                }),
-                intent.actor.as_ref(),
-            );
-            let command = body.and_then(|body| {
-                Ok(Command::Acquire(Acquire {
-                    scope: plan.scope.clone(),
-                    holder: shared.node(),
-                    ttl_ms: shared.config.lease_ttl.as_millis() as u64,
-                    execution: plan.execution.clone(),
-                    plan_digest: plan::digest(plan)?,
-                    playbook: plan.playbook.clone(),
-                    service: plan.service.clone(),
-                    approval: intent.approval.clone(),
-                    entry: shared.sign(EntryKind::Intent, body),
-                }))
-            });
-            let answer: Result<Answer, LedgerError> = match command {
-                Ok(command) => shared.ledger(command).await,
-                Err(e) => Ok(Answer::Refused(Refusal::BadEntry(e.to_string()))),
+            let answer = match request {
+                Ok(request) => shared.ledger(Command::Acquire(request)).await,
+                Err(refusal) => Ok(Answer::Refused(refusal)),
             };
             Event::Leased { ask, answer }
         });
+    }
+
+    /// Returns the run's request for its lease. A restarted node must produce identical bytes.
+    fn sign_request(&self) -> Result<Acquire, Refusal> {
+        let (shared, intent) = (&self.shared, self.run.intent());
+        let plan = &intent.plan;
+        let max_hosts_percent = shared
+            .config
+            .max_hosts_percent
+            .filter(|_| intent.mode == Mode::Autonomous);
+        let body = plan::intent(
+            plan,
+            self.run.playbook(),
+            intent.decision.as_ref(),
+            &intent.mode,
+            intent.started_at,
+            Some(plan::Pacing {
+                max_hosts_percent,
+                rollout: self.run.rollout_claim(),
+            }),
+            intent.actor.as_ref(),
+        );
+        let request = body.and_then(|body| {
+            Ok(Acquire {
+                scope: plan.scope.clone(),
+                holder: shared.node(),
+                ttl_ms: shared.config.lease_ttl.as_millis() as u64,
+                execution: plan.execution.clone(),
+                plan_digest: plan::digest(plan)?,
+                playbook: plan.playbook.clone(),
+                service: plan.service.clone(),
+                approval: intent.approval.clone(),
+                entry: shared.sign(EntryKind::Intent, body),
+            })
+        });
+        request.map_err(|e| Refusal::BadEntry(e.to_string()))
     }
 
     fn perform(&mut self, perform: Perform) {

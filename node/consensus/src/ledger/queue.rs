@@ -22,7 +22,7 @@ impl Ledger {
         self.positions.get(execution).copied()
     }
 
-    fn queued_as(&self, execution: &ExecutionId) -> Option<&Waiting> {
+    pub(super) fn queued_as(&self, execution: &ExecutionId) -> Option<&Waiting> {
         self.waiting.get(&self.position_of(execution)?)
     }
 
@@ -79,7 +79,7 @@ impl Ledger {
     }
 
     /// Returns the executions that are queued ahead of a request.
-    fn before(&self, request: &Acquire) -> impl Iterator<Item = &Waiting> {
+    pub(super) fn before(&self, request: &Acquire) -> impl Iterator<Item = &Waiting> {
         let until = self.position_of(&request.execution).unwrap_or(u64::MAX);
         self.waiting.range(..until).map(|(_, w)| w)
     }

@@ -11,7 +11,8 @@ pub use observer::{Health, Observer, RELAPSE_PERIOD};
 use super::queue::Blocked;
 use super::{Applied, Ledger, LedgerEvent, RULES_WITH_URGENCY, Row};
 use hale_model::ledger::{
-    Acquire, Answer, Disposition, ROLLOUT_TURN, Refusal, RolloutClaim, TrialVerdict, WaitsFor,
+    Acquire, Answer, Disposition, HOST_SHARE_BREAKER, ROLLOUT_TURN, Refusal, RolloutClaim,
+    TrialVerdict, Waiting, WaitsFor,
 };
 use hale_model::planted::{self, Mistake};
 use hale_model::{ExecutionId, Fence, NodeId, OutcomeStatus, PlaybookName, ServiceName, Timestamp};
@@ -100,9 +101,17 @@ impl Tally {
         self.running + self.verified
     }
 
-    fn has_room(&self) -> bool {
-        self.pending() < if self.is_proven() { 2 * self.helped } else { 1 }
+    /// Returns how many more hosts may start.
+    fn room(&self) -> usize {
+        let allowed = if self.is_proven() { 2 * self.helped } else { 1 };
+        allowed.saturating_sub(self.pending())
     }
+}
+
+/// Returns whether only the runs of other hosts delay a queued run, which then blocks no other.
+pub(crate) fn is_paced(waiting: &Waiting) -> bool {
+    matches!(&waiting.waits_for, WaitsFor::Budgets(names)
+        if names[..] == [ROLLOUT_TURN] || names[..] == [HOST_SHARE_BREAKER])
 }
 
 impl Ledger {
@@ -190,7 +199,7 @@ impl Ledger {
     ) -> Option<Blocked> {
         let tally = Tally::of(self.precedents(candidate).map(|(_, trial)| trial));
         let waits_for = match limit {
-            _ if !tally.has_room() => WaitsFor::Budgets(vec![ROLLOUT_TURN.into()]),
+            _ if tally.room() == 0 => WaitsFor::Budgets(vec![ROLLOUT_TURN.into()]),
             Some(limit) if tally.running > 0 => limit.waits_for,
             other => return other,
         };
@@ -198,6 +207,24 @@ impl Ledger {
             waits_for,
             why: Refusal::AwaitsTurn,
         })
+    }
+
+    /// Returns whether a queued run need not repeat its request yet, because the runs ahead of it fill
+    /// its rollout. This is advice for the run's own node, and no rule of the ledger.
+    pub fn awaits_turn(&self, request: &Acquire) -> bool {
+        let is_queued = self.queued_as(&request.execution).is_some_and(is_paced);
+        let Some(candidate) = self.rollout_candidate(request).filter(|_| is_queued) else {
+            return false;
+        };
+        let tally = Tally::of(self.precedents(&candidate).map(|(_, trial)| trial));
+        let share = self.host_share(request).map_or(usize::MAX, |s| s.room());
+        let ahead = self
+            .before(request)
+            .filter(|w| w.service == request.service && is_paced(w));
+        // Those ahead may be dead, or wait for another fix, so an idle rollout takes any run.
+        tally.pending() > 0
+            && tally.failed < MAX_FAILURES
+            && ahead.count() >= tally.room().min(share)
     }
 
     /// Records the run that has just got a lease.

@@ -1,6 +1,6 @@
 //! One fix on several hosts.
 
-use super::budgets::request;
+use super::budgets::{request, set_services};
 use super::*;
 use crate::ledger::rollout::{Health, Observer};
 use hale_model::ledger::TrialVerdict;
@@ -173,4 +173,74 @@ fn a_lost_first_host_gives_way_and_no_other_can_vouch_for_it() {
     observe(&mut ledger, 1, &[(Health::Failing, 60)]);
     granted(&mut ledger, 20, restart(1, 2));
     assert_eq!(refused(&mut ledger, restart(2, 3)), Refusal::AwaitsTurn);
+}
+
+/// Returns a ledger of 8 hosts with `web`, in which host 0 has had its run and the others are queued.
+fn queued(request: impl Fn(u8) -> Acquire) -> Ledger {
+    let mut ledger = cluster();
+    for n in 3..8 {
+        let (node, host) = (key(n).node_id(), host(n));
+        let entry = enrolment::sign(node, &host, &key(0));
+        done(&mut ledger, 9, Command::Enrol { node, host, entry });
+    }
+    for n in 0..8 {
+        done(&mut ledger, 9, set_services(n, &["web"]));
+    }
+    run_verified(&mut ledger, 0, 0);
+    for n in 1..8 {
+        assert!(!ledger.awaits_turn(&request(n)), "it has no position yet");
+        assert_eq!(refused(&mut ledger, request(n)), Refusal::AwaitsTurn);
+    }
+    ledger
+}
+
+/// Returns those of the hosts 2 to 7 that repeat their request.
+fn asking(ledger: &Ledger, request: impl Fn(u8) -> Acquire) -> Vec<u8> {
+    Vec::from_iter((2..8).filter(|n| !ledger.awaits_turn(&request(*n))))
+}
+
+#[test]
+fn only_the_runs_for_which_there_is_room_ask_again() {
+    let request = |n| restart(n, n);
+    let mut ledger = queued(request);
+    assert!(asking(&ledger, request).is_empty());
+    observe(&mut ledger, 0, &[(Health::Healthy, 12)]);
+    assert_eq!(asking(&ledger, request).len(), 6, "host 1 may be dead");
+    granted(&mut ledger, 20, request(1));
+    assert_eq!(asking(&ledger, request), [2]);
+}
+
+#[test]
+fn no_run_asks_again_while_the_share_of_hosts_is_used_up() {
+    let request = |n| {
+        let mut request = restart(n, n);
+        let mut body: serde_json::Value = serde_json::from_slice(&request.entry.body).unwrap();
+        body["max_hosts_percent"] = 20.into();
+        request.entry = Signed::new(
+            EntryKind::Intent,
+            canonical::to_bytes(&body).unwrap(),
+            &key(n),
+        );
+        request
+    };
+    let mut ledger = queued(request);
+    observe(&mut ledger, 0, &[(Health::Healthy, 12)]);
+    let fence = granted(&mut ledger, 20, request(1));
+    assert_eq!(refused(&mut ledger, request(2)), Refusal::AwaitsTurn);
+    assert!(asking(&ledger, request).is_empty());
+    done(&mut ledger, 20, close(fence, 1, "run 1"));
+    assert_eq!(asking(&ledger, request), [2]);
+}
+
+#[test]
+fn every_run_learns_at_once_that_its_rollout_has_stopped() {
+    let request = |n| restart(n, n);
+    let mut ledger = queued(request);
+    observe(&mut ledger, 0, &[(Health::Healthy, 12)]);
+    run_verified(&mut ledger, 1, 1);
+    granted(&mut ledger, 20, request(2));
+    for by in [0, 1] {
+        observe(&mut ledger, by, &[(Health::Failing, 40)]);
+    }
+    assert_eq!(asking(&ledger, request).len(), 6);
 }
