@@ -57,10 +57,6 @@ pub struct Metrics {
     pub latency: Latency,
     /// The Raft log's sync latency.
     pub log_syncs: SyncTimes,
-    /// Bytes of the log on disk.
-    pub log_bytes: u64,
-    /// Bytes of the applied state on disk.
-    pub state_bytes: u64,
     /// The reason why Raft is not running, if it is not.
     pub trouble: Option<String>,
 }
@@ -99,8 +95,6 @@ pub(crate) fn of(ctx: &Context) -> Metrics {
         }
     };
     out.log_syncs = running.log.sync_times();
-    out.log_bytes = running.log.disk_bytes();
-    out.state_bytes = running.machine.disk_bytes();
     let metrics = running.raft.metrics();
     let m = metrics.borrow();
     out.last_log = m.last_log_index.unwrap_or(0);

@@ -91,9 +91,7 @@ fn state_store(mutations: &[u8]) {
     for (name, bytes) in corrupt(&STATE, mutations) {
         fs::write(dir.path().join(name), bytes).unwrap();
     }
-    if let Ok((store, ..)) = StateStore::open(dir.path()) {
-        let _ = store.disk_bytes();
-    }
+    drop(StateStore::open(dir.path()));
 }
 
 /// Applies mutations of 6 bytes each: a file selector, an index into the file's non-zero bytes, and

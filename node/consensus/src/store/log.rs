@@ -120,10 +120,6 @@ impl LogStore {
         &self.syncs
     }
 
-    pub(crate) fn disk_bytes(&self) -> u64 {
-        self.wal().map_or(0, |wal| wal.bytes())
-    }
-
     fn wal(&self) -> io::Result<Arc<Wal>> {
         let closed =
             || io::Error::other(format!("the Raft log in {} is closed", self.path.display()));

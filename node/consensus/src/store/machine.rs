@@ -97,13 +97,6 @@ impl Machine {
         stored
     }
 
-    pub(crate) fn disk_bytes(&self) -> u64 {
-        lock(&self.inner)
-            .state
-            .as_ref()
-            .map_or(0, StateStore::disk_bytes)
-    }
-
     /// Checks that the audit log ends at the ledger's head once the whole Raft log is applied. Only
     /// committed entries reach the audit log, so extra ones mean that the Raft log lost data.
     pub(crate) fn check_chain_head(&self) -> Result<(), StoreError> {

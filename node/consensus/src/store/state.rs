@@ -105,10 +105,6 @@ impl StateStore {
         }
         Ok(self)
     }
-
-    pub(crate) fn disk_bytes(&self) -> u64 {
-        self.dir.size()
-    }
 }
 
 fn key_of(row: &Row) -> io::Result<Vec<u8>> {

@@ -145,12 +145,6 @@ impl Wal {
         lock(&self.shared.state).times.clone()
     }
 
-    /// Returns the size of the segments, excluding preallocated space.
-    pub(super) fn bytes(&self) -> u64 {
-        let state = lock(&self.shared.state);
-        state.index.closed_bytes() + state.next.offset
-    }
-
     /// Appends consecutive entries.
     ///
     /// # Errors

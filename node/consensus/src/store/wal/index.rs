@@ -2,7 +2,7 @@
 
 use super::frame::{self, Record};
 use crate::store::wal_types::WalId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// The size of the cache of recent payloads, which serves slightly lagging followers.
@@ -26,8 +26,8 @@ pub(super) struct Index {
     /// The number of leading slots without a cached payload.
     uncached: usize,
     cached: usize,
-    /// The sizes of the closed segments.
-    closed: BTreeMap<u64, u64>,
+    /// The numbers of the closed segments.
+    closed: BTreeSet<u64>,
     /// The highest entry index ever written to each segment.
     highest: BTreeMap<u64, u64>,
 }
@@ -35,10 +35,6 @@ pub(super) struct Index {
 impl Index {
     pub(super) fn last(&self) -> Option<WalId> {
         self.slots.back().map(|s| s.id).or(self.metadata.purged)
-    }
-
-    pub(super) fn closed_bytes(&self) -> u64 {
-        self.closed.values().sum()
     }
 
     /// Checks that an entry can be appended next.
@@ -113,19 +109,19 @@ impl Index {
 
     /// Returns the number of the newest closed segment.
     pub(super) fn newest_closed(&self) -> Option<u64> {
-        self.closed.last_key_value().map(|(segment, _)| *segment)
+        self.closed.last().copied()
     }
 
     /// Marks a segment as closed.
-    pub(super) fn close(&mut self, segment: u64, bytes: u64) {
-        self.closed.insert(segment, bytes);
+    pub(super) fn close(&mut self, segment: u64) {
+        self.closed.insert(segment);
     }
 
     /// Removes and returns the oldest segments that have no entry after `upto`. Only segments
     /// before `below`, which must be durable, qualify.
     pub(super) fn take_purged(&mut self, upto: u64, below: u64) -> Vec<u64> {
         let mut removed = vec![];
-        while let Some((&segment, _)) = self.closed.first_key_value() {
+        while let Some(&segment) = self.closed.first() {
             if segment >= below || self.highest.get(&segment) > Some(&upto) {
                 break;
             }

@@ -141,7 +141,7 @@ fn read(dir: &Path) -> Result<(Index, u64, u64), OpenError> {
             rewrite_last_segment(dir, &path, &bytes[..scan.end], scan.frames.is_empty())?;
         }
         if !scan.frames.is_empty() {
-            index.close(*segment, scan.end as u64);
+            index.close(*segment);
         }
     }
     if let Some(last) = numbers.last() {

@@ -134,7 +134,7 @@ fn take(state: &mut State, mut spare: Vec<u8>) -> Job {
         state.next.number += 1;
         state.next.offset = offset + bytes.len() as u64;
         if state.next.offset >= super::SEGMENT_BYTES {
-            state.index.close(segment, state.next.offset);
+            state.index.close(segment);
             begin_segment(state, segment + 1);
         }
     }
