@@ -107,7 +107,7 @@ impl GroupView {
 }
 
 /// Scales a delay by the number of members beyond a small roster.
-fn per_member(delay: Duration, roster: usize) -> Duration {
+pub(crate) fn per_member(delay: Duration, roster: usize) -> Duration {
     delay.saturating_mul(u32::try_from(roster.saturating_sub(SMALL_ROSTER)).unwrap_or(u32::MAX))
 }
 

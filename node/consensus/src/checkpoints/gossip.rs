@@ -4,6 +4,7 @@
 
 use crate::clock::jitter;
 use crate::context::Context;
+use crate::mirror::per_member;
 use crate::network::{Reply, Request};
 use crate::store::{blocking, write_file};
 use crate::types::Peer;
@@ -18,6 +19,9 @@ use std::time::{Duration, Instant};
 const GOSSIP_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval otherwise.
 const IDLE_INTERVAL: Duration = Duration::from_secs(30);
+/// In a large cluster, a node outside the Raft group spreads new checkpoints less often, by this much
+/// per member. The cluster as a whole still compares several a second.
+const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(200);
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node passes evidence on. A limit lets operators clear it.
 const EVIDENCE_TTL: Duration = Duration::from_secs(300);
@@ -57,10 +61,16 @@ pub(super) async fn run(ctx: Arc<Context>) {
     while !ctx.is_stopping() {
         tokio::time::sleep(GOSSIP_INTERVAL.mul_f64(0.75 + jitter() / 2.0)).await;
         let (applied, notes) = (ctx.applied(), ctx.notes_to_share());
-        let is_repeated = |(at, sent): &(Instant, Vec<String>)| {
-            *sent == notes && notes.len() == 1 && at.elapsed() < IDLE_INTERVAL
+        let pause = match ctx.is_raft_member() {
+            true => Duration::ZERO,
+            false => per_member(INTERVAL_PER_MEMBER, ctx.view().roster().count()),
         };
-        if notes.is_empty() || last.as_ref().is_some_and(is_repeated) {
+        let is_early = |(at, sent): &(Instant, Vec<String>)| {
+            (*sent == notes || at.elapsed() < pause)
+                && notes.len() == 1
+                && at.elapsed() < IDLE_INTERVAL
+        };
+        if notes.is_empty() || last.as_ref().is_some_and(is_early) {
             let waited = last.as_ref().map_or(Duration::ZERO, |(at, _)| at.elapsed());
             tokio::select! {
                 () = ctx.wait_for_applied(applied + 1) => {}
