@@ -20,6 +20,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 type Key = (NodeId, Lane);
@@ -56,6 +57,8 @@ pub struct Endpoint(Arc<Inner>);
 
 struct Inner {
     quinn: quinn::Endpoint,
+    /// Drives the connections. All callers share them, so a caller's own runtime must not.
+    runtime: Handle,
     config: Config,
     clients: BTreeMap<Lane, quinn::ClientConfig>,
     counters: Arc<Counters>,
@@ -104,6 +107,7 @@ impl Endpoint {
         let (datagrams, datagrams_out) = mpsc::channel(config.limits.waiting);
         let inner = Arc::new(Inner {
             quinn,
+            runtime: Handle::current(),
             clients,
             counters,
             pool: Mutex::new(Pool::new(config.limits.connections)),
@@ -151,7 +155,8 @@ impl Endpoint {
         }
         // Read before the task starts: the peer may connect while that waits for a thread.
         let before = self.0.newest(peer.node, lane).map(|l| l.number);
-        let dialed = tokio::spawn(self.0.clone().dial(peer, lane, before)).await;
+        let dial = self.0.clone().dial(peer, lane, before);
+        let dialed = self.0.runtime.spawn(dial).await;
         dialed.unwrap_or_else(|e| Err(TransportError::Lost(e.to_string())))
     }
 

@@ -389,3 +389,22 @@ async fn closing_frees_the_port_before_the_endpoint_is_dropped() {
     a.close().await;
     until(|| UdpSocket::bind(port).is_ok()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_works_while_the_threads_that_dialed_it_do_not_run() {
+    let members = roster(&[1, 2]);
+    let a = start_echoing(config(1, &members));
+    let b = start_echoing(config(2, &members));
+    let (from, to) = (a.clone(), peer(&b));
+    let starved = tokio::task::spawn_blocking(move || {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_all().build().unwrap();
+        runtime.block_on(ask(&from, to, b"diagnosis")).unwrap();
+        runtime
+    });
+    let starved = starved.await.unwrap();
+    let response = ask(&a, to, b"heartbeat").await;
+    starved.shutdown_background();
+    assert_eq!(response.unwrap(), frame(b"heartbeat"));
+    assert_eq!(a.counts().dialed, 1);
+}
