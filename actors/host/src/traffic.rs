@@ -28,7 +28,7 @@ pub(crate) const FACT_TIMEOUT: Duration = Duration::from_secs(6);
 /// A service on which no client waits for this long has no clients.
 const MIN_OBSERVATION: Duration = Duration::from_millis(1500);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
-/// Sampling ends this long after the last query.
+/// Sampling that has evidence ends this long after the last query.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_WATCHES: usize = 32;
 
@@ -64,6 +64,11 @@ impl Traffic {
         let prompt = port.and_then(|port| self.prompt.get(&port)).copied();
         self.completed += prompt.filter(|n| *n >= 3 + 2 * self.waiting).unwrap_or(0);
         self
+    }
+
+    /// Returns false if the queries ended before anything was seen, as when the service has responded.
+    fn has_evidence(&self) -> bool {
+        self.waiting > 0 || !self.prompt.is_empty() || self.is_conclusive(MIN_OBSERVATION)
     }
 
     fn is_conclusive(&self, timeout: Duration) -> bool {
@@ -138,7 +143,7 @@ fn subscribe(leader: (Duration, i32), pids: &[i32]) -> Result<Watch, ReadError> 
     }
     let results = watches.entry(leader).or_insert_with(|| {
         let (sender, results) = watch::channel(Ok(Traffic::default()));
-        tokio::spawn(sample(leader.1, pids.iter().copied().collect(), sender));
+        tokio::spawn(sample(leader, pids.iter().copied().collect(), sender));
         results
     });
     results.mark_unchanged();
@@ -146,7 +151,7 @@ fn subscribe(leader: (Duration, i32), pids: &[i32]) -> Result<Watch, ReadError> 
 }
 
 async fn sample(
-    leader: i32,
+    key @ (_, leader): (Duration, i32),
     pids: BTreeSet<i32>,
     sender: watch::Sender<Result<Traffic, ReadError>>,
 ) {
@@ -156,11 +161,19 @@ async fn sample(
     let mut tracker = Tracker::new(pids, rustix::process::getpid().as_raw_nonzero().get());
     let (began, mut needed_at) = (Instant::now(), Instant::now());
     loop {
-        // One receiver stays in `WATCHES`.
-        if sender.receiver_count() > 1 {
-            needed_at = Instant::now();
-        } else if needed_at.elapsed() >= IDLE_TIMEOUT || proc::of(leader).stat().is_err() {
-            return;
+        let is_useful = sender.borrow().as_ref().is_ok_and(Traffic::has_evidence)
+            && needed_at.elapsed() < IDLE_TIMEOUT
+            && proc::of(leader).stat().is_ok();
+        {
+            // The lock keeps a query from joining a task that is about to end.
+            let mut watches = lock(&WATCHES);
+            // One receiver stays in `WATCHES`.
+            if sender.receiver_count() > 1 {
+                needed_at = Instant::now();
+            } else if !is_useful {
+                watches.remove(&key);
+                return;
+            }
         }
         let started = Instant::now();
         let all = Box::pin(sockets::with_half_closed(tool::runner())).await;

@@ -192,3 +192,17 @@ fn connections_that_end_with_the_server_were_not_served() {
     scene.tracker.update(Duration::from_secs(1), &[], &[]);
     assert!(!scene.at(3, &[waiting(3)], &[]).is_served());
 }
+
+#[tokio::test]
+async fn sampling_ends_with_a_query_that_was_given_up_before_any_evidence() {
+    let own = std::process::id() as i32;
+    let (sender, mut results) = watch::channel(Ok(Traffic::default()));
+    let query = results.clone();
+    let sampling = tokio::spawn(sample((Duration::ZERO, own), BTreeSet::new(), sender));
+    results.changed().await.unwrap();
+    // On a busy machine, even the first sample can be late enough to be evidence.
+    let has_evidence = results.borrow().as_ref().unwrap().has_evidence();
+    drop(query);
+    assert_eq!(results.changed().await.is_ok(), has_evidence);
+    sampling.abort();
+}

@@ -52,6 +52,7 @@ pub async fn overload(facts: &Facts, pids: &[i32]) -> Read<Traffic> {
         }
     };
     let served = async {
+        tokio::time::sleep(SAMPLING_DELAY).await;
         match traffic::observe(pids, checked_port(facts.target()), HANG_TIMEOUT).await {
             Ok(traffic) if !traffic.is_served() => Err(()),
             other => Ok(other),
