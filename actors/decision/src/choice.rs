@@ -418,7 +418,7 @@ impl<'a, O: Observer> Chooser<'a, O> {
             entry: first.map(|first| &entries[first.entry]),
             basis: None,
             decision,
-            probes: RecheckState::of(ranking, entries, confidence::is_contradicted(&input)),
+            probes: RecheckState::of(&input),
             level: policy.max_route,
             is_custom: !policy.needs_measurement,
         }

@@ -8,8 +8,7 @@
 //! as a journal entry that ruled out a restart, starts nothing.
 
 use super::delays::{MIN_LOOK_INTERVAL, OBSERVATION_PERIOD};
-use crate::catalogue::Entry;
-use crate::ranking::Ranking;
+use crate::confidence::{self, GateInput, ProbeStatus};
 use hale_model::diagnosis::Diagnosis;
 use hale_model::{Finding, PlaybookName};
 use std::collections::BTreeSet;
@@ -45,15 +44,17 @@ pub struct RecheckState {
 }
 
 impl RecheckState {
-    pub(crate) fn of(ranking: &Ranking, entries: &[Entry], is_contradicted: bool) -> Self {
+    pub(crate) fn of(input: &GateInput<'_>) -> Self {
         let mut this = Self {
-            is_contradicted,
+            is_contradicted: confidence::is_contradicted(input),
             ..Self::default()
         };
-        for (rank, candidate) in ranking.playbooks.iter().enumerate() {
-            let entry = &entries[candidate.entry];
+        for (rank, candidate) in input.ranking.playbooks.iter().enumerate() {
+            let entry = &input.entries[candidate.entry];
             let (name, findings) = (&entry.name, &candidate.findings);
-            let timed_out = findings.iter().any(|f| f.is_strong && f.timed_out);
+            // A round that times out as a whole has no findings.
+            let timed_out = *input.probe_status == ProbeStatus::TimedOut
+                || findings.iter().any(|f| f.is_strong && f.timed_out);
             if rank < TOP_CANDIDATES && !candidate.evidence.is_refuted {
                 if timed_out {
                     this.timed_out.insert(name.clone());

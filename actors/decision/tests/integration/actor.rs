@@ -40,6 +40,8 @@ struct Setup {
     matching: &'static [&'static str],
     /// The playbooks that a strong probe contradicts.
     refuted: &'static [&'static str],
+    /// For this long after the start, no round of probes ends.
+    overload: Duration,
     /// Playbooks besides the small library.
     added: Vec<Entry>,
     measurement: Diagnosis,
@@ -67,9 +69,11 @@ async fn start(setup: Setup) -> Node {
         ledger,
         matching,
         refuted,
+        overload,
         added,
         measurement,
     } = setup;
+    let started = tokio::time::Instant::now();
     let ledger = ledger.unwrap_or_else(|| Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)));
     let with_probes = |entry| Entry {
         has_probes: true,
@@ -123,7 +127,12 @@ async fn start(setup: Setup) -> Node {
         }),
         diagnose: port(move |request| {
             let found = find(request);
-            async { Some(found) }
+            async move {
+                if started.elapsed() < overload {
+                    std::future::pending::<()>().await;
+                }
+                Some(found)
+            }
         }),
         measure: port(move |_| std::future::ready(measurement.clone())),
         consumers: port(|_| async {
@@ -271,6 +280,26 @@ async fn a_declined_playbook_is_chosen_again_when_the_incident_grows() {
     add_series(&mut anomalies, "database.locks_waiting");
     node.observe(cycle(9, anomalies, events)).await;
     node.expect_run(POOL_RESET);
+}
+
+#[tokio::test(start_paused = true)]
+async fn probes_that_never_ended_are_repeated_and_only_their_support_starts_a_run() {
+    for (matching, runs) in [(&[POOL_RESET][..], true), (&[], false)] {
+        let setup = Setup {
+            matching,
+            overload: Duration::from_secs(10),
+            ..Setup::default()
+        };
+        let mut node = start(setup).await;
+        let (anomalies, events) = exhausted_pool();
+        node.cycles(0..2, &anomalies, &events).await;
+        advance(60).await;
+        node.expect(Route::Ask);
+        if runs {
+            node.expect_run(POOL_RESET);
+        }
+        node.expect_nothing();
+    }
 }
 
 #[tokio::test(start_paused = true)]
