@@ -55,7 +55,15 @@ impl Scheduler {
     /// post-check reports one that persists.
     pub(super) fn is_obsolete(&self, Decided { incident, decision }: &Decided) -> bool {
         let id = &incident.id;
-        let has_plan = decision.route > Route::Escalate && !decision.is_last_resort();
+        let is_answered = self.store.is_answered(id);
+        let check = self.states.get(id).and_then(|s| s.post_check.as_ref());
+        // A manual run is not among the attempts, so the plan could be the one that has just run.
+        let is_fixed_by_hand = check.is_some_and(|check| !check.was_skipped)
+            && !is_answered
+            && !self.store.has_run(id)
+            && !self.store.unsettled(id).is_left;
+        let has_plan =
+            decision.route > Route::Escalate && !decision.is_last_resort() && !is_fixed_by_hand;
         if let Some(at) = self.recovered_at(id) {
             let is_new = |s: &Symptom| {
                 s.since > at
@@ -70,8 +78,6 @@ impl Scheduler {
                 || self.store.unreported(id).is_some() && !self.is_harmless(id);
             return !is_current;
         }
-        let is_answered = self.store.is_answered(id);
-        let check = self.states.get(id).and_then(|s| s.post_check.as_ref());
         let has_succeeded = check.is_some_and(|check| is_answered || !check.was_skipped)
             && !self.store.unsettled(id).is_left
             || self.store.attention(id) == Some(Attention::Verified);

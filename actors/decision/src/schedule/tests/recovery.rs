@@ -100,3 +100,23 @@ fn a_successful_run_of_any_length_is_not_followed_by_an_escalation() {
         }
     }
 }
+
+#[test]
+fn no_plan_follows_a_successful_manual_run_unless_the_fault_persists() {
+    for route in [Ask, Execute] {
+        let mut simulation = run(&[
+            Verdict(Escalate, "a"),
+            FAILS,
+            Until(30),
+            Send("db", Event::RunStarted),
+            Verdict(route, "b"),
+            Fixed("db"),
+            Start("db", Logged),
+            Wait(10),
+        ]);
+        let has_plan = |log: &[String]| log.iter().any(|line| line.contains(":b@"));
+        assert!(!has_plan(&simulation.log), "{:?}", simulation.log);
+        simulation.step(Wait(20));
+        assert!(has_plan(&simulation.log), "{:?}", simulation.log);
+    }
+}
