@@ -37,11 +37,12 @@ diagnose:
     argv: [dpkg, --audit]
     expect_exit: [0, 1]
     expect: result.stdout.matches('(unpacked but not yet|half) configured')
+  # A query does not count. Monitoring and the probes of other playbooks run `apt-get check`.
   - name: no_installation_is_running
     type: process
     match:
       cmdline: >-
-        (?x) ^(\S*/)? ( apt | apt-get | aptitude
+        (?x) ^(\S*/)? ( aptitude | apt(-get)?\s.*(install|upgrade|remove|purge|build-dep|satisfy)
         | dpkg\s.*(-i|-A|-r|-P|--(install|unpack|record-avail|configure|triggers-only|remove|purge)) ) (\s|$)
     expect: "result.count == 0 ? null : false"
     reason: An upgrade may be waiting for an answer to a prompt.
