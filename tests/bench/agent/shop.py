@@ -3,29 +3,23 @@
 Usage: shop.py PORT PID_FILE
 """
 
-import http.server
 import os
 import signal
+import socket
 import sys
-from pathlib import Path
 
-
-class Handler(http.server.BaseHTTPRequestHandler):
-    status = 200
-
-    def do_GET(self) -> None:
-        self.send_response(Handler.status)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    do_HEAD = do_GET
-
-    def log_message(self, format: str, *args: object) -> None:
-        pass
-
-
-signal.signal(signal.SIGUSR1, lambda *_: setattr(Handler, "status", 500))
-server = http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler)
+# A benchmark runs 100 of these, so it avoids the cost of http.server.
+responses = [b"200 OK"]
+signal.signal(signal.SIGUSR1, lambda *_: responses.append(b"500 Internal Server Error"))
+server = socket.create_server(("127.0.0.1", int(sys.argv[1])))
 # Of two concurrent starts, only one gets here.
-Path(sys.argv[2]).write_text(str(os.getpid()))
-server.serve_forever()
+with open(sys.argv[2], "w") as pid_file:
+    pid_file.write(str(os.getpid()))
+while True:
+    with server.accept()[0] as client:
+        client.settimeout(2)
+        try:
+            if client.recv(65536):
+                client.sendall(b"HTTP/1.0 %s\r\nContent-Length: 0\r\n\r\n" % responses[-1])
+        except OSError:
+            continue

@@ -20,6 +20,7 @@ RESERVED_THREADS = 500
 # Real voters have hosts of their own, so the other nodes must not starve them.
 CORES = sorted(os.sched_getaffinity(0))
 VOTER_CORES, MEMBER_CORES = CORES[:1], CORES[1:] or CORES
+VOTER_NICENESS = -15
 
 
 class Stopped(Exception):
@@ -75,6 +76,28 @@ def start(
             stderr=output,
             start_new_session=True,
         )
+
+
+def threads(pid: int) -> Iterator[int]:
+    """Yields the threads of a process and of its descendants."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        for task in Path(f"/proc/{pid}/task").iterdir():
+            yield int(task.name)
+            with suppress(FileNotFoundError, ProcessLookupError):
+                for child in (task / "children").read_text().split():
+                    yield from threads(int(child))
+
+
+def share_cores(voters: list[int], members: list[int]) -> None:
+    """Lets the members also use the time that the voters leave idle on their core."""
+    for pid in voters:
+        # With autogroups, a thread's priority counts only within its session.
+        with suppress(FileNotFoundError):
+            Path(f"/proc/{pid}/autogroup").write_text(str(VOTER_NICENESS))
+        os.setpriority(os.PRIO_PGRP, pid, VOTER_NICENESS)
+    for thread in (thread for pid in members for thread in threads(pid)):
+        with suppress(ProcessLookupError):
+            os.sched_setaffinity(thread, CORES)
 
 
 def free_ports() -> Iterator[int]:

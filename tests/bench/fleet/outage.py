@@ -1,6 +1,11 @@
-"""Breaks one service on many hosts, and checks what the cluster does about it."""
+"""Breaks one service on many hosts, and checks what the cluster does about it.
+
+One machine cannot diagnose all hosts at once, so they fail in turn. The first host's service does
+not start until all others wait for their turn, as they would after failing together.
+"""
 
 import json
+import math
 import os
 import signal
 import threading
@@ -10,11 +15,17 @@ from pathlib import Path
 from typing import Any
 
 from cluster import Cluster
-from machine import Stopped
-from systems import Hale, Node, request
+from machine import Stopped, share_cores
+from systems import GROUP_SIZE, Hale, Node, request
 
 # The fault must stay away from the first host for this long before another one acts.
 TRIAL_SECONDS = 10
+# The time for the last host to join the queue, and the time for which the full queue is measured.
+# Together they exceed the paging deadline.
+DIAGNOSIS_SECONDS, QUEUE_SECONDS = 30, 40
+# With them, this must stay within the 5 minutes for which the first run waits for its service.
+MAX_SPREAD_SECONDS = 220
+APPLIED = "hale_raft_applied_index"
 RECORD_POLL_INTERVAL = 5
 PAGE_SIZE = 500
 
@@ -52,6 +63,8 @@ class Outage(ThreadingHTTPServer):
 
     def play(self, cluster: Cluster, hale: Hale, figures: dict[str, float], limit: int) -> None:
         hosts, desk = [n for n in cluster.nodes if n.number in hale.with_service], cluster.nodes[0]
+        # One host stays healthy, because the later loss of the last one is a page of its own.
+        hosts.pop()
         earlier, began, deadline = self.alerts("trigger"), time.time(), time.monotonic() + limit
 
         def pages() -> list[dict[str, Any]]:
@@ -60,11 +73,24 @@ class Outage(ThreadingHTTPServer):
         def open_pages() -> list[dict[str, Any]]:
             return [page for page in pages() if page["dedup_key"] not in self.alerts("resolve")]
 
+        share_cores(
+            voters=[node.process.pid for node in cluster.nodes if node.number < GROUP_SIZE],
+            members=[node.process.pid for node in cluster.nodes if node.number >= GROUP_SIZE],
+        )
         cluster.say(f"breaking the service on {len(hosts)} hosts in {self.spread_seconds} s")
+        (hold := cluster.top / "hold").touch()
         for position, node in enumerate(hosts):
             if (left := began + self.spread_seconds * position / len(hosts) - time.time()) > 0:
                 cluster.rest(left)
             os.kill(node.find("python3"), signal.SIGUSR1)
+        cluster.rest(DIAGNOSIS_SECONDS)
+        figures["queued"] = len(json.loads(request(desk, "/v1/leases") or "{}").get("waiting", []))
+        writes = hale.metrics(desk).get(APPLIED, math.nan)
+        cluster.rest(QUEUE_SECONDS)
+        writes = hale.metrics(desk).get(APPLIED, math.nan) - writes
+        hold.unlink()
+        released = time.time() - began
+        figures |= {"queue_writes": writes / QUEUE_SECONDS, "released_seconds": released}
         cluster.wait(lambda: all(restarts(node.home) for node in hosts), deadline)
         while time.monotonic() < deadline and (len(recorded(desk)) < len(hosts) or open_pages()):
             cluster.rest(RECORD_POLL_INTERVAL)
@@ -72,6 +98,9 @@ class Outage(ThreadingHTTPServer):
         names, records = sorted(name for _, name in done), recorded(desk)
         figures |= {"broken": len(hosts), "restarts": len(done), "records": len(records)}
         figures |= {"pages": len(pages()), "spread_seconds": self.spread_seconds}
+        figures["triggers"] = sum(
+            e["event_action"] == "trigger" and e["dedup_key"] not in earlier for e in self.events
+        )
         for page in pages():
             figures["page_seconds"] = page["at"] - began
             cluster.say(f"page after {page['at'] - began:.0f} s: {page['payload']['summary']}")
@@ -80,8 +109,8 @@ class Outage(ThreadingHTTPServer):
                 figures[f"{name}_restart_seconds"] = done[index][0]
         checks = {
             "each host restarts once": names == sorted(node.name for node in hosts),
-            "one host goes first": len(done) > 1 and done[1][0] - done[0][0] >= TRIAL_SECONDS,
-            "at most one page is sent, and resolved": len(pages()) <= 1 and not open_pages(),
+            "one host goes first": len(done) > 1 and done[1][0] - released >= TRIAL_SECONDS,
+            "one page is sent, and resolved": len(pages()) == 1 and not open_pages(),
             "each restart has its record": records == names,
             "the audit log verifies": hale.command(desk, "audit", "verify", "--data-dir", "data"),
         }

@@ -17,12 +17,17 @@ REQUEST_TIMEOUT = 10
 HALE_CONFIG = '[[baseline.overrides]]\nseries = "*"\nignore = true\n'
 # The first nodes form the Raft group: 5 voters and 2 learners.
 GROUP_SIZE = 7
+# The runs share one machine, which cannot carry the default of 25 at once.
+HOSTS_PERCENT = 5
 SHOP = Path(__file__).resolve().parents[1] / "agent/shop.py"
 RESTART = """#!/bin/sh
 cd "$(dirname "$0")"
 date +%s.%N >>starts
 [ ! -e pid ] || kill -KILL "$(cat pid)"
-setsid /usr/bin/python3 -S shop.py {} pid >/dev/null 2>&1 &
+(
+  while [ -e ../hold ]; do sleep 1; done
+  exec setsid /usr/bin/python3 -S shop.py {} pid
+) >/dev/null 2>&1 &
 """
 # The shell stays as process 1, and reaps the service.
 WITH_SERVICE = 'rm -f pid starts; ./restart; until [ -e pid ]; do sleep 0.5; done; "$@"; exit'
@@ -152,6 +157,8 @@ class Hale(System):
             script.chmod(0o755)
             lines.append(f'services.shop.health_url = "http://127.0.0.1:{node.service_port}/"')
             lines.append(f'services.shop.restart_command = ["{script}"]')
+            lines.append("playbooks.params.service_restart.starts_slowly = true")
+            lines.append(f"breakers.hosts_percent = {HOSTS_PERCENT}")
         return "\n".join([*lines, HALE_CONFIG])
 
     def start(self, node: Node, seed: Node | None) -> "subprocess.Popen[bytes]":
@@ -189,7 +196,9 @@ class Hale(System):
         return {name: float(value) for name, value in samples}
 
     def write(self, node: Node) -> bool:
-        return request(node, "/v1/budgets", {"name": "benchmark", "at_most": 1}) is not None
+        # Without a service, the budget would also limit the restarts of the outage.
+        budget = {"name": "benchmark", "service": "unused", "at_most": 1}
+        return request(node, "/v1/budgets", budget) is not None
 
 
 def request(node: Node, path: str, body: dict[str, Any] | None = None) -> str | None:
