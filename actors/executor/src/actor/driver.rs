@@ -135,7 +135,7 @@ pub(super) fn start(
     };
     let (myself, id) = (myself.clone(), execution.clone());
     let task = tokio::spawn(async move {
-        let (has_closed, unapproved) = driver.run(first, leftover, is_frozen).await;
+        let (has_closed, unapproved) = Box::pin(driver.run(first, leftover, is_frozen)).await;
         let _ = myself.cast(Message::Ended(id, has_closed, unapproved));
     });
     Handle {
