@@ -40,7 +40,8 @@ def enter() -> None:
         with open(HALE, "wb") as copy:
             shutil.copyfileobj(binary, copy)
     os.chmod(HALE, 0o755)
-    (TOP / "shop.py").write_text(shop)
+    # Snapshots copy the directory of a service's code, so the node's output must not be in it.
+    (directory("code") / "shop.py").write_text(shop)
 
 
 def directory(name: str) -> Path:
@@ -92,7 +93,8 @@ class Shop:
         self.control.write_text(
             f'#!/bin/sh\n[ "$1" = start ] || {{ kill -9 "$(cat {self.pid_file})"; sleep 0.1; }}\n'
             f'[ "$1" = stop ] && exit 0\n'
-            f"setsid /usr/bin/python3 {TOP}/shop.py {self.port} {self.pid_file} >/dev/null 2>&1 &\n"
+            f"setsid /usr/bin/python3 {TOP}/code/shop.py {self.port} {self.pid_file}"
+            " >/dev/null 2>&1 &\n"
         )
         self.control.chmod(0o755)
         start(self.home, str(self.control), "start").wait()
