@@ -121,7 +121,7 @@ struct Recent {
 
 /// The newest rules version that this binary supports. A ledger uses version 1 until a
 /// [`Command::Rules`] raises it.
-pub const RULES: u32 = RULES_WITH_NEWS;
+pub const RULES: u32 = RULES_WITH_FAILURES;
 const FIRST_RULES: u32 = 1;
 /// Adds the queue for executions whose scope is leased.
 const RULES_WITH_QUEUE: u32 = 2;
@@ -159,6 +159,8 @@ const RULES_WITH_WORKERS: u32 = 17;
 /// Alerts announce new causes and targets. Neither a notifier's name nor an alias can stand for
 /// that of another member.
 pub const RULES_WITH_NEWS: u32 = 18;
+/// An alert records the failed run that its latest page reported.
+pub const RULES_WITH_FAILURES: u32 = 19;
 
 /// Returns the rules version that a command requires. Older binaries cannot decode the command.
 pub fn rules_for(command: &Command) -> u32 {

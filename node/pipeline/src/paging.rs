@@ -13,7 +13,7 @@ use hale_decision::incident::Change;
 use hale_decision::paging::{Effect, Event, Message, Pager, Settings, Withheld, alert_key};
 use hale_model::briefing::Activity;
 use hale_model::ledger::Approval;
-use hale_model::notify::{AlertRoot, Notice, NoticeKind};
+use hale_model::notify::{AlertRoot, News, Notice, NoticeKind};
 use hale_model::sync::lock;
 use hale_model::{Incident, IncidentId, ServiceName, Timestamp, Urgency};
 use hale_storage::data_dir::write_private;
@@ -297,7 +297,11 @@ pub(super) fn notice(
     alert.key = alert_key(&incident, &message.key);
     let mut notice = alert.into_notice(kind, environment, at);
     let detail = &mut notice.detail;
-    (detail.is_quiet, detail.news) = (message.is_quiet, Some(message.news));
+    detail.is_quiet = message.is_quiet;
+    detail.news = Some(News {
+        failure: activity.failure(),
+        ..message.news
+    });
     detail.root = message.root.map(|root| AlertRoot {
         key: root.key,
         host: root.host,

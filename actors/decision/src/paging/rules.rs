@@ -102,10 +102,9 @@ impl<M: Clone> Tracked<M> {
             } else {
                 Urgency::Notice
             };
-            return Some(Message {
-                is_worse,
-                ..self.announce(urgency, None)
-            });
+            let mut message = self.announce(urgency, None);
+            (message.is_worse, message.news.is_only_failure) = (is_worse, is_worse);
+            return Some(message);
         }
         // An outcome, such as an expired request, may be what has closed the incident.
         let is_outcome = need.is_some_and(|need| !need.is_request());

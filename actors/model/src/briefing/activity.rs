@@ -167,6 +167,17 @@ impl Activity {
         }
     }
 
+    /// Identifies how an unattended run has failed, on any host.
+    pub fn failure(&self) -> Option<crate::Digest> {
+        let Self::Ended(run) = self else { return None };
+        let playbook = run
+            .playbook
+            .as_deref()
+            .filter(|_| run.by.is_none() && !self.is_success())?;
+        let parts = [playbook, run.status.as_str(), run.reason.as_str()];
+        Some(crate::Digest::of_parts(&parts.map(str::as_bytes)))
+    }
+
     /// Describes the activity in a sentence without its subject, "Hale".
     pub fn action(&self) -> String {
         match self {

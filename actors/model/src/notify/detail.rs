@@ -5,7 +5,7 @@
 
 use super::{AlertRoot, Member, Notice, Receiver};
 use crate::briefing::Briefing;
-use crate::{IncidentId, NodeId, Timestamp, Urgency};
+use crate::{Digest, IncidentId, NodeId, Timestamp, Urgency};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -53,6 +53,13 @@ pub struct News {
     pub is_link_guessed: bool,
     /// Whether its incident has paged.
     pub has_paged: bool,
+    /// Identifies the unattended run that has failed, by its playbook and its error. It needs ledger
+    /// rules 19.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Digest>,
+    /// Whether a failed run is its only reason to page again. It needs ledger rules 19.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_failure: bool,
 }
 
 /// The state of a notice on its way to a receiver.
@@ -97,6 +104,9 @@ pub struct AlertDetail {
     /// The causes and the dependent services that its messages have named.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub named: BTreeSet<String>,
+    /// The [`News::failure`] that its latest page reported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paged_failure: Option<Digest>,
     /// The latest rises, oldest first.
     pub rises: Vec<Rise>,
     /// The IDs of the rises that opened a further alert in PagerDuty.

@@ -177,6 +177,9 @@ impl Outbox {
         rise: Option<&Rise>,
         to: &Receiver,
     ) {
+        if notice.is_page() {
+            alert.detail.paged_failure = news::failure(notice);
+        }
         let mut message = message(alert, notice, to);
         let detail = &mut message.notice.detail;
         detail.is_worse = alert.paged().contains(to);

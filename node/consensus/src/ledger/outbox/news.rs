@@ -3,9 +3,9 @@
 
 use super::grouping::is_within_window;
 use super::{MAX_SENT, Outbox, members, rises};
-use hale_model::Urgency;
 use hale_model::notify::{Alert, News, Notice, NoticeKind, Receiver};
 use hale_model::planted::{self, Mistake};
+use hale_model::{Digest, Urgency};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -86,6 +86,18 @@ pub(super) fn cause<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
     let is_new =
         named.is_disjoint(causes) && named.len() < MAX_SENT && !planted::is(Mistake::CauseGrouped);
     causes.first().filter(|_| is_new).map(String::as_str)
+}
+
+pub(super) fn failure(notice: &Notice) -> Option<Digest> {
+    of(notice)?.failure
+}
+
+/// Returns whether a notice only adds a run that has failed like the one in the latest page. The
+/// person on call then no longer relies on that fix.
+pub(super) fn repeats_failure(alert: &Alert, notice: &Notice) -> bool {
+    of(notice).is_some_and(|news| news.is_only_failure && news.failure.is_some())
+        && failure(notice) == alert.detail.paged_failure
+        && cause(alert, notice).is_none()
 }
 
 /// Names the news for which a further host pages again.

@@ -42,7 +42,7 @@ fn harm<'a>(alert: &Alert, notice: &'a Notice) -> Option<&'a str> {
     if !notice.has_detail() || !notice.kind.opens() {
         return None;
     }
-    if notice.detail.is_worse {
+    if notice.detail.is_worse && !super::news::repeats_failure(alert, notice) {
         return Some(&notice.detail.harm);
     }
     if !alert.is_open() || !notice.is_page() {
@@ -205,6 +205,7 @@ pub(super) fn merge(alert: &mut Alert, other: &Alert) {
     }
     if is_worse {
         (alert.detail.urgency, alert.acknowledged) = (other.detail.urgency, None);
+        alert.detail.paged_failure = other.detail.paged_failure;
     }
     alert.detail.root = alert
         .detail

@@ -1,6 +1,7 @@
 //! Notices with an urgency.
 
 use super::*;
+use hale_model::notify::News;
 use hale_model::wire;
 
 fn page(host: u32, second: i64) -> Notice {
@@ -73,6 +74,40 @@ fn each_harm_pages_once_for_fifty_hosts_and_recovery_resolves_every_key() {
         all(&|host| minor(NoticeKind::Recovered, host, 5)),
         [further]
     );
+}
+
+/// Adds a failed run to a page.
+fn failed(mut page: Notice, error: &str) -> Notice {
+    page.kind = NoticeKind::Unresolved(hale_model::OutcomeStatus::Escalated);
+    page.detail.news = Some(News {
+        failure: Some(hale_model::Digest::of(error.as_bytes())),
+        is_only_failure: page.detail.is_worse,
+        ..News::default()
+    });
+    page
+}
+
+#[test]
+fn a_failed_run_pages_again_unless_the_latest_page_reported_the_same_failure() {
+    let wakes = |earlier: &[Notice], change: fn(&mut News)| {
+        let mut outbox = Outbox::default();
+        for notice in earlier.iter().cloned().chain([page(1, 5)]) {
+            keys(&mut outbox, notice);
+        }
+        let mut last = failed(worse(1, 60, "a"), "still fails");
+        change(last.detail.news.as_mut().unwrap());
+        keys(&mut outbox, last).is_some()
+    };
+    let same = || failed(page(0, 0), "still fails");
+    assert!(wakes(&[page(0, 0)], |_| {}));
+    assert!(wakes(&[failed(page(0, 0), "does not start")], |_| {}));
+    // The earlier failure joined a page, or a later page said nothing of it.
+    assert!(wakes(&[page(2, 0), same()], |_| {}));
+    assert!(wakes(&[same(), worse(0, 1, "b")], |_| {}));
+    assert!(wakes(&[same()], |news| news.is_only_failure = false));
+    assert!(wakes(&[same()], |news| news.causes = ["0a1b2c3d".into()].into()));
+    assert!(wakes(&[page(0, 0)], |news| news.failure = None));
+    assert!(!wakes(&[same()], |_| {}));
 }
 
 #[test]
