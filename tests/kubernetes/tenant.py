@@ -140,9 +140,14 @@ class Tenant:
         names = {"kind": kind, "plural": plural}
         spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
         definition = {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
-        self.cluster.api(
-            "POST", "apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition
-        )
+        try:
+            self.cluster.api(
+                "POST", "apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition
+            )
+        except FailureError as error:
+            # All tenants share the cluster's definitions.
+            if "AlreadyExists" not in str(error):
+                raise
         body = {"apiVersion": GROUPS[kind], "kind": kind, "metadata": {"name": name}, **fields}
         wait_for(f"{kind} is served", lambda: self.cluster.api("POST", self.path(kind), body))
 
