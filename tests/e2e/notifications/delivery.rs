@@ -286,7 +286,13 @@ fn fifty_hosts_with_the_same_fault_produce_one_page() {
     shops.wait_until_delivered();
     assert_eq!(shops.pages(), ["trigger", "resolve"]);
     let hooks = shops.receivers.accepted("/hook", "\"service\":\"shop\"");
-    let types: Vec<_> = hooks.iter().map(|hook| &hook["type"]).collect();
+    // Hosts that join after the page are named in updates, which wake no one.
+    let is_update = |hook: &Value| hook["type"] == "alert.updated" && hook["urgency"] == "notice";
+    let types: Vec<_> = hooks
+        .iter()
+        .filter(|hook| !is_update(hook))
+        .map(|hook| &hook["type"])
+        .collect();
     assert_eq!(types, ["alert.triggered", "alert.resolved"]);
 }
 

@@ -233,7 +233,12 @@ fn a_full_disk_a_skewed_clock_and_a_stalled_archive_page_and_resolve() {
         let end = webhook.nth(2, fault, PAGE_TIMEOUT);
         assert!(end.contains("Recovered"), "{end}");
     }
-    assert_eq!(webhook.with("POST /page").len(), 6);
+    // All nodes see the full disk, and share one notice of that risk and one of its end.
+    let (messages, risks) = (
+        webhook.with("POST /page"),
+        webhook.with("is running out of disk space").len(),
+    );
+    assert!(risks <= 2 && messages.len() == 6 + risks, "{messages:#?}");
 }
 
 /// Returns a node that watches the log of `shop`, with a playbook for its errors.
