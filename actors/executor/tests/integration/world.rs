@@ -42,6 +42,7 @@ pub(crate) struct Backend {
     /// The number of journal writes after which all writes hang, to simulate a crash.
     pub crash_after: Option<usize>,
     writes: usize,
+    restarts: usize,
 }
 
 pub(crate) struct World {
@@ -193,7 +194,11 @@ impl Backend {
         self.crash_after.is_some_and(|n| self.writes > n) || !self.finished.is_empty()
     }
 
-    fn write(&mut self, write: JournalWrite) -> bool {
+    fn write(&mut self, restarts: usize, write: JournalWrite) -> bool {
+        // The tasks of a killed actor live on, unlike those of a killed process.
+        if restarts != self.restarts {
+            return false;
+        }
         self.writes += 1;
         if self.crash_after.is_some_and(|n| self.writes > n) {
             return false;
@@ -211,7 +216,7 @@ fn ports(backend: &Arc<Mutex<Backend>>) -> Ports {
     let with = || Arc::clone(backend);
     let [ledger, journal, load, sink, progress] = std::array::from_fn(|_| with());
     let [leases, approvals, incidents, freeze, withheld] = std::array::from_fn(|_| with());
-    let lookups = lookups();
+    let (lookups, restarts) = (lookups(), backend.lock().unwrap().restarts);
     Ports {
         withheld: port(move |(_, plan)| {
             withheld.lock().unwrap().withheld.push(plan);
@@ -236,7 +241,7 @@ fn ports(backend: &Arc<Mutex<Backend>>) -> Ports {
             }
         }),
         journal: port(move |w| {
-            let written = journal.lock().unwrap().write(w);
+            let written = journal.lock().unwrap().write(restarts, w);
             async move {
                 match written {
                     true => Ok(()),
@@ -313,6 +318,7 @@ impl World {
     pub(crate) async fn restart(self) -> Self {
         self.actor.kill();
         let _ = self.handle.await;
+        self.backend.lock().unwrap().restarts += 1;
         self.backend.lock().unwrap().crash_after = None;
         Self::with(self.backend, self.playbooks, self.config).await
     }
