@@ -2,6 +2,8 @@
 
 use hale_harness::{Client, Member};
 use serde_json::json;
+use std::io::Write;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 /// One load of a page.
@@ -42,9 +44,11 @@ impl Browser {
         let (path, host) = (login_path(node), node.http);
         // `Client::send` keeps only the last of several `Set-Cookie` headers.
         let request = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
-        let response = client.raw(request.as_bytes());
+        let mut stream = TcpStream::connect(host).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
+        let response = std::io::read_to_string(stream).unwrap();
         assert!(
-            response.starts_with("HTTP/1.1 303"),
+            response.starts_with("HTTP/1.1 303") && response.contains("set-cookie: "),
             "cannot log in: {response}"
         );
         let cookies = response
