@@ -365,7 +365,7 @@ class Alerts(Input):
         require_success(self.send(self.size))
 
     def has_arrived(self, status: Any) -> bool:
-        return "db-0" in json.dumps(self.hale.ask("incidents"))
+        return bool(status["incidents_open"] >= self.size)
 
     def excesses(self) -> list[Excess]:
         return [
