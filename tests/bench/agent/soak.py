@@ -6,6 +6,7 @@ Needs root and a release build (or HALE_BIN).
 
 import argparse
 import itertools
+import json
 import re
 import signal
 import socket
@@ -15,6 +16,7 @@ import time
 from collections import Counter
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import lab
 
@@ -44,13 +46,44 @@ runs_per_hour = 0
 [decision.autonomy]
 root_cause_after = 0
 """
+# The faults would take 6 hours to fill the history of incidents, so outside alerts fill it first.
+HISTORY_LIMIT = 5000
+ALERTS_PER_BATCH = 250
 WARM_UP_MINUTES = 18
 # After the warm-up, the second half of the run may exceed the first by this factor.
 MAX_GROWTH = 1.1
+# The size of the full history must not hide a leak. This is a tenth of the files without it.
+FILES = "other files without the audit log, MB"
+MAX_FILE_GROWTH_MB = 1.4
 # The Raft log swings between 1,000 and 6,000 entries, in a cycle that can be longer than half a
 # run. It has a fixed limit instead.
 RAFT_LOG = "Raft log, MB"
 MAX_RAFT_LOG_MB = 24
+
+
+def call(node: lab.Node, route: str, body: object = None) -> Any:
+    token = json.loads((node.data / "api.json").read_text())["token"]
+    reply = lab.fetch(f"http://{node.cluster}/v1/{route}", token, body)
+    if reply is None:
+        sys.exit(f"the request to /v1/{route} failed")
+    return json.loads(reply)
+
+
+def fire_and_resolve(node: lab.Node, hosts: set[str]) -> None:
+    def send(status: str) -> None:
+        labels = {"alertname": "QueueLong", "severity": "info"}
+        alerts = [{"status": status, "labels": labels | {"instance": host}} for host in hosts]
+        call(node, "alerts/alertmanager", {"alerts": alerts})
+
+    def open_hosts() -> set[str]:
+        time.sleep(2)
+        incidents = call(node, "history")["incidents"]
+        return hosts & {incident["host"] for incident in incidents if not incident["ended_at"]}
+
+    send("firing")
+    lab.wait("each alert has an incident", lambda: open_hosts() == hosts)
+    send("resolved")
+    lab.wait("the alerts' incidents have ended", lambda: not open_hosts())
 
 
 def measure(node: lab.Node) -> dict[str, float]:
@@ -65,7 +98,7 @@ def measure(node: lab.Node) -> dict[str, float]:
         "resident memory, MB": lab.memory_mb(node.pid, "VmRSS"),
         "file descriptors": len(list(Path(f"/proc/{node.pid}/fd").iterdir())),
         RAFT_LOG: raft_log,
-        "other files without the audit log, MB": megabytes(node.data) - logs - ballast,
+        FILES: megabytes(node.data) - logs - ballast,
     }
 
 
@@ -88,6 +121,8 @@ def main() -> None:
     config = CONFIG.format(port=port) + ("" if options.approvals else ALWAYS_REPAIR)
     config += "".join(shop.section() for shop in shops)
     node = lab.Node("soak", config).run("node")
+    for batch in range(HISTORY_LIMIT // ALERTS_PER_BATCH):
+        fire_and_resolve(node, {f"db-{batch}-{n}" for n in range(ALERTS_PER_BATCH)})
     sender, names = socket.socket(type=socket.SOCK_DGRAM), itertools.count()
     samples, began = [], time.monotonic()
     for second in range(seconds):
@@ -120,6 +155,7 @@ def main() -> None:
         warm_up, first, second_half = (statistics.median(s[name] for s in part) for part in parts)
         print(f"| {name} | {warm_up:.1f} | {first:.1f} | {second_half:.1f} |")
         has_grown |= name != RAFT_LOG and second_half > first * MAX_GROWTH
+        has_grown |= name == FILES and second_half > first + MAX_FILE_GROWTH_MB
     has_grown |= max(sample[RAFT_LOG] for sample in samples) > MAX_RAFT_LOG_MB
     if has_grown or not outcomes["success"]:
         sys.exit("resource use has grown, or no incident was remediated")
