@@ -271,7 +271,7 @@ impl Consensus {
     /// Fails if no leader confirms the read in time.
     pub async fn read<T>(&self, view: impl FnOnce(&Ledger) -> T) -> Result<T, LedgerError> {
         let ctx = &self.ctx;
-        let confirmed = timeout(ctx.config.timeouts.write, self.confirm()).await;
+        let confirmed = timeout(ctx.config.timeouts.write, ctx.hedged(self.confirm())).await;
         confirmed.map_err(|_| ctx.no_leader())??;
         Ok(view(&ctx.view()))
     }
@@ -303,7 +303,7 @@ impl Consensus {
     pub async fn check_idle_leader(&self) {
         if self.is_idle() || !self.is_raft_member() && self.ctx.has_leader() {
             let election = self.ctx.timeouts().election_max * 2;
-            let _ = timeout(election, self.confirm()).await;
+            let _ = timeout(election, self.ctx.hedged(self.confirm())).await;
         }
     }
 

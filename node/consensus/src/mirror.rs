@@ -6,6 +6,7 @@
 //! log. A new membership is learned from them, or as `membership_hints` describes.
 
 mod copy;
+mod hedge;
 #[cfg(test)]
 mod tests;
 
@@ -26,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 /// How long a member holds a poll open while there are no changes.
@@ -117,6 +118,8 @@ pub(crate) struct Mirror {
     known: Mutex<GroupView>,
     /// The highest log index for which a read or write of this node has waited.
     awaited: watch::Sender<u64>,
+    /// Notified repeatedly while a read or write of this node is overdue.
+    overdue: Notify,
     opened: Instant,
     dir: PathBuf,
 }
@@ -128,6 +131,7 @@ impl Mirror {
             ledger: LiveLedger::default(),
             known: Mutex::default(),
             awaited: watch::Sender::new(0),
+            overdue: Notify::new(),
             opened: Instant::now(),
             dir: dir.to_owned(),
         };
@@ -434,7 +438,7 @@ pub(crate) async fn run(ctx: Arc<Context>) {
             continue;
         }
         let applied = ctx.mirror.ledger.applied();
-        let is_fresh = poll_members(&ctx).await;
+        let is_fresh = poll_with_hedge(&ctx).await;
         ctx.mirror.save(false);
         if is_fresh {
             backoff = INITIAL_BACKOFF;
@@ -447,6 +451,14 @@ pub(crate) async fn run(ctx: Arc<Context>) {
         }
     }
     ctx.mirror.save(true);
+}
+
+/// Both run in one task, so updates are applied one at a time.
+async fn poll_with_hedge(ctx: &Context) -> bool {
+    tokio::select! {
+        is_fresh = poll_members(ctx) => is_fresh,
+        () = hedge::run(ctx) => true,
+    }
 }
 
 /// Polls the known members in turn. Returns whether one sent a fresh update.

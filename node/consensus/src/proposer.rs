@@ -190,7 +190,10 @@ async fn commit(ctx: &Context, batch: Vec<Proposal>, retry: Retry) {
         .commands
         .fetch_add(replies.len() as u64, Ordering::Relaxed);
     // The proposer may have stopped waiting, so send errors are ignored.
-    match write(ctx, Batch(commands), deadline, retry).await {
+    match ctx
+        .hedged(write(ctx, Batch(commands), deadline, retry))
+        .await
+    {
         Ok(answers) => {
             for (reply, answer) in replies.into_iter().zip(answers) {
                 let _ = reply.send(Ok(answer));

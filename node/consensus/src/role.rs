@@ -350,7 +350,8 @@ impl Context {
             let max_age = self.contact_timeout();
             if now != after || is_over || age > max_age {
                 let mut reported = since(&running, after).await?;
-                reported.group = group;
+                // An election may have ended meanwhile, and the next poll would not report it.
+                reported.group = running.group();
                 reported.age_ms = age.as_millis() as u64;
                 return Ok(Some(reported));
             }

@@ -128,6 +128,8 @@ enum Behavior {
     Member(Group, Vec<u8>, u64),
     /// A node outside the group, which responds with the membership only.
     Outsider(Group),
+    /// A node that never responds.
+    Silent,
 }
 
 /// A mock transport in which only the listed nodes are alive.
@@ -157,6 +159,7 @@ impl PeerTransport for MockTransport {
                         ..LedgerUpdate::default()
                     }))
                 }
+                (Behavior::Silent, _) => std::future::pending().await,
                 (Behavior::Member(group, ..) | Behavior::Outsider(group), _) => Reply::Group(group),
             };
             network::frame_reply(CLUSTER, &reply).map_err(|_| unreachable())
@@ -359,4 +362,33 @@ fn a_node_that_knew_only_the_leader_leaves_it_when_the_group_grows() {
         assert_eq!(mirror.source(), None, "{voters:?}");
         assert_eq!(mirror.source().map(|peer| peer.node), Some(node(1)));
     }
+}
+
+#[tokio::test]
+async fn an_overdue_request_learns_of_a_new_leader_while_the_poll_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let successor = (2, member(6, &[2, 1, 3], 4));
+    let others = [(1, Behavior::Silent), successor];
+    let ctx = outside(dir.path(), &others);
+    lock(&ctx.mirror.known).source = Some(node(1));
+    lock(&ctx.mirror.known).left_leader = Some((Instant::now(), (5, 3)));
+    let (lost, mut following) = (node(1), Box::pin(poll_with_hedge(&ctx)));
+    let unprompted = tokio::time::timeout(Duration::from_secs(1), &mut following);
+    assert!(unprompted.await.is_err());
+    let (is_fresh, ()) = tokio::join!(following, ctx.hedged(ctx.leader_is_not(&lost)));
+    assert!(is_fresh);
+    assert_eq!((ctx.group().leader, ctx.applied()), (Some(node(2)), 4));
+    assert_eq!(lock(&ctx.mirror.known).doublings, 0, "the poll timed out");
+}
+
+#[tokio::test]
+async fn a_hedge_that_brings_nothing_new_leaves_the_poll_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let others = [(2, member(5, &[1, 2, 3], 3)), (3, member(4, &[3, 1, 2], 2))];
+    let ctx = outside(dir.path(), &others);
+    tokio::select! {
+        () = hedge::run(&ctx) => panic!("the hedge replaced the poll"),
+        () = ctx.hedged(tokio::time::sleep(Duration::from_secs(1))) => {}
+    }
+    assert_eq!(ctx.mirror.age(), None);
 }
