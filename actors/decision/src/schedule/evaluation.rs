@@ -173,7 +173,9 @@ impl Scheduler {
         }
         let may_defer =
             self.is_open(&id) && (self.store.is_declined(&id) || !self.store.is_decided(&id));
-        let runs = decided.decision.route == Route::Execute && !self.is_duplicate_run(&decided);
+        let runs = decided.decision.route == Route::Execute
+            && !self.is_duplicate_run(&decided)
+            && !self.follows_host_repair(&decided, &probes.measurement);
         if !may_defer || runs || remaining.is_zero() {
             return self.publish(decided, is_stale);
         }

@@ -161,6 +161,12 @@ impl IncidentStore {
         record.plan.as_ref().filter(|_| is_recent)
     }
 
+    /// Returns the incidents, open or not, for which [`Self::running`] has a playbook.
+    pub(super) fn with_recent_run(&self, at: Timestamp) -> impl Iterator<Item = &Incident> {
+        let incidents = self.0.values().map(|r| &r.incident);
+        incidents.filter(move |i| self.running(&i.id, at).is_some())
+    }
+
     pub(super) fn attempts(&self, id: &IncidentId) -> Attempts {
         let record = self.0.get(id);
         record.map(Record::attempts).unwrap_or_default()

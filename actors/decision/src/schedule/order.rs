@@ -2,11 +2,11 @@
 
 use super::delays::{MAX_SILENCE, RECONNECT_PERIOD};
 use super::remeasure::Difference;
-use super::{RecheckState, Scheduler};
+use super::{Decided, RecheckState, Scheduler};
 use hale_model::decision::{DEPENDENCY_GATE, Limit, SUPPORT_GATE};
 use hale_model::diagnosis::{Condition, Diagnosis};
 use hale_model::map::RootKind;
-use hale_model::{Decision, Gate, IncidentId, Route};
+use hale_model::{Decision, Gate, Incident, IncidentId, Route};
 use std::time::Instant;
 
 impl Scheduler {
@@ -23,8 +23,7 @@ impl Scheduler {
             .then_some(silent_since.unwrap_or(now));
         let is_silent =
             silent_since.is_some_and(|at| now.saturating_duration_since(at) < MAX_SILENCE);
-        // A service that is down cannot recover by itself.
-        if !found.blame.allows_dependency() || found.condition == Condition::Unblocked {
+        if !may_recover_alone(found) {
             return None;
         }
         // The measurement may be newer than the last cycle, and the clock may have been set back.
@@ -58,6 +57,18 @@ impl Scheduler {
         self.set_waiting(id, waits)
     }
 
+    /// Returns whether a repair of the host may have ended a service's fault. Its checks show that
+    /// only later, and meanwhile the probes refute the right playbook and favour the next best.
+    pub(super) fn follows_host_repair(&self, decided: &Decided, found: &Diagnosis) -> bool {
+        let Decided { incident, decision } = decided;
+        let overlaps = |other: &Incident| {
+            other.service.is_none() && other.resolved_at.is_none_or(|at| at >= incident.opened_at)
+        };
+        incident.service.is_some()
+            && may_recover_alone(found)
+            && self.store.with_recent_run(decision.at).any(overlaps)
+    }
+
     /// Takes the plan out of a decision whose service must wait.
     pub(super) fn keep_order(
         &mut self,
@@ -82,6 +93,11 @@ impl Scheduler {
             wait(decision, reason);
         }
     }
+}
+
+/// Returns whether a service may recover once something else is repaired. One that is down cannot.
+fn may_recover_alone(found: &Diagnosis) -> bool {
+    found.blame.allows_dependency() && found.condition != Condition::Unblocked
 }
 
 fn wait(decision: &mut Decision, reason: String) {

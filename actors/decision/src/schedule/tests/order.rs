@@ -5,6 +5,8 @@ use hale_model::Timestamp;
 use hale_model::diagnosis::Blame;
 use hale_model::map::{Root, RootKind};
 
+/// The empty name stands for the host.
+const HOST: &str = "";
 const FAILS: Step = Start("web", Check);
 
 fn rooted(kind: RootKind, blame: Blame, is_confirmed: bool) -> Step {
@@ -82,4 +84,30 @@ fn a_request_gives_way_to_a_root_that_is_found_later() {
 fn a_silent_node_delays_a_repair_for_a_limited_time() {
     let silent = probes(|p, _| p.measurement.is_dependency_silent = true);
     check(&[silent, FAILS], "escalate:a@20 execute:a@30");
+}
+
+/// Like `check`, for steps that follow second 1 of the host's repair by `a`.
+#[track_caller]
+fn check_after_host_repair(steps: &[Step], expected: &str) {
+    let steps = [&[Start(HOST, Down), Until(1), Verdict(Execute, "b")], steps].concat();
+    check(&steps, format!("execute:a@0 {expected}").trim_end());
+}
+
+#[test]
+fn a_service_that_recovers_with_its_host_gets_no_run_of_its_own() {
+    check_after_host_repair(&[FAILS, Wait(3), Stop(HOST), Stop("web")], "");
+    let slow = [Slow(true), FAILS, Wait(1), Stop(HOST), Wait(10)];
+    let recovers = [CheckPasses(true), Wait(1), Finish, Stop("web")];
+    check_after_host_repair(&[&slow[..], &recovers].concat(), "");
+}
+
+#[test]
+fn a_repair_of_the_host_delays_another_fault_only_briefly() {
+    let crashed = probes(|p, _| p.measurement.blame = Blame::Own);
+    let fails = Send(HOST, |id| Event::Ended(id, Outcome::GaveUp(None)));
+    check_after_host_repair(&[FAILS], "execute:b@22");
+    check_after_host_repair(&[FAILS, Stop(HOST)], "execute:b@8");
+    check_after_host_repair(&[FAILS, Wait(1), fails, Stop(HOST)], "execute:b@4");
+    check_after_host_repair(&[crashed, FAILS], "execute:b@2");
+    check_after_host_repair(&[Stop(HOST), Until(10), FAILS], "execute:b@11");
 }

@@ -252,7 +252,7 @@ impl Simulation {
 
     /// Returns the faults of an incident that are really present, and whether they are hidden.
     fn present(&self, incident: &Incident) -> (Vec<Fault>, bool) {
-        let service = incident.service.as_ref().unwrap().as_str();
+        let service = incident.service.as_ref().map_or("", ServiceName::as_str);
         let faults = self.faults.iter().filter(|(of, _)| *of == service);
         let faults = faults.map(|(_, fault)| *fault);
         let faults = faults.filter(|fault| fault.is_part_of(incident, service));
