@@ -241,6 +241,9 @@ impl Scheduler {
             );
         }
         self.state(&id).is_held = false;
+        if self.may_outlast_recovery(&decided) {
+            return self.evaluate(now, &id);
+        }
         if self.state(&id).is_running(now) || self.is_obsolete(&decided) {
             if self.store.is_decided(&id) {
                 return self.store.release(&id);

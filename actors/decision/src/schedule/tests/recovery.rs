@@ -1,7 +1,7 @@
 //! What follows the measured end of harm.
 
 use super::simulation::Fault::Alert;
-use super::simulation::Step::{End, Fixed};
+use super::simulation::Step::{End, Fixed, Found};
 use super::*;
 
 const FAILS: Step = Start("db", Check);
@@ -118,5 +118,14 @@ fn no_plan_follows_a_successful_manual_run_unless_the_fault_persists() {
         assert!(!has_plan(&simulation.log), "{:?}", simulation.log);
         simulation.step(Wait(20));
         assert!(has_plan(&simulation.log), "{:?}", simulation.log);
+    }
+}
+
+#[test]
+fn a_plan_from_before_a_recovery_runs_only_if_its_probe_still_confirms_it() {
+    for (found, expected) in [(true, "execute:a@12"), (false, "escalate:a@12")] {
+        let outage = [Slow(true), Found(true), FAILS, Start("db", Alert), Until(2)];
+        let later = [PASSES, Until(12), Finish, Found(found), Finish];
+        check(&[outage, later].concat(), expected);
     }
 }

@@ -86,6 +86,8 @@ pub(super) enum Step {
     Probes(RecheckState),
     /// Sets the cause that evaluations and measurements find.
     Cause(Condition, &'static str),
+    /// Sets the result of a strong probe of the playbook that evaluations return.
+    Found(bool),
     CheckPasses(bool),
     Window(Option<&'static str>),
     /// Sends an event about the latest incident of a service.
@@ -119,6 +121,7 @@ pub(super) struct Simulation {
     faults: Vec<(&'static str, Fault)>,
     verdict: (Route, &'static str),
     probes: RecheckState,
+    findings: Vec<hale_model::Finding>,
     check_passes: bool,
     window: Option<&'static str>,
     is_slow: bool,
@@ -158,6 +161,7 @@ impl Simulation {
             faults: vec![],
             verdict: (Route::Execute, "a"),
             probes: RecheckState::default(),
+            findings: vec![],
             check_passes: false,
             window: None,
             is_slow: false,
@@ -213,6 +217,12 @@ impl Simulation {
                     cause: Some(kind.into()),
                     ..Diagnosis::default()
                 };
+            }
+            Step::Found(found) => {
+                let finding = serde_json::json!({
+                    "probe": "p", "found": found, "is_strong": true, "saw": "", "took_ms": 0,
+                });
+                self.findings = vec![serde_json::from_value(finding).unwrap()];
             }
             Step::CheckPasses(passes) => self.check_passes = passes,
             Step::Window(window) => self.window = window,
@@ -406,7 +416,7 @@ impl Simulation {
                 version: "1.0.0".into(),
                 similarity: 0.95,
                 features: BTreeMap::new(),
-                findings: vec![],
+                findings: self.findings.clone(),
             }],
             confidence: Confidence::default(),
             route,
