@@ -60,7 +60,8 @@ steps:
     argv: [journalctl, --rotate]
     fail_action: warn
     reason: Only archived files can be removed.
-  - { name: vacuum, type: command, argv: [journalctl, "--vacuum-size=${params.max_size}"], timeout: 2m }
+  # It fails if journald, given room again, removes its directory in /run meanwhile.
+  - { name: vacuum, type: command, argv: [journalctl, "--vacuum-size=${params.max_size}"], timeout: 2m, retries: 1 }
 
 verification:
   - { name: journal_is_readable, type: command, argv: [journalctl, --lines=1, --no-pager, --quiet] }
