@@ -33,6 +33,9 @@ pub(super) struct Relief {
     observed_at: Option<Timestamp>,
     #[serde(skip)]
     error_at: Option<Timestamp>,
+    /// The last error in a log. Unlike an alert, it does not lag behind its fault.
+    #[serde(skip)]
+    logged_at: Option<Timestamp>,
     /// The last cycle showed harm after a recovery.
     #[serde(skip)]
     has_returned: bool,
@@ -88,6 +91,9 @@ impl Open {
     /// Takes a cycle after the incident's symptoms and series have been updated.
     pub(super) fn observe_relief(&mut self, now: Timestamp, observed: &Observed) {
         let has_errors = self.errors(observed).next().is_some();
+        if self.errors(observed).any(|e| e.source == EventSource::Log) {
+            self.relief.logged_at = Some(now);
+        }
         let (incident, relief) = (&self.incident, &mut self.relief);
         let harm = || incident.symptoms.iter().filter(|s| s.is_measured_harm());
         let healthy_since = relief.healthy_since.take().unwrap_or(now).min(now);
@@ -143,6 +149,13 @@ impl Correlator {
     pub(crate) fn recovered_at(&self, id: &IncidentId) -> Option<Timestamp> {
         let relief = &self.open.iter().find(|o| o.incident.id == *id)?.relief;
         relief.healthy_since.and(relief.recovered_at)
+    }
+
+    /// Returns whether an open incident has logged an error since it recovered.
+    pub(crate) fn logs_since_recovery(&self, id: &IncidentId) -> bool {
+        let open = self.open.iter().find(|o| o.incident.id == *id);
+        let both = open.and_then(|o| o.relief.logged_at.zip(o.relief.recovered_at));
+        both.is_some_and(|(logged, recovered)| logged > recovered)
     }
 
     /// Records that a run has passed its verification.

@@ -174,6 +174,7 @@ impl Scheduler {
         let may_defer =
             self.is_open(&id) && (self.store.is_declined(&id) || !self.store.is_decided(&id));
         let runs = decided.decision.route == Route::Execute
+            && !self.is_obsolete(&decided)
             && !self.is_duplicate_run(&decided)
             && !self.follows_host_repair(&decided, &probes.measurement);
         if !may_defer || runs || remaining.is_zero() {
@@ -241,9 +242,6 @@ impl Scheduler {
             );
         }
         self.state(&id).is_held = false;
-        if self.may_outlast_recovery(&decided) {
-            return self.evaluate(now, &id);
-        }
         if self.state(&id).is_running(now) || self.is_obsolete(&decided) {
             if self.store.is_decided(&id) {
                 return self.store.release(&id);

@@ -6,13 +6,8 @@
 use super::attention::Attention;
 use super::delays::MAX_RECOVERY_WAIT;
 use super::{Decided, Effect, Scheduler};
-use hale_model::{Decision, IncidentId, Route, Symptom, SymptomKind, Timestamp, Urgency};
+use hale_model::{IncidentId, Route, Symptom, SymptomKind, Timestamp, Urgency};
 use std::time::Instant;
-
-fn is_confirmed(decision: &Decision) -> bool {
-    let mut findings = decision.chosen().into_iter().flat_map(|c| &c.findings);
-    findings.any(|f| f.is_strong && f.found == Some(true))
-}
 
 impl Scheduler {
     /// Records which incidents are recovering after a collection cycle.
@@ -20,7 +15,11 @@ impl Scheduler {
         for incident in self.correlator.open() {
             let state = self.states.entry(incident.id.clone()).or_default();
             let since = state.recovering_since.unwrap_or(now);
-            state.recovering_since = self.correlator.is_recovering(&incident.id).then_some(since);
+            // The errors may be a second fault. After a run, the post-check counts them.
+            let logs_errors =
+                state.post_check.is_none() && self.correlator.logs_since_recovery(&incident.id);
+            let is_recovering = self.correlator.is_recovering(&incident.id) && !logs_errors;
+            state.recovering_since = is_recovering.then_some(since);
         }
     }
 
@@ -76,7 +75,9 @@ impl Scheduler {
                     && s.urgency > Urgency::None
                     && s.kind != SymptomKind::Logged
             };
-            let is_current = has_plan && is_confirmed(decision) && incident.updated_at > at
+            let mut findings = decision.chosen().into_iter().flat_map(|c| &c.findings);
+            let is_confirmed = findings.any(|f| f.is_strong && f.found == Some(true));
+            let is_current = has_plan && is_confirmed && incident.updated_at > at
                 || incident.symptoms.iter().any(is_new)
                 || self.store.unreported(id).is_some() && !self.is_harmless(id);
             return !is_current;
@@ -86,17 +87,6 @@ impl Scheduler {
             || self.store.attention(id) == Some(Attention::Verified);
         let is_unneeded = !has_plan || is_answered && decision.route == Route::Ask;
         self.store.is_decided(id) && has_succeeded && is_unneeded
-    }
-
-    /// Returns whether a first run was confirmed before a recovery, and signals have continued since.
-    /// Only another evaluation shows whether it treats a second fault.
-    pub(super) fn may_outlast_recovery(&self, Decided { incident, decision }: &Decided) -> bool {
-        let id = &incident.id;
-        let both = self.recovered_at(id).zip(self.open_incident(id));
-        both.is_some_and(|(at, current)| (incident.updated_at..current.updated_at).contains(&at))
-            && decision.route == Route::Execute
-            && is_confirmed(decision)
-            && !self.store.is_decided(id)
     }
 
     pub(super) fn is_about_to_resolve(&self, now: Instant, id: &IncidentId) -> bool {

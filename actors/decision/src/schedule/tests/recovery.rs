@@ -122,10 +122,26 @@ fn no_plan_follows_a_successful_manual_run_unless_the_fault_persists() {
 }
 
 #[test]
-fn a_plan_from_before_a_recovery_runs_only_if_its_probe_still_confirms_it() {
-    for (found, expected) in [(true, "execute:a@12"), (false, "escalate:a@12")] {
-        let outage = [Slow(true), Found(true), FAILS, Start("db", Alert), Until(2)];
-        let later = [PASSES, Until(12), Finish, Found(found), Finish];
-        check(&[outage, later].concat(), expected);
+fn errors_that_outlast_a_recovery_get_a_run_only_if_a_probe_confirms_it() {
+    for (fault, found, expected) in [
+        (Logged, true, "execute:b@9"),
+        (Logged, false, ""),
+        (Alert, true, ""),
+    ] {
+        let outage = [Verdict(Ask, "a"), FAILS, Until(2), PASSES, Until(3)];
+        let later = [
+            Verdict(Execute, "b"),
+            Found(found),
+            Start("db", fault),
+            Until(50),
+        ];
+        check(&[&outage[..], &later].concat(), expected);
     }
+}
+
+#[test]
+fn a_plan_that_a_recovery_overtakes_is_not_escalated_before_its_incident_can_end() {
+    let outage = [Slow(true), Found(true), FAILS, Start("db", Alert), Until(2)];
+    let later = [PASSES, Until(12), Finish, Slow(false), Until(50)];
+    check(&[outage, later].concat(), "");
 }
