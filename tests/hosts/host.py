@@ -35,7 +35,7 @@ class Parts:
 
     hale: Path
     image: Path
-    driver: Path
+    driver: Path | None = None
 
     @classmethod
     def install(cls):
@@ -78,8 +78,11 @@ class Host:
                 start_new_session=True,
             )
 
-    def wait_until_booted(self):
+    def wait_for_systemd(self):
         self.leader = wait_for(f"systemd starts on {self.name}", self._find_systemd)
+
+    def wait_until_booted(self):
+        self.wait_for_systemd()
         self.wait_until("[[ $(systemctl is-system-running --wait) =~ ^(running|degraded)$ ]]")
 
     def _find_systemd(self):

@@ -1,6 +1,8 @@
 """The one rule that scores a trial, and the table of the totals."""
 
+import hashlib
 import json
+import shutil
 import statistics
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -50,6 +52,17 @@ class Evidence:
     @property
     def binary(self) -> Path:
         return self.hale / "hale"
+
+    @classmethod
+    def open(cls, out: Path, binary: Path) -> "Evidence":
+        """Copies the binary, so that a build during the run does not change it."""
+        digest = hashlib.sha256(binary.read_bytes()).hexdigest()[:12]
+        evidence = cls(out / f"hale-{digest}", out / "restart")
+        for directory in (evidence.hale, evidence.restart):
+            directory.mkdir(parents=True, exist_ok=True)
+        if not evidence.binary.exists():
+            Path(shutil.copy(binary, evidence.hale / "unfinished")).rename(evidence.binary)
+        return evidence
 
 
 def save(path: Path, value: object) -> None:
