@@ -1,0 +1,50 @@
+"""Reads the cases."""
+
+import re
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+REQUIRED_SCRIPTS = ["start", "break", "check", "unharmed", "fix"]
+
+
+@dataclass
+class Case:
+    """The keys of a `case.toml`, which override those of its `stack.toml`."""
+
+    name: str
+    about: str
+    source: str
+    stack: str
+    kind: str
+    best: str
+    why: str
+    cause: str
+    units: list[str]
+    reboot: bool = False
+
+    @classmethod
+    def read(cls, directory: Path) -> "Case":
+        """Reads a case. Raises `ValueError` if it is invalid."""
+        try:
+            own = tomllib.loads((directory / "case.toml").read_text())
+            stack = tomllib.loads((HERE / "stacks" / own["stack"] / "stack.toml").read_text())
+            case = cls(directory.name, **stack | own)
+            re.compile(case.cause)
+        except (OSError, KeyError, TypeError, ValueError, re.error) as error:
+            raise ValueError(f"cannot read the case {directory.name}: {error!r}") from error
+
+        if missing := set(REQUIRED_SCRIPTS) - case.files().keys():
+            raise ValueError(f"the case {case.name} lacks {', '.join(sorted(missing))}")
+        return case
+
+    def files(self) -> dict[str, Path]:
+        """Returns the files of `/case` by name: the stack's scripts, overlaid by the case's own."""
+        shared = [HERE / "stacks" / self.stack / name for name in ("start", "check", "unharmed")]
+        own = (HERE / "cases" / self.name).iterdir()
+        return {path.name: path for path in [*shared, *own] if path.is_file()}
+
+
+def read_all() -> list[Case]:
+    return [Case.read(path) for path in sorted((HERE / "cases").iterdir())]
