@@ -4,8 +4,6 @@ import lzma
 import tarfile
 from pathlib import Path
 
-ARCHIVES = ["cluster", "export", "backup", "library"]
-
 
 def pack(release: Path, archive: str, directory: Path, names: list[str]) -> None:
     with tarfile.open(release / f"{archive}.tar.xz", "w:xz", preset=9) as tar:
@@ -22,8 +20,8 @@ def _anonymize(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
 
 
 def unpack(release: Path, directory: Path) -> None:
-    for archive in ARCHIVES:
-        with tarfile.open(release / f"{archive}.tar.xz") as tar:
+    for archive in release.glob("*.tar.xz"):
+        with tarfile.open(archive) as tar:
             tar.extractall(directory)
 
 

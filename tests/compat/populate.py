@@ -22,7 +22,10 @@ def populate(nodes: list[Node], service: shop.Shop) -> None:
     _wait_for_promotion(first)
     _manual_run(first)
     _unattended_incident(first, service)
+    # A fault that follows its fix directly is a relapse, which would cost the playbook its level.
+    _manual_run(first)
     _denied_incident(first, service)
+    require(shop.history(first)["failed"] == 0, "the playbook has a failure in its history")
 
 
 def _approved_incident(node: Node, service: shop.Shop) -> None:

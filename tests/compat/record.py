@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 import cluster
+import depots
 import fixtures
 import kiosk
 import sandbox
@@ -71,8 +72,10 @@ def record_data(
     nodes[0].cli("audit", "export", "export.jsonl")
     nodes[0].cli("backup", "backup")
     cluster.stop(nodes)
+    recorded["depots"] = depots.record(hale, builtins)
     (release / "state.json").write_text(json.dumps(recorded, indent=2, sort_keys=True) + "\n")
     fixtures.pack(release, "cluster", hale.directory, [*cluster.HOSTS, "playbooks"])
+    fixtures.pack(release, "depots", hale.directory, [depots.HOST])
     fixtures.pack(release, "export", hale.directory, ["export.jsonl"])
     fixtures.pack(release, "backup", hale.directory, ["backup"])
     return recorded
