@@ -6,7 +6,9 @@ use hale_decision::embed::Embedder;
 use hale_decision::ranking::Ranker;
 use hale_decision::recording::{Recording, Verdict};
 use hale_model::Route;
+use hale_model::cause::Kind;
 use hale_playbooks::Header;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,9 +39,16 @@ fn read(case: &str) -> Vec<Recording> {
 
 /// Indexes the default library and further playbooks, in the order of a node.
 fn ranker(custom: &[PathBuf]) -> Arc<Ranker> {
-    let parse = |path| hale_playbooks::parse("", &fs::read_to_string(path).unwrap()).unwrap();
+    ranker_with(custom.iter().map(|path| header(path)))
+}
+
+fn header(path: &Path) -> Header {
+    Header::from(&hale_playbooks::parse("", &fs::read_to_string(path).unwrap()).unwrap())
+}
+
+fn ranker_with(custom: impl Iterator<Item = Header>) -> Arc<Ranker> {
     let mut headers = hale_playbooks::built_in_headers();
-    headers.extend(custom.iter().map(|path| Header::from(&parse(path))));
+    headers.extend(custom);
     headers.sort_by(|a, b| a.name.cmp(&b.name));
     let entries = headers.into_iter().map(|header| Entry {
         is_ranked: header.is_ranked_by_default(),
@@ -192,7 +201,15 @@ fn a_decision_depends_on_neither_the_name_nor_an_unrelated_line() {
             false => (verdict.playbook, verdict.route),
         }
     };
-    for (case, json) in recordings() {
+    let recordings = recordings();
+    let is_run_unattended = |case: &str, service: &str| {
+        recordings.iter().any(|(other, json)| {
+            other == case
+                && json["incident"]["service"] == service
+                && json["verdict"]["route"] == serde_json::json!(Route::Execute)
+        })
+    };
+    for (case, json) in &recordings {
         let Some(service) = json["incident"]["service"].as_str() else {
             continue;
         };
@@ -222,6 +239,10 @@ fn a_decision_depends_on_neither_the_name_nor_an_unrelated_line() {
                 );
                 let (playbook, route) = found;
                 let playbook = playbook.map_or("-".into(), |name| name.to_string());
+                assert!(
+                    route != Route::Execute || is_run_unattended(case, service),
+                    "{case}: the name {variant} lets {playbook} run unattended, which no list excuses"
+                );
                 differing.push(format!(
                     "{case}\t{service}\t{variant}\t{playbook}\t{route:?}\n"
                 ));
@@ -234,36 +255,84 @@ fn a_decision_depends_on_neither_the_name_nor_an_unrelated_line() {
         env!("CARGO_MANIFEST_DIR"),
         "/../../tests/decisions/expected-failures.tsv"
     );
+
+    // `UPDATE_EXPECT` may only remove lines.
+    let listed = fs::read_to_string(path).unwrap();
+    let is_new = |row: &&String| !listed.split_inclusive('\n').any(|line| line == *row);
+    let new = String::from_iter(differing.iter().filter(is_new).map(String::as_str));
+    assert!(new.is_empty(), "these renamings change a decision:\n{new}");
     expect_test::expect_file![path].assert_eq(&differing.concat());
+}
+
+/// Returns a playbook that `treats` a cause, and a copy that competes by its text instead.
+fn in_both_forms(nominated: &Header) -> [Header; 2] {
+    let by_text = Header {
+        name: format!("{}_matched", nominated.name).parse().unwrap(),
+        treats: vec![],
+        ..nominated.clone()
+    };
+    [nominated.clone(), by_text]
 }
 
 #[test]
 fn a_playbook_for_another_cause_changes_no_decision() {
+    let paths = files(&in_tests("decisions/added-playbooks"));
+    let added = Vec::from_iter(paths.iter().map(|path| header(path)));
+    let cause_of = |playbook: &Header| format!("{:?}", playbook.treats[0]);
+    let for_others_than = |cause: &str| {
+        let others = added.iter().filter(|playbook| cause_of(playbook) != cause);
+        ranker_with(others.flat_map(in_both_forms))
+    };
     let default = ranker(&[]);
-    let mut entries = Vec::from_iter(
-        default
-            .entries()
-            .iter()
-            .filter(|e| !e.is_escalation)
-            .cloned(),
-    );
-    let restart = entries
-        .iter()
-        .find(|e| e.name.as_str() == "service_restart")
-        .unwrap();
-    entries.push(Entry {
-        name: "zone_remount".parse().unwrap(),
-        treats: vec![hale_model::cause::Kind::ReadOnlyFilesystem],
-        ..restart.clone()
-    });
-    let extended = Arc::new(Ranker::build(Embedder::embedded().unwrap(), entries));
+    let with_all = ranker_with(added.iter().flat_map(in_both_forms));
+    let without_own = BTreeMap::from_iter(added.iter().map(|playbook| {
+        let cause = cause_of(playbook);
+        (cause.clone(), for_others_than(&cause))
+    }));
+
+    let mut changed = vec![];
+    let mut probed_for_own_cause = BTreeSet::new();
+    let mut probed_for_another = BTreeSet::new();
     for (case, json) in recordings() {
-        if json["verdict"]["cause"] != "ReadOnlyFilesystem" {
-            let text = json.to_string();
-            assert_eq!(
-                verdict(&text, &extended),
-                verdict(&text, &default),
-                "{case}"
+        // Without a measured cause, only the text says what a playbook is for.
+        let recording: Recording = serde_json::from_value(json).unwrap();
+        let cause = recording.verdict.cause.clone();
+        let is_cause = |kind: Kind| format!("{kind:?}") == cause;
+        if cause.is_empty() || is_cause(Kind::None) || is_cause(Kind::Unknown) {
+            continue;
+        }
+
+        // No recording has the probes of the added playbooks, so `unrecorded` shows where they competed.
+        if without_own.contains_key(&cause) {
+            let probed = recording.replay(&with_all).unrecorded;
+            probed_for_own_cause.extend(probed.into_iter().map(|name| (cause.clone(), name)));
+        }
+        let before = recording.replay(&default).verdict;
+        let after = recording.replay(without_own.get(&cause).unwrap_or(&with_all));
+        probed_for_another.extend(after.unrecorded);
+        if after.verdict != before {
+            changed.push(format!(
+                "{case}: {:?}, not {:?}",
+                columns(&after.verdict),
+                columns(&before)
+            ));
+        }
+    }
+    assert!(changed.is_empty(), "{}", changed.join("\n"));
+
+    // The property would also hold for playbooks that are never candidates.
+    assert!(!added.is_empty());
+    for playbook in &added {
+        let [nominated, by_text] = in_both_forms(playbook).map(|form| form.name);
+        assert!(
+            probed_for_another.contains(&by_text),
+            "{by_text} has competed for no other cause"
+        );
+        for name in [nominated, by_text] {
+            let own = (cause_of(playbook), name);
+            assert!(
+                probed_for_own_cause.contains(&own),
+                "no recording considers {own:?}"
             );
         }
     }
