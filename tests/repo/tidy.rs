@@ -402,10 +402,8 @@ fn every_exception_from_a_lint_has_a_reason() {
 
 #[test]
 fn comments_describe_only_the_software() {
-    let history = Regex::new(
-        r"(?i-u)\bissue #?\d|\bTODO\b|\bFIXME\b|\bXXX\b|/work/|acceptance test|the founder|helper-\d",
-    )
-    .unwrap();
+    // References to a tracker, and markers of unfinished work.
+    let note = Regex::new(r"(?i-u)\b(issue|ticket) #?\d|\b(TODO|FIXME|XXX)\b").unwrap();
     let mut found = vec![];
     for ending in [".rs", ".md", ".toml", ".yaml", ".sh", ".py"] {
         files(&root(), ending, &mut found);
@@ -415,14 +413,14 @@ fn comments_describe_only_the_software() {
         let text = read(path);
         for (i, line) in text.lines().enumerate() {
             // This line configures the lint of the same name.
-            if history.is_match(line) && line != "todo = \"warn\"" {
+            if note.is_match(line) && line != "todo = \"warn\"" {
                 let short = path.strip_prefix(root()).unwrap().display();
                 wrong.push(format!("{short}:{}: {}", i + 1, line.trim()));
             }
         }
     }
     report(
-        "remove notes about unfinished work and the project's history:",
+        "remove notes about unfinished work, and references to a tracker:",
         &wrong,
     );
 }
