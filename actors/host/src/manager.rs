@@ -1,5 +1,6 @@
 //! The programs that run services: systemd, the container engines, Supervisor and pm2.
 
+mod ending;
 mod find;
 mod pm2;
 mod supervisor;
@@ -19,6 +20,8 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Supervisor restarts a program at its next tick, and ticks every second.
+const RESTART_DELAY: Duration = Duration::from_secs(3);
 const MAX_RESPONSE_BYTES: u64 = 8 << 20;
 
 /// The state of a managed service, the best first.
@@ -52,6 +55,8 @@ pub struct Status {
     pub logs: Vec<PathBuf>,
     /// When its last run ended with an error, if the manager keeps that.
     pub crashed_at: Option<Timestamp>,
+    /// Whether it has exited, and its manager has no restart pending.
+    pub is_left_down: bool,
 }
 
 /// A program that starts and stops services.
@@ -112,6 +117,19 @@ impl Managed {
             Self::Program(manager, name) => manager.status(name).await,
         }
     }
+}
+
+/// Returns whether an exit has outlasted the moment at which a manager restarts a program. Supervisor
+/// does not report `autorestart`, so only this shows that it was told to leave the program down.
+pub async fn stays_down<F>(has_exited: impl Fn() -> F) -> Result<bool, ReadError>
+where
+    F: Future<Output = Result<bool, ReadError>>,
+{
+    if !has_exited().await? {
+        return Ok(false);
+    }
+    tokio::time::sleep(RESTART_DELAY).await;
+    has_exited().await
 }
 
 /// systemd, as far as its control groups show. That starts no program.
@@ -272,4 +290,18 @@ async fn query(
         });
     }
     Ok(programs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_exit_that_the_manager_is_about_to_undo_does_not_count() {
+        for (down_for, expected) in [(0, false), (1, false), (600, true)] {
+            let until = tokio::time::Instant::now() + Duration::from_secs(down_for);
+            let has_exited = || async move { Ok(tokio::time::Instant::now() < until) };
+            assert_eq!(stays_down(has_exited).await, Ok(expected));
+        }
+    }
 }

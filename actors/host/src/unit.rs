@@ -1,6 +1,7 @@
 //! Examines why a systemd unit is down, for `facts.unit`, the `systemd_unit` step and the guards.
 
 pub mod attribution;
+pub mod forbidden_restart;
 pub mod intentionally_stopped;
 pub mod last_run;
 pub mod managers;

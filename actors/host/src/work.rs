@@ -5,6 +5,7 @@ pub(crate) mod authors;
 pub mod hazard;
 pub mod operator;
 pub mod packages;
+pub mod pause;
 
 use crate::facts::TIMEOUT;
 use crate::proc::{self, Process};

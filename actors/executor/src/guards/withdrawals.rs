@@ -6,7 +6,7 @@ use hale_host::container::{Engine, Reference};
 use hale_host::manager::{self, Managed};
 use hale_host::proc::{self, mounts, net};
 use hale_host::unit::state::{self, Job};
-use hale_host::unit::{attribution, managers, upgrade};
+use hale_host::unit::{attribution, forbidden_restart, managers, upgrade};
 use hale_host::{Optional, Properties, work};
 use hale_model::{Route, Timestamp};
 use hale_playbooks::effects::{Effect, Target, Withdrawal};
@@ -15,6 +15,8 @@ use std::path::Path;
 /// `ExecMainCode` for a process that exited and one that was killed (`CLD_*` in sigaction(2)).
 const EXITED: u64 = 1;
 const KILLED: u64 = 2;
+
+const LEFT_DOWN: &str = "has exited, and its manager was told not to restart it";
 
 /// Why a unit is down, if that was requested.
 #[derive(Debug, PartialEq, Eq)]
@@ -96,6 +98,44 @@ impl Guards<'_> {
                     return Ok(Some(why));
                 }
                 seen.push(effect);
+            }
+        }
+        match is_first {
+            true => Box::pin(self.paused_worker(steps)).await,
+            false => Ok(None),
+        }
+    }
+
+    /// Describes a pause that only the worker knows of, and that the steps would end by replacing it.
+    async fn paused_worker(&self, steps: &Steps<'_>) -> Reading<String> {
+        let mut targets = vec![];
+        for step in steps.certain.iter().chain(&steps.possible) {
+            if step.action.runs_a_script(self.env) {
+                targets.push(Target::Service);
+            }
+            for effect in step.effects(self.env) {
+                if let Effect::Restart(target) | Effect::Stop(target) = effect {
+                    targets.push(target);
+                }
+            }
+        }
+        targets.dedup();
+
+        for target in &targets {
+            let subject = self.subject(target).await?;
+            let is_needless = subject.chosen.as_ref().is_some_and(Vec::is_empty);
+            if is_needless || subject.keeps_running() {
+                continue;
+            }
+            // The facts of a unit that is no configured service need its name.
+            let mut logged = subject.clone();
+            if let Some(unit) = &subject.unit {
+                let settings = &mut logged.config.settings;
+                settings.insert("unit".into(), unit.as_str().into());
+            }
+            let facts = self.facts_about(&logged);
+            if let Some(sign) = Box::pin(work::pause::sign(&facts, subject.pids().await?)).await? {
+                return Ok(Some(format!("{} may be paused: {sign}", subject.name)));
             }
         }
         Ok(None)
@@ -184,6 +224,13 @@ impl Guards<'_> {
                     status => status?.state == manager::State::Stopped,
                 };
             let name = program.name();
+            let has_exited = || async {
+                let status = Box::pin(program.status()).await.optional()?;
+                Ok(status.is_some_and(|status| status.is_left_down))
+            };
+            if is_first && Box::pin(manager::stays_down(has_exited)).await? {
+                return Ok(Some(format!("the program {name} {LEFT_DOWN}")));
+            }
             return Ok(match is_stopped {
                 true => Some(format!(
                     "the program {name} was stopped on request{}",
@@ -304,6 +351,13 @@ impl Guards<'_> {
         }
         let id = unit.id();
         let job = state::last_job(id, runner(&self.stop)).await?;
+        if past.stops_since.is_none()
+            && !job.is_some_and(|job| job.is_stop)
+            && let Some(why) = forbidden_restart::reason(unit)?
+        {
+            return Ok(Some(format!("{id} {why}")));
+        }
+
         let is_mount = Path::new(id)
             .extension()
             .is_some_and(|kind| kind == "mount");
@@ -358,7 +412,13 @@ impl Guards<'_> {
                 return Ok(Some(why));
             }
         }
-        Ok(None)
+
+        let has_exited = || async {
+            let all = managers::programs(command, name, runner(&self.stop)).await?;
+            Ok(all.iter().any(|(_, state)| state == "EXITED"))
+        };
+        let stays_down = Box::pin(manager::stays_down(has_exited)).await?;
+        Ok(stays_down.then(|| format!("the Supervisor program {name} {LEFT_DOWN}")))
     }
 
     async fn withdrawn_container(&self, reference: &Reference) -> Reading<String> {

@@ -32,6 +32,7 @@ pub(crate) fn parse(response: &[u8]) -> Option<Vec<Status>> {
         match all.iter_mut().find(|known| known.name == one.name) {
             Some(known) => {
                 known.state = known.state.min(one.state);
+                known.is_left_down &= one.is_left_down;
                 known.pids.extend(one.pids);
             }
             None => all.push(one),
@@ -43,12 +44,18 @@ pub(crate) fn parse(response: &[u8]) -> Option<Vec<Status>> {
 fn instance(process: &Value) -> Option<Status> {
     let env = &process["pm2_env"];
     let has_crashed = env["exit_code"].as_i64().is_some_and(|code| code != 0);
-    let runs_once = env["autorestart"] == false;
+    let runs_once = env["autorestart"] == false || env["autorestart"] == "false";
+
+    // With a `restart_delay`, pm2 reports a pending restart even if it was told to make none.
+    let status = env["status"].as_str()?;
+    let is_left_down = matches!(status, "stopped" | "waiting restart" | "errored")
+        && (runs_once || has_stop_code(env));
     Some(Status {
+        is_left_down,
         name: process["name"].as_str()?.into(),
-        state: match env["status"].as_str()? {
+        state: match status {
             "online" => State::Running,
-            "launching" | "waiting restart" => State::Starting,
+            "launching" | "waiting restart" if !is_left_down => State::Starting,
             "errored" => State::Looping,
             _ if runs_once && !has_crashed => State::Finished,
             // pm2 does not record whether a stop was requested.
@@ -65,4 +72,40 @@ fn instance(process: &Value) -> Option<Status> {
             .filter(|_| has_crashed)
             .map(Timestamp::from_millis),
     })
+}
+
+/// Returns whether `stop_exit_codes` lists the last exit status. It is one value or a list, of
+/// numbers or strings.
+fn has_stop_code(env: &Value) -> bool {
+    let setting = &env["stop_exit_codes"];
+    let codes = setting
+        .as_array()
+        .map_or(std::slice::from_ref(setting), Vec::as_slice);
+    let number = |code: &Value| code.as_i64().or_else(|| code.as_str()?.parse().ok());
+    let mut codes = codes.iter().filter_map(number);
+    codes.any(|code| env["exit_code"] == code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_program_is_left_down_only_if_its_settings_say_so() {
+        for (status, setting, value, expected) in [
+            ("stopped", "autorestart", json!(false), true),
+            ("waiting restart", "autorestart", json!("false"), true),
+            ("waiting restart", "stop_exit_codes", json!([0, "65"]), true),
+            ("stopped", "stop_exit_codes", json!(65), true),
+            ("waiting restart", "stop_exit_codes", json!([3]), false),
+            ("errored", "autorestart", json!(true), false),
+            ("online", "autorestart", json!(false), false),
+        ] {
+            let env = json!({"status": status, "exit_code": 65, setting: value});
+            let found = instance(&json!({"name": "payer", "pm2_env": env})).unwrap();
+            assert_eq!(found.is_left_down, expected, "{env}");
+            assert!(!expected || found.state == State::Stopped, "{env}");
+        }
+    }
 }

@@ -30,13 +30,17 @@ pub(super) fn request() -> Vec<u8> {
 pub(super) async fn has_crashed(socket: &Path, program: &str) -> bool {
     let name = program.rsplit(':').next().unwrap_or(program);
     let ends = [format!(" exited: {name} ("), format!(" stopped: {name} (")];
-    super::exchange(socket, &call("readLog", &[-16_384, 0]), complete)
-        .await
-        .is_ok_and(|(log, _)| {
-            log.lines()
-                .rfind(|line| ends.iter().any(|end| line.contains(end)))
-                .is_some_and(|line| line.ends_with("not expected)"))
-        })
+    log(socket).await.is_some_and(|log| {
+        log.lines()
+            .rfind(|line| ends.iter().any(|end| line.contains(end)))
+            .is_some_and(|line| line.ends_with("not expected)"))
+    })
+}
+
+/// Returns the end of Supervisor's own log.
+pub(super) async fn log(socket: &Path) -> Option<String> {
+    let response = super::exchange(socket, &call("readLog", &[-16_384, 0]), complete).await;
+    response.ok().map(|(log, _)| log)
 }
 
 fn complete(response: &[u8]) -> Option<String> {
@@ -81,6 +85,7 @@ fn program(members: &str) -> Option<Status> {
             "EXITED" if !has_crashed => State::Finished,
             _ => State::Down,
         },
+        is_left_down: text("statename")? == "EXITED",
         pids: Vec::from_iter(number("pid")),
         logs: ["stderr_logfile", "stdout_logfile"]
             .into_iter()

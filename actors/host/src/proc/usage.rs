@@ -172,6 +172,58 @@ pub(crate) fn is_locked(pid: i32) -> Result<bool, ReadError> {
     Ok(true)
 }
 
+/// How all the threads of a process wait, if none of them listens for input or for time to pass.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Standstill {
+    /// A thread can go on, or cannot be read.
+    None,
+    /// It waits for a child, as a wrapper script does.
+    ForChild,
+    /// The handler of a control signal can end the wait.
+    UntilSignal,
+    /// Its only thread waits for a lock or a condition.
+    Alone,
+    /// Several threads wait for locks that nothing can release.
+    Deadlock,
+}
+
+/// Classifies the waits of a process. Only its own code can release a private lock, so from outside,
+/// only a signal can.
+pub(crate) fn standstill(pid: i32) -> Result<Standstill, ReadError> {
+    // Bit N-1 stands for signal N: HUP, USR1, USR2, CONT, TSTP, TTIN, TTOU, and those from SIGRTMIN on.
+    const CONTROL_SIGNALS: u64 =
+        1 | (1 << 9) | (1 << 11) | (1 << 17) | (0b111 << 19) | (u64::MAX << 33);
+
+    let ids = super::of(pid).thread_ids()?;
+    let mut is_controlled = false;
+    let mut locked = 0;
+    for id in ids.iter().take(MAX_THREADS) {
+        let Some(call) = Call::of(pid, *id).if_visible()? else {
+            return Ok(Standstill::None);
+        };
+        let waits_in = |names: &[&str]| names.iter().any(|name| call.channel.contains(name));
+        if call.awaits_own_lock() {
+            locked += 1;
+        } else if ids.len() == 1 && waits_in(&["do_wait"]) {
+            return Ok(Standstill::ForChild);
+        } else if !waits_in(&["pause", "sigsuspend", "sigtimedwait"]) {
+            return Ok(Standstill::None);
+        }
+
+        let path = super::of(pid).path(&format!("task/{id}/status"));
+        let status: super::Status = file::parsed(&path)?;
+        is_controlled |=
+            status.sigcgt & !status.sigblk & CONTROL_SIGNALS != 0 || waits_in(&["sigtimedwait"]);
+    }
+
+    Ok(match locked {
+        _ if is_controlled => Standstill::UntilSignal,
+        0 => Standstill::None,
+        1 => Standstill::Alone,
+        _ => Standstill::Deadlock,
+    })
+}
+
 /// The system call in which a thread waits.
 struct Call {
     channel: String,

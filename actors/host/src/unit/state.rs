@@ -8,7 +8,8 @@ const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,UnitFileState,Result
     FreezerState,ExecMainCode,ExecMainStatus,ActiveEnterTimestampMonotonic,\
     InactiveExitTimestampMonotonic,TriggeredBy,Requires,Wants,BindsTo,PartOf,ConsistsOf,\
     StopWhenUnneeded,ConditionResult,ConditionTimestampMonotonic,StatusText,WorkingDirectory,\
-    StateDirectory,NRestarts";
+    StateDirectory,NRestarts,TimeoutStartUSec,Restart,RestartPreventExitStatus,SuccessExitStatus,\
+    FragmentPath,DropInPaths";
 
 /// The latest job that systemd ran for a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

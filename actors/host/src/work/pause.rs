@@ -1,0 +1,174 @@
+//! Recognizes a worker that may have been paused in its own way, by a signal or a control command.
+//! A new process would not know of the pause, and would take the work that is being held back.
+
+use crate::facts::text::excerpt;
+use crate::facts::{Facts, log, tool};
+use crate::journal::Query;
+use crate::proc::usage::{self, Standstill};
+use crate::proc::{self, Process, net};
+use crate::unit::state;
+use crate::{ReadError, work};
+use hale_model::Timestamp;
+use hale_model::pattern::Pattern;
+use hale_model::products::roles;
+use std::time::SystemTime;
+
+const MAX_LINES: usize = 20;
+const MAX_DESCRIPTORS: usize = 1024;
+
+static PAUSED: Pattern =
+    Pattern::new(r"\b(paus(ed|ing)|suspend(ed|ing)|on hold|drain(ed|ing)|quiesc(ed|ing))\b");
+static RESUMED: Pattern = Pattern::new(r"\b(resum(ed|ing)|unpaus(ed|ing)|continu(ed|ing))\b");
+
+/// Describes the sign that a service's processes are paused, if there is one.
+///
+/// # Errors
+/// If its processes or its log cannot be read.
+pub async fn sign(facts: &Facts, pids: Vec<i32>) -> Result<Option<String>, ReadError> {
+    let (main, waiting) = work::scan("its threads", move || {
+        let mut processes = proc::existing(&pids)?;
+        processes.retain(Process::is_running);
+        processes.sort_by_key(|process| (process.started_ticks, process.pid));
+        let pids = Vec::from_iter(processes.iter().map(|process| process.pid));
+        Ok((processes.into_iter().next(), of_threads(&pids)?))
+    })
+    .await?;
+    let Some(main) = main else {
+        return Ok(None);
+    };
+
+    // Infrastructure uses these words for its own parts, as rsyslog does for an action.
+    if roles::is_application(&main.name, &main.name)
+        && let Some(line) = announcement(&Box::pin(lines(facts, &main)).await?)
+    {
+        let mask = crate::known_good::mask(facts).await;
+        return Ok(Some(format!(
+            "it logged \"{}\"",
+            excerpt(&mask.apply(line))
+        )));
+    }
+    Ok(waiting.map(str::to_owned))
+}
+
+/// Describes a standstill of a worker that is not known to be a deadlock. This blocks.
+fn of_threads(pids: &[i32]) -> Result<Option<&'static str>, ReadError> {
+    let all = proc::each(pids, usage::standstill)?;
+    let sign = if all.contains(&Standstill::None) {
+        None
+    } else if all.contains(&Standstill::UntilSignal) {
+        Some("it waits, and handles a signal that may resume it")
+    } else if all.contains(&Standstill::Alone) {
+        Some("its only thread waits, which shows no deadlock")
+    } else {
+        None
+    };
+
+    // A server that leaves its clients waiting hangs, however many threads it has.
+    Ok(match sign {
+        Some(_) if listens(pids)? => None,
+        sign => sign,
+    })
+}
+
+fn listens(pids: &[i32]) -> Result<bool, ReadError> {
+    let open = proc::each(pids, |pid| proc::of(pid).first_descriptors(MAX_DESCRIPTORS))?;
+    let tcp = net::listeners()?;
+    let unix = net::listening_unix_paths()?;
+
+    let mut sockets = open.iter().flatten().filter_map(|fd| fd.socket_inode());
+    Ok(sockets.any(|inode| unix.contains_key(&inode) || tcp.iter().any(|s| s.inode == inode)))
+}
+
+/// Returns the latest lines of the current run, oldest first.
+async fn lines(facts: &Facts, main: &Process) -> Result<Vec<(Timestamp, String)>, ReadError> {
+    let mut lines = log::recent(facts, MAX_LINES).await?;
+
+    // A pause may be much older than the period that the log fact covers.
+    if let Some(unit) = facts.unit().await?.filter(|_| lines.is_empty()) {
+        let own = format!("_SYSTEMD_UNIT={}", unit.name);
+        let query = Query::latest(MAX_LINES).this_boot().matching(&[&own]);
+        let entries = state::journal(&query, tool::runner()).await?;
+        let dated = entries
+            .iter()
+            .filter_map(|entry| Some((entry.time()?, entry.field("MESSAGE")?.to_owned())));
+        lines.extend(dated);
+    }
+
+    let started_at = log::timestamp(SystemTime::now()).minus(main.elapsed());
+    lines.retain(|(at, _)| *at >= started_at);
+    Ok(lines)
+}
+
+/// Returns the line that announces a pause, unless a later one ends it.
+fn announcement(lines: &[(Timestamp, String)]) -> Option<&str> {
+    let mut texts = lines.iter().map(|(_, text)| text.as_str());
+    let latest = texts.rfind(|text| PAUSED.matches(text) || RESUMED.matches(text))?;
+    PAUSED.matches(latest).then_some(latest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Read;
+    use std::process::{Command, Stdio};
+
+    /// Runs Python code, and then a statement in which it waits.
+    fn may_be_paused(code: &str, wait: &str) -> bool {
+        let code = format!(
+            "import signal, socket, threading, time\nevent = threading.Event()\n{code}\n\
+             print(flush=True)\n{wait}"
+        );
+        let mut python = Command::new("/usr/bin/python3");
+        python.args(["-c", &code]).stdout(Stdio::piped());
+        let mut child = python.spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+
+        let pids = [child.id().cast_signed()];
+        let has_settled = || {
+            let threads = usage::threads(&pids).unwrap();
+            std::thread::yield_now();
+            threads.iter().all(|t| t.wait != usage::Wait::Running)
+                && threads == usage::threads(&pids).unwrap()
+        };
+        while !has_settled() {}
+        let found = of_threads(&pids);
+        child.kill().unwrap();
+        child.wait().unwrap();
+        found.unwrap().is_some()
+    }
+
+    #[test]
+    fn only_several_threads_that_no_signal_can_wake_are_deadlocked() {
+        let thread = "threading.Thread(target=event.wait).start()";
+        let handler = "signal.signal(signal.SIGUSR2, lambda *_: event.set())";
+        let both = format!("{thread}; {handler}");
+        let server = "server = socket.create_server(('127.0.0.1', 0))";
+        for (code, wait, expected) in [
+            ("", "event.wait()", true),
+            (both.as_str(), "event.wait()", true),
+            (handler, "signal.pause()", true),
+            (thread, "event.wait()", false),
+            (server, "event.wait()", false),
+            (handler, "time.sleep(600)", false),
+            ("", "signal.pause()", false),
+        ] {
+            assert_eq!(may_be_paused(code, wait), expected, "{code}; {wait}");
+        }
+    }
+
+    #[test]
+    fn an_announced_pause_lasts_until_the_worker_reports_its_end() {
+        for (texts, expected) in [
+            (&["Consumer PAUSED", "heartbeat"][..], true),
+            (&["on hold until resumed"], true),
+            (&["paused", "resuming", "job 7"], false),
+            (&["GC(3) Pause Young 4ms"], false),
+        ] {
+            let lines = texts
+                .iter()
+                .map(|t| (Timestamp::default(), (*t).to_owned()));
+            let lines = Vec::from_iter(lines);
+            assert_eq!(announcement(&lines).is_some(), expected, "{texts:?}");
+        }
+    }
+}
