@@ -5,6 +5,7 @@
 //! verification and snapshots rest on one verdict. It can never show that a service works.
 
 mod coverage;
+mod echo;
 mod formats;
 mod line;
 mod logs;
@@ -45,6 +46,13 @@ struct Shared {
     failed_at: Option<Instant>,
     /// The served and the other requests of the latest polls.
     outcomes: Vec<(Instant, [f64; 2])>,
+    /// The failed requests in its access log or, without one, the errors in its other logs.
+    failures: echo::Failures,
+    has_requests: bool,
+    /// The proxy in front of it, once that has logged a failure.
+    proxy: Option<String>,
+    /// Whether it is a proxy whose latest failures are not in the access log of its upstream.
+    answers_itself: bool,
 }
 
 struct Finding {
@@ -91,6 +99,13 @@ fn is_down(service: &str) -> bool {
     lock(&SERVICES)
         .get(service)
         .is_some_and(|shared| shared.is_down)
+}
+
+/// Returns whether a proxy's latest errors are its own pages.
+pub(crate) fn answers_itself(service: &str) -> bool {
+    lock(&SERVICES)
+        .get(service)
+        .is_some_and(|shared| shared.answers_itself)
 }
 
 fn findings(service: &str) -> Vec<Option<Failure>> {

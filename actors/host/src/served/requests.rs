@@ -16,6 +16,11 @@ const HORIZON: Duration = Duration::from_secs(900);
 pub(super) const START_PERIOD: Duration = Duration::from_secs(60);
 const MAX_ROUTES: usize = 4096;
 const MIN_FAILURES: u32 = 6;
+/// With fewer successes, a route that one client uses may be part of its crawl.
+const ESTABLISHED_SUCCESSES: u8 = 20;
+/// The other clients that must be served before one is taken for a crawler. A load balancer's
+/// address and a monitor's would otherwise be enough.
+const MIN_OTHER_CLIENTS: usize = 2;
 
 /// The ways in which a request goes wrong, as indexes of [`Counts::bad`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,13 +38,34 @@ struct Route {
     min_bytes: u32,
     /// Its last success.
     served: (u64, Instant),
+    /// When it last served another client than that.
+    served_other_at: Option<Instant>,
+    successes: u8,
+}
+
+impl Route {
+    /// Returns whether a failure depends on what one client asks, rather than on the service.
+    fn singles_out(&self, client: u64, served: &[(u64, Instant)], now: Instant) -> bool {
+        let is_recent = |at: Instant| now - at < SLICE_TIME;
+        if self.served.0 != client {
+            return is_recent(self.served.1);
+        }
+
+        // A crawler is also served itself, on routes that others may never use.
+        let others = served
+            .iter()
+            .filter(|(other, at)| *other != client && is_recent(*at));
+        let is_exploring = is_recent(self.served.1) || self.successes < ESTABLISHED_SUCCESSES;
+        self.served_other_at.is_some_and(is_recent)
+            || is_exploring && others.count() >= MIN_OTHER_CLIENTS
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 struct Counts {
     total: u32,
     bad: [u32; 3],
-    /// The failures on a route that had just served another client.
+    /// The failures of a client that seems to provoke them.
     singled_out: u32,
     /// The failures with status 502.
     unreached: u32,
@@ -91,6 +117,8 @@ struct Fault {
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     routes: HashMap<u64, Route>,
+    /// The last few clients that were served, the latest first.
+    clients: Vec<(u64, Instant)>,
     current: Counts,
     /// The polls that had requests, newest first.
     polls: VecDeque<(Instant, Counts)>,
@@ -128,6 +156,8 @@ impl Requests {
                     seconds,
                     min_bytes: u32::MAX,
                     served: (client, now),
+                    served_other_at: None,
+                    successes: 0,
                 },
             );
         }
@@ -143,7 +173,7 @@ impl Requests {
         if status >= 500 {
             counts.add(&Counts {
                 bad: [1, 0, 0],
-                singled_out: (route.served.0 != client && now - route.served.1 < SLICE_TIME).into(),
+                singled_out: route.singles_out(client, &self.clients, now).into(),
                 unreached: (status == 502).into(),
                 status,
                 clients: [client].into(),
@@ -158,7 +188,14 @@ impl Requests {
         } else if is_stub || matches!(status, 403 | 404) {
             counts.bad[Harm::Altered as usize] += 1;
         } else if status < 400 {
+            if route.served.0 != client {
+                route.served_other_at = Some(route.served.1);
+            }
             route.served = (client, now);
+            route.successes = route.successes.saturating_add(1);
+            self.clients.retain(|(known, _)| *known != client);
+            self.clients.truncate(MIN_OTHER_CLIENTS);
+            self.clients.insert(0, (client, now));
             route.seconds = seconds.map(|now| {
                 route
                     .seconds
@@ -309,6 +346,12 @@ impl Requests {
                     && is_of_service(harm, &counts, at, started_at)
             })
         })
+    }
+
+    /// Returns whether there is a fault in which all failed requests come from one address.
+    pub(super) fn fails_one_client(&self) -> bool {
+        let mut faults = self.fault.iter();
+        faults.any(|fault| fault.harm == Harm::Failed && fault.counts.clients.len() == 1)
     }
 
     /// Returns the fault. Its status is 502 only if most failures have that.

@@ -46,6 +46,8 @@ pub struct Watch {
     pub(super) requests: Requests,
     worker: Worker,
     timing: Timing,
+    /// Whether its latest failures are also in the logs of its upstream or, without one, of its proxy.
+    is_echoed: bool,
 }
 
 /// The durations of Hale's own requests, for a server that does not log any.
@@ -100,7 +102,10 @@ impl Watch {
         if let Some(status) = status {
             self.inspect(status, now);
         }
-        let has_errors = self.read(now);
+        let failed_before = self.requests.rates.failures;
+        let errors = self.read(now);
+        let has_errors = self.is_worker && errors > 0;
+        self.compare_logs(now, self.requests.rates.failures - failed_before, errors);
         let outcomes = std::mem::take(&mut self.requests.outcomes);
         for service in self.upstream.as_deref().into_iter().chain([self.name()]) {
             super::count(service, now, outcomes);
@@ -122,9 +127,13 @@ impl Watch {
             .first()
             .is_some_and(|main| main.elapsed() > TTL)
             || super::failure(self.name()).is_some();
+        // Only the proxy's log shows whether a single client provokes the failures.
+        let is_left_to_proxy =
+            self.is_echoed && self.upstream.is_none() && self.requests.fails_one_client();
         let failure = self
             .requests
             .failure()
+            .filter(|_| !is_left_to_proxy)
             .or(slow)
             .or(self.worker.failure(now).filter(|_| counts));
         self.publish(
@@ -134,11 +143,41 @@ impl Watch {
         );
     }
 
+    /// Compares the earlier polls with the other side of a proxy, and records this one.
+    fn compare_logs(&mut self, now: Instant, failed_requests: f64, errors: usize) {
+        let name = self.name().to_owned();
+        let mut services = lock(&SERVICES);
+        if let Some(upstream) = self.upstream.clone().filter(|_| failed_requests > 0.0) {
+            services.entry(upstream).or_default().proxy = Some(name.clone());
+        }
+
+        let own = services.get(&name);
+        let other = self
+            .upstream
+            .as_ref()
+            .or(own.and_then(|s| s.proxy.as_ref()));
+        let other = other.and_then(|other| services.get(other));
+        let echo = own
+            .zip(other)
+            .and_then(|(own, other)| own.failures.are_in(&other.failures, now));
+        self.is_echoed = echo.unwrap_or(self.is_echoed);
+        let is_comparable = self.upstream.is_some() && other.is_some_and(|s| s.has_requests);
+
+        let own = services.entry(name).or_default();
+        own.answers_itself = is_comparable && !self.is_echoed;
+        own.has_requests = self.rates().is_some();
+        let count = match own.has_requests {
+            true => failed_requests,
+            false => errors as f64,
+        };
+        own.failures.record(now, count);
+    }
+
     fn publish(&self, at: Instant, failure: Option<Failure>, is_in_doubt: bool) {
-        // A proxy that cannot reach a working upstream is at fault itself.
-        let is_relayed = failure.as_ref().is_none_or(|f| {
-            f.status
-                .map_or(f.kind == FailureKind::RequestsSlow, |status| status != 502)
+        // A proxy that cannot reach a working upstream, or that does not ask it, is at fault itself.
+        let is_relayed = failure.as_ref().is_none_or(|f| match f.status {
+            Some(status) => status != 502 && self.is_echoed,
+            None => f.kind == FailureKind::RequestsSlow,
         });
         let service = self
             .upstream
@@ -229,10 +268,14 @@ impl Watch {
         self.processes.iter().take(MAX_PROCESSES).map(open)
     }
 
-    /// Counts the new requests, and returns whether a worker has logged an error.
-    fn read(&mut self, now: Instant) -> bool {
-        let journal =
-            std::mem::take(&mut lock(&SERVICES).entry(self.name().into()).or_default().lines);
+    /// Counts the new requests. Returns the number of error lines, if no access log can show more.
+    fn read(&mut self, now: Instant) -> usize {
+        let mut services = lock(&SERVICES);
+        let shared = services.entry(self.name().into()).or_default();
+        let journal = std::mem::take(&mut shared.lines);
+        let needs_errors = self.is_worker || shared.proxy.is_some() && !shared.has_requests;
+        drop(services);
+
         let count = |requests: &mut Requests, text: &str, weight| {
             let parsed = text
                 .lines()
@@ -250,15 +293,18 @@ impl Watch {
             );
             self.requests.learn();
         }
-        let has_error = |text: &str| self.is_worker && text.lines().any(worker::is_error);
-        let mut has_errors = has_error(&journal);
+        let errors_in = |text: &str| match needs_errors {
+            true => text.lines().filter(|line| worker::is_error(line)).count(),
+            false => 0,
+        };
+        let mut errors = errors_in(&journal);
         count(&mut self.requests, &journal, 1.0);
         for (path, tail) in &mut self.logs {
             let (text, weight) = tail.read(path).unwrap_or_default();
             tail.has_requests |= count(&mut self.requests, &text, weight);
-            has_errors |= has_error(&text);
+            errors += errors_in(&text);
         }
-        has_errors
+        errors
     }
 
     /// Returns whether it has unread input, and no thread that could ever read it.

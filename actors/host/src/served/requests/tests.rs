@@ -115,6 +115,26 @@ fn a_scanner_a_short_burst_and_a_few_requests_are_no_fault() {
 }
 
 #[test]
+fn a_crawler_that_is_also_served_is_no_fault() {
+    for target in ["/item/9", "/search?page=1"] {
+        let crawl = |_, all: &mut Vec<Request>| {
+            all.extend([200, 500, 500, 500].map(|status| get(9, target, status)));
+        };
+        assert_eq!(fault(2, false, crawl), None, "{target}");
+    }
+}
+
+#[test]
+fn occasional_failures_count_if_all_clients_share_one_address() {
+    let behind_balancer = |_, all: &mut Vec<Request>| {
+        all.iter_mut().for_each(|request| request.client = 5);
+        all[0].status = 500;
+        all.push(get(6, "/health", 200));
+    };
+    assert!(fault(2, false, behind_balancer).is_some());
+}
+
+#[test]
 fn memory_is_bounded_whatever_the_rate() {
     let (origin, mut requests) = (Instant::now(), Requests::default());
     for n in 0..200_000 {
