@@ -1,6 +1,7 @@
 //! Whether a service is starting. `facts.cause` and the guards share this one rule.
 
 pub mod progress;
+pub mod quiet;
 mod usage;
 
 use crate::Properties;

@@ -103,6 +103,11 @@ impl Briefing {
         }
         let mut briefing = Self::draft(fault::headline_of(incident), &analysis, activity);
         briefing.cause.extend(fault::clues(incident));
+        if let Activity::Running(playbook) = activity
+            && incident.cause_kind == Some(crate::cause::Kind::Starting)
+        {
+            briefing.action = format!("is waiting for the start before it goes on with {playbook}");
+        }
         let ended_at = fault::ended_at(incident, activity);
         if let Some(at) = ended_at {
             let lasted = span(at.since(incident.began_at()));

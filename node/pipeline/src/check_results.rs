@@ -3,6 +3,7 @@
 use hale_executor::guards::Checks;
 use hale_host::known_good::Verdict;
 use hale_host::served;
+use hale_host::startup::quiet;
 use hale_model::sync::lock;
 use hale_model::{Sample, SeriesKey, ServiceName, Timestamp};
 use std::collections::BTreeMap;
@@ -24,6 +25,17 @@ struct ServiceChecks {
     recovered_at: Option<Timestamp>,
 }
 
+impl ServiceChecks {
+    /// Returns the value of [`Checks::passed_at`].
+    fn passed_at(&self) -> Option<Timestamp> {
+        let passes = self.failing.keys().map(|check| self.passed.get(check));
+        // The service's earlier health says nothing about a check that was added since.
+        let is_unproven = passes.clone().max() == Some(None);
+        let at = self.healthy_at.max(passes.min().flatten().copied());
+        at.filter(|_| !is_unproven)
+    }
+}
+
 impl CheckResults {
     /// Records the results in a batch.
     pub(super) fn observe(&self, at: Timestamp, samples: &[Sample]) {
@@ -32,6 +44,7 @@ impl CheckResults {
         for (service, ..) in results(samples) {
             if let Some(checks) = all.get_mut(service).filter(|c| c.failing.is_empty()) {
                 checks.healthy_at = Some(at);
+                quiet::record_pass(service.as_str(), Some(at));
             }
         }
     }
@@ -50,6 +63,7 @@ impl CheckResults {
             } else {
                 checks.failing.insert(check.clone(), at);
             }
+            quiet::record_pass(service.as_str(), checks.passed_at());
         }
     }
 
@@ -80,22 +94,14 @@ impl CheckResults {
     }
 
     pub(super) fn get(&self, service: &ServiceName) -> Option<Checks> {
-        lock(&self.0).get(service).map(|checks| {
-            let passes = checks.failing.keys().map(|check| checks.passed.get(check));
-            // The service's earlier health says nothing about a check that was added since.
-            let is_unproven = passes.clone().max() == Some(None);
-            Checks {
-                failing_at: checks
-                    .failing
-                    .values()
-                    .max()
-                    .copied()
-                    .or_else(|| served::failure(service.as_str()).map(|_| hale_support::now())),
-                passed_at: checks
-                    .healthy_at
-                    .max(passes.min().flatten().copied())
-                    .filter(|_| !is_unproven),
-            }
+        lock(&self.0).get(service).map(|checks| Checks {
+            failing_at: checks
+                .failing
+                .values()
+                .max()
+                .copied()
+                .or_else(|| served::failure(service.as_str()).map(|_| hale_support::now())),
+            passed_at: checks.passed_at(),
         })
     }
 }

@@ -1,11 +1,12 @@
-//! Leaves a service alone while it is starting or recovering and shows progress.
+//! Leaves a service alone while it is starting or recovering, and shows progress or has time left.
 
 use super::subject::Subject;
 use super::{Checks, Guards, Reading, Verdict, runner};
 use crate::actions::{lock, now};
+use hale_host::facts::cause::Kind;
 use hale_host::proc::{self, Process};
-use hale_host::startup::Startup;
 use hale_host::startup::progress::{Observation, Tracker};
+use hale_host::startup::{Startup, quiet};
 use hale_host::{Properties, ReadError};
 use hale_model::execution::Mode;
 use hale_playbooks::Remedy;
@@ -22,6 +23,8 @@ const PASSES_AFTER_RESTART: u32 = 5;
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// An older process that shows no progress at all is observed for this long.
 const MIN_OBSERVATION: Duration = Duration::from_secs(12);
+/// How often the cause is measured during a quiet start.
+const CAUSE_INTERVAL: Duration = Duration::from_secs(10);
 /// After this long the run ends and an operator is notified.
 const MAX_WAIT: Duration = Duration::from_secs(120);
 /// How long a stall that was observed remains valid.
@@ -147,6 +150,11 @@ impl Guards<'_> {
                 (sign, stalls_at) = (progress, Instant::now() + STALL_TIMEOUT);
             }
             if !is_ready && Instant::now() >= stalls_at {
+                if let Some(left) = Box::pin(self.time_left(subject, &now)).await? {
+                    sign = "its start may take longer";
+                    stalls_at = Instant::now() + left.min(CAUSE_INTERVAL);
+                    continue;
+                }
                 // The progress may be in what could not be read.
                 if let Some(error) = seen.unread_work.or(seen.unread_connections) {
                     return Err(error);
@@ -159,6 +167,26 @@ impl Guards<'_> {
         Ok(Some(Verdict::Refused(format!(
             "{name} is still starting or recovering after {seconds} s ({sign}) and must not be interrupted"
         ))))
+    }
+
+    /// Returns the time for which an unattended run must still leave a quiet start alone. A start
+    /// that fails for a measured cause has none.
+    async fn time_left(&self, subject: &Subject, status: &Status) -> Reading<Duration> {
+        if !self.is_unattended() || status.unit.is_down() {
+            return Ok(None);
+        }
+        let facts = self.facts_about(subject);
+        let habits = facts.known_good()?.map(|known| known.habits);
+        let allowance = quiet::allowance(&status.unit, habits.unwrap_or_default());
+        let Some(left) = allowance.checked_sub(status.startup.age.unwrap_or_default()) else {
+            return Ok(None);
+        };
+
+        // These facts have no incident, so they do not show the failure of a check program.
+        let kind = facts.cause().await?.map(|cause| cause.kind);
+        let is_quiet =
+            kind == Some(Kind::Starting) || kind == Some(Kind::None) && status.is_failing();
+        Ok(is_quiet.then_some(left))
     }
 
     /// Returns whether the subject responds with errors long after its usual start time.

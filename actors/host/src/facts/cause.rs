@@ -16,6 +16,7 @@ mod lock;
 pub(super) mod patterns;
 mod programs;
 mod prospect;
+mod quiet_start;
 mod servers;
 mod slow;
 
@@ -30,7 +31,7 @@ use super::{Facts, Read, Target, blocking, log, port, tool};
 use crate::belonging::Places;
 use crate::health::FailureKind;
 use crate::proc::{requests, sysctl};
-use crate::{Optional, ReadError};
+use crate::{Optional, ReadError, served};
 use evidence::Evidence;
 use hale_model::diagnosis::Prospect;
 use serde::Serialize;
@@ -177,9 +178,18 @@ pub(super) async fn read(facts: &Facts) -> Read<Cause> {
     let quoted = (cause.evidence.iter_mut())
         .chain(&mut cause.peer)
         .chain(cause.path.iter_mut().filter(|path| !path.starts_with('/')));
-    for text in quoted.chain([&mut cause.summary]) {
-        *text = mask.apply(text);
+    let description = cause.kind.description();
+    let (own, detail) = match cause.summary.strip_prefix(description) {
+        Some(detail) => (description, detail),
+        None => ("", cause.summary.as_str()),
+    };
+    let mut detail = detail.to_owned();
+    for text in quoted {
+        let masked = mask.apply(text);
+        detail = detail.replace(text.as_str(), &masked);
+        *text = masked;
     }
+    cause.summary = format!("{own}{}", mask.apply_to_statement(&detail));
     Ok(Some(cause))
 }
 
@@ -214,6 +224,7 @@ async fn observe(facts: &Facts) -> Result<Evidence, ReadError> {
         health,
         checked_at,
         is_remote,
+        answers_itself: target.text("name").is_some_and(served::answers_itself),
         port: port.cloned(),
         owns_port: target.number("port").is_some()
             && port.is_some_and(|p| p.covers(target.text("host"))),
@@ -255,6 +266,9 @@ async fn examine_process(facts: &Facts, evidence: &mut Evidence) {
     let failure = evidence.health.as_ref().and_then(|health| health.failure);
     if evidence.health.is_none() {
         evidence.database = databases::own_state(facts, &evidence.service.product).await;
+    }
+    if failure.is_some() || evidence.check_failed || evidence.database.is_some() {
+        evidence.start_allowance = Box::pin(quiet_start::read(facts, evidence)).await;
     }
     let is_silent = failure == Some(FailureKind::Timeout)
         || evidence.database == Some(State::Timeout)

@@ -133,7 +133,7 @@ impl Trigger {
 }
 
 /// Parses a time span such as `1min 30s` (systemd.time(7)). Days and longer units are infinite.
-fn seconds_in(span: &str) -> f64 {
+pub(crate) fn seconds_in(span: &str) -> f64 {
     let seconds = |part: &str| {
         let (number, unit) = part.split_at(part.find(char::is_alphabetic)?);
         let scales = [

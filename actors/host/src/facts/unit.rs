@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,NRestarts,MainPID,User,Restart,\
     RemainAfterExit,CanReload,FreezerState,Transient,NeedDaemonReload,MemoryMax,PIDFile,\
-    TriggeredBy,Conflicts,ConflictedBy,Requires,Requisite,BindsTo,Wants,After";
+    TriggeredBy,Conflicts,ConflictedBy,Requires,Requisite,BindsTo,Wants,After,TimeoutStartUSec";
 /// `ExecMainCode` of a process that exited by itself (`CLD_EXITED` in sigaction(2)).
 const EXITED: u64 = 1;
 

@@ -18,6 +18,18 @@ const MAX_USUAL_TIME: Duration = Duration::from_secs(1);
 /// When each server is due again, or `None` if its first response was unsuitable.
 static DUE: Mutex<BTreeMap<SocketAddr, Option<Instant>>> = Mutex::new(BTreeMap::new());
 
+/// The socket on which each server last listened.
+static SOCKETS: Mutex<BTreeMap<SocketAddr, u64>> = Mutex::new(BTreeMap::new());
+
+/// Makes the request due if a server has a new socket. Its master may listen long before a worker
+/// responds, so an open port does not show that its start has ended.
+pub(super) fn note_socket(address: SocketAddr, inode: u64) {
+    let is_new = lock(&SOCKETS).insert(address, inode) != Some(inode);
+    if is_new && let Some(Some(due)) = lock(&DUE).get_mut(&address) {
+        *due = Instant::now();
+    }
+}
+
 /// Returns whether the request has worked for a server.
 pub(crate) fn is_learned(address: SocketAddr) -> bool {
     matches!(lock(&DUE).get(&address), Some(Some(_)))

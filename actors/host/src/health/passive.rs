@@ -28,8 +28,13 @@ pub struct Server {
 
 pub(super) async fn check(server: &Server, attempt: Attempt) -> Result<(), Failure> {
     let mut address = server.address;
+    let listener = sock_diag::listener(address);
+    if let Some(found) = listener.as_ref().filter(|_| server.learns) {
+        learned::note_socket(address, found.inode);
+    }
+
     // The usual case needs no other thread.
-    let is_idle = sock_diag::listener(address).is_some_and(|found| {
+    let is_idle = listener.is_some_and(|found| {
         found.rx_queue == 0 && (server.owner.is_none() || ownership::is_known(address, found.inode))
     });
     if !is_idle {

@@ -4,7 +4,7 @@ use super::evidence::{Evidence, UNCAUGHT};
 use super::{Cause, Kind};
 use crate::facts::database::State;
 use crate::facts::health::Health;
-use crate::facts::log::Author;
+use crate::facts::log::{Author, Line};
 use crate::facts::port::Port;
 use crate::facts::text::excerpt;
 use crate::facts::unit::Unit;
@@ -237,7 +237,10 @@ fn of_running(evidence: &Evidence) -> Cause {
         None if evidence.check_timed_out => {
             outside_cause(evidence).or_else(|| Some(of_silence(evidence)))
         }
-        None => evidence.logged(|_| true).or_else(|| of_database(evidence)),
+        None => evidence
+            .logged(|_| true)
+            .or_else(|| of_database(evidence))
+            .or_else(|| quiet_start(evidence).filter(|_| evidence.check_failed)),
     };
     let is_seen = is_up || evidence.service.is_running;
     cause.unwrap_or_else(|| match is_seen {
@@ -257,9 +260,9 @@ fn of_database(evidence: &Evidence) -> Option<Cause> {
         State::Refused if is_starting => Cause::measured(Kind::Starting),
         State::Refused if evidence.service.pids.is_empty() => Cause::measured(Kind::Crashed),
         // Hale may have the wrong address.
-        State::Refused => {
+        State::Refused => quiet_start(evidence).unwrap_or_else(|| {
             Cause::suspected(Kind::Unknown).because("it runs but refuses connections")
-        }
+        }),
         State::Timeout => of_silence(evidence),
         State::Ready | State::Denied | State::Unknown => Cause::measured(Kind::None),
     })
@@ -294,10 +297,16 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
     let is_filtered = !health.is_reachable
         && health.failure != Some(Failure::NoSocket)
         && (evidence.is_remote || port.is_some_and(|p| p.is_listening && p.backlog == 0));
+    // A container's port accepts connections and drops them until its server listens.
+    let is_dropped = matches!(health.failure, Some(Failure::Reset | Failure::NotHttp));
+    let may_be_starting = is_unready && (is_starting || evidence.progress().is_some())
+        || (is_unready || is_dropped) && evidence.start_allowance.is_some();
     let cause = match health.failure {
         Some(Failure::NoRoute) => measured(Kind::Unreachable),
-        _ if is_unready && (is_starting || evidence.progress().is_some()) => {
-            Cause::measured(Kind::Starting)
+        _ if is_maintenance_page(health, evidence) => Cause::measured(Kind::Maintenance)
+            .because("it sends status 503 without asking its upstream"),
+        _ if may_be_starting => {
+            quiet_start(evidence).unwrap_or_else(|| Cause::measured(Kind::Starting))
         }
         Some(Failure::Timeout) if evidence.drops_connections => {
             Cause::measured(Kind::ResourceLimit).because("the kernel's connection table is full")
@@ -339,6 +348,23 @@ fn of_failed_check(health: &Health, evidence: &Evidence) -> Cause {
     }
 }
 
+/// Returns the cause for a service that has not worked since its start, and may take longer.
+fn quiet_start(evidence: &Evidence) -> Option<Cause> {
+    let allowance = hale_model::human::span(evidence.start_allowance?);
+    let detail = format!("it has not worked yet, and its start may take {allowance}");
+    Some(Cause::measured(Kind::Starting).because(detail))
+}
+
+/// Returns whether nginx was configured to send status 503. It has other statuses for an upstream
+/// that fails, and logs the requests that its rate limits reject.
+fn is_maintenance_page(health: &Health, evidence: &Evidence) -> bool {
+    let is_limiting = |line: &Line| line.text.contains(" limiting ");
+    evidence.answers_itself
+        && evidence.service.product == "nginx"
+        && health.status == Some(503)
+        && !evidence.lines.iter().any(is_limiting)
+}
+
 /// Classifies a service that accepts a request and does not respond.
 fn of_silence(evidence: &Evidence) -> Cause {
     let accepts = evidence.port.as_ref().is_none_or(|port| port.backlog == 0);
@@ -352,6 +378,9 @@ fn of_silence(evidence: &Evidence) -> Cause {
     let traffic = &evidence.load.traffic;
     if traffic.is_served() {
         return Cause::measured(Kind::Busy).because(format!("it {traffic}"));
+    }
+    if let Some(cause) = quiet_start(evidence) {
+        return cause;
     }
     match evidence.progress().or_else(|| evidence.activity()) {
         Some(line) => Cause {

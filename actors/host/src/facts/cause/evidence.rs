@@ -90,6 +90,10 @@ pub(super) struct Evidence {
     pub(super) repaired: Option<Kind>,
     /// Whether there is no record that the health check has ever passed.
     pub(super) is_check_unproven: bool,
+    /// The time that its start may take, if it has not worked since and that time has not passed.
+    pub(super) start_allowance: Option<Duration>,
+    /// Whether it is a proxy with errors that the access log of its upstream does not have.
+    pub(super) answers_itself: bool,
 }
 
 impl Evidence {

@@ -287,6 +287,48 @@ fn a_refused_connection_is_judged_by_the_port_and_the_age() {
 }
 
 #[test]
+fn a_process_that_has_not_worked_yet_is_starting_unless_it_responds_with_errors() {
+    for (failure, status, while_allowed, afterwards) in [
+        (FailureKind::Refused, None, Kind::Starting, Kind::Hung),
+        (FailureKind::Timeout, None, Kind::Starting, Kind::Hung),
+        (FailureKind::Reset, None, Kind::Starting, Kind::Hung),
+        (
+            FailureKind::HttpStatus,
+            Some(503),
+            Kind::Starting,
+            Kind::Erroring,
+        ),
+        (
+            FailureKind::HttpStatus,
+            Some(500),
+            Kind::Erroring,
+            Kind::Erroring,
+        ),
+    ] {
+        let mut evidence = failing(failure, status);
+        assert_eq!(classify(&evidence).kind, afterwards);
+        evidence.start_allowance = Some(Duration::from_secs(90));
+        assert_eq!(classify(&evidence).kind, while_allowed);
+    }
+}
+
+#[test]
+fn only_a_503_that_nginx_sends_by_itself_is_a_maintenance_page() {
+    for (product, status, answers_itself, expected) in [
+        ("nginx", 503, true, Kind::Maintenance),
+        ("nginx", 503, false, Kind::DependencyDown),
+        ("nginx", 504, true, Kind::DependencyDown),
+        ("haproxy", 503, true, Kind::DependencyDown),
+    ] {
+        let mut evidence = failing(FailureKind::RequestsFail, Some(status));
+        evidence.service.is_proxy = true;
+        evidence.service.product = product.into();
+        evidence.answers_itself = answers_itself;
+        assert_eq!(classify(&evidence).kind, expected);
+    }
+}
+
+#[test]
 fn only_a_server_error_of_the_service_itself_is_erroring() {
     let kind = |status, is_proxy| {
         let mut evidence = failing(FailureKind::HttpStatus, Some(status));

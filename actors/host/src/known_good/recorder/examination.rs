@@ -224,11 +224,20 @@ impl Recorder {
             capture
                 .add_versions(facts, &self.service, (&old, &running), &mut good)
                 .await;
-            capture.scan.state.habits.start_ms = Some(self.start_ms(&old, started_at));
+            let habits = &mut capture.scan.state.habits;
+            habits.start_ms = Some(self.start_ms(&old, started_at));
+            if self.verdict.recovered_at > Some(started_at) {
+                habits.longest_start_ms = habits.longest_start_ms.max(habits.start_ms);
+            }
         }
         let mut next = capture.scan.state;
         next.passed_checks = health::ids(facts);
         let container = facts.container().await.ok().flatten();
+        if let Some(now) = container.filter(|now| next.image.as_ref() == Some(&now.image))
+            && let Some(known) = &mut next.container
+        {
+            known.complete(&now.definition);
+        }
         next.passed_checks
             .extend(container.filter(|c| c.has_passed).map(|c| c.id.clone()));
         next.habits.response_ms = match (old.habits.response_ms, response_ms) {
