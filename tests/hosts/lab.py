@@ -47,11 +47,22 @@ class Lab(contextlib.ExitStack):
         """Starts `db` and `web`, and warms up their nodes. Each node also gets `config`."""
         assert 1 <= web_hosts <= MAX_WEB_HOSTS
         self._create_network()
-        self.receivers = Receivers(f"{SUBNET}.1")
-        self.callback(self.receivers.close)
         self._boot(["db-1", *(f"web-{n + 1}" for n in range(web_hosts))])
         self.db, *self.web = self.hosts
         each(self.hosts, lambda h: h.run("/case/set-up-db" if h is self.db else set_up))
+        self._warm_up(config)
+
+    def start_alone(self, set_up):
+        """Starts one host that is both `db` and `web`, and whose node discovers its services."""
+        self._create_network()
+        self._boot(["web-1"])
+        self.db, self.web = self.hosts[0], self.hosts
+        self.db.run(set_up)
+        self._warm_up("")
+
+    def _warm_up(self, config):
+        self.receivers = Receivers(f"{SUBNET}.1")
+        self.callback(self.receivers.close)
         each(self.web, self.wait_until_serving)
         self.traffic = Traffic(self.web)
         self.callback(self.traffic.close)
@@ -94,6 +105,8 @@ class Lab(contextlib.ExitStack):
         for host in self.hosts:
             host.env["HALE_TOKEN"] = admin
         self._start_node(self.db)
+        if len(self.hosts) == 1:
+            return
         token = self.db.hale(f"token create --uses {len(self.web)}")["token"]
         for host in self.web:
             host.run("install --mode=600 /dev/stdin /etc/hale/join.token", token)

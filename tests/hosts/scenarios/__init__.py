@@ -1,5 +1,6 @@
 """A scenario is a function that takes a `Lab`. Its docstring appears in `--help`."""
 
+from .administration import administration
 from .clients import (
     all_requests_fail_but_not_the_check,
     every_order_fails,
@@ -30,6 +31,7 @@ from .watchdog import node_hangs
 
 ALL = [
     ordinary_day,
+    administration,
     reported_day,
     risks,
     outage_without_quorum,
