@@ -25,6 +25,20 @@ def unpack(release: Path, directory: Path) -> None:
             tar.extractall(directory)
 
 
+def earlier_playbooks(release: Path) -> set[bytes]:
+    """Returns the text of each playbook of the releases before this one."""
+
+    def version(directory: Path) -> list[int]:
+        return [int(part) for part in directory.name.split(".")]
+
+    texts = set()
+    for archive in release.parent.glob("*/library.tar.xz"):
+        if version(archive.parent) < version(release):
+            with tarfile.open(archive) as tar:
+                texts |= {tar.extractfile(member).read() for member in tar if member.isfile()}
+    return texts
+
+
 def contains(release: Path, text: str) -> bool:
     """Returns whether any file of the release contains `text`, also inside an archive."""
     for path in release.iterdir():

@@ -39,25 +39,25 @@ class Hale:
         self.binary = binary
         self.directory = sandbox.hand_over(directory)
 
-    def run(self, *args: str) -> subprocess.CompletedProcess:
+    def run(self, *args: str, timeout: float = WAIT_TIMEOUT) -> subprocess.CompletedProcess:
         return subprocess.run(
             [self.binary, *args],
             capture_output=True,
             encoding="utf-8",
-            timeout=WAIT_TIMEOUT,
+            timeout=timeout,
             check=False,
             **sandbox.process_options(self.directory),
         )
 
-    def text(self, *args: str, codes=(0,)) -> str:
-        result = self.run(*args)
+    def text(self, *args: str, codes=(0,), timeout: float = WAIT_TIMEOUT) -> str:
+        result = self.run(*args, timeout=timeout)
         output = (result.stderr + result.stdout)[:2000]
         message = f"`hale {' '.join(args)}` exited with {result.returncode}: {output}"
         require(result.returncode in codes, message)
         return result.stdout
 
-    def json(self, *args: str, codes=(0,)):
-        return json.loads(self.text(*args, "--json", codes=codes))
+    def json(self, *args: str, codes=(0,), timeout: float = WAIT_TIMEOUT):
+        return json.loads(self.text(*args, "--json", codes=codes, timeout=timeout))
 
     def version(self) -> str:
         return self.text("--version").split()[1]
