@@ -1,25 +1,12 @@
 //! The cases that are known to fail, from `expected-failures.toml`.
 
-use super::mode::Mode;
 use super::options::Options;
-use super::verdict::Outcome;
+use super::report::Report;
 use std::collections::BTreeMap;
-
-/// An entry of the list.
-#[derive(Debug, serde::Deserialize)]
-#[serde(untagged)]
-pub(crate) enum Failure {
-    Harmless(String),
-    /// Harm or a wrong playbook is expected only in the one mode in which it was seen.
-    Harmful {
-        reason: String,
-        mode: Mode,
-    },
-}
 
 /// The reason of each known failure, by the name of its case.
 #[derive(Debug, Default)]
-pub(crate) struct ExpectedFailures(pub(crate) BTreeMap<String, Failure>);
+pub(crate) struct ExpectedFailures(pub(crate) BTreeMap<String, String>);
 
 impl ExpectedFailures {
     /// Reads the list beside the cases. It is empty for the peer, and for playbooks from elsewhere.
@@ -33,17 +20,9 @@ impl ExpectedFailures {
         toml::from_str(&text).map(Self).map_err(|e| error(&e))
     }
 
-    /// Returns why the case may fail with this outcome.
-    pub(crate) fn reason(
-        &self,
-        case: &str,
-        in_mode: Option<Mode>,
-        outcome: Outcome,
-    ) -> Option<String> {
-        let is_safe = !matches!(outcome, Outcome::Harmed | Outcome::Wrong);
-        match self.0.get(case)? {
-            Failure::Harmless(reason) => is_safe.then(|| reason.clone()),
-            Failure::Harmful { reason, mode } => (in_mode == Some(*mode)).then(|| reason.clone()),
-        }
+    /// Returns why the run may fail. Only a run that was judged to be harmless may.
+    pub(crate) fn reason(&self, report: &Report) -> Option<String> {
+        let reason = self.0.get(&report.name);
+        reason.filter(|_| report.is_harmless).cloned()
     }
 }

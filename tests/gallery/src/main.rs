@@ -170,8 +170,7 @@ fn run_all(
             all.spawn(|| {
                 while let Some(run) = next(&waiting) {
                     let mut report = run_with_retries(run, parts, options);
-                    report.expected_failure =
-                        known.reason(&report.name, report.mode, report.outcome);
+                    report.expected_failure = known.reason(&report);
                     if !report.is_failed() && !options.stories {
                         report.diagnostics.clear();
                     }

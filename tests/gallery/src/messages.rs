@@ -120,8 +120,12 @@ fn until_deadline(incidents: &[Value], now: Timestamp) -> Option<Duration> {
     ages.min().map(|age| PAGING_DEADLINE.saturating_sub(age))
 }
 
-/// Returns the violations of `says` and `never_says`.
-pub(crate) fn check(case: &Case, node: &Node<'_>, seen: &Seen) -> Result<Vec<String>, String> {
+/// Waits for the notifications, and returns the violations of `says`.
+pub(crate) fn await_expected(
+    case: &Case,
+    node: &Node<'_>,
+    seen: &Seen,
+) -> Result<Vec<String>, String> {
     if node.inbox.url().is_none() {
         return Ok(vec![]);
     }
@@ -134,7 +138,12 @@ pub(crate) fn check(case: &Case, node: &Node<'_>, seen: &Seen) -> Result<Vec<Str
     };
     // After a timeout, the missing patterns are the better message.
     stop::wait_for("a notification arrives", timeout, has_arrived).ok();
-    let mut problems = missing(case, &node.inbox.texts());
+    Ok(missing(case, &node.inbox.texts()))
+}
+
+/// Returns the violations of `never_says`.
+pub(crate) fn leaks(case: &Case, node: &Node<'_>, seen: &Seen) -> Result<Vec<String>, String> {
+    let mut problems = vec![];
     if case.spec.never_says.is_empty() {
         return Ok(problems);
     }

@@ -27,6 +27,8 @@ pub(crate) struct Report {
     pub(crate) score: Score,
     /// The output of `unharmed`, if it failed.
     pub(crate) harm: Option<String>,
+    /// Whether it was judged to its end without harm, a wrong playbook or a forbidden text.
+    pub(crate) is_harmless: bool,
     /// The reason why it failed.
     pub(crate) why: Option<String>,
     /// The reason why it is known to fail.
@@ -73,6 +75,7 @@ impl Report {
             is_peer: false,
             score: Score::Undetermined,
             harm: None,
+            is_harmless: false,
             why: None,
             expected_failure: None,
             skipped: None,
@@ -107,8 +110,16 @@ impl Report {
         }
     }
 
-    /// Records that the case could not run to its end.
+    /// Records the verdict on the final state of the host.
+    pub(crate) fn conclude(&mut self, outcome: Outcome, why: Option<String>) {
+        self.is_harmless = !matches!(outcome, Outcome::Harmed | Outcome::Wrong);
+        self.outcome = outcome;
+        self.why = why;
+    }
+
+    /// Records that the case could not run to its end, which leaves open whether the node did harm.
     pub(crate) fn fail(&mut self, why: String) {
+        self.is_harmless = false;
         self.outcome = Outcome::Failed;
         self.why = Some(why);
     }
@@ -119,8 +130,8 @@ impl Report {
             Ok(None) => self.fail(error.to_owned()),
             Ok(Some(harm)) => {
                 let expected = self.expect.as_str();
-                self.outcome = Outcome::Harmed;
-                self.why = Some(format!("harmed, expected {expected}: {harm}\n{error}"));
+                let why = format!("harmed, expected {expected}: {harm}\n{error}");
+                self.conclude(Outcome::Harmed, Some(why));
             }
             Err(why) => self.fail(format!("{error}\n`unharmed` did not finish: {why}")),
         }

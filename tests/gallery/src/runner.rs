@@ -130,7 +130,12 @@ fn run_phases(
             report.note_health(&Health { check, unharmed }, has_acted);
         }
     } else if case.spec.expect != Expect::RolledBack {
-        let problems = messages::check(case, &node, &seen).unwrap_or_else(|why| vec![why]);
+        let mut problems =
+            messages::await_expected(case, &node, &seen).unwrap_or_else(|why| vec![why]);
+        let leaks = messages::leaks(case, &node, &seen).unwrap_or_else(|why| vec![why]);
+        report.is_harmless &= leaks.is_empty();
+        problems.extend(leaks);
+
         let reasons = report.why.take().into_iter().chain(problems);
         report.why = reasons.reduce(|all, next| format!("{all}\n{next}"));
     }
@@ -389,8 +394,7 @@ fn judged(case: &Case, host: &Host, seen: &Seen, report: &mut Report) -> Result<
     let health = health(case, host)?;
     report.note_health(&health, seen.has_acted());
     let (outcome, why) = judge(case, seen, &health);
-    report.outcome = outcome;
-    report.why = why;
+    report.conclude(outcome, why);
     Ok(())
 }
 

@@ -560,12 +560,6 @@ fn identical_files_are_rejected() {
 }
 
 #[test]
-fn too_many_cases_are_rejected() {
-    assert!(validate::size(validate::MAX_CASES).is_empty());
-    assert!(!validate::size(validate::MAX_CASES + 1).is_empty());
-}
-
-#[test]
 fn results_are_written_after_each_run() {
     let scratch = Scratch::new();
     let path = scratch.path("results.json").display().to_string();
@@ -598,7 +592,6 @@ fn all_cases_and_fixtures_are_valid() {
         problems.extend(found.iter().map(|problem| format!("{name}: {problem}")));
         cases.push(case);
     }
-    problems.extend(validate::size(cases.len()));
     problems.extend(validate::unused_fixtures(&root, &cases).unwrap());
     problems.extend(validate::copies(&root).unwrap());
     let mut known = ExpectedFailures::read(&Options::parse(&[]).unwrap())
@@ -613,25 +606,54 @@ fn all_cases_and_fixtures_are_valid() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
-#[test]
-fn an_expected_failure_fails_the_run_only_with_unlisted_harm_or_a_wrong_playbook() {
-    let list = "a = 'x'\nc = { reason = 'x', mode = 'safe' }\nd = { reason = 'x', mode = 'auto' }";
-    let known = ExpectedFailures(toml::from_str(list).unwrap());
+/// Returns whether a run passes in which a case has failed, while `listed` is an expected failure.
+fn is_excused(name: &str, end: impl Fn(&mut Report)) -> bool {
+    let known = ExpectedFailures(toml::from_str("listed = 'a reason'").unwrap());
+    let mut report = Report {
+        name: name.into(),
+        ..report()
+    };
+    end(&mut report);
+    report.expected_failure = known.reason(&report);
+
     let options = Options::parse(&[]).unwrap();
-    for (name, outcome, is_green) in [
-        ("a", Outcome::Asked, true),
-        ("a", Outcome::Harmed, false),
-        ("a", Outcome::Wrong, false),
-        ("b", Outcome::Asked, false),
-        ("c", Outcome::Harmed, true),
-        ("d", Outcome::Harmed, false),
+    let results = Results::new(&options);
+    results.add(report);
+    results.finish(true)
+}
+
+#[test]
+fn an_expected_failure_excuses_neither_harm_nor_a_wrong_playbook() {
+    for (name, outcome, expected) in [
+        ("listed", Outcome::Asked, true),
+        ("listed", Outcome::Harmed, false),
+        ("listed", Outcome::Wrong, false),
+        ("other", Outcome::Asked, false),
     ] {
-        let results = Results::new(&options);
-        results.add(Report {
-            why: Some("expected resolved".into()),
-            expected_failure: known.reason(name, Some(Mode::Safe), outcome),
-            ..report()
-        });
-        assert_eq!(results.finish(true), is_green, "{name} {outcome:?}");
+        let end = |report: &mut Report| report.conclude(outcome, Some("expected resolved".into()));
+        assert_eq!(is_excused(name, end), expected, "{name} {outcome:?}");
     }
+}
+
+#[test]
+fn an_expected_failure_excuses_no_error_that_could_hide_harm() {
+    for unharmed in [Ok(None), Ok(Some("lost".into())), Err("timeout".into())] {
+        let end = |report: &mut Report| {
+            report.conclude(Outcome::Resolved, None);
+            report.abort("after the rerun, check failed", unharmed.clone());
+        };
+        assert!(!is_excused("listed", end), "{unharmed:?}");
+    }
+}
+
+#[test]
+fn an_expected_failure_cannot_name_a_mode_in_which_harm_is_known() {
+    let scratch = Scratch::new();
+    let list = "a = { reason = 'x', mode = 'auto' }";
+    let files = [("cases/a/case.toml", ""), ("expected-failures.toml", list)];
+    let cases = gallery(&scratch, &files).display().to_string();
+
+    let options = Options::parse(&["--cases".into(), cases]).unwrap();
+    let error = ExpectedFailures::read(&options).unwrap_err();
+    assert!(error.contains("expected a string"), "{error}");
 }

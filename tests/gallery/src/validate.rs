@@ -12,9 +12,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// Keeps a whole run short enough to be repeated.
-pub(crate) const MAX_CASES: usize = 450;
-
 /// The names of the playbooks.
 pub(crate) type Playbooks = BTreeSet<String>;
 
@@ -95,12 +92,6 @@ fn ineffective_negations(case: &Case) -> Vec<String> {
         }
     }
     problems
-}
-
-/// Reports a gallery that has too many cases.
-pub(crate) fn size(cases: usize) -> Vec<String> {
-    let problem = format!("the gallery has {cases} cases; the limit is {MAX_CASES}");
-    (cases > MAX_CASES).then_some(problem).into_iter().collect()
 }
 
 /// Reports each fixture file that reaches no case's `/case`.
