@@ -110,7 +110,14 @@ fn core_row(p: &Playbook) -> String {
     });
     let undo = match &p.no_rollback_reason {
         Some(reason) if p.rollback.is_empty() => reason.trim().to_owned(),
-        _ => format!("Automatically, if it fails: {}.", names(p.rollback.iter())),
+        // Hale derives these steps from the actions that record the previous state.
+        _ if p.rollback.iter().all(|step| step.name.starts_with("undo_")) => {
+            "If the run fails, Hale returns what it changed to the previous state.".to_owned()
+        }
+        _ => format!(
+            "If the run fails, Hale runs its rollback steps: {}.",
+            names(p.rollback.iter())
+        ),
     };
     let summary = p.summary.as_deref().unwrap().trim();
     format!(
