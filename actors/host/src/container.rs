@@ -4,6 +4,7 @@ mod definition;
 mod docker;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
+mod inheritance;
 mod launcher;
 mod podman;
 mod replacement;

@@ -129,11 +129,13 @@ pub(super) async fn switch(attempt: &Attempt<'_>, revert: Revert) -> Result<bool
         }
         Goal::Image(id) => {
             let target = crate::facts::target(attempt.env);
-            Box::pin(Replacement::apply(
-                target.text("container").unwrap_or_default(),
-                id,
-            ))
-            .await?;
+            let store = attempt.tools.clients.known_good.clone();
+            let service = target.text("name").and_then(|n| ServiceName::new(n).ok());
+            let latest =
+                blocking(move || Ok(service.and_then(|it| store.latest(&it).ok()?))).await?;
+            let known = latest.as_ref().and_then(|it| it.container_with(id));
+            let name = target.text("container").unwrap_or_default();
+            Box::pin(Replacement::apply(name, id, known)).await?;
             Ok(true)
         }
         _ => {

@@ -1,5 +1,6 @@
 //! The settings with which a container was created, in the form that a snapshot keeps.
 
+use super::inheritance::{self, VARIABLE};
 use super::state::text;
 use hale_model::Digest;
 use hale_model::quantity::Unit;
@@ -8,6 +9,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 const MAX_VARIABLES: usize = 256;
+const MAX_INHERITABLE: usize = 256;
 const MAX_NAMES: usize = 10;
 /// The length of the random name of an anonymous volume.
 const VOLUME_ID_BYTES: usize = 64;
@@ -20,6 +22,8 @@ pub struct Definition {
     settings: BTreeMap<String, String>,
     command: Option<Digest>,
     environment: BTreeMap<String, Digest>,
+    /// The other settings that an image can supply. Release 0.12 did not record them.
+    inheritable: Option<BTreeMap<String, Digest>>,
 }
 
 impl Definition {
@@ -47,7 +51,13 @@ impl Definition {
         // Podman sets this one to the ID, which changes with each new container.
         let variables = variables.filter(|(name, _)| *name != "HOSTNAME");
         let command = format!("{} {}", inspected["Path"], inspected["Args"]);
+        let inheritable = inheritance::settings(config)
+            .into_iter()
+            .filter(|(name, _)| !name.starts_with(VARIABLE))
+            .take(MAX_INHERITABLE)
+            .map(|(name, value)| (name, Digest::of(value.as_bytes())));
         Self {
+            inheritable: Some(inheritable.collect()),
             settings: settings
                 .map(|(name, value)| (name.to_owned(), shown(value)))
                 .into(),
@@ -56,6 +66,23 @@ impl Definition {
                 .take(MAX_VARIABLES)
                 .map(|(name, value)| (name.to_owned(), Digest::of(value.as_bytes())))
                 .collect(),
+        }
+    }
+
+    /// Returns whether an inheritable setting is known to have had another value than `default`.
+    pub(super) fn differs(&self, name: &str, default: Option<&str>) -> bool {
+        let own = match (name.strip_prefix(VARIABLE), &self.inheritable) {
+            (Some(variable), _) => self.environment.get(variable),
+            (None, Some(all)) => all.get(name),
+            (None, None) => return false,
+        };
+        own.copied() != default.map(|value| Digest::of(value.as_bytes()))
+    }
+
+    /// Adds what an older release did not record, from a later reading of the same settings.
+    pub(crate) fn complete(&mut self, now: &Self) {
+        if self.inheritable.is_none() && now.changes_since(self).is_empty() {
+            self.inheritable.clone_from(&now.inheritable);
         }
     }
 

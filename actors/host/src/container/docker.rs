@@ -136,10 +136,15 @@ pub(super) async fn inspect(name: &str) -> Result<Container, ReadError> {
 }
 
 /// Reads the flag by which the daemon implements `unless-stopped`. Its API lacks the flag, and it
-/// keeps only the latest 256 events. `file` is in the directory of this or another container.
+/// keeps only the latest 256 events.
 pub(super) fn was_stop_requested(file: &Path, id: &str) -> Option<bool> {
-    let stored = file.parent()?.parent()?.join(id).join("config.v2.json");
-    json(&path::read(stored).ok()?).ok()?["HasBeenManuallyStopped"].as_bool()
+    stored(file, id)?["HasBeenManuallyStopped"].as_bool()
+}
+
+/// Reads the daemon's record of a container. `file` is in the directory of this or another one.
+pub(super) fn stored(file: &Path, id: &str) -> Option<Value> {
+    let record = file.parent()?.parent()?.join(id).join("config.v2.json");
+    json(&path::read(record).ok()?).ok()
 }
 
 pub(super) async fn running() -> Result<Vec<Container>, ReadError> {

@@ -1,9 +1,20 @@
 //! Runs a Docker container again with another image, and with the same settings and volumes.
 
-use super::docker::{json, send};
+mod request;
+#[cfg(test)]
+mod tests;
+
+use super::Definition;
+use super::docker::{json, send, stored};
 use super::state::text;
+use crate::facts::blocking;
 use crate::{Optional, ReadError};
+use request::{REPLACES, Sources, is_of_compose};
 use serde_json::{Value, json};
+use std::path::PathBuf;
+
+/// The limit for the files of a replaced container that are copied into an image.
+const MAX_KEPT_BYTES: u64 = 1_000_000_000;
 
 /// The request that creates the new container.
 pub struct Replacement {
@@ -16,135 +27,124 @@ async fn get(resource: String) -> Result<Value, ReadError> {
     json(&send("GET", &resource, "").await?)
 }
 
-/// Removes the settings that a container has only because of its image.
-fn without_defaults(config: &mut Value, defaults: &Value) {
-    let has_own_entry = config["Entrypoint"] != defaults["Entrypoint"];
-    for (key, value) in config.as_object_mut().into_iter().flatten() {
-        match (value, &defaults[key]) {
-            (Value::Array(own), Value::Array(given)) if key == "Env" => {
-                own.retain(|one| !given.contains(one))
-            }
-            (Value::Object(own), given) if key == "Labels" => {
-                own.retain(|name, one| *one != given[name])
-            }
-            _ if key == "ExposedPorts" || key == "Cmd" && has_own_entry => {}
-            (own, given) if own == given => *own = Value::Null,
-            _ => {}
-        }
-    }
+async fn post(resource: String, body: &str) -> Result<(), ReadError> {
+    Box::pin(send("POST", &resource, body)).await.map(drop)
+}
+
+async fn remove(container: &str) -> Result<(), ReadError> {
+    let removed = Box::pin(send("DELETE", &format!("/containers/{container}"), "")).await;
+    removed.optional().map(drop)
 }
 
 impl Replacement {
-    /// Reads what a replacement needs. This changes nothing.
+    /// Reads what a replacement needs. This changes nothing. `known` is the container that has
+    /// worked with the image.
     ///
     /// # Errors
     /// If the image is gone, or the container cannot be created again as it is.
-    pub async fn plan(name: &str, image: &str) -> Result<Self, ReadError> {
+    pub async fn plan(
+        name: &str,
+        image: &str,
+        known: Option<&Definition>,
+    ) -> Result<Self, ReadError> {
         let current = get(format!("/containers/{name}/json")).await?;
-        let (mut request, mut host) = (current["Config"].clone(), current["HostConfig"].clone());
-        let mut networks = current["NetworkSettings"]["Networks"]
-            .as_object()
-            .cloned()
-            .unwrap_or_default();
-        if host["AutoRemove"] != false || networks.len() > 1 || !request.is_object() {
-            return Err(ReadError::Unreadable(format!(
-                "{name} is removed when it stops, or has several networks"
-            )));
-        }
-        let defaults = get(format!(
-            "/images/{}/json",
-            text(&current["Image"]).unwrap_or_default()
-        ))
-        .await?;
-        without_defaults(&mut request, &defaults["Config"]);
-        // An anonymous volume would otherwise be created again, empty.
-        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-        let (mut binds, mut mounts) = (list(&host["Binds"]), list(&host["Mounts"]));
-        for volume in list(&current["Mounts"])
-            .iter()
-            .filter(|mount| mount["Type"] == "volume")
-        {
-            let [source, target] =
-                ["Name", "Destination"].map(|key| text(&volume[key]).unwrap_or_default());
-            if let Some(mount) = mounts.iter_mut().find(|mount| mount["Target"] == target) {
-                mount["Source"] = source.into();
-            } else if binds
-                .iter()
-                .filter_map(text)
-                .all(|bind| bind.split(':').next() != Some(source))
-            {
-                binds.push(
-                    format!(
-                        "{source}:{target}:{}",
-                        if volume["RW"] == false { "ro" } else { "rw" }
-                    )
-                    .into(),
-                );
-            }
-        }
-        for one in networks.values_mut() {
-            *one = json!({"IPAMConfig": one["IPAMConfig"], "Aliases": one["Aliases"], "Links": one["Links"]});
-        }
-        if text(&host["NetworkMode"]).is_some_and(|mode| mode.starts_with("container:")) {
-            request["Hostname"] = Value::Null;
-        }
-        (host["Binds"], host["Mounts"]) = (binds.into(), mounts.into());
-        request["Image"] = get(format!("/images/{image}/json")).await?["Id"].clone();
-        (request["HostConfig"], request["NetworkingConfig"]) =
-            (host, json!({"EndpointsConfig": networks}));
+        let field = |key: &str| text(&current[key]).unwrap_or_default().to_owned();
+        let own_image = get(format!("/images/{}/json", field("Image"))).await?;
+        let target = get(format!("/images/{image}/json")).await?;
+
+        let beside = PathBuf::from(field("HostnamePath"));
+        let id = field("Id");
+        let record = blocking(move || stored(&beside, &id)).await?;
+
+        let sources = Sources {
+            container: &current,
+            stored: &record.unwrap_or_default(),
+            image: &own_image,
+            target: &target,
+            known,
+        };
         Ok(Self {
-            name: text(&current["Name"])
-                .unwrap_or(name)
-                .trim_start_matches('/')
-                .into(),
+            name: field("Name").trim_start_matches('/').into(),
+            request: sources.request()?,
             current,
-            request,
         })
     }
 
-    /// Replaces a container unless it has the image, and starts it. The old one remains, stopped and
-    /// under another name, because it may hold files. An interrupted call can be repeated.
+    /// Replaces a container unless it has the image, and starts it. An interrupted call can be repeated.
     ///
     /// # Errors
     /// If Docker refuses a step.
-    pub async fn apply(name: &str, image: &str) -> Result<(), ReadError> {
-        let post = async |resource: String, body: &str| {
-            send("POST", &format!("/containers/{resource}"), body)
-                .await
-                .map(drop)
-        };
-        let take_name = format!("{name}.hale-new/rename?name={name}");
-        if get(format!("/containers/{name}/json"))
-            .await
-            .optional()?
-            .is_none()
-        {
+    pub async fn apply(
+        name: &str,
+        image: &str,
+        known: Option<&Definition>,
+    ) -> Result<(), ReadError> {
+        let own = format!("/containers/{name}");
+        let take_name = format!("{own}.hale-new/rename?name={name}");
+        if get(format!("{own}/json")).await.optional()?.is_none() {
             post(take_name.clone(), "").await?;
         }
-        let plan = Box::pin(Self::plan(name, image)).await?;
+        let plan = Box::pin(Self::plan(name, image, known)).await?;
         if plan.name != name {
             return Err(ReadError::Unreadable(
                 "the service names its container by an ID, which would change".into(),
             ));
-        } else if plan.current["Image"] != plan.request["Image"] {
-            let id = text(&plan.current["Id"]).unwrap_or_default();
-            send("DELETE", &format!("/containers/{name}.hale-new"), "")
-                .await
-                .optional()?;
-            post(
-                format!("create?name={name}.hale-new"),
-                &plan.request.to_string(),
-            )
-            .await?;
-            post(format!("{id}/stop"), "").await?;
-            post(format!("{id}/rename?name={name}.hale-{id:.12}"), "").await?;
-            post(take_name, "").await?;
-            post(
-                format!("{id}/update"),
-                r#"{"RestartPolicy": {"Name": "no"}}"#,
-            )
-            .await?;
         }
-        post(format!("{name}/start"), "").await
+
+        // Docker checks the request while the old container is still untouched.
+        remove(&format!("{name}.hale-new")).await?;
+        let mut replaced = text(&plan.current["Config"]["Labels"][REPLACES]);
+        if plan.current["Image"] != plan.request["Image"] {
+            let id = text(&plan.current["Id"]).unwrap_or_default();
+            let create = format!("/containers/create?name={name}.hale-new");
+            post(create, &plan.request.to_string()).await?;
+            post(format!("/containers/{id}/stop"), "").await?;
+            post(
+                format!("/containers/{id}/rename?name={name}.hale-{id:.12}"),
+                "",
+            )
+            .await?;
+            post(take_name, "").await?;
+            replaced = Some(id);
+        }
+
+        // An image can set any label, so this one only completes a name that Hale gives.
+        let Some(id) = replaced.filter(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit())) else {
+            return post(format!("{own}/start"), "").await;
+        };
+        let old = format!("{name}.hale-{id:.12}");
+        Box::pin(disable(&old)).await.optional()?;
+        let started = post(format!("{own}/start"), "").await;
+
+        // The service runs again, so a failure here must not roll the restore back.
+        if let Err(error) = Box::pin(hide_from_compose(&old)).await.optional() {
+            tracing::warn!(container = old, %error, "failed to set a replaced container aside; remove it, or Compose may start it");
+        }
+        started
     }
+}
+
+/// Keeps a container down, also after a reboot. One may have started it during an interrupted call.
+async fn disable(container: &str) -> Result<(), ReadError> {
+    let policy = r#"{"RestartPolicy": {"Name": "no"}}"#;
+    post(format!("/containers/{container}/update"), policy).await?;
+    post(format!("/containers/{container}/stop"), "").await
+}
+
+/// Turns a container of Compose into an image, which keeps its files. Compose starts every
+/// container that has its labels, and labels cannot be changed.
+async fn hide_from_compose(container: &str) -> Result<(), ReadError> {
+    if !is_of_compose(&get(format!("/containers/{container}/json")).await?) {
+        return Ok(());
+    }
+    let sized = get(format!("/containers/{container}/json?size=1")).await?;
+    if sized["SizeRw"].as_u64() > Some(MAX_KEPT_BYTES) {
+        return Err(ReadError::Unreadable("its files exceed 1 GB".into()));
+    }
+
+    // The image would pass the project's label on to a container that someone runs from it.
+    let config = json!({ "Labels": { "com.docker.compose.project": "" } });
+    let commit = format!("/commit?container={container}&repo=hale-replaced&tag={container}");
+    post(commit, &config.to_string()).await?;
+    remove(container).await
 }

@@ -52,6 +52,11 @@ pub(super) async fn container(facts: &Facts, running: &Running) -> Option<Contai
     reference.inspect().await.ok()
 }
 
+/// Returns the ID in the description of a container's image.
+pub(super) fn image_id(image: &str) -> Option<&str> {
+    image.rsplit_once(" (")?.1.strip_suffix(')')
+}
+
 /// Reports how a container's image and settings differ from a snapshot.
 pub(super) fn of_container(service: &ServiceName, old: &Snapshot, new: &Container) -> Vec<Change> {
     let image = differing(service, IMAGE, &old.image, &Some(new.image.clone()));

@@ -73,9 +73,9 @@ async fn of_image(facts: &Facts, latest: &Snapshot) -> Option<Revert> {
     let own = crate::facts::container::in_place_of_unit(facts)
         .await
         .filter(|own| own.engine == Engine::Docker)?;
-    let id = |image: &str| Some(image.rsplit_once(" (")?.1.strip_suffix(')')?.to_owned());
-    let ids = [id(latest.image.as_ref()?)?, id(&own.image)?];
-    Box::pin(container::Replacement::plan(&own.name, &ids[0]))
+    let ids = [latest.image_id()?, versions::image_id(&own.image)?].map(str::to_owned);
+    let known = latest.container.as_ref();
+    Box::pin(container::Replacement::plan(&own.name, &ids[0], known))
         .await
         .ok()?;
     own.guests().await.ok()?.is_empty().then(|| {
@@ -128,11 +128,12 @@ impl Revert {
             }
         }
         if is_open(versions::IMAGE.1) {
-            // An image brings its own command and variables.
+            // An image brings its own command, variables and user.
             let is_part = |change: &Change| {
                 [
                     "container command",
                     "container environment",
+                    "container user",
                     versions::IMAGE.1,
                 ]
                 .contains(&change.subject.as_str())
