@@ -9,10 +9,13 @@ use futures_util::TryStreamExt;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 const MAX_DATABASES: usize = 32;
-/// A migration in progress holds locks, behind which Hale must not queue.
-const SETTINGS: &str = "SET default_transaction_read_only = on; SET lock_timeout = 500; SET statement_timeout = 3000; SET jit = off";
+/// A migration in progress holds locks, behind which Hale must not queue. Without row security, a
+/// policy causes an error instead of hiding a migration's row.
+const SETTINGS: &str = "SET default_transaction_read_only = on; SET lock_timeout = 500; \
+    SET statement_timeout = 3000; SET jit = off; SET row_security = off";
 const DATABASES: &str = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate";
-const TABLES: &str = include_str!("tables.sql");
+const OUTLINE: &str = include_str!("outline.sql");
+const OBJECTS: &str = include_str!("objects.sql");
 
 pub(super) async fn read(facts: &Facts) -> Result<Schema, super::Unreadable> {
     let (main, _) = role::processes(facts, &["postgres", "postmaster"])
@@ -26,50 +29,68 @@ pub(super) async fn read(facts: &Facts) -> Result<Schema, super::Unreadable> {
     .map_err(|error| error.to_string().into())
 }
 
-async fn of_process(pid: i32) -> Result<Schema, Error> {
-    let (server, mut schema) = (Instance::of_process(pid)?, Schema::default());
+pub(super) async fn of_process(pid: i32) -> Result<Schema, Error> {
+    let server = Instance::of_process(pid)?;
     let databases = rows(&server.session(None).await?, DATABASES)
         .await?
         .concat();
     if databases.len() > MAX_DATABASES {
         return Err(Error::Failed("it has more than 32 databases".into()));
     }
+
+    let mut schema = Schema::empty();
     for database in databases {
         let client = server.session(Some(&database)).await?;
-        client
-            .batch_execute(SETTINGS)
-            .await
-            .map_err(Failure::from)?;
-        for row in rows(&client, TABLES).await? {
-            let [quoted, kind, columns, definition] = &row[..] else {
-                continue;
-            };
-            let name = format!(
-                "{database}.{}",
-                quoted.trim_start_matches("public.").replace('"', "")
-            );
-            schema
-                .add_table(&name, definition)
-                .map_err(|why| Error::Failed(why.0))?;
-            if kind == "r" && MIGRATION_TABLE.matches(&name) {
-                // Unlike a query, this evaluates no view, cast or index expression of the table's owner.
-                let copy = client
-                    .copy_out(&format!("COPY {quoted} TO STDOUT"))
-                    .await
-                    .map_err(Failure::from)?;
-                let lines: Vec<_> = copy.try_collect().await.map_err(Failure::from)?;
-                for line in String::from_utf8_lossy(&lines.concat()).lines() {
-                    let row = Vec::from_iter(
-                        columns.split('\t').zip(line.split('\t').map(str::to_owned)),
-                    );
-                    schema
-                        .add_migration(&name, &row)
-                        .map_err(|why| Error::Failed(why.0))?;
-                }
+        Box::pin(add_database(&mut schema, &client, &database)).await?;
+    }
+    Ok(schema.bounded())
+}
+
+async fn add_database(schema: &mut Schema, client: &Client, database: &str) -> Result<(), Error> {
+    let name_of = |quoted: &str| {
+        let name = quoted.trim_start_matches("public.").replace('"', "");
+        format!("{database}.{name}")
+    };
+    client
+        .batch_execute(SETTINGS)
+        .await
+        .map_err(Failure::from)?;
+
+    // The locks come first, so that a migration which commits meanwhile shows in the definitions.
+    for row in rows(client, OUTLINE).await? {
+        let [quoted, kind, columns, outline, is_locked] = &row[..] else {
+            continue;
+        };
+        let name = name_of(quoted);
+        schema
+            .add_outline(&name, outline)
+            .map_err(|why| Error::Failed(why.0))?;
+        if is_locked == "t" {
+            schema.locked = Some(format!("{name:.150}"));
+        }
+        if kind == "r" && MIGRATION_TABLE.matches(&name) {
+            for line in copy(client, quoted).await?.lines() {
+                let values = line.split('\t').map(str::to_owned);
+                schema
+                    .add_migration(&name, &Vec::from_iter(columns.split('\t').zip(values)))
+                    .map_err(|why| Error::Failed(why.0))?;
             }
         }
     }
-    Ok(schema)
+
+    for row in rows(client, OBJECTS).await? {
+        if let [quoted, checksum] = &row[..] {
+            schema.add_definition(&name_of(quoted), checksum);
+        }
+    }
+    Ok(())
+}
+
+/// Returns a table's rows. Unlike a query, this evaluates no view, cast or index expression of its owner.
+async fn copy(client: &Client, quoted: &str) -> Result<String, Failure> {
+    let lines = client.copy_out(&format!("COPY {quoted} TO STDOUT")).await?;
+    let lines: Vec<_> = lines.try_collect().await?;
+    Ok(String::from_utf8_lossy(&lines.concat()).into_owned())
 }
 
 async fn rows(client: &Client, query: &str) -> Result<Vec<Vec<String>>, Error> {

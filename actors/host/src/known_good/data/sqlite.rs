@@ -183,7 +183,7 @@ pub(in crate::known_good) fn read<F: Read + Seek>(mut file: F, log: Option<F>) -
         budget: MAX_BYTES,
     };
     database.index_log()?;
-    let mut schema = Schema::default();
+    let mut schema = Schema::empty();
     let version = number(&database.page(1)?, 60, 4)?;
     schema
         .add_migration(
@@ -191,6 +191,8 @@ pub(in crate::known_good) fn read<F: Read + Seek>(mut file: F, log: Option<F>) -
             &[("version", format!("to user_version {version}"))],
         )
         .ok()?;
+    let application = number(&database.page(1)?, 68, 4)?;
+    schema.add_definition("application_id", &application.to_string());
     for row in database.rows(1)? {
         let [kind, name, _, root, sql] = &row[..] else {
             return None;
@@ -198,7 +200,9 @@ pub(in crate::known_good) fn read<F: Read + Seek>(mut file: F, log: Option<F>) -
         if name.starts_with("sqlite_") {
             continue;
         }
-        schema.add_table(name, sql).ok()?;
+        schema.add_outline(name, sql).ok()?;
+        // A trigger may have the name of a table, and then replaces its outline.
+        schema.add_definition(name, sql);
         if kind == "table" && MIGRATION_TABLE.matches(name) {
             let columns = sql
                 .split_once('(')?
