@@ -1,6 +1,6 @@
 //! Logging to standard error, as text or JSON.
 
-use std::io::IsTerminal;
+use std::io::{self, Write};
 use std::sync::OnceLock;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -19,14 +19,31 @@ pub enum LogFormat {
     Json,
 }
 
+/// Standard error without control codes. Any field of an event may quote a service, and the log is
+/// read on a terminal sooner or later.
+struct Escaping;
+
+impl Write for Escaping {
+    /// Receives one whole event.
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let escaped = crate::text::escape(&String::from_utf8_lossy(event));
+        io::stderr().write_all(escaped.as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
 /// Starts logging at `level`. `HALE_LOG` overrides it, in `tracing`'s filter syntax. Later calls
 /// have no effect.
 pub fn start(level: &str, format: LogFormat) {
     let (filter, handle) = reload::Layer::new(filter(level));
     let registry = Registry::default().with(filter);
     let out = fmt::layer()
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal())
+        .with_writer(|| Escaping)
+        .with_ansi(false)
         .with_target(false);
     let started = match format {
         LogFormat::Text => registry.with(out).try_init(),

@@ -1,14 +1,28 @@
 //! Fits text to the terminal by display width. Used by the demo and the client commands.
 
+use hale_model::review::is_hidden;
+use std::fmt::Write;
 use unicode_width::UnicodeWidthChar;
 
 /// The maximum width of output for operators, in columns.
 pub const MAX_WIDTH: usize = 100;
 
-/// Replaces control characters, because a log line may contain terminal escape sequences.
+/// Replaces the characters that control a terminal or reorder text, which a log line may contain.
 pub fn clean(text: &str) -> String {
-    let is_unsafe = |c: char| c.is_control() && c != '\n' && c != '\t';
-    text.replace(is_unsafe, "\u{fffd}")
+    text.replace(is_hidden, "\u{fffd}")
+}
+
+/// Spells out the same characters as `\u001b`. That leaves the meaning of JSON as it is.
+pub fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_hidden(c) {
+            write!(escaped, "\\u{:04x}", u32::from(c)).ok();
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
 }
 
 /// Cleans text and joins its lines.
@@ -20,10 +34,10 @@ pub fn one_line(text: &str) -> String {
 fn measured(text: &str) -> impl Iterator<Item = (char, usize)> {
     let mut in_colour = false;
     text.chars().map(move |c| {
-        let is_hidden = in_colour || c == '\x1b';
-        in_colour = is_hidden && c != 'm';
+        let is_colour = in_colour || c == '\x1b';
+        in_colour = is_colour && c != 'm';
         match c {
-            _ if is_hidden => (c, 0),
+            _ if is_colour => (c, 0),
             // The emoji presentation selector widens the character before it.
             '\u{fe0f}' => (c, 1),
             _ => (c, c.width().unwrap_or(0)),
@@ -134,6 +148,13 @@ mod tests {
         }
         assert_eq!(shorten("日本語のログ", 7), "日本語…");
         assert_eq!(shorten("a\x1b[2Jb", 10), "a\u{fffd}[2Jb");
+    }
+
+    #[test]
+    fn control_codes_are_replaced_or_spelled_out() {
+        let text = "a\x1b\r\x7f\u{9b}\u{202e}é\n";
+        assert_eq!(clean(text), format!("a{}é\n", "\u{fffd}".repeat(5)));
+        assert_eq!(escape(text), "a\\u001b\\u000d\\u007f\\u009b\\u202eé\n");
     }
 
     #[test]

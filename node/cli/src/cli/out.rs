@@ -99,8 +99,22 @@ impl Out {
         if self.json {
             Ok(())
         } else {
-            print_line(line.as_ref().trim_end())
+            print_line(&self.inert(line.as_ref().trim_end()))
         }
+    }
+
+    /// Cleans a line except for the sequences of [`paint`](Self::paint), in case a caller has not.
+    fn inert(&self, line: &str) -> String {
+        let mut pieces = line.split('\x1b');
+        let mut inert = clean(pieces.next().unwrap_or_default());
+        for piece in pieces {
+            let is_style = ["[0m", "[1m", "[2m", "[31m", "[32m", "[33m"]
+                .iter()
+                .any(|style| self.colour && piece.starts_with(style));
+            inert.push(if is_style { '\x1b' } else { '\u{fffd}' });
+            inert += &clean(piece);
+        }
+        inert
     }
 
     /// Prints the result of a change: a styled verb, and its object.
@@ -141,12 +155,17 @@ impl Out {
         if self.verbose { usize::MAX } else { max }
     }
 
-    /// Writes bytes unchanged.
+    /// Writes bytes unchanged, except that a terminal gets no control codes.
     pub(super) fn bytes(&self, bytes: &[u8]) -> Result<(), CliError> {
         let mut out = io::stdout().lock();
-        out.write_all(bytes)
-            .and_then(|()| out.flush())
-            .map_err(closed)
+        let written = match out.is_terminal() {
+            true => {
+                let lines = String::from_utf8_lossy(bytes).replace("\r\n", "\n");
+                out.write_all(text::escape(&lines).as_bytes())
+            }
+            false => out.write_all(bytes),
+        };
+        written.and_then(|()| out.flush()).map_err(closed)
     }
 
     /// Prints a value as indented JSON, if the output is JSON.
@@ -154,7 +173,8 @@ impl Out {
         if !self.json {
             return Ok(());
         }
-        print_line(&serde_json::to_string_pretty(value).unwrap_or_default())
+        let json = serde_json::to_string_pretty(value).unwrap_or_default();
+        print_line(&text::escape(&json))
     }
 
     /// Prints an item of a stream as one line of JSON, if the output is JSON.
@@ -162,7 +182,8 @@ impl Out {
         if !self.json {
             return Ok(());
         }
-        print_line(&serde_json::to_string(value).unwrap_or_default())
+        let json = serde_json::to_string(value).unwrap_or_default();
+        print_line(&text::escape(&json))
     }
 
     /// Prints a label and its value.
@@ -346,5 +367,31 @@ pub(super) fn until(at: Timestamp) -> String {
     match at.since(now()) {
         Duration::ZERO => "about now".into(),
         left => format!("in {}", span(left)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_keeps_its_styles_and_no_other_control_code() {
+        let out = Out {
+            colour: true,
+            ..Out::plain()
+        };
+        for style in [
+            Style::Bold,
+            Style::Dim,
+            Style::Good,
+            Style::Warn,
+            Style::Bad,
+        ] {
+            let painted = out.paint(style, "shop");
+            assert_eq!(out.inert(&painted), painted);
+            assert!(!Out::plain().inert(&painted).contains('\x1b'));
+        }
+        let inert = out.inert("a\x1b]0;title\x07\x1b[2J\r\u{9b}");
+        assert!(!inert.contains(char::is_control), "{inert:?}");
     }
 }
