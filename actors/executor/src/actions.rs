@@ -210,7 +210,7 @@ impl Tools {
         let mut result = result.unwrap_or_else(|why| ActionResult::failed(Value::Null, why));
         if let Some(service) = &context.service {
             let mask = self.clients.known_good.mask(service).await;
-            result.message = mask.apply(&result.message);
+            result.message = mask.apply_to_statement(&result.message);
         }
         let secrets = lock(&context.secrets);
         ActionResult {

@@ -82,7 +82,12 @@ pub(crate) fn shown(paths: &FactPaths, env: &Env) -> BTreeMap<String, Value> {
         let value = path.iter().try_fold(env.get(FACTS)?, |v, key| v.get(key))?;
         // A bare name is a test for presence.
         let is_presence = path.len() == 1 && path[0] != CAUSE;
-        (!is_presence).then(|| (path.join("."), shortened(&redact::value(value.clone()))))
+        (!is_presence).then(|| {
+            (
+                path.join("."),
+                shortened(&redact::output_value(value.clone())),
+            )
+        })
     };
     paths.iter().filter_map(value_at).collect()
 }

@@ -138,8 +138,8 @@ impl LogLine {
     /// Returns the line without secrets and personal data.
     #[must_use]
     pub fn redacted(mut self) -> Self {
-        crate::redact::in_place(&mut self.message);
-        self.result = crate::redact::value(self.result);
+        self.message = crate::redact::output(&self.message).into_owned();
+        self.result = crate::redact::output_value(self.result);
         self
     }
 }

@@ -47,6 +47,7 @@ pub mod record;
 pub mod redact;
 pub mod review;
 pub mod risk;
+pub mod route;
 pub mod schema;
 pub mod sender;
 pub mod series;

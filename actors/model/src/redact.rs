@@ -2,11 +2,15 @@
 //!
 //! This is the only place that knows what a secret looks like. Text is redacted where it enters the
 //! node: at the sensors, and where the result of a probe or step is recorded.
+//!
+//! What a service or a command wrote goes through [`output`], which also shortens URLs. What an
+//! operator or Hale wrote goes through [`text`], so that its links keep working.
 
 mod names;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod urls;
 
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::Value;
@@ -77,6 +81,32 @@ impl Patterns {
 pub fn text(text: &str) -> Cow<'_, str> {
     let configured = CONFIGURED.read().unwrap_or_else(PoisonError::into_inner);
     configured.redact(text)
+}
+
+/// Returns the output of a service or a command redacted like [`text`], and with each URL reduced
+/// to its route: `/reset/7/c1f0e7a9?next=/` becomes `/reset/***`.
+pub fn output(output: &str) -> Cow<'_, str> {
+    // Patterns must see the text as it was written.
+    match text(output) {
+        Cow::Borrowed(same) => masked(same, urls::find(same)),
+        Cow::Owned(redacted) => masked(&redacted, urls::find(&redacted)).into_owned().into(),
+    }
+}
+
+/// Redacts a command's result like [`value`], and reduces each URL in it to its route.
+pub fn output_value(content: Value) -> Value {
+    let mut content = value(content);
+    reduce_urls(&mut content);
+    content
+}
+
+fn reduce_urls(content: &mut Value) {
+    match content {
+        Value::String(string) => *string = masked(string, urls::find(string)).into_owned(),
+        Value::Array(items) => items.iter_mut().for_each(reduce_urls),
+        Value::Object(fields) => fields.values_mut().for_each(reduce_urls),
+        _ => {}
+    }
 }
 
 /// Redacts a string in place.

@@ -221,7 +221,7 @@ impl Folder {
         if level < origin.min_level {
             return;
         }
-        let masked = redact::text(message);
+        let masked = redact::output(message);
         let template = self.table.name(&masked);
         if template == template::OVERFLOW {
             self.drops.add("templates", 1);

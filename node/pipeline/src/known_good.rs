@@ -10,7 +10,7 @@ use hale_host::known_good::{Recorder, Store};
 use hale_host::{Clients, ReadError};
 use hale_model::change::{Change, ServiceChanges, Skipped};
 use hale_model::port::port;
-use hale_model::{Event, ServiceName, Timestamp, redact};
+use hale_model::{Event, EventKind, ServiceName, Timestamp, redact};
 use hale_support::{IDLE_INTERVAL, next_tick, now};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,7 +124,7 @@ impl KnownGood {
         for line in logs.into_iter().flatten() {
             mask.apply_to_value(&mut line.result);
         }
-        report.outcome.reason = mask.apply(&report.outcome.reason);
+        report.outcome.reason = mask.apply_to_statement(&report.outcome.reason);
     }
 
     /// Masks what events quote of the secrets in their service's files.
@@ -134,7 +134,10 @@ impl KnownGood {
             let mask = self.store.mask(&service).await;
             for event in events.iter_mut() {
                 if event.service.as_ref() == Some(&service) {
-                    let masked = mask.apply(&event.message);
+                    let masked = match event.kind {
+                        EventKind::Log => mask.apply(&event.message),
+                        _ => mask.apply_to_statement(&event.message),
+                    };
                     if masked != event.message {
                         // The template may hold parts of the secret, between its placeholders.
                         event.template.clone_from(&masked);

@@ -174,7 +174,7 @@ impl Context {
             .unwrap_or_default();
         for consumer in &mut consumers {
             hale_model::redact::in_place(&mut consumer.name);
-            hale_model::redact::in_place(&mut consumer.text);
+            consumer.text = hale_model::redact::output(&consumer.text).into_owned();
         }
         consumers
     }

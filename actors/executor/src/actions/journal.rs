@@ -48,7 +48,7 @@ fn select(text: &str, pattern: Option<&Regex>, limit: usize) -> Value {
         let lines = text.lines();
         lines.filter(move |line| pattern.is_none_or(|pattern| pattern.is_match(line)))
     };
-    let short = |line| cut(&hale_model::redact::text(line), MAX_LINE_BYTES);
+    let short = |line| cut(&hale_model::redact::output(line), MAX_LINE_BYTES);
     let mut lines: Vec<String> = matches().take(limit).map(short).collect();
     lines.reverse();
     let is_complete = text.len() < MAX_OUTPUT_BYTES && text.lines().count() < MAX_ENTRIES;

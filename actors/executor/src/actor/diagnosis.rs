@@ -190,9 +190,9 @@ async fn diagnose(
     if let Some(service) = &incident.service {
         let mask = shared.tools.clients.known_good.mask(service).await;
         for finding in all.iter_mut().flat_map(|(_, findings)| findings) {
-            finding.saw = mask.apply(&finding.saw);
+            finding.saw = mask.apply_to_statement(&finding.saw);
             for value in finding.facts.values_mut() {
-                mask.apply_to_value(value);
+                mask.apply_to_fact(value);
             }
         }
     }
@@ -270,7 +270,7 @@ fn ruled_out(by: &str, saw: String) -> Finding {
         is_strong: true,
         rules_out: true,
         timed_out: false,
-        saw: hale_model::redact::text(&saw).into_owned(),
+        saw: hale_model::redact::output(&saw).into_owned(),
         facts: BTreeMap::new(),
         took_ms: 0,
     }
@@ -333,7 +333,7 @@ async fn run_probe(
         Err(why) => {
             let finding = Finding {
                 timed_out: started.elapsed() >= RETRY_TIMEOUT,
-                saw: crate::plan::cut(&hale_model::redact::text(&why), MAX_OUTPUT_BYTES),
+                saw: crate::plan::cut(&hale_model::redact::output(&why), MAX_OUTPUT_BYTES),
                 ..skipped_finding(probe, started.elapsed())
             };
             return (ProbeResult::Final, Some(finding));
@@ -388,7 +388,7 @@ async fn run_probe(
         is_strong,
         rules_out: false,
         timed_out: found.is_none() && line.status == StepStatus::TimedOut,
-        saw: crate::plan::cut(&hale_model::redact::text(&saw), MAX_OUTPUT_BYTES),
+        saw: crate::plan::cut(&hale_model::redact::output(&saw), MAX_OUTPUT_BYTES),
         facts: facts::shown(&step.facts(), &env),
         took_ms: started.elapsed().as_millis() as u64,
     };

@@ -45,11 +45,15 @@ impl State {
             let mut snapshot = facts.snapshot(&names).await;
             let mask = hale_host::known_good::mask(&facts).await;
             for value in snapshot.values.values_mut() {
-                mask.apply_to_value(value);
+                mask.apply_to_fact(value);
             }
             let errors = snapshot.errors.into_iter();
-            let errors =
-                errors.map(|(name, why)| (name, redact::text(&mask.apply(&why)).into_owned()));
+            let errors = errors.map(|(name, why)| {
+                (
+                    name,
+                    redact::output(&mask.apply_to_statement(&why)).into_owned(),
+                )
+            });
             let _ = reply.send(Ok(Inspection {
                 service: redacted(facts.target().settings.clone()),
                 facts: redacted(snapshot.values),

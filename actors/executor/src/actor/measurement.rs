@@ -45,10 +45,9 @@ impl State {
                 measured.changes = Some(recorded.into_iter().take(MAX_ITEMS).collect());
             }
             let mask = hale_host::known_good::mask(&facts).await;
-            measured.cause = measured.cause.map(|cause| mask.apply(&cause));
             for holder in measured.holders.iter_mut().flatten() {
                 holder.name = mask.apply(&holder.name);
-                holder.text = mask.apply(&holder.text);
+                holder.text = mask.apply_to_statement(&holder.text);
             }
             let _ = reply.send(measured);
             tokio::time::sleep(FACTS_TTL).await;
@@ -157,7 +156,7 @@ async fn known<T>(read: impl Future<Output = Read<T>>) -> Option<Option<T>> {
 
 fn redacted(mut holder: Consumer) -> Consumer {
     redact::in_place(&mut holder.name);
-    redact::in_place(&mut holder.text);
+    holder.text = redact::output(&holder.text).into_owned();
     holder
 }
 
@@ -201,7 +200,7 @@ fn describe(cause: &Cause) -> Option<String> {
         (_, Some(line)) => format!("{} ({line})", cause.summary),
         (_, None) => cause.summary.clone(),
     };
-    Some(redact::text(&text).into_owned())
+    Some(redact::output(&text).into_owned())
 }
 
 #[cfg(test)]

@@ -200,7 +200,7 @@ impl Run {
         mut reason: String,
         successor: Option<Box<Successor>>,
     ) {
-        hale_model::redact::in_place(&mut reason);
+        reason = hale_model::redact::output(&reason).into_owned();
         let left = self.left_behind(status);
         if let Some(left) = &left {
             let cause = plan::cut(&reason, MAX_REASON_BYTES / 2);

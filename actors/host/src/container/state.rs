@@ -346,7 +346,7 @@ pub(super) fn text(value: &Value) -> Option<&str> {
 
 fn excerpt(text: &str) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let line = redact::text(&line);
+    let line = redact::output(&line);
     let printable = line.chars().filter(|c| !c.is_control());
     printable.take(MAX_OUTPUT_CHARS).collect()
 }

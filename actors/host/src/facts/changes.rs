@@ -26,8 +26,7 @@ pub(super) async fn read(facts: &Facts) -> Read<Changes> {
     Box::pin(blame::annotate(facts, &mut items)).await;
     let mask = known_good::mask(facts).await;
     for evidence in items.iter_mut().filter_map(|item| item.evidence.as_mut()) {
-        *evidence = mask.apply(evidence);
-        hale_model::redact::in_place(evidence);
+        *evidence = hale_model::redact::output(&mask.apply(evidence)).into_owned();
     }
     Ok(Some(Changes {
         known_good_at: snapshot.taken_at,

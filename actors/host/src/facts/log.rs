@@ -109,7 +109,7 @@ pub async fn recent(facts: &Facts, limit: usize) -> Result<Vec<(Timestamp, Strin
         .map(|line| {
             (
                 line.at,
-                hale_model::redact::text(&mask.apply(&line.text)).into_owned(),
+                hale_model::redact::output(&mask.apply(&line.text)).into_owned(),
             )
         })
         .collect())

@@ -3,12 +3,14 @@
 //! Any value may be a secret, whatever its key is called. A diff therefore shows only names, and
 //! values whose shape is known to be harmless. [`Mask`] removes the others from text that quotes them.
 
+mod context;
 mod line;
 mod parts;
 mod shapes;
 #[cfg(test)]
 mod tests;
 
+pub(super) use context::is_in_module_name;
 pub(super) use line::{Line, lines};
 pub(super) use shapes::words;
 
@@ -65,11 +67,28 @@ pub struct Mask {
     parts: Parts,
 }
 
+/// Who wrote a text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Author {
+    Service,
+    /// Hale, which may quote the service.
+    Hale,
+}
+
 /// Replaces the ranges of a text that may quote a secret.
-fn replace(text: &str, ranges: impl IntoIterator<Item = Range<usize>>, shown: &str) -> String {
-    let (mut masked, mut end) = (String::new(), 0);
+fn replace(
+    text: &str,
+    author: Author,
+    ranges: impl IntoIterator<Item = Range<usize>>,
+    shown: &str,
+) -> String {
+    let mut masked = String::new();
+    let mut end = 0;
     for range in ranges {
-        if !parts::is_word_in_path(text, &range) {
+        let is_coincidence = context::is_word_in_path(text, &range)
+            || context::is_in_module_name(text, &range)
+            || author == Author::Hale && context::is_word_in_phrase(text, &range);
+        if !is_coincidence {
             masked.extend([&text[end..range.start], shown]);
             end = range.end;
         }
@@ -78,26 +97,46 @@ fn replace(text: &str, ranges: impl IntoIterator<Item = Range<usize>>, shown: &s
 }
 
 impl Mask {
-    /// Returns the text without the lines and values that it quotes from the files.
+    /// Returns a service's text without the lines and values that it quotes from the files.
     pub fn apply(&self, text: &str) -> String {
+        self.masked(text, Author::Service)
+    }
+
+    /// Masks a sentence of Hale's that may quote a service. Its ordinary words stay as they are,
+    /// even if a secret contains one.
+    pub fn apply_to_statement(&self, text: &str) -> String {
+        self.masked(text, Author::Hale)
+    }
+
+    /// Masks every string in the output of a step.
+    pub fn apply_to_value(&self, value: &mut Value) {
+        self.mask_strings(value, Author::Service);
+    }
+
+    /// Masks every string in a fact as a statement.
+    pub fn apply_to_fact(&self, value: &mut Value) {
+        self.mask_strings(value, Author::Hale);
+    }
+
+    fn masked(&self, text: &str, author: Author) -> String {
         let mut text = text.to_owned();
         for ((_, secret), shown) in &self.replacements {
             if text.contains(secret) {
                 let found = text
                     .match_indices(secret)
                     .map(|(at, _)| at..at + secret.len());
-                text = replace(&text, found, shown);
+                text = replace(&text, author, found, shown);
             }
         }
-        replace(&text, self.parts.find(&text), MASK)
+        replace(&text, author, self.parts.find(&text), MASK)
     }
 
-    /// Masks every string in a JSON value.
-    pub fn apply_to_value(&self, value: &mut Value) {
+    fn mask_strings(&self, value: &mut Value, author: Author) {
+        let mask = |value| self.mask_strings(value, author);
         match value {
-            Value::String(text) => *text = self.apply(text),
-            Value::Array(items) => items.iter_mut().for_each(|v| self.apply_to_value(v)),
-            Value::Object(fields) => fields.values_mut().for_each(|v| self.apply_to_value(v)),
+            Value::String(text) => *text = self.masked(text, author),
+            Value::Array(items) => items.iter_mut().for_each(mask),
+            Value::Object(fields) => fields.values_mut().for_each(mask),
             _ => {}
         }
     }
@@ -124,6 +163,7 @@ impl Mask {
             if !is_sensitive && self.replacements.len() >= MAX_ORDINARY_REPLACEMENTS {
                 continue;
             }
+            let is_sentence = shapes::is_sentence(original);
             let is_statement =
                 original.len() >= MIN_OPAQUE_BYTES && original.contains([' ', '\t', '=', ':']);
             if is_statement && !is_code && !line.hidden.is_empty() {
@@ -138,7 +178,8 @@ impl Mask {
             if !layout::is_key(path) {
                 for (index, secret) in line.secrets(is_key_file).enumerate() {
                     // A shell takes the second word of an unquoted passphrase for a command.
-                    let is_distinct = match is_code {
+                    let is_distinct = match is_code || is_sentence && shapes::has_only_words(secret)
+                    {
                         true => shapes::is_generated(secret),
                         false => !shapes::is_word(secret) || index > 0 && original.contains('='),
                     };
@@ -150,6 +191,7 @@ impl Mask {
             for value in line.hidden.iter().filter(|v| v.len() >= MIN_SECRET_BYTES) {
                 let is_word = shapes::is_word(value);
                 if !is_sensitive && (is_code || shapes::is_endpoint(value))
+                    || is_sentence && !value.contains(' ') && shapes::has_only_words(value)
                     || shapes::is_rooted(value)
                     || shapes::is_harmless(value) && !shapes::is_number(value)
                 {

@@ -117,7 +117,7 @@ fn job(command: &str, runs: &[Run<'_>], schedules: &Schedules) -> Option<(String
     if !is_scheduled && runs.len() == 1 {
         return None;
     }
-    let printable = redact::text(command).replace(char::is_control, " ");
+    let printable = redact::output(command).replace(char::is_control, " ");
     let shown: String = printable.chars().take(MAX_COMMAND_CHARS).collect();
     let id = match shown == command {
         true => format!("({user}) {shown}"),

@@ -73,8 +73,8 @@ pub(super) fn route(method: &str, target: &str) -> u64 {
     )
         .hash(&mut hasher);
     for segment in path.split('/').skip(1).take(ROUTE_SEGMENTS) {
-        let is_id = segment.bytes().any(|b| b.is_ascii_digit()) || segment.len() > 24;
-        (if is_id { "#" } else { segment }).hash(&mut hasher);
+        let is_name = hale_model::route::is_name(segment);
+        (if is_name { segment } else { "#" }).hash(&mut hasher);
     }
     hasher.finish()
 }

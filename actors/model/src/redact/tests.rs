@@ -5,13 +5,23 @@ use serde_json::json;
 /// Checks that exactly the parts between `«` and `»` are masked.
 #[track_caller]
 fn check(marked: &str) {
+    check_with(text, marked);
+}
+
+#[track_caller]
+fn check_output(marked: &str) {
+    check_with(output, marked);
+}
+
+#[track_caller]
+fn check_with(redact: fn(&str) -> Cow<'_, str>, marked: &str) {
     let input = marked.replace(['«', '»'], "");
     let parts = marked.split(['«', '»']).enumerate();
     let expected: String = parts
         .map(|(n, part)| if n % 2 == 1 { MASK } else { part })
         .collect();
-    assert_eq!(text(&input), expected);
-    assert_eq!(text(&expected), expected, "a second pass changes it");
+    assert_eq!(redact(&input), expected);
+    assert_eq!(redact(&expected), expected, "a second pass changes it");
 }
 
 #[test]
@@ -98,6 +108,50 @@ fn ordinary_diagnostics_stay_readable() {
 }
 
 #[test]
+fn a_url_in_a_services_output_is_reduced_to_its_route() {
+    [
+        "[ERROR] Error handling request /reset/«MTc/c1f0e7a94b6d42e8a3957d20/»",
+        "Error handling request /download?«sig=Hn4Tb7Ye2Wq9Xs5K»",
+        "Internal Server Error: /accounts/confirm/«MTc:1rXk2p:Zq8xT3vLm9Rw/»",
+        "Exception on /invite/«qwhzkrtplmnbvcxs» [GET], Not Found: /home/feed?«k=abc»",
+        r#""GET /api/v2/share/«AbCdEfGh» HTTP/1.1" 500 7 "https://shop.example/s/«9f3k»""#,
+        "referrer: https://mail.example/Open/«kqzXvtRmwPbn»",
+        r#"Started POST "/otp/«482913»" for ::1"#,
+        r#"{"url":"\/hook\/«T0\/B7?a=1\u0026b=2»","originalUrl":"/«x9»","path":"/t/«0a1b2c3d4e»"}"#,
+        r#"upstream: "http://unix:/run/shop.sock:/getFile/«7»", referrer: "https://a.example?«k»""#,
+        "failed to fetch (https://files.example/a/b/c/d/«e»), then wss://h:8443/feed#«abc».",
+        r#"open() "/var/www/dl/«Zq8xT3vLm9Rw»" failed, request: "GET /dl/«Zq8xT3vLm9Rw» HTTP/1.1""#,
+        "GET /health?«token=abc&user=joe» with password=«hunter2»",
+    ]
+    .into_iter()
+    .for_each(check_output);
+}
+
+#[test]
+fn files_addresses_and_plain_routes_stay_readable_in_a_services_output() {
+    [
+        r#"File "/srv/shop/releases/20260304101502/lib/python3.11/views.py", line 3"#,
+        "at load (/code/a1b2c3d4e5/index.js:10:5) from file:///opt/a1b2c3d4e5/main.mjs",
+        r#"unknown directive "lisen" in /etc/nginx/sites-enabled/shop2026:12"#,
+        "could not write /pgdata/15/main/base: No space left, see /var/lib/docker/3f9a1c7e5b2d",
+        "GET http://127.0.0.1:8080/api/v1/healthz failed; postgres://db:5432/shop2 is down",
+        "task_memcg=/system.slice/docker-3f9a1c7e5b2d.scope, 3/4 done, why? a / b #12345678",
+    ]
+    .into_iter()
+    .for_each(check_output);
+}
+
+#[test]
+fn an_operators_link_is_kept_and_a_commands_is_not() {
+    let link = "see https://tickets.example/browse/OPS-1234?focus=7";
+    assert_eq!(text(link), link);
+    assert_eq!(
+        output_value(json!({"stdout": [link]})),
+        json!({"stdout": ["see https://tickets.example/browse/***"]})
+    );
+}
+
+#[test]
 fn field_names_and_argument_lists_identify_secrets() {
     let input = json!({
         "rows": [{"password": "a", "card": 4_111_111_111_111_111_u64, "total": 97, "ok": true}],
@@ -146,7 +200,17 @@ proptest! {
     }
 
     #[test]
-    fn no_text_causes_a_panic(line in r#"(password|-p|mysql|://|@|[\\"':=, é4-]|\PC){0,60}"#) {
-        let _ = text(&line);
+    fn a_token_in_a_url_never_survives(
+        token in "[A-Za-z0-9_-]{4,30}Q9[A-Za-z0-9]{4}",
+        route in "(/[a-z]{1,3}q){0,5}/(|\\?id=)",
+        before in "(GET |https://shop|request |Server Error: |path=)",
+    ) {
+        let line = format!("{before}{route}{token} failed");
+        prop_assert!(!output(&line).contains("Q9"), "{line}");
+    }
+
+    #[test]
+    fn no_text_causes_a_panic(line in r#"(GET /|http://|\?|/|password|-p|mysql|://|@|[\\"':=, é4-]|\PC){0,60}"#) {
+        let _ = output(&line);
     }
 }

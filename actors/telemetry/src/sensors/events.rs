@@ -12,7 +12,7 @@ pub(crate) fn event(
     message: &str,
     origin: &str,
 ) -> Event {
-    let mut message = hale_model::redact::text(message).into_owned();
+    let mut message = hale_model::redact::output(message).into_owned();
     template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
     Event {
         at,

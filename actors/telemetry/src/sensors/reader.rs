@@ -115,7 +115,7 @@ impl Outbox {
 
 /// Returns outside text as one redacted line of limited length.
 pub(crate) fn text(raw: &str) -> String {
-    let line = redact::text(raw).replace(char::is_control, " ");
+    let line = redact::output(raw).replace(char::is_control, " ");
     let line = line.trim();
     line[..line.floor_char_boundary(MAX_MESSAGE_BYTES)].to_owned()
 }

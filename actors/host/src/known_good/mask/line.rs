@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 const PUNCTUATION: &str = "=,;{}()<>[]\\";
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 const COMMENTS: [&str; 6] = ["#", ";", "//", "/*", "<!--", "-- "];
+const COMMENT_ENDS: [&str; 2] = ["-->", "*/"];
 /// The rest of a longer line is masked unread.
 const MAX_TOKENS: usize = 4096;
 /// The delimiters of text that spans lines.
@@ -33,6 +34,8 @@ pub(in crate::known_good) struct Line {
     pub(super) is_sensitive: bool,
     /// The quotation mark that the line leaves open.
     open_quote: Option<char>,
+    /// Whether its current values are the names of modules.
+    lists_modules: bool,
 }
 
 impl Line {
@@ -67,6 +70,8 @@ struct Context {
     is_secret_section: bool,
     /// Whether the previous line ended with a backslash, and if so, whether within a secret.
     continuation: Option<bool>,
+    /// Lines that are indented by more than this continue a list of modules.
+    modules_indent: Option<usize>,
 }
 
 /// Returns one masked line for each line of a text.
@@ -84,6 +89,7 @@ impl Context {
         let continuation = self.continuation.take();
         let comment = COMMENTS.iter().find(|marker| text.starts_with(**marker));
         let is_nested = self.indent.is_some_and(|indent| depth > indent);
+        let is_listed = self.modules_indent.is_some_and(|indent| depth > indent);
         let mut line = Line::default();
         match comment {
             _ if text.is_empty() => {}
@@ -94,13 +100,21 @@ impl Context {
                     text,
                     continuation.is_none(),
                     self.is_secret_section || continuation == Some(true),
+                    is_listed,
                 )
             }
         }
         if let Some(closer) = self.closer.take() {
-            self.closer = (!text.contains(&closer)).then_some(closer);
             line.is_sensitive |= self.is_below_secret;
             line.shown = MASK.into();
+
+            // No service reads a comment, whose prose is likely to mention passwords and keys.
+            let after = text.split_once(&closer).map(|(_, after)| after);
+            if COMMENT_ENDS.contains(&closer.as_str()) && after.is_none_or(str::is_empty) {
+                line.is_sensitive = false;
+                line.hidden.retain(|value| shapes::is_generated(value));
+            }
+            self.closer = after.is_none().then_some(closer);
         } else if is_nested && !text.is_empty() {
             line.is_sensitive |= self.is_below_secret;
             line.shown = MASK.into();
@@ -115,6 +129,10 @@ impl Context {
                 && depth == margin.len();
             let hides = line.is_sensitive || is_folded || BLOCK_SCALAR.matches(text);
             self.indent = (hides && self.continuation.is_none()).then_some(depth);
+            if !is_listed {
+                let opens_list = line.lists_modules && text.ends_with(['[', '(', ':']);
+                self.modules_indent = opens_list.then_some(depth);
+            }
             if text.starts_with('[') {
                 self.is_secret_section = shapes::is_sensitive(text) || text == "[users]";
             }
@@ -172,9 +190,12 @@ struct Parser<'a> {
     is_in_secret: bool,
 }
 
-fn statement(text: &str, is_at_start: bool, is_in_secret: bool) -> Line {
+fn statement(text: &str, is_at_start: bool, is_in_secret: bool, lists_modules: bool) -> Line {
     let mut parser = Parser {
-        line: Line::default(),
+        line: Line {
+            lists_modules,
+            ..Line::default()
+        },
         rest: text,
         name: "",
         is_at_start,
@@ -313,22 +334,28 @@ impl<'a> Parser<'a> {
     fn show_name(&mut self, name: &'a str) {
         self.line.shown += name;
         self.is_in_secret |= shapes::is_sensitive(name);
+        self.line.lists_modules = shapes::lists_modules(name);
         (self.name, self.is_at_start) = (name, false);
     }
 
     fn value(&mut self, value: &str) {
         let (name, hidden) = (std::mem::take(&mut self.name), &mut self.line.hidden);
         let is_alone = std::mem::take(&mut self.is_at_start) && shapes::is_number(value);
+        let is_module = self.line.lists_modules && shapes::is_module(value);
         let shown = match self.is_in_secret || is_alone {
+            _ if shapes::is_variable(value) => Some(value.to_owned()),
+            false if is_module => Some(value.to_owned()),
             true => {
                 (value.is_empty() || shapes::is_key_path(name, value)).then(|| value.to_owned())
             }
             false => shapes::show(name, value, hidden),
         };
         self.line.shown += shown.as_deref().unwrap_or(MASK);
-        if shown.is_none() {
-            // A header's name is a value itself.
+        // A header's name is a value itself, and so is a variable's, which a default may follow.
+        if shown.is_none() || shapes::is_variable(value) {
             self.is_in_secret |= shapes::is_sensitive(value);
+        }
+        if shown.is_none() {
             hidden.push(value.to_owned());
             let parts = value.split([' ', '=', ':', ';', '@', '"', '\'']);
             hidden.extend(

@@ -1,7 +1,7 @@
 //! Finds the parts of secrets in a text. A parser that stumbles over a character in a password quotes
 //! only what precedes or follows it.
 
-use super::shapes;
+use super::context;
 use std::collections::HashSet;
 use std::ops::Range;
 
@@ -15,7 +15,9 @@ pub(super) struct Parts(HashSet<[u8; MIN_PART_BYTES]>);
 
 impl Parts {
     pub(super) fn learn(&mut self, secret: &str) {
-        let runs = secret.as_bytes().windows(MIN_PART_BYTES);
+        // A run across a space, such as ` the s`, occurs in any sentence.
+        let words = secret.split_whitespace();
+        let runs = words.flat_map(|word| word.as_bytes().windows(MIN_PART_BYTES));
         self.extend(runs.filter_map(|run| run.first_chunk()));
     }
 
@@ -44,14 +46,7 @@ impl Parts {
                 _ => found.push(start..end),
             }
         }
+        found.retain(|range| !context::is_within_word(text, range));
         found
     }
-}
-
-/// Returns whether a match is an ordinary word in a path, as when a password repeats the name of
-/// its product. The path is not quoted from the secret, and a mask would only hint at the secret.
-pub(super) fn is_word_in_path(text: &str, found: &Range<usize>) -> bool {
-    let ends_path = |c: char| !c.is_alphanumeric() && !"/_-.".contains(c);
-    let before = text[..found.start].rsplit(ends_path).next();
-    before.is_some_and(shapes::is_rooted) && shapes::is_plain(&text[found.clone()])
 }

@@ -18,10 +18,15 @@ const DESCRIPTIVE_WORDS: &str = "port host hostname listen bind server address a
     workers threads processes connections buffers mem memory maxmemory maxclients limit max min nofile \
     dir directory path file filename logfile root include import from module location index database \
     dbname encoding timezone after before wants requires by version section class def";
+/// A name that ends with one of these has the names of modules as its values.
+const MODULE_WORDS: &str = "apps module modules plugin plugins extension extensions middleware \
+    backends libraries";
+/// A line with more words is a description. A passphrase has up to this many.
+const MAX_PASSPHRASE_WORDS: usize = 8;
 const KEYWORDS: &str = "on off yes no true false none null auto default always never all any debug info \
     notice warn warning error ssl http http2 https tcp udp localhost default_server backup down check \
     local host peer trust reject md5 scram-sha-256 replication infinity unlimited global defaults daemon \
-    import permanent $host $uri $scheme $remote_addr $request_uri * -";
+    import permanent $host $uri $scheme $remote_addr $request_uri * - +=";
 const ROOTS: &str = "/bin /data /dev /etc /home /lib /mnt /opt /run /sbin /srv /tmp /usr /var";
 
 static NUMBER: Pattern =
@@ -34,6 +39,10 @@ static OBJECT: Pattern = Pattern::new(
     r"\.(service|socket|target|timer|mount|conf|cfg|ini|ya?ml|json|toml|py|js|so|html|log|pid|sock|db|rdb|aof)$|:app(lication)?$",
 );
 static ENDPOINT: Pattern = Pattern::new(r"^[a-z0-9._:\[\]-]+:\d{2,5}$");
+/// A reference to an environment variable, as far as a value extends.
+static VARIABLE: Pattern = Pattern::new(
+    r#"^(\$\{|(os\.environ(\.get)?|(os\.|system\.)?getenv|(process\.)?env(\.[a-z]+)?)[\[(.]["']?)(?-i:[A-Z][A-Z_]*)["']?$"#,
+);
 static URL: Pattern =
     Pattern::new(r"^([a-z][a-z0-9+:]{1,20}://)(.*@|)([a-z0-9._-]*(?::\d{1,6})?)(/.*|\?.*|)$");
 
@@ -129,6 +138,39 @@ pub(super) fn is_assigned_name(word: &str) -> bool {
     word.matches(char::is_numeric).count() <= 3
         && is_plain(word)
         && is_name(&word.replace(char::is_numeric, ""))
+}
+
+/// Returns whether a value is one ordinary word, of any length.
+pub(super) fn is_prose(value: &str) -> bool {
+    value.chars().all(|c| c.is_ascii_alphabetic()) && is_plain(value)
+}
+
+/// Returns whether a value has nothing but ordinary words, punctuation and markup.
+pub(super) fn has_only_words(value: &str) -> bool {
+    let mut words = value.split(|c| " .,;:()\"'/<>=".contains(c));
+    words.all(is_prose)
+}
+
+/// Returns whether a line is a description, in which `password` introduces no secret.
+pub(super) fn is_sentence(line: &str) -> bool {
+    let is_word = |word: &&str| is_prose(word.trim_end_matches(['.', ',']));
+    line.split_whitespace().filter(is_word).count() > MAX_PASSPHRASE_WORDS
+}
+
+/// Returns whether a setting's values are the names of modules, as those of `INSTALLED_APPS` are.
+pub(super) fn lists_modules(name: &str) -> bool {
+    let last = words(name).pop();
+    last.is_some_and(|word| is_in(MODULE_WORDS, &word))
+}
+
+/// Returns whether a value could be the name of a module, a package or a class.
+pub(super) fn is_module(value: &str) -> bool {
+    is_plain(value.trim_start_matches('@')) && !is_generated(value)
+}
+
+/// Returns whether a value only names the environment variable that holds it.
+pub(super) fn is_variable(value: &str) -> bool {
+    VARIABLE.matches(value)
 }
 
 pub(super) fn is_word(value: &str) -> bool {

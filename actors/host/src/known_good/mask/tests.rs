@@ -177,3 +177,66 @@ fn paths_and_the_words_of_ordinary_settings_survive() {
     assert_eq!(mask.apply(error), error);
     assert_eq!(mask.apply("bad ledger-web"), "bad ***");
 }
+
+#[test]
+fn prose_in_comments_and_descriptions_teaches_no_secret() {
+    for text in [
+        "<!-- A pool.\n  Set password=\"connection\" or key = listens, stopped.\n  old: Zq8xT3vLm9Rw\n-->",
+        "/* A pool.\n  The secret connections, key = listens stopped\n  Zq8xT3vLm9Rw */",
+        "<auth note=\"The key that the service listens for, until its connection is stopped\"/>\n\
+         token Zq8xT3vLm9Rw",
+    ] {
+        let mask = mask_of(text);
+        let error = "connection refused: nothing listens on port 8000, the service was stopped";
+        assert_eq!(mask.apply(error), error);
+        assert_eq!(mask.apply("bad Zq8xT3vLm9Rw"), "bad ***");
+    }
+    let after_comment = mask_of("<!--\n--> password = blue-horse");
+    assert_eq!(after_comment.apply("bad blue-horse"), "bad ***");
+}
+
+#[test]
+fn a_secret_that_resembles_a_word_does_not_alter_hales_sentences() {
+    let mask = mask_of("password = reconnect-7\nsecret = stopped&Zq8xT3vLm9Rw\nPW=a&swordfish");
+    let own = "connection refused, because the unit was stopped";
+    assert_eq!(mask.apply_to_statement(own), own);
+    assert_eq!(mask.apply("connection refused"), "connection refused");
+    assert_eq!(
+        mask.apply_to_statement(
+            "it exited with Zq8xT3vLm9Rw or reconnect-7: sh: swordfish: not found"
+        ),
+        "it exited with *** or ***: sh: ***: not found"
+    );
+}
+
+#[test]
+fn the_names_of_modules_and_variables_stay_readable() {
+    for text in [
+        "INSTALLED_APPS += [\"corsheaders\", \"wagtail.contrib.modeladmin\"]",
+        "MIDDLEWARE = [\n    'django.contrib.auth.middleware.RemoteUserMiddleware',\n]",
+        "plugins:\n  - rate-limiting",
+        "shared_preload_libraries = 'pg_stat_statements'",
+        "SECRET_KEY = os.environ[\"SHOP_SECRET_KEY\"]",
+        "password: ${DB_PASSWORD}",
+    ] {
+        assert_eq!(shown(text), text);
+    }
+    for text in [
+        "plugins:\n  - name: a\n    password: swordfish",
+        "plugins = [\n  'a',\n]\ngreeting = [\n  'swordfish',\n]",
+        "x = os.getenv(\"API_TOKEN\", \"swordfish\")",
+    ] {
+        assert!(!shown(text).contains("swordfish"), "{text}");
+    }
+
+    let mask = mask_of("password = gazette\nauth = allauth_mfa\nsecret = Zq8xT3vLm9Rw");
+    for error in [
+        "No module named 'gazette'",
+        "No module named 'allauth_mfa.urls'",
+        "Cannot find module 'gazette'",
+    ] {
+        assert_eq!(mask.apply(error), error);
+    }
+    assert_eq!(mask.apply("bad password 'gazette'"), "bad password '***'");
+    assert_eq!(mask.apply("module 'Zq8xT3vLm9Rw'"), "module '***'");
+}

@@ -120,7 +120,7 @@ impl Aggregate {
         }
         match &notice.check {
             Some((name, 3)) if self.unknown.len() < MAX_NOTICES => {
-                let mut message = hale_model::redact::text(&notice.message).into_owned();
+                let mut message = hale_model::redact::output(&notice.message).into_owned();
                 crate::template::truncate(&mut message, crate::fold::MAX_MESSAGE_BYTES);
                 self.unknown.insert(name.clone(), (message, self.cycle));
             }

@@ -70,7 +70,7 @@ async fn last_error(journal: &Journal, unit: &str) -> Option<String> {
         .find(|line| Meaning::ErrorKeyword.matches(line))
         .or(lines.next())?;
     Some(hale_model::human::truncate(
-        &hale_model::redact::text(line),
+        &hale_model::redact::output(line),
         MAX_OUTPUT_BYTES,
     ))
 }
