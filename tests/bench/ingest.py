@@ -174,7 +174,7 @@ class Program:
             os.chown(self.dir, NOBODY, NOBODY)
         self.process = subprocess.Popen(
             [self.binary, *argv[1:]], cwd=self.dir, user=self.user, group=self.user,
-            env={"HALE_DISCOVER": "false"}, stderr=subprocess.DEVNULL,
+            env={"HALE_DISCOVER": "false", "HALE_TERMINALS": "false"}, stderr=subprocess.DEVNULL,
         )  # fmt: skip
         stack.callback(self.process.wait)
         stack.callback(self.process.kill)

@@ -21,6 +21,7 @@ mod outage;
 mod root_cause;
 mod rules;
 mod stages;
+mod status;
 #[cfg(test)]
 mod tests;
 mod tracked;
@@ -28,6 +29,7 @@ mod tracked;
 pub use dependents::Inquiry;
 pub use episode::Withheld;
 pub use root_cause::{Failure, Upstream, Upstreams};
+pub use status::Status;
 
 use crate::incident::{Change, Doubt};
 use episode::Episode;

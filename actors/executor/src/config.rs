@@ -3,6 +3,7 @@
 pub use hale_host::clients::postgres::DatabaseConfig;
 
 use hale_host::clients::{Monitored, Settings};
+use hale_host::terminal::Terminals;
 use hale_model::ServiceName;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -64,6 +65,9 @@ pub struct ExecutorConfig {
     /// The snapshots of the services. The node sets it.
     #[serde(skip)]
     pub known_good: hale_host::known_good::Store,
+    /// Whether the host's terminals belong to this node. The node sets it.
+    #[serde(skip)]
+    pub has_terminals: bool,
 }
 
 impl ExecutorConfig {
@@ -76,6 +80,7 @@ impl ExecutorConfig {
             protected: self.protected.clone(),
             services: self.services.clone(),
             known_good: self.known_good.clone(),
+            terminals: Terminals::new(self.has_terminals),
         }
     }
 }
@@ -100,6 +105,7 @@ impl Default for ExecutorConfig {
             kubectl_options: None,
             data_dir: None,
             known_good: Default::default(),
+            has_terminals: false,
         }
     }
 }

@@ -7,6 +7,7 @@ pub mod redis;
 use crate::ReadError;
 use crate::facts::Target;
 use crate::health::Request;
+use crate::terminal::Terminals;
 use hale_model::port::{Port, port};
 use hale_model::sync::lock;
 use hale_model::{ServiceName, products};
@@ -37,6 +38,8 @@ pub struct Settings {
     pub services: BTreeMap<ServiceName, BTreeMap<String, Value>>,
     /// The snapshots of the services.
     pub known_good: crate::known_good::Store,
+    /// The terminals of the host.
+    pub terminals: Terminals,
 }
 
 /// How the sensors reach their services.
@@ -56,6 +59,8 @@ pub struct Clients {
     pub postgres: postgres::Databases,
     /// The snapshots of the services.
     pub known_good: crate::known_good::Store,
+    /// The terminals of the host.
+    pub terminals: Terminals,
     pub(crate) settings: Settings,
     secrets: Secrets,
 }
@@ -74,6 +79,7 @@ impl Clients {
         Self {
             postgres: postgres::Databases::new(settings.databases.clone(), secrets.clone()),
             known_good: settings.known_good.clone(),
+            terminals: settings.terminals,
             settings,
             secrets,
         }

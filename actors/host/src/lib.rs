@@ -35,6 +35,7 @@ pub mod startup;
 pub mod stop;
 pub mod systemd;
 pub mod tcp;
+pub mod terminal;
 pub mod tls;
 pub mod traffic;
 pub mod unit;

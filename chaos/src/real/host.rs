@@ -133,6 +133,7 @@ impl Host {
             }
         }
         command.env("HALE_DISCOVER", "false");
+        command.env("HALE_TERMINALS", "false");
         command.args(args).arg("--config").arg(self.file("toml"));
         command.stdin(Stdio::null());
         if let Some(clock) = &self.clock {

@@ -45,6 +45,7 @@ impl Config {
         self.add_sensor_facts();
         self.add_tcp_checks(|_| true);
         self.executor.max_hosts_percent = Some(self.breakers.hosts_percent);
+        self.executor.has_terminals = self.node.terminals;
         self.validate()?;
         Ok(self)
     }

@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+/// `false` in this variable turns `node.terminals` off by default, for a node on a shared machine.
+const TERMINALS_VARIABLE: &str = "HALE_TERMINALS";
+
 /// The `[node]` section.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -31,6 +34,8 @@ pub struct NodeConfig {
     pub log_level: String,
     /// `text` or `json`.
     pub log_format: LogFormat,
+    /// Whether typing on the host's terminals holds restores, and outages are announced there.
+    pub terminals: bool,
 }
 
 impl Default for NodeConfig {
@@ -44,6 +49,7 @@ impl Default for NodeConfig {
             listen: SocketAddr::from(([127, 0, 0, 1], 7117)),
             log_level: "info".into(),
             log_format: LogFormat::Text,
+            terminals: std::env::var_os(TERMINALS_VARIABLE).is_none_or(|value| value != "false"),
         }
     }
 }

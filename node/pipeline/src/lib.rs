@@ -40,6 +40,7 @@ mod secrets;
 mod senders;
 pub mod step_helper;
 mod supervisor;
+mod terminals;
 mod timeline;
 pub mod watch;
 pub mod windows;
@@ -149,6 +150,7 @@ struct Context {
     slots: Slots,
     notifier: Notifier,
     paging: paging::Paging,
+    announcements: std::sync::Mutex<terminals::Announcements>,
     shadow: ShadowTracker,
     relapses: relapses::Relapses,
     resolving: resolving::Resolving,
@@ -195,6 +197,7 @@ impl Pipeline {
             known_good: known_good.clone(),
             map: map::Map::open(&deps),
             paging: paging::Paging::load(&deps.data_dir),
+            announcements: std::sync::Mutex::default(),
             deps,
             slots: slots.clone(),
             notifier: notifier.clone(),

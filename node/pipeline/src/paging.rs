@@ -10,7 +10,7 @@ use super::{CALL_TIMEOUT, Context, timeline};
 use hale_config::NotifyConfig;
 use hale_decision::actor as decision;
 use hale_decision::incident::Change;
-use hale_decision::paging::{Effect, Event, Message, Pager, Settings, Withheld, alert_key};
+use hale_decision::paging::{Effect, Event, Message, Pager, Settings, Status, Withheld, alert_key};
 use hale_model::briefing::Activity;
 use hale_model::ledger::Approval;
 use hale_model::notify::{AlertRoot, News, Notice, NoticeKind};
@@ -88,6 +88,11 @@ impl Paging {
     /// Returns a view of each tracked incident that has one.
     pub(super) fn select<T>(&self, view: impl Fn(&hale_model::Incident) -> Option<T>) -> Vec<T> {
         lock(&self.pager).incidents().filter_map(view).collect()
+    }
+
+    /// Visits the state of each tracked incident.
+    pub(super) fn for_each_status(&self, visit: impl FnMut(Status<'_, Activity>)) {
+        lock(&self.pager).statuses().for_each(visit);
     }
 
     pub(super) fn is_open(&self, id: &IncidentId) -> bool {
@@ -209,6 +214,7 @@ impl Context {
                 || root
                     .is_some_and(|(host, service)| windows.iter().any(|w| w.covers(host, service)))
         };
+        self.tell_terminals(is_held);
         let _sending = paging.sending.lock().await;
         let effects = lock(&paging.pager).poll(now(), &settings, is_held);
         for effect in effects {

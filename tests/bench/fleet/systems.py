@@ -170,7 +170,7 @@ class Hale(System):
             (node.home / "hale.toml").write_text(self.set_up(node))
         flags = ["--data-dir", str(data), "--host", node.name, "--bind", node.address]
         flags += ["--listen", node.api, "--config", "hale.toml"]
-        env = {"HALE_DISCOVER": "false"}
+        env = {"HALE_DISCOVER": "false", "HALE_TERMINALS": "false"}
         if seed:
             env["HALE_JOIN_TOKEN"] = self.join_token
         elif not self.command(node, "init", *flags):

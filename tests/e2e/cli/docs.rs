@@ -184,6 +184,7 @@ fn run_blocks(blocks: &[String]) -> String {
         .env("PATH", path)
         .env("HOME", &home)
         .env("HALE_DISCOVER", "false")
+        .env("HALE_TERMINALS", "false")
         .env("TMPDIR", &home);
     if rustix::process::geteuid().is_root() {
         chown(&home, Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID)).unwrap();

@@ -41,6 +41,8 @@ pub fn hale_command(args: &[&str]) -> Command {
     command.env("AWS_EC2_METADATA_DISABLED", "true");
     // The servers of other tests run on the same machine.
     command.env("HALE_DISCOVER", "false");
+    // So do the developer's terminals.
+    command.env("HALE_TERMINALS", "false");
     command
 }
 

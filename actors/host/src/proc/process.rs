@@ -30,6 +30,8 @@ pub struct Process {
     pub is_kernel_thread: bool,
     /// Whether it has a controlling terminal, as an operator's programs do.
     pub has_terminal: bool,
+    /// The device number of that terminal, or 0.
+    pub terminal_device: u64,
     /// Its nice value.
     pub nice: i64,
     /// The number of its threads.
@@ -157,6 +159,7 @@ impl ProcessDir {
             state: stat.state,
             is_kernel_thread: stat.flags & StatFlags::PF_KTHREAD.bits() != 0,
             has_terminal: stat.tty_nr != 0,
+            terminal_device: stat.tty_nr.cast_unsigned().into(),
             nice: stat.nice,
             threads: stat.num_threads.try_into().unwrap_or(0),
             rss_bytes: stat.rss.saturating_mul(procfs::page_size()),
@@ -174,6 +177,12 @@ impl ProcessDir {
     /// Reads its accounts, capabilities and memory sizes, which are in KiB.
     pub fn status(self) -> Result<Status, ReadError> {
         file::parsed(&self.path("status"))
+    }
+
+    /// Returns whether it descends from a login. A kernel without auditing does not record that.
+    pub fn has_logged_in(self) -> Result<bool, ReadError> {
+        let uid = file::text(&self.path("loginuid")).optional()?;
+        Ok(uid.is_some_and(|uid| uid.trim().parse() != Ok(u32::MAX)))
     }
 
     /// Reads its I/O counters, which include children that have exited.

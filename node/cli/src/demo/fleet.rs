@@ -197,6 +197,7 @@ host = "{host}"
 environment = "demo"
 data_dir = {data:?}
 listen = "{listen}"
+terminals = false
 
 {cluster}
 [telemetry]

@@ -1,0 +1,29 @@
+//! The state of each tracked incident, for those who are told before anything is due.
+
+use super::Pager;
+use hale_model::Incident;
+
+/// What is known of an incident now.
+#[derive(Debug, Clone)]
+pub struct Status<'a, M> {
+    /// The incident.
+    pub incident: &'a Incident,
+    /// What Hale last did or does, if anything.
+    pub activity: Option<&'a M>,
+    /// Why it has ended without a measured recovery, if it has.
+    pub doubt: Option<&'a str>,
+    /// Whether a restart, a deploy or other ordinary work explains its harm.
+    pub is_ordinary_work: bool,
+}
+
+impl<M> Pager<M> {
+    /// Returns the state of the tracked incidents, including those that have just ended.
+    pub fn statuses(&self) -> impl Iterator<Item = Status<'_, M>> {
+        self.incidents.values().map(|tracked| Status {
+            incident: &tracked.incident,
+            activity: tracked.activity.as_ref(),
+            doubt: tracked.ending.as_ref().and_then(|end| end.doubt.as_deref()),
+            is_ordinary_work: tracked.outage.is_ordinary_work(),
+        })
+    }
+}
